@@ -65,6 +65,9 @@ class TypeScript(cluster.ClusterTest):
     def test_deletion_erasure_and_retention(self) -> None:
         run_file(f"{BUILT}/test/removing.test.js", TROUPED=os.path.abspath(trouped()))
 
+    def test_subscriptions(self) -> None:
+        run_file(f"{BUILT}/test/subscription.test.js", TROUPED=os.path.abspath(trouped()))
+
     def test_standard_schema(self) -> None:
         run_file(f"{BUILT}/test/standard.test.js")
 

@@ -1,5 +1,6 @@
 """Consumers that meet events of a newer release than their own."""
 import asyncio
+import queue
 import sqlite3
 from dataclasses import field, make_dataclass
 from typing import Any
@@ -60,6 +61,21 @@ class Readers(Projected):
         await self.work(self.sums(new, on_error="park"))
         await self.sums(new).reached(sent.position, 60)
         self.assertEqual(self.rows(), [(1, 0), (2, 0), (3, 7)])
+
+    async def test_a_subscription_waits_too(self) -> None:
+        def fees(order: Any) -> troupe.Subscription:
+            return troupe.subscription(order, name=self.name)(lambda events: seen.put_nowait(events[0].data))
+
+        old, new = self.order(), self.order(fee=True)
+        seen: queue.Queue[Any] = queue.Queue()
+        await self.work(old, fees(old))
+        await self.client.send("a", old.pay(1))
+        await asyncio.to_thread(seen.get, timeout=60)
+        await self.work(new)
+        await self.client.send("a", new.pay(3, 7))
+        self.assertIn("lacks field fee of event Paid", await asyncio.wait_for(self.stopped(), 60))
+        await self.work(fees(new))
+        self.assertEqual((await asyncio.to_thread(seen.get, timeout=60)).fee, 7)
 
     async def test_a_consumer_apart_warns_until_it_has_had_a_release_that_reads_the_field(self) -> None:
         old, new = self.order(), self.order(fee=True)

@@ -2,7 +2,7 @@
 
 Define an `Aggregate`, serve it with `run`, call it through a `Client` or an `AsyncClient`, and test it with
 `troupe.testing.given`. Use `process` to define a process manager (saga), which reacts to events by sending commands,
-and `projection` to write events into your own database.
+`projection` to write events into your own SQL database, and `subscription` to write them into any other store.
 """
 from ._aggregate import Aggregate, Command, Context, Query, Reply, command, event, query, require
 from ._blocking import Client
@@ -18,6 +18,7 @@ from ._process import Process, Send, Step, process
 from ._projection import Projection, projection
 from ._results import Entity, EntityPage, Page, Position, Rows, Sent, Stored
 from ._schedules import Schedule
+from ._subscription import Subscription, subscription
 from ._timers import Timer
 from ._together import Part
 from ._unique import Unique, unique
@@ -27,7 +28,7 @@ __all__ = [
     "Aggregate", "AsyncClient", "BadRequest", "Busy", "Changed", "Client", "Command", "Conflict", "Context", "Delete",
     "Effect", "Entity", "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal",
     "Invalid", "NamedRefusal", "NotFound", "Page", "Part", "Personal", "Position", "Process", "Projection",
-    "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent", "Step", "Stored", "Timeout",
-    "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unique", "Unknown", "Unreadable", "Worker", "command",
-    "event", "process", "projection", "query", "register_type", "require", "run", "unique",
+    "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent", "Step", "Stored", "Subscription",
+    "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unique", "Unknown", "Unreadable", "Worker",
+    "command", "event", "process", "projection", "query", "register_type", "require", "run", "subscription", "unique",
 ]

@@ -1,4 +1,4 @@
-"""The base class that runs a consumer (a process manager or a projection) in a worker.
+"""The base class that runs a consumer (a process manager, projection or subscription) in a worker.
 
 It holds a session with the cluster's "$consumers" service (proto/consumers.proto): it joins, polls for events and
 reports results.
@@ -64,6 +64,18 @@ def start_fields(start: Start) -> bytes:
     return wire.number(9, start == "now")
 
 
+def check_version(version: int) -> None:
+    if type(version) is not int or not 1 <= version < 1 << 31:
+        raise ValueError(f"version: expected a whole number of at least 1, found {version!r:.80}")
+
+
+def check_patience(seconds: float) -> float:
+    """Returns the wait for a missing cause, limited to what a node accepts."""
+    if not seconds >= 0:
+        raise ValueError(f"patience: expected 0 or more seconds, found {seconds}")
+    return min(seconds, 86_400)
+
+
 def _delivery(packed: bytes) -> Delivery:
     ticket, events, shards, from_, to, park = wire.parse(packed, [0, b"", wire.MANY, b"", b"", wire.MANY])
     parks = [(event, error.decode(errors="replace"), attempts)
@@ -87,6 +99,9 @@ class Consumer:
     async def describe(self) -> bytes:
         """Fields of Join, but for worker, lease_ms, label, replaces, json and reads. Called before each Join."""
         raise NotImplementedError
+
+    def check_joined(self, joined: bytes) -> None:
+        """Called with each Joined. It may raise BadRequest, which ends the session and the worker."""
 
     async def deliver(self, delivery: Delivery) -> None:
         """Runs as a task, which is cancelled when the session ends. It calls `report`; an exception is FAILED."""
@@ -152,13 +167,15 @@ class Consumer:
         self._rejoining = False
         join = await self.describe() + self._identity + wire.number(12, self.session)
         try:
-            self.session = wire.parse(await self.call("Join", join), [0])[0]
+            joined = await self.call("Join", join)
         except (NotFound, BadRequest) as error:
             if "aggregate type" not in str(error) and "field type" not in str(error):
                 raise
             self.client._calls.leave(self.client._calls._current)
             raise Error("the node is too old for the process managers and projections of this package; "
                         "upgrade the nodes first") from None
+        self.session = wire.parse(joined, [0])[0]
+        self.check_joined(joined)
 
     async def _poll(self) -> None:
         received, failures = 0, 0

@@ -19,11 +19,9 @@ from typing import Any, Protocol, Union
 from ._aggregate import Aggregate
 from ._blocking import Client
 from ._errors import Unavailable
-from ._process import Process
-from ._projection import Projection
-from ._worker import Worker
+from ._worker import FOLLOWERS, Follower, Worker
 
-Part = Union[type[Aggregate], Process, Projection]
+Part = Union[type[Aggregate], Follower]
 _START_SECONDS = 60
 _PATIENCE_SECONDS = 3600  # for breakpoints
 
@@ -59,7 +57,7 @@ class TestNode:
 
     def __init__(self, *parts: Part, options: Sequence[str] = (), timeout: float = 30) -> None:
         self._timeout, self._lock = timeout, threading.Lock()
-        self._consumers = sum(isinstance(part, (Process, Projection)) for part in parts)
+        self._consumers = sum(isinstance(part, FOLLOWERS) for part in parts)
         self._failure: BaseException | None = None
         with contextlib.ExitStack() as stack:
             self._log = stack.enter_context(tempfile.TemporaryFile())
@@ -87,7 +85,7 @@ class TestNode:
         self._stack.close()
 
     def wait_until_idle(self) -> datetime:
-        """Waits until no timer is due, and all process managers and projections have handled all events.
+        """Waits until no timer is due, and all process managers, projections and subscriptions have handled all events.
 
         Returns the node's time. Raises `AssertionError`, naming what is stuck, after the timeout.
         """

@@ -4,7 +4,7 @@ from __future__ import annotations
 import functools
 import inspect
 import json
-from collections.abc import Container, Iterable
+from collections.abc import Collection, Container, Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Union, get_args, get_origin
 
@@ -48,10 +48,13 @@ def label(event: Stored[Any]) -> str:
 
 
 class Interest:
-    """Events of some types, narrowed by a tag and by the hint of a function's first parameter."""
+    """Events of some types, narrowed by a tag and by the hint of a function's first parameter.
 
-    def __init__(self, sources: Iterable[Source], tag: str = "", function: Any = None) -> None:
-        self._sources, self.tag, self._function = list(sources), tag, function
+    With `batched`, that parameter is a list of events.
+    """
+
+    def __init__(self, sources: Iterable[Source], tag: str = "", function: Any = None, batched: bool = False) -> None:
+        self._sources, self.tag, self._function, self._batched = list(sources), tag, function, batched
         if not isinstance(tag, (str, type(None))):
             raise TypeError(f"tag: expected one tag as text, found {tag!r:.80}")
         for source in self._sources:
@@ -74,9 +77,17 @@ class Interest:
         if first not in self._function.__annotations__:
             return None
         wanted, where = set(), self._function.__name__
-        for hint in hints.choices(hints.of_function(self._function, first)):
+        whole = hints.of_function(self._function, first)
+        wrong = TypeError(f"{where}: expected {'list[Stored[...]]' if self._batched else 'Stored[...]'} as the hint of "
+                          f"{first}, found {whole}")
+        if self._batched:
+            whole, *others = hints.choices(whole)
+            if others or (get_origin(whole) or whole) not in (list, Sequence, Collection, Iterable, Any):
+                raise wrong
+            whole = (get_args(whole) or [Any])[0]
+        for hint in hints.choices(whole):
             if (get_origin(hint) or hint) not in (Stored, Any):
-                raise TypeError(f"{where}: expected Stored[...] as the hint of {first}, found {hint}")
+                raise wrong
             for cls in hints.choices((get_args(hint) or [Any])[0]):
                 if cls in (Any, object):
                     return None
@@ -88,7 +99,7 @@ class Interest:
         return wanted
 
     def check(self) -> None:
-        """Raises now what would keep a process manager or projection from running."""
+        """Raises now what would keep a consumer from running."""
         if not 1 <= len(self.models) <= 16:
             raise TypeError(f"{self._function.__name__}: expected 1 to 16 aggregate types, found {len(self.models)}")
         self._wanted

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
-from ._consumer import Delivery, Start, start_fields
+from ._consumer import Delivery, Start, check_patience, check_version, start_fields
 from ._database import borrow, check_connect, open_connection
 from ._delete import Changed
 from ._errors import Gone, Timeout
@@ -97,7 +97,7 @@ def _texts(option: str, value: str | Sequence[str]) -> list[str]:
     return [text for text in texts if text.strip()]
 
 
-def _source(function: Callable[..., object]) -> str:
+def source_of(function: Callable[..., object]) -> str:
     code = getattr(inspect.unwrap(function), "__code__", None)
     return f"{os.path.basename(code.co_filename) if code else ''}:{getattr(function, '__name__', '')}"
 
@@ -144,12 +144,10 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     schema = Schema(_texts("setup", setup), _texts("reset", reset), _texts("tables", tables))
     if schema.setup and schema.tables and not schema.reset:
         raise TypeError("`tables` is for tables that migrations create; with `setup`, give `reset`, which undoes it")
-    if type(version) is not int or not 1 <= version < 1 << 31:
-        raise ValueError(f"version: expected a whole number of at least 1, found {version!r:.80}")
+    check_version(version)
     if on_error not in ("stop", "park"):
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
-    if not patience >= 0:
-        raise ValueError(f"patience: expected 0 or more seconds, found {patience}")
+    patience = check_patience(patience)
     for handler in forget, changed:
         if handler is not None:
             _check_function(handler)
@@ -157,6 +155,6 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
         _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
-                                schema, _source(function), version, parallel, forget, changed)
-        return Projection(definition, connect, min(patience, 86_400), on_error == "park", start)
+                                schema, source_of(function), version, parallel, forget, changed)
+        return Projection(definition, connect, patience, on_error == "park", start)
     return make

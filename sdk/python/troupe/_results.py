@@ -80,6 +80,14 @@ class Stored(Generic[T]):
         """The UTC time at which the node accepted the event."""
         return EPOCH + timedelta(milliseconds=self.time_ms)
 
+    @property
+    def event_id(self) -> str:
+        """A text that identifies the event in its cluster. Within a shard, and so an entity, later ids are greater.
+
+        Unlike `seq`, this also holds when the id of a deleted entity is used again.
+        """
+        return f"{self.position.shard:04}-{self.position.offset:016}-{self.index:04}"
+
 
 @dataclass
 class Page:

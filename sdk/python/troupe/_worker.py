@@ -1,4 +1,4 @@
-"""`Worker` and `run`, which serve aggregates, process managers and projections to a cluster."""
+"""`Worker` and `run`, which serve aggregates, process managers, projections and subscriptions to a cluster."""
 from __future__ import annotations
 
 import asyncio
@@ -13,6 +13,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
+from typing import Union
 
 from ._aggregate import Aggregate
 from ._client import AsyncClient
@@ -27,7 +28,12 @@ from ._process_consumer import ProcessConsumer
 from ._projection import Projection
 from ._projection_runner import run_projection
 from ._sessions import Sessions
+from ._subscription import Subscription
+from ._subscription_consumer import SubscriptionConsumer
 from ._turns import States
+
+Follower = Union[Process, Projection, Subscription]
+FOLLOWERS = Process, Projection, Subscription
 
 
 def _patience(given: float | None) -> float:
@@ -48,7 +54,7 @@ def _defined(base: type[Aggregate]) -> set[str]:
 class Worker:
     """A worker to embed in your own asyncio program. See `run` for the arguments."""
 
-    def __init__(self, *parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
+    def __init__(self, *parts: type[Aggregate] | Follower, nodes: Nodes = None, name: str = "",
                  patience: float | None = None, memory_mb: float = 256, token: str | None = None,
                  ca: Authority = None) -> None:
         patience = _patience(patience)
@@ -57,7 +63,7 @@ class Worker:
                 raise TypeError(f"expected each part as an argument, found a {type(part).__name__}: write run(*parts)")
         if rehearsal := os.environ.get("TROUPE_REHEARSAL", "").strip():
             nodes, token, ca = rehearsal, "", ""
-            parts = tuple(part for part in parts if not isinstance(part, (Process, Projection)))
+            parts = tuple(part for part in parts if not isinstance(part, FOLLOWERS))
             if not parts:
                 raise SystemExit("troupe: this program serves no aggregate, so there is nothing to rehearse")
         if not 0 < memory_mb < math.inf:
@@ -66,13 +72,16 @@ class Worker:
         self._credentials = Credentials(self._nodes, token, ca)
         self._patience = patience
         self._budget = int(memory_mb * (1 << 20))
-        self._followers = [part for part in parts if isinstance(part, (Process, Projection))]
-        self._models = [model_of(part) for part in parts if not isinstance(part, (Process, Projection))]
+        self._followers = [part for part in parts if isinstance(part, FOLLOWERS)]
+        self._models = [model_of(part) for part in parts if not isinstance(part, FOLLOWERS)]
         for model in self._models:
             model.check_has_code()
         names = [one.name for one in self._models] + [f"{type(one).__name__} {one.name}" for one in self._followers]
         if not names or len(set(names)) < len(names):
             raise ValueError(f"expected aggregates, process managers or projections, each once; found {names}")
+        for one in self._followers:
+            if isinstance(one, Subscription) and "Projection " + one.name in names:
+                raise ValueError(f"a projection and a subscription have the name {one.name}; rename one of them")
         for follower in self._followers:
             follower._interest.check()
         self._name = name or f"{Path(sys.argv[0]).stem:.16}@{socket.gethostname():.48}:{os.getpid()}"
@@ -83,8 +92,8 @@ class Worker:
     async def serve(self, ready: Callable[[], None] = lambda: None) -> None:
         """Runs the worker until the task is cancelled. Raises an exception if a node rejects the worker's types.
 
-        Calls `ready` each time a node accepts the types. `ready` is delayed until the process managers and projections
-        with `start="now"` have joined, so they receive every event that is stored after that call.
+        Calls `ready` each time a node accepts the types. `ready` is delayed until the consumers with `start="now"`
+        have joined, so they receive every event that is stored after that call.
         """
         welcomed = asyncio.Event()
         unjoined = {one for one in self._followers if one._start == "now"}
@@ -94,7 +103,7 @@ class Worker:
             if not unjoined:
                 ready()
 
-        def on_join(part: Process | Projection) -> None:
+        def on_join(part: Follower) -> None:
             if part in unjoined:
                 unjoined.remove(part)
                 on_welcome()
@@ -139,15 +148,19 @@ class Worker:
         if not task.cancelled():
             task.result()
 
-    async def _follow(self, part: Process | Projection, welcomed: asyncio.Event, joined: Callable[[], None]) -> None:
+    async def _follow(self, part: Follower, welcomed: asyncio.Event, joined: Callable[[], None]) -> None:
         await welcomed.wait()  # A release that is rejected must not handle any event.
         async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
             reads = part._interest.reads({model.name for model in self._models})
             member = Member(client, self._name, self._patience, reads, joined)
             finding = asyncio.create_task(client._calls.discover())
             try:
-                await (ProcessConsumer(part, member).run() if isinstance(part, Process)
-                       else run_projection(part, member))
+                if isinstance(part, Process):
+                    await ProcessConsumer(part, member).run()
+                elif isinstance(part, Subscription):
+                    await SubscriptionConsumer(part, member).run()
+                else:
+                    await run_projection(part, member)
             finally:
                 await cancel(finding)
 
@@ -170,9 +183,9 @@ async def _until_signal(worker: Worker) -> None:
             signal.signal(number, handler)
 
 
-def run(*parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
+def run(*parts: type[Aggregate] | Follower, nodes: Nodes = None, name: str = "",
         patience: float | None = None, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
-    """Runs a worker that serves aggregates, process managers and projections until SIGINT or SIGTERM.
+    """Runs a worker for aggregates, process managers, projections and subscriptions until SIGINT or SIGTERM.
 
     The worker also exits if its token is refused or if a node rejects its types.
 

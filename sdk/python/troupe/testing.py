@@ -1,4 +1,4 @@
-"""Test aggregates, process managers and projections without a node. Failures raise `AssertionError`.
+"""Test aggregates and consumers without a node. Failures raise `AssertionError`.
 
     given(Order, Placed("ann", lines, 500)).when(Order.confirm()).then(Confirmed())
     given(Order, placed).when(Order.confirm()).when_passed(days=3).then_fired(Order.remind())
@@ -14,7 +14,7 @@ import contextlib
 import copy
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from typing import Any, Generic, NamedTuple, TypeVar
@@ -35,11 +35,13 @@ from ._process import Process, StepFunction
 from ._projection import Projection
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
+from ._subscription import Subscription
+from ._subscription_kit import deliver_with_repeats
 from ._timers import Timer, meaning, milliseconds, unix_ms
 from ._together import Transaction
 from ._turns import check_evolved, check_shared, decide, pack_plans, parse_event, read_arguments, record, reply_of
 
-__all__ = ["Raw", "Scenario", "StartNode", "TestNode", "Together", "given", "project", "react", "together"]
+__all__ = ["Raw", "Scenario", "StartNode", "TestNode", "Together", "deliver", "given", "project", "react", "together"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
 A = TypeVar("A", bound=Aggregate)
 C = TypeVar("C")
@@ -462,6 +464,8 @@ def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
             found += [Stored(json.dumps(vars(event)).encode(), name, id, seq + deletes, DELETED if deletes else CHANGED,
                              1, epoch_ms(_TIME), Position(0, offset))
                       for (name, id), seq in seqs.items() if id == checked_id(given_id)]
+            if deletes:  # A later event with this id belongs to a new entity.
+                seqs = Counter({key: seq for key, seq in seqs.items() if key[1] != checked_id(given_id)})
             continue
         sources = [name for name, model in interest.models.items()
                    if (event.type in ("", name) if isinstance(event, Raw) else model and type(event) in model.by_class)]
@@ -555,3 +559,17 @@ def project(projection: Projection, connection: C, events: Mapping[K, Sequence[o
     pairs = [(id, one) for id in events for one in events[id]]
     projection._fill(connection, _stored(projection._interest, pairs, metadata))
     return connection
+
+
+def deliver(subscription: Subscription, events: Mapping[K, Sequence[object]], *, read: Callable[[], Awaitable[C] | C],
+            metadata: Mapping[str, str] | None = None) -> C:
+    """Passes `events` (by entity id) to a subscription, and returns `read()`, which returns what the store then holds.
+
+    The events are then delivered again, from several starting points, as after a crash. The test fails if that raises
+    an exception or changes the result of `read`. `Delete()`, `Changed(...)` and `metadata` work as in `project`.
+    """
+    if not callable(read):
+        raise TypeError(f"read: expected a function that returns what the store holds, found {read!r:.80}")
+    pairs = [(id, one) for id in events for one in events[id]]
+    found: C = deliver_with_repeats(subscription, _stored(subscription._interest, pairs, metadata), read)
+    return found

@@ -1,5 +1,5 @@
-// The base class that runs a consumer (a process manager or a projection) in a worker. It holds a session with the
-// cluster's "$consumers" service (proto/consumers.proto): it joins, polls for events and reports results.
+// The base class that runs a consumer (a process manager, projection or subscription) in a worker. It holds a session
+// with the cluster's "$consumers" service (proto/consumers.proto): it joins, polls for events and reports results.
 import { setMaxListeners } from "node:events";
 import type { Client } from "./client.js";
 import { BadRequest, NotFound, TroupeError } from "./errors.js";
@@ -9,7 +9,7 @@ import { Reader, Writer } from "./protobuf.js";
 import { atMost, backoffMs, pause } from "./wait.js";
 import { Kind, isDenial } from "./wire.js";
 
-/** Where a new process manager or projection begins. */
+/** Where a new process manager, projection or subscription begins. */
 export type Start = "beginning" | "now" | Date;
 
 /** @internal */
@@ -166,6 +166,9 @@ export abstract class Consumer {
   /** Fields of Join, but for worker, lease_ms, label, replaces and json. Called before each Join. */
   protected abstract describe(): Writer | Promise<Writer>;
 
+  /** Called with those fields of each Joined. Returns why the worker cannot use this node, if it cannot. */
+  protected objection?(joined: { subscription: boolean }): string | undefined;
+
   /** Calls `session.report`; a rejection is reported as failed. */
   protected abstract deliver(delivery: Delivery, session: Session): Promise<void>;
 
@@ -211,18 +214,24 @@ export abstract class Consumer {
         await pause(backoffMs(++failures, 1000), signal);
       }
     }
-    if (this.#session)
-      await this.call("Report", new Writer().number(1, this.#session.id).number(3, true), undefined, 1000).catch(
-        () => undefined,
-      );
+    if (this.#session) await this.#leave(this.#session.id);
+  }
+
+  async #leave(id: number): Promise<void> {
+    await this.call("Report", new Writer().number(1, id).number(3, true), undefined, 1000).catch(() => undefined);
   }
 
   async #join(signal: AbortSignal): Promise<Session> {
     this.#isRejoining = false;
     const join = (await this.describe()).bytes(7, this.member.worker).number(8, this.member.leaseMs);
     join.bytes(11, process.env.TROUPE_RELEASE).number(12, this.#session?.id).number(22, true);
-    const { id } = new Reader(await this.call("Join", join, signal)).into({ id: 0 });
-    return (this.#session = new Session(this, id));
+    const joined = new Reader(await this.call("Join", join, signal)).into({ id: 0, subscription: false });
+    const objection = this.objection?.(joined);
+    if (objection) {
+      await this.#leave(joined.id);
+      throw new BadRequest(objection);
+    }
+    return (this.#session = new Session(this, joined.id));
   }
 
   async #serve(session: Session, signal: AbortSignal): Promise<void> {

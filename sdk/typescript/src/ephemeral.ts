@@ -28,8 +28,8 @@ export interface TestNode {
   readonly http: string;
   readonly client: Client;
   /**
-   * Resolves with the node's time when no timer is due, and all process managers and projections have handled all
-   * events. After the timeout it rejects, naming what is stuck.
+   * Resolves with the node's time when no timer is due, and all process managers, projections and subscriptions have
+   * handled all events. After the timeout it rejects, naming what is stuck.
    */
   idle(): Promise<Date>;
   /**

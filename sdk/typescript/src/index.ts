@@ -1,5 +1,5 @@
-// The package's public API: define aggregates, process managers and projections, serve them with `work`, and call them
-// through a `Client`. The test kit is in testing.ts.
+// The package's public API: define aggregates, process managers, projections and subscriptions, serve them with `work`,
+// and call them through a `Client`. The test kit is in testing.ts.
 export { aggregate, refuse } from "./aggregate.js";
 export type {
   Aggregate,
@@ -50,6 +50,8 @@ export { Mismatch, t } from "./schema.js";
 export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
 export { shaped } from "./standard-shape.js";
 export type { Handlers } from "./subscriber.js";
+export { subscription } from "./subscription.js";
+export type { Identified, SubscribedEvent, Subscription, SubscriptionOptions } from "./subscription.js";
 export type { Duration } from "./timers.js";
 export { unique } from "./unique.js";
 export type { Unique, UniqueOptions } from "./unique.js";

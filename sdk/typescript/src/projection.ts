@@ -57,8 +57,8 @@ export interface ProjectionOptions {
 const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs", "forget", "changed"];
 const CREATED = /\bCREATE\s+(?:\w+\s+)?TABLE\s+(?:IF\s+NOT\s+EXISTS\s+)?(?:\S+?\.)?["`[]?(\w+)/gi;
 
-/** The module that has called `projection`, unless a bundler may have named it. */
-function callingModule(): string {
+/** @internal The module that has called this function's caller, unless a bundler may have named it. */
+export function callingModule(): string {
   const [, name = ""] = /([^/\\(\s]+?)\.[cm]?[jt]sx?\b[^/\\]*$/.exec(new Error().stack?.split("\n")[3] ?? "") ?? [];
   return /^[a-z][a-z_.-]{0,63}$/.test(name) ? name : "";
 }

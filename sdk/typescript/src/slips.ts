@@ -53,6 +53,8 @@ const SYNONYMS: Record<string, string> = {
   create: "setup init",
   drop: "reset teardown",
   log: "logger",
+  batch: "maxevents maxbatch maxbatchsize size limit",
+  forget: "ondelete ondeleted delete deleted remove",
   evolve: "apply reduce reducer reducers on",
   decide: "handle handlers execute",
   alone: "neveralone notalone",

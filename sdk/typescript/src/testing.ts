@@ -1,4 +1,4 @@
-// Tests aggregates, process managers and projections without a node, in any test runner. Failures throw AssertionError.
+// Tests aggregates and consumers without a node, in any test runner. Failures throw AssertionError.
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
@@ -27,6 +27,7 @@ import type { View } from "./view.js";
 export { type TestNode, type TestNodeOptions, startNode } from "./ephemeral.js";
 export type { Requested } from "./testing-effects.js";
 export { type Expected, reacts, requests, sends, sendsTogether } from "./testing-process.js";
+export { deliver } from "./testing-subscription.js";
 export { type ScenarioPart, TogetherOutcome, together } from "./testing-together.js";
 
 /** An event's data, keyed by the event's name: `{ Paid: { amount: 5 } }`. */
@@ -572,7 +573,7 @@ export function given<T extends Types>(aggregate: Target<T>, ...events: Event<T>
   return new Scenario<T>(aggregate, [], SETTING, new Pending()).and(...events);
 }
 
-/** A scenario of any aggregate, used as a source of events by `reacts` and `project`. */
+/** A scenario of any aggregate, used as a source of events by `reacts`, `project` and `deliver`. */
 export interface History {
   readonly state: unknown;
   /** @internal */

@@ -1,4 +1,4 @@
-// `work`, which runs a worker that serves aggregates, process managers and projections to a cluster.
+// `work`, which runs a worker that serves aggregates, process managers, projections and subscriptions to a cluster.
 import { hostname } from "node:os";
 import { type Aggregate, nameOf } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
@@ -15,6 +15,8 @@ import { show } from "./schema.js";
 import { Sessions } from "./sessions.js";
 import { checkOptions, collecting } from "./slips.js";
 import { Budget } from "./states.js";
+import { Subscription } from "./subscription.js";
+import { SubscriptionConsumer } from "./subscription-consumer.js";
 import { Taker } from "./turns.js";
 import { View } from "./view.js";
 import { onAbort } from "./wait.js";
@@ -39,14 +41,14 @@ export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca
   log?: Logger | undefined;
 }
 
-/** Anything that `work` can run: an aggregate, a process manager, or a projection bound to a database. */
-export type Part = Aggregate | ProcessManager | View;
+/** What `work` can run: an aggregate, a process manager, a projection bound to a database, or a subscription. */
+export type Part = Aggregate | ProcessManager | View | Subscription;
 
 /** A running worker. The promise resolves when the worker has stopped. */
 export interface Working extends Promise<void> {
   /**
-   * Resolves when a node has accepted the worker's aggregates, and the process managers and projections with
-   * `start: "now"` have started. Rejects if the worker stops before then.
+   * Resolves when a node has accepted the worker's aggregates, and the consumers with `start: "now"` have started.
+   * Rejects if the worker stops before then.
    */
   readonly ready: Promise<void>;
 }
@@ -81,7 +83,10 @@ function checkParts(parts: readonly Part[]): void {
       if (twins.length > 1) throw new TypeError(`work: projection ${name} is given twice, for one database`);
       continue;
     }
-    const kind = part instanceof ProcessManager ? "process manager" : "rules" in part && "aggregate";
+    if (part instanceof Subscription && parts.some((one) => one instanceof View && one.name === name))
+      throw new TypeError(`work: a projection and a subscription have the name ${name}; rename one of them`);
+    const other = part instanceof Subscription ? "subscription" : "rules" in part && "aggregate";
+    const kind = part instanceof ProcessManager ? "process manager" : other;
     if (!kind) throw new TypeError(`work: ${name} is not an aggregate, a process manager or projection.into(database)`);
     if ("rules" in part) checkHasCode(part.rules);
     if (seen.has(kind + name)) throw new TypeError(`work: ${kind} ${name} is given twice`);
@@ -116,9 +121,9 @@ async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life):
 }
 
 /**
- * Runs a worker that serves aggregates, process managers and projections. Resolves after the worker has been told to
- * stop and has shut down cleanly. The worker survives outages of nodes and databases. Rejects if a node rejects the
- * worker's types, or if all the given nodes reject its token.
+ * Runs a worker that serves aggregates, process managers, projections and subscriptions. Resolves after the worker has
+ * been told to stop and has shut down cleanly. The worker survives outages of nodes and databases. Rejects if a node
+ * rejects the worker's types, or if all the given nodes reject its token.
  *
  * @example await work([order, stock, fulfilment, orders.into(sqlite(db))])
  */
@@ -182,7 +187,9 @@ async function run(
     const running =
       part instanceof View
         ? part.run(client, member, ending.signal)
-        : new ProcessConsumer(part, client, member).run(ending.signal);
+        : part instanceof Subscription
+          ? new SubscriptionConsumer(part, client, member).run(ending.signal)
+          : new ProcessConsumer(part, client, member).run(ending.signal);
     await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
   };
   const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);

@@ -1,5 +1,6 @@
 // Never run. The compiler fails if a line that is marked has no error.
 import { type Client, aggregate, part, processManager, projection, t, unique, versions, work } from "troupe";
+import { subscription } from "troupe";
 import type * as web from "troupe/browser";
 import { given, sends, sendsTogether, together } from "troupe/testing";
 import { order } from "../shop/order.js";
@@ -52,6 +53,10 @@ processManager("p").on(order, { Palced: () => undefined });
 processManager("p").on(order, { Paid: (_, { send }) => send(stock, "", "Add", { quantiyt: 1 }) });
 // @ts-expect-error: a field in a projection
 projection("p").on(order, { Paid: (event, { sql }) => sql`${event.amuont}` });
+// @ts-expect-error: a field in a subscription
+subscription("s", [order, stock], ([event]) => event.name === "Paid" && event.data.amuont);
+// @ts-expect-error: an event in a subscription
+subscription("s", [order], ([event]) => event.name === "Palced");
 // @ts-expect-error: a field of a given event
 given(order, { Paid: { amuont: 1 } });
 // @ts-expect-error: a value of an enum
