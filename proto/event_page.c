@@ -25,6 +25,7 @@ enum {
 	EV_METADATA,
 	EV_TOGETHER,
 	EV_TOGETHER_EVENTS,
+	EV_WRITTEN,
 };
 enum {
 	PAGE_EVENT = 1,
@@ -86,6 +87,8 @@ static bool event_page_field(
 		return pr_field_text(field, &out->together);
 	case EV_TOGETHER_EVENTS:
 		return pr_field_u32(field, &out->together_events);
+	case EV_WRITTEN:
+		return pr_field_u64(field, &out->written_ms);
 	default:
 		return true;
 	}
@@ -206,7 +209,7 @@ size_t pr_event_body_size(const struct pr_event *event)
 	       pr_bytes_size(event->depends_on) + pr_number_size(event->index) +
 	       pr_bytes_size(event->by) + pr_bytes_size(event->traceparent) +
 	       pr_wide_bytes_size(event->metadata) + pr_wide_bytes_size(event->together) +
-	       pr_wide_number_size(event->together_events);
+	       pr_wide_number_size(event->together_events) + pr_wide_number_size(event->written_ms);
 }
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
@@ -229,7 +232,8 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 	at = pr_bytes_put(at, EV_TRACEPARENT, event->traceparent);
 	at = pr_wide_bytes_put(at, EV_METADATA, event->metadata);
 	at = pr_wide_bytes_put(at, EV_TOGETHER, event->together);
-	return pr_wide_number_put(at, EV_TOGETHER_EVENTS, event->together_events);
+	at = pr_wide_number_put(at, EV_TOGETHER_EVENTS, event->together_events);
+	return pr_wide_number_put(at, EV_WRITTEN, event->written_ms);
 }
 
 size_t pr_page_rest_size(const struct pr_page *page)

@@ -24,8 +24,16 @@ struct pr_event {
 	uint32_t together_events;
 	struct rt_bytes tags; /* the encoded tags; iterate with pr_event_next_tag */
 	uint64_t seq, offset, time_ms;
+	uint64_t written_ms; /* 0 unless the event was imported or copied */
 	uint32_t shard, version, index;
 };
+
+/* Returns when the event entered this cluster's log. Unlike time_ms, that grows within a shard even
+ * after an import. */
+static inline uint64_t pr_event_logged_ms(const struct pr_event *event)
+{
+	return event->written_ms != 0 ? event->written_ms : event->time_ms;
+}
 
 struct pr_page {
 	struct rt_bytes position; /* the feed position as text, not NUL-terminated */

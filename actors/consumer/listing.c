@@ -54,8 +54,9 @@ static uint64_t listing_lag_ms(const struct ac_consumer *consumer)
 	uint64_t now = rt_clock_wall_ms(), oldest = now;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		const struct ac_queued_event *first = TAILQ_FIRST(&consumer->shards[i].queue);
-		oldest = first != NULL && first->event.time_ms < oldest ? first->event.time_ms
-									: oldest;
+		oldest = first != NULL && pr_event_logged_ms(&first->event) < oldest
+				 ? pr_event_logged_ms(&first->event)
+				 : oldest;
 	}
 	return now - oldest;
 }

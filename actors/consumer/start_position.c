@@ -1,6 +1,7 @@
 /* start_position.c - finds the end of the feed and, from there, the position of a given time, by a
  * binary search in each shard. Times grow within a shard unless a clock was set back; the search
- * then finds one of the offsets at which the times cross the given time. */
+ * then finds one of the offsets at which the times cross the given time. An imported
+ * event counts from its import. */
 #include "actors/consumer/consumers_core.h"
 
 #define RETRY_MS 100u
@@ -46,7 +47,8 @@ static void start_answered(void *owner, const struct ac_call *call)
 	} else if (!start->has_end) {
 		start->has_end = ac_stream_page_end(
 			&page, ac_consumer_shard_count(start->consumer), start->offsets, NULL);
-	} else if (pr_page_next(&bytes, &event) == 1 && event.time_ms < start->time_ms) {
+	} else if (pr_page_next(&bytes, &event) == 1 &&
+		   pr_event_logged_ms(&event) < start->time_ms) {
 		uint64_t high = start->offsets[start->shard];
 		start->low = event.offset < high ? event.offset : high;
 	} else {

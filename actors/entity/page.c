@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/copy_command.h"
 #include "actors/contract/sweep_calls.h"
 #include "persistence/patch.h"
 #include "persistence/together.h"
@@ -76,6 +77,8 @@ static struct pr_event page_common(const struct ac_page_row *row, char id[2 * PR
 		.by = row->record->by,
 		.traceparent = row->record->traceparent,
 		.metadata = row->record->metadata};
+	const uint64_t written_ms = ac_copy_written_ms(row->record);
+	event.written_ms = written_ms != event.time_ms ? written_ms : 0;
 	ac_pid_split(row->record->pid, &event.type, &event.id);
 	if (row->record->together.size > 0 &&
 		ps_together_unpack(row->record->together, &together)) {

@@ -58,6 +58,7 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 			.seq = view->seq,
 			.offset = view->offset,
 			.time_ms = view->time_ms,
+			.logged_ms = pr_event_logged_ms(view),
 			.shard = view->shard,
 			.version = view->version,
 			.index = view->index};

@@ -30,6 +30,7 @@ struct ac_projection_event {
 	size_t tag_count;
 	struct rt_bytes payload, command_id;
 	uint64_t seq, offset, time_ms;
+	uint64_t logged_ms; /* see pr_event_logged_ms */
 	uint32_t shard, version;
 	/* The event's index among the events of its record (one command's events). */
 	uint32_t index;

@@ -1,6 +1,7 @@
 /* position_at_time.c - searches the feed for the position of a wall-clock time. Timestamps grow
  * within a shard unless a clock was set back. In that case the first event at or after the time
- * counts, and all later events are included whatever their timestamps. */
+ * counts, and all later events are included whatever their timestamps. An imported event counts
+ * from its import. */
 #include "actors/projection/control.h"
 
 #define PROBES     32u
@@ -37,7 +38,7 @@ static rt_err scan_all(struct search *search, uint64_t low, uint64_t high, uint6
 		RT_TRY(read_after(search, from, 0, info));
 		for (size_t i = 0; i < search->page.count && low < high; i++) {
 			const struct ac_projection_event *event = &search->page.events[i];
-			if (event->time_ms >= search->time_ms && event->offset <= high) {
+			if (event->logged_ms >= search->time_ms && event->offset <= high) {
 				*out_found = event->offset;
 				return RT_OK;
 			}
@@ -67,7 +68,7 @@ static rt_err position_at_find(struct search *search, uint64_t low, uint64_t hig
 		}
 		RT_TRY(read_after(search, at - 1, 1, info));
 		uint64_t offset = search->page.count > 0 ? search->page.events[0].offset : 0;
-		uint64_t time_ms = search->page.count > 0 ? search->page.events[0].time_ms : 0;
+		uint64_t time_ms = search->page.count > 0 ? search->page.events[0].logged_ms : 0;
 		bool ends = offset == 0 || offset > high;
 		bool late = !ends && time_ms >= search->time_ms;
 		bool suspect = ends || late || time_ms + STEP_MS < before_ms;

@@ -31,7 +31,7 @@ static uint64_t oldest_ms(const struct ac_projection_runner *runner)
 {
 	const struct ac_projection_page *page = &runner->feed.page;
 	if (runner->feed.has_page && page->at < page->count) {
-		return page->events[page->at].time_ms;
+		return page->events[page->at].logged_ms;
 	}
 	return runner->feed.more ? runner->apply.last_event_ms : 0;
 }

@@ -86,7 +86,7 @@ static uint64_t next_event_ms(struct ac_projection_source *source, const struct 
 	uint64_t time_ms = 0;
 	if (ac_projection_source_read(source, &ask, &answer) == TROUPE_OK) {
 		struct rt_bytes cursor = rt_bytes_of(answer.payload, answer.payload_size);
-		time_ms = pr_page_next(&cursor, &event) > 0 ? event.time_ms : 0;
+		time_ms = pr_page_next(&cursor, &event) > 0 ? pr_event_logged_ms(&event) : 0;
 	}
 	troupe_answer_free(&answer);
 	return time_ms;

@@ -5,6 +5,7 @@
     python3 tests/integration/outlets.py        TROUPED and TROUPE name the programs, else build/release
 """
 import collections
+import datetime
 import json
 import os
 import socket
@@ -77,7 +78,7 @@ class OneNode(Calls, unittest.TestCase):
         self.directory = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
 
     def start(self, *args, **more):
-        self.node = self.enterContext(Node(args=[*SMALL, *args], **more))
+        self.node = self.enterContext(Node(args=[*args, *(SMALL[2:] if "--shards" in args else SMALL)], **more))
         self.client = self.enterContext(wire.RetryingClient(self.node.url))
 
     def call(self, *words, code=DONE):
@@ -132,6 +133,27 @@ class OneNode(Calls, unittest.TestCase):
             "data": {"amount": 2, "balance": 3, "ref": ""}})
         self.assertEqual((deleted["type"], "data" in deleted), ("account.$Deleted", False))
         self.assertRegex(cloud.requests[0].headers["Content-Type"], r"^application/cloudevents-batch\+json")
+
+    def test_a_start_time_counts_imported_events_from_their_import(self):
+        hook = self.enterContext(Hook())
+        self.start(*LOOPBACK, "--shards", "1")
+
+        def import_old(prefix, count):
+            lines = "".join(json.dumps({"type": "account", "id": f"{prefix}{i}", "seq": 1, "event": "AccountOpened",
+                                        "data": {}, "timeMs": 10**12 + i}) + "\n" for i in range(count))
+            self.assertEqual(run_troupe("import", "-", stdin=lines, url=self.node.url).code, DONE)
+
+        import_old("before", 5)
+        let_the_clock_move()
+        self.client.command("account", "live", "Open", {})
+        let_the_clock_move()
+        import_old("after", 20)
+        time_ms = self.call("events", "account/live").answer["timeMs"]
+        time = datetime.datetime.fromtimestamp(time_ms // 1000, datetime.UTC).strftime("%FT%T")
+        self.outlet("add", "hook", "--to", hook.url(), "--start", f"{time}.{time_ms % 1000:03}Z")
+        self.client.command("account", "last", "Open", {})
+        until(self, lambda: "last" in hook.first_times())
+        self.assertEqual(sorted(hook.first_times()), sorted(["live", "last", *(f"after{i}" for i in range(20))]))
 
     def test_an_outage_skips_nothing_and_holds_back_the_sweep(self):
         hook = self.enterContext(Hook(lambda _: (503, b"down for lunch")))
