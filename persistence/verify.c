@@ -122,10 +122,10 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	if (known == NULL) {
 		return false;
 	}
-	bool follows = record.first_seq == known->seq + 1 || verify->sweeping ||
-		       (known->seq == 0 &&
-			       (verify->trimmed || (verify->applied > 0 &&
-							   record.boundary != PS_BOUNDARY_NONE)));
+	/* A sweep, or the source of an import, may have removed the records before a boundary. */
+	bool follows =
+		record.first_seq == known->seq + 1 || verify->sweeping ||
+		(known->seq == 0 && (verify->trimmed || record.boundary != PS_BOUNDARY_NONE));
 	if (!follows) {
 		verify_problem(
 			verify, offset, "sequence number does not follow the entity's last one");

@@ -301,12 +301,19 @@ void ac_read_start(struct ac_read *read, struct ac_host *host)
 uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq)
 {
 	struct ps_record first;
-	const bool skips = read->load.record_count > 0 &&
-			   ps_record_peek(read->load.records[0], &first) == RT_OK &&
-			   first.first_seq > seq + 1 &&
-			   ps_record_decode(read->load.records[0], &first) == RT_OK &&
-			   first.boundary == PS_BOUNDARY_BEGINS;
-	return skips ? first.first_seq : 0;
+	struct rt_bytes bytes;
+	size_t cursor = 0;
+	uint64_t offset;
+	/* After an import the record may be in the tail, behind records without events. */
+	while (ac_read_next(read, &cursor, &offset, &bytes) &&
+		ps_record_decode(bytes, &first) == RT_OK) {
+		if (first.event_count > 0) {
+			return first.first_seq > seq + 1 && first.boundary == PS_BOUNDARY_BEGINS
+				       ? first.first_seq
+				       : 0;
+		}
+	}
+	return 0;
 }
 
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,

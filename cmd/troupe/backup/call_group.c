@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "proto/client/relay.h"
 #include "runtime/base/assert.h"
 
 struct call_group_call {
@@ -38,6 +39,19 @@ void tr_call_group_send(struct tr_call_group *group, struct troupe_client *clien
 	} else {
 		free(sent);
 	}
+}
+
+void tr_call_group_send_read(struct tr_call_group *group, struct troupe_client *client,
+	const struct troupe_call *call, uint32_t index)
+{
+	const struct pr_call read = {.kind = TROUPE_EVENTS,
+		.type = rt_bytes_str(call->type),
+		.id = rt_bytes_str(call->id),
+		.payload = rt_bytes_of(call->payload, call->payload_size)};
+	struct call_group_call *sent = RT_MUST(malloc(sizeof(*sent)));
+	*sent = (struct call_group_call){group, index};
+	group->open++;
+	pr_client_relay_batched(client, &read, call_group_answered, sent);
 }
 
 void tr_call_group_end(struct tr_call_group *group)

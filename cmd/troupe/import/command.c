@@ -181,6 +181,9 @@ static enum tr_exit import_read(struct import_run *run)
 		}
 	}
 	tr_rows_free(rows);
+	if (run->lines.number == 0) {
+		tr_diagnostics_notice(&run->report, 0, "is empty");
+	}
 	if (err == RT_E_UNAVAILABLE) {
 		return tr_types_exit(run->types);
 	}

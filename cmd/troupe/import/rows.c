@@ -35,6 +35,8 @@ struct tr_rows {
 	char separator;
 	uint32_t header_count;
 	uint8_t columns[TR_SPLIT_MAX]; /* of each cell of the header */
+	/* Of the names that `columns` was filled for. Most lines of JSON have those of the line before. */
+	uint64_t names_hash;
 	uint32_t notice_count;
 	uint64_t noticed[NOTICES_MAX]; /* hashes of names */
 	struct tr_split split;
@@ -104,6 +106,14 @@ static enum tr_column rows_column_of(struct tr_rows *rows, struct rt_bytes name,
 static bool rows_map(struct tr_rows *rows, const struct rt_bytes *names)
 {
 	uint32_t seen = 0;
+	uint64_t hash = 1;
+	for (uint32_t i = 0; i < rows->split.count; i++) {
+		hash = hash * 31 + rt_hash(names[i].data, names[i].size);
+	}
+	if (hash == rows->names_hash) {
+		return true;
+	}
+	rows->names_hash = 0;
 	for (uint32_t i = 0; i < rows->split.count; i++) {
 		const enum tr_column column = rows_column_of(rows, names[i], true);
 		if (column != COLUMN_OTHER && (seen & 1u << column) != 0) {
@@ -123,6 +133,7 @@ static bool rows_map(struct tr_rows *rows, const struct rt_bytes *names)
 			return false;
 		}
 	}
+	rows->names_hash = hash;
 	return true;
 }
 
@@ -316,22 +327,18 @@ static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
 {
 	struct tr_lines *lines = rows->lines;
 	struct tr_split *split = &rows->split;
-	size_t from = 0;
-	while (tr_split_is_open(lines->text + from, rows->separator, from > 0) &&
-		!lines->is_too_long) {
-		from = lines->size;
-		if (!tr_lines_append(lines)) {
-			break;
-		}
+	bool is_open = tr_split_is_open(lines->text, rows->separator, false);
+	for (size_t from = lines->size; is_open && !lines->is_too_long && tr_lines_append(lines);
+		from = lines->size) {
+		is_open = tr_split_is_open(lines->text + from, rows->separator, true);
 	}
 	/* A row that is cut off may look complete. */
-	if (lines->is_unended && tr_lines_may_grow(lines)) {
+	if ((lines->is_unended || is_open) && !lines->is_too_long && tr_lines_may_grow(lines)) {
 		return rows_leave_out(rows);
 	}
 	/* An opening quote far above would make all later rows look like one incomplete row. */
 	const bool may_be_cut = lines->is_unended && lines->number == rows->line;
-	if (may_be_cut && rows_ends_in_character(lines) &&
-		tr_split_is_open(lines->text, rows->separator, false)) {
+	if (may_be_cut && is_open) {
 		return rows_leave_out(rows);
 	}
 	if (!rows_is_text(rows)) {
@@ -345,7 +352,7 @@ static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
 		split->values[split->count - 1].size == 0) {
 		split->count--;
 	}
-	if (may_be_cut && (expected != NULL ? split->is_cut : split->count < rows->header_count)) {
+	if (may_be_cut && expected == NULL && split->count < rows->header_count) {
 		return rows_leave_out(rows);
 	}
 	if (expected != NULL) {

@@ -69,7 +69,6 @@ static char *split_unquote(char *from, struct rt_bytes *out)
 
 const char *tr_split_csv(char *text, char separator, struct tr_split *out)
 {
-	out->is_cut = false;
 	out->count = 0;
 	for (bool more = true; more; more = *text++ == separator) {
 		struct rt_bytes cell;
@@ -82,7 +81,6 @@ const char *tr_split_csv(char *text, char separator, struct tr_split *out)
 			text = strchrnul(begin, separator);
 			cell = rt_bytes_of(begin, (size_t)(text - begin));
 		} else if ((text = split_unquote(begin + 1, &cell)) == NULL) {
-			out->is_cut = true;
 			return "a closing quote";
 		}
 		text = split_skip_blanks(text, separator);
@@ -134,12 +132,17 @@ static bool split_take_string(char **at, struct rt_bytes *out)
 	return true;
 }
 
+static bool split_ends_value(char c)
+{
+	return c == ',' || c == '}' || c == ']' || c == ' ' || c == '\t';
+}
+
 /* Reads any other value. Returns false if there is none. */
 static bool split_take_raw(char **cursor, struct rt_bytes *out)
 {
 	char *at = *cursor;
 	bool has_escape;
-	for (size_t depth = 0; *at != '\0' && (depth > 0 || strchr(",}] \t", *at) == NULL);
+	for (size_t depth = 0; *at != '\0' && (depth > 0 || !split_ends_value(*at));
 		at += *at != '\0') {
 		if (*at == '"') {
 			at = split_skip_string(at, &has_escape);

@@ -14,7 +14,7 @@ struct tr_split {
 	struct rt_bytes names[TR_SPLIT_MAX];  /* JSON only */
 	struct rt_bytes values[TR_SPLIT_MAX]; /* without quotes and escapes, and NUL-terminated */
 	bool quoted[TR_SPLIT_MAX];
-	bool is_cut; /* after a failure: the text ends too early */
+	bool is_cut; /* after a failure of JSON: the text ends too early */
 };
 
 /* The text must be NUL-terminated, and have no other NUL. These functions return NULL, or what was

@@ -13,7 +13,9 @@
 #include "runtime/base/assert.h"
 
 #define ROUND_PIECES 4096u
-#define ROUND_BYTES  (4u * 1024u * 1024u)
+#define BATCHED_READ_BYTES \
+	(16u * 1024u) /* of the input's events, which are compared with the response */
+#define ROUND_BYTES (4u * 1024u * 1024u)
 
 /* The consecutive events of one entity that fit into one call. A round has one piece of an entity at
  * most: the expected sequence number of a second one could match events that differ from the first. */
@@ -242,7 +244,7 @@ static struct troupe_call transfer_call(
 }
 
 /* Makes the next call of each piece that is not done. Returns false if there is none. */
-static bool transfer_step(struct tr_transfer *transfer)
+static bool transfer_step(struct tr_transfer *transfer, bool may_batch)
 {
 	struct tr_call_group group;
 	uint8_t request[32];
@@ -251,12 +253,18 @@ static bool transfer_step(struct tr_transfer *transfer)
 	transfer->code = TROUPE_OK;
 	tr_call_group_begin(&group, transfer_hear, transfer);
 	for (uint32_t i = 0; i < transfer->piece_count; i++) {
-		if (transfer->pieces[i].count > 0) {
-			const struct troupe_call call =
-				transfer_call(transfer, &transfer->pieces[i], request);
-			tr_call_group_send(&group, transfer->client, &call, i);
-			any = true;
+		const struct transfer_piece *piece = &transfer->pieces[i];
+		if (piece->count == 0) {
+			continue;
 		}
+		const struct troupe_call call = transfer_call(transfer, piece, request);
+		if (may_batch && call.kind == TROUPE_EVENTS &&
+			piece->rest.size <= BATCHED_READ_BYTES) {
+			tr_call_group_send_read(&group, transfer->client, &call, i);
+		} else {
+			tr_call_group_send(&group, transfer->client, &call, i);
+		}
+		any = true;
 	}
 	tr_call_group_end(&group);
 	return any;
@@ -265,8 +273,14 @@ static bool transfer_step(struct tr_transfer *transfer)
 /* Calls that have timed out are made again as long as others succeed: a slow cluster is no failure. */
 enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 {
-	while (transfer_step(transfer)) {
+	bool may_batch = true;
+	while (transfer_step(transfer, may_batch)) {
 		if (transfer->progressed) {
+			continue;
+		}
+		/* Entities with far larger events than the input's may have overfilled a message. */
+		if (may_batch && transfer_is_reading(&transfer->pieces[transfer->failed])) {
+			may_batch = false;
 			continue;
 		}
 		uint8_t request[32];

@@ -40,6 +40,11 @@ rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct rt_errinfo *i
 					(strcmp(at + 1, "0") == 0 || strcmp(at + 1, "00") == 0)))) {
 		return RT_OK;
 	}
+	uint32_t small; /* A large number with an exponent has lost digits. */
+	if (cmd_cell_whole(text, &small) && small < 1000) {
+		*out = small;
+		return RT_OK;
+	}
 	return value_fail(cell, "a whole number of digits only",
 		strcasestr(text, "E+") != NULL
 			? "a spreadsheet has rounded it, so format the column as text"
