@@ -176,6 +176,9 @@ rt_err cmd_text_file_check(const struct cmd_text_file *source, struct rt_errinfo
 {
 	int code = Z_OK;
 	const char *text = gzerror(source->file, &code);
+	const char *cause = strncmp(text, "<fd:", 4) == 0 ? strchr(text, ' ') : NULL;
+	text = cause != NULL ? cause + 1
+			     : text; /* zlib's name for a stream tells the user nothing. */
 	if (text_file_is_too_large(source)) {
 		return rt_errinfo_set(info, RT_E_TOOLARGE, "the file is larger than 1 GiB");
 	}

@@ -10,6 +10,7 @@ import pty
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from dataclasses import dataclass
 from datetime import datetime, timezone
@@ -22,7 +23,7 @@ from manual import Page  # noqa: E402
 from node import Node, let_the_clock_move, troupe, trouped, until  # noqa: E402
 from people import Person  # noqa: E402
 from postgres import Postgres  # noqa: E402
-from safe import SafeNode  # noqa: E402
+from safe import SafeNode, wire  # noqa: E402
 from troupe import Aggregate, Send, Stored, command, event, process  # noqa: E402
 from troupe.testing import TestNode  # noqa: E402
 
@@ -200,6 +201,24 @@ class Events(Importing):
         self.load([{**printed, "id": self.id + "-copy"}])
         self.assertEqual(*(self.call("state", f"notebook/{id}").answer["state"] for id in (self.id, self.id + "-copy")))
 
+    def test_the_largest_events_are_imported_and_compared(self):
+        events = account(self.id, 1) + [{**each, "metadata": {"note": "m" * 2000}, "tags": ["t" * 64] * 16, "data": {
+            **each["data"], "ref": "x" * 255_900}} for each in account(self.id, 4, first=2)]
+        self.assertEqual(counts(self.load(events[:3])), {"imported": 3})
+        self.assertEqual(counts(self.load(events)), {"imported": 1, "present": 3})
+
+    def test_the_node_checks_an_import_itself(self):
+        def page(*fields, name="AccountOpened", seq=1, time_ms=THEN):
+            return wire.chunk(1, b"".join([wire.number(3, seq), wire.chunk(6, name), wire.number(7, 1),
+                                           wire.number(9, time_ms), *fields]))
+        with wire.TroupeClient(self.node.host, self.node.port) as client:
+            for payload in (b"\xff", page(seq=2), page(time_ms=0), page(name="Unknown"), page(wire.chunk(8, b"\xff")),
+                            page(wire.chunk(11, "t" * 65)), page(wire.chunk(15, "trace")), page(wire.chunk(16, "[]")),
+                            page(name="$Deleted") + page(seq=2), page() + page(seq=3), page() * 2001):
+                self.assertEqual(client.command("account", self.id, "$Import", payload, json=False).code,
+                                 wire.BAD_REQUEST, payload[:50])
+            self.assertEqual(client.command("account", self.id, "$Import", page(), json=False).seq, 1)
+
     def test_a_terminal_shows_a_progress_bar(self):
         ours, theirs = pty.openpty()
         self.addCleanup(os.close, ours)
@@ -246,13 +265,13 @@ class AsSaved(Importing):
 
     def test_what_cannot_be_read_for_sure_is_rejected_with_its_cause(self):
         events = account(self.id, 2, ref="é\\")
-        text, time = as_csv(events), str(THEN + 2000)
+        text, stamp = as_csv(events), str(THEN + 2000)
         for content, said in [
                 (text.encode("cp1252"), "line 3: is not UTF-8"), (text.encode("utf-16-le"), "NUL byte"),
-                (text.replace(time, "1.6E+12"), "a spreadsheet has rounded it"),
+                (text.replace(stamp, "1.6E+12"), "a spreadsheet has rounded it"),
                 (text.replace(self.id, "1.23457E+15"), "rounded by a spreadsheet"),
-                (text.replace(time, "01/02/2020 10:00"), "day and month"),
-                (text.replace(time, "2020-02-01 10:00"), "--time-zone"),
+                (text.replace(stamp, "01/02/2020 10:00"), "day and month"),
+                (text.replace(stamp, "2020-02-01 10:00"), "--time-zone"),
                 (text.replace('"', ""), "line 3: has 8 cells, but the header has 6"),
                 (text.replace('""', '\\"'), 'write a quote inside a cell as ""'),
                 (text.replace("timeMs", "when"), "line 1: timeMs: is missing"),
@@ -263,7 +282,7 @@ class AsSaved(Importing):
                 (gzip.compress(text.encode())[:-9], "unexpected end of file")]:
             with self.subTest(said):
                 self.rejects(content, said)
-        self.rejects(text.replace(time, "2020-10-25 02:30"), "clocks were changed",
+        self.rejects(text.replace(stamp, "2020-10-25 02:30"), "clocks were changed",
                      flags=["--time-zone", "Europe/Berlin"])
         self.assertIn('ignoring the column "sqe"; did you mean seq?', self.load(text.replace("seq", "sqe")).err)
 
@@ -312,7 +331,8 @@ class Recipes(Importing):
                 INSERT INTO mt_events (stream_id, version, type, data, correlation_id) VALUES
                   ('{guid}', 1, 'account_opened', '{{}}', NULL), ('{"0" * 32}', 1, 'tombstone', '{{}}', NULL),
                   ('{guid}', 2, 'transfer_credited',
-                   '{{"TransferId": "t", "From": "x", "Amount": 7, "Balance": 7, "DebitSeq": 3}}', 'c1')""", "mt_events")
+                   '{{"TransferId": "t", "From": "x", "Amount": 7, "Balance": 7, "DebitSeq": 3}}', 'c1')
+                """, "mt_events")
             last = self.events(guid)[1]
             self.assertEqual((last["data"]["transfer_id"], last["data"]["balance"], last["metadata"]),
                              ("t", 7, {"correlation_id": "c1"}))
@@ -394,7 +414,8 @@ class InWorkers(unittest.TestCase):
         note("expired", "expired", "swept")
         old.client.send("swept", Person.leave())
         self.call(old, "keep", "person", "1s", "--carry", "Carry")
-        until(self, lambda: self.call(old, "sweep", "--now") and next(iter(old.client.events(Person, "expired"))).seq > 1)
+        until(self, lambda: self.call(old, "sweep", "--now")
+              and next(iter(old.client.events(Person, "expired"))).seq > 1)
         self.call(old, "keep", "person", "forever")
         note("redacted", "redacted", "expired", "later")
         self.call(old, "redact", "person/redacted", "1", "--set", "text=gone", "--why", "a test")
@@ -446,9 +467,9 @@ class InACluster(cluster.ClusterTest):
 class OnDisk(unittest.TestCase):
     def test_a_history_that_begins_late_survives_a_restart_a_check_and_a_backup(self):
         carried = {**account("ann", 1)[0], "seq": 7, "by": "$retention"}
-        deleted = {**account("bob", 1)[0], "seq": 9, "event": "$Deleted", "time": datetime.now().astimezone().isoformat()}
+        deleted = {**account("bob", 1)[0], "seq": 9, "event": "$Deleted", "timeMs": time.time_ns() // 10**6}
         with Node() as node, tempfile.TemporaryDirectory(prefix="troupe-test-") as directory:
-            run_troupe("import", url=node.url, stdin=as_json([carried, *without([deleted], "timeMs")]))
+            run_troupe("import", url=node.url, stdin=as_json([carried, deleted]))
             self.assertEqual(run_troupe("backup", directory + "/backup", url=node.url).code, DONE)
             node.terminate()
             self.assertEqual(run_troupe("verify", node.data).code, DONE)
@@ -457,7 +478,8 @@ class OnDisk(unittest.TestCase):
                 for each in node.start(), restored:
                     self.assertEqual(run_troupe("send", "account/ann", "Deposit", '{"amount":1}', url=each.url).answer[
                         "seq"], 8)
-                    self.assertEqual([one["seq"] for one in run_troupe("events", "account/ann", url=each.url).lines], [7, 8])
+                    events = run_troupe("events", "account/ann", url=each.url).lines
+                    self.assertEqual([one["seq"] for one in events], [7, 8])
                     self.assertIn("was deleted", run_troupe("state", "account/bob", url=each.url).err)
 
     def test_only_an_admin_imports_and_the_audit_log_notes_it_once(self):

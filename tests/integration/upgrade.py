@@ -97,6 +97,8 @@ class Gate(cluster.ClusterTest):
         subscribe = ("query", "$consumers/cache", "Join", '{"kind": "KIND_PROJECTION", "subscription": true}')
         for words in subscribe, ("outlet", "add", "hook", "--to", "http://nowhere.test/"):
             self.assertIn("troupe cluster upgrade", self.call(*words, code=USAGE).err)
+        line = '{"type": "account", "id": "old", "event": "AccountOpened", "data": {}, "timeMs": 1600000000000}'
+        self.assertIn("troupe cluster upgrade", run_troupe("import", url=self.url, stdin=line).err)
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.14.0", "feature_level": 5}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 5})
         self.wait_for(lambda features: features["off"] == [], lambda: self.features(first))

@@ -131,7 +131,7 @@ SMOKE = ["tests/integration/%s.py" % name for name in """
     cluster_commands https tables find health abuse user_input upgrade terms modules driver calls openapi
     streams""".split()] + ["tests/client/test_codec.py"]
 # Scripts that take a minute start first, so that none of them runs alone at the end.
-LONG = (r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|removing|erasing|importing|pages|"
+LONG = (r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|removing|erasing|pages|"
         r"routing")
 
 

@@ -181,15 +181,16 @@ static enum tr_exit import_read(struct import_run *run)
 		}
 	}
 	tr_rows_free(rows);
-	if (run->lines.number == 0) {
-		tr_diagnostics_notice(&run->report, 0, "is empty");
-	}
 	if (err == RT_E_UNAVAILABLE) {
 		return tr_types_exit(run->types);
 	}
-	return err == RT_OK && tr_lines_check(&run->lines, &run->info) == RT_OK
-		       ? import_end_phase(run)
-		       : import_fail(run);
+	if (err != RT_OK || tr_lines_check(&run->lines, &run->info) != RT_OK) {
+		return import_fail(run);
+	}
+	if (run->lines.number == 0) {
+		tr_diagnostics_notice(&run->report, 0, "is empty");
+	}
+	return import_end_phase(run);
 }
 
 /* Makes one pass over the sorted events. Without a transfer, it only checks their sequence. */
