@@ -341,7 +341,9 @@ static void record_find_causes(struct ps_record *record, const uint8_t *at, cons
 {
 	struct field f;
 	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_TOGETHER) {
-		if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
+		if (f.number == REC_ANSWER && f.wire == PR_WIRE_BYTES) {
+			record->answer = f.bytes;
+		} else if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
 			record->depends_on = f.bytes;
 		} else if (f.number == REC_BY && record_is_text(&f, PS_BY_MAX)) {
 			record->by = f.bytes;

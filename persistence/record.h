@@ -125,7 +125,7 @@ RT_NODISCARD rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *ou
 /* Decodes only term, kind, time_ms, pid and first_seq, for filters. The rest is not examined. */
 RT_NODISCARD rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
 
-/* Decodes all fields except the reply and the timers, for a single pass over a record. The events
+/* Decodes all fields except the refusal and the timers, for a single pass over a record. The events
  * are not validated yet, so iterate over them with ps_record_step. */
 RT_NODISCARD rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
 /* Iterates over events that may not be validated yet. *cursor starts as record->events. Returns 1
