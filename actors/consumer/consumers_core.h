@@ -203,6 +203,7 @@ struct ac_consumer_session {
 	/* `stored` is ahead of the entry's position, by deliveries that this outlet's node has not
 	 * committed yet. */
 	bool provisional;
+	uint64_t uncommitted; /* events of the provisional deliveries */
 };
 
 /* The operations in which process managers and projections differ. */

@@ -43,6 +43,7 @@ static void projection_rewind(struct ac_consumer *consumer)
 		session->voided = session->ticket != 0;
 		session->verify = true;
 		session->provisional = false;
+		session->uncommitted = 0;
 	}
 	for (uint32_t i = 0;
 		!consumer->projection.starting && i < ac_consumer_shard_count(consumer); i++) {
@@ -496,7 +497,7 @@ static void projection_committed(
 {
 	struct ac_consumer *consumer = session->consumer;
 	const bool delivered = session->flight_count > 0 || session->provisional;
-	consumer->done += session->flight_count;
+	session->uncommitted += session->flight_count;
 	consumer->parked = result->parked;
 	consumer->projection.starting = false;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
@@ -505,7 +506,6 @@ static void projection_committed(
 			projection_store(consumer, i, shard->to, shard->to_mark);
 		}
 	}
-	session->failures = 0;
 	consumer->projection.moved_ms = ac_consumers_now_ms(consumer->host);
 	if (ac_consumer_is_outlet(consumer)) {
 		projection_keep_owner(session);
@@ -513,6 +513,9 @@ static void projection_committed(
 		session->verify = session->verify || session->provisional;
 	}
 	if (!session->provisional) {
+		consumer->done += session->uncommitted;
+		session->uncommitted = 0;
+		session->failures = 0;
 		ac_subscription_note_position(consumer, delivered);
 	}
 }

@@ -12,6 +12,9 @@
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
+/* Earlier versions repeat a nonce, which Kafka 4 reports as a wrong password. */
+#define SCRAM_VERSION_MIN 0x02060100
+
 struct kafka_setting {
 	const char *name, *value;
 };
@@ -20,11 +23,13 @@ struct kafka_setting {
 static const struct kafka_setting producer_settings[] = {
 	/* Bounds how long readers wait for the transaction of an outlet that has no node left. */
 	{"transaction.timeout.ms", "30000"},
+	/* Bounds the calls for transactions that outlast their own timeout if a broker hangs. */
+	{"socket.timeout.ms", "10000"},
 	/* The partitioner of Java's producer, so that topics with the same keys can be joined. */
-	{"partitioner", "murmur2_random"}, {"delivery.report.only.error", "true"},
-	{"queue.buffering.max.kbytes", "32768"},
-	/* A transaction that begins right after a commit must usually be retried once. */
-	{"retry.backoff.ms", "5"}, {NULL, NULL}};
+	{"partitioner", "murmur2_random"}, {"queue.buffering.max.kbytes", "32768"},
+	/* A transaction that begins right after a commit is refused until the broker has written
+	 * that commit's markers. The default would add 100 ms to each transaction. */
+	{"retry.backoff.ms", "2"}, {NULL, NULL}};
 static const struct kafka_setting consumer_settings[] = {{"enable.auto.commit", "false"},
 	/* Makes the broker finish a pending transaction before it returns the group's offset. */
 	{"isolation.level", "read_committed"}, {NULL, NULL}};
@@ -54,9 +59,26 @@ static void kafka_on_log(
 	const char *after_thread = strncmp(text, "[thrd:", 6) == 0 ? strstr(text, "]: ") : NULL;
 	text = after_thread != NULL ? after_thread + 3 : text;
 	rt_log(RT_LOG_DEBUG, "outlet", "%s: %s: %s", access->id, facility, text);
-	if (level <= LOG_ERR && strcmp(facility, "FAIL") == 0) {
-		kafka_note_error(access, text, false);
+	if (level > LOG_INFO || strcmp(facility, "FAIL") != 0) {
+		return;
 	}
+	char explained[TD_SINK_ERROR_BYTES];
+	if (td_kafka.version() < SCRAM_VERSION_MIN &&
+		strstr(text, "invalid credentials with SASL mechanism SCRAM") != NULL) {
+		snprintf(explained, sizeof(explained),
+			"%s; Kafka 4 also rejects the right password, unless librdkafka is 2.6.1 "
+			"or "
+			"later, and this node has %s",
+			text, td_kafka.version_str());
+		text = explained;
+	} else if (strstr(text, ": Disconnected") != NULL) {
+		snprintf(explained, sizeof(explained),
+			"%s; if that happens at every attempt, the broker may expect TLS "
+			"(kafka+ssl://) or a SASL login",
+			text);
+		text = explained;
+	}
+	kafka_note_error(access, text, false);
 }
 
 static int kafka_on_socket(int family, int type, int protocol, void *arg)
@@ -151,10 +173,11 @@ static rt_err kafka_set_secrets(rd_kafka_conf_t *conf, struct td_kafka_access *a
 {
 	static const char *const protocols[2][2] = {
 		{"plaintext", "sasl_plaintext"}, {"ssl", "sasl_ssl"}};
-	bool sasl = false;
+	bool sasl = false, has_mechanism = false;
 	for (uint32_t i = 0; secrets != NULL && i < secrets->kafka_count; i++) {
 		const struct td_kafka_property *property = &secrets->kafka[i];
 		sasl = sasl || strncmp(property->name, "sasl.", strlen("sasl.")) == 0;
+		has_mechanism = has_mechanism || strstr(property->name, "sasl.mechanism") != NULL;
 		if (kafka_set(conf, property->name, property->value, NULL) != RT_OK) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"--effects-secrets, line %u: librdkafka does not know this "
@@ -163,12 +186,19 @@ static rt_err kafka_set_secrets(rd_kafka_conf_t *conf, struct td_kafka_access *a
 				property->line);
 		}
 	}
+	if (sasl && !has_mechanism) { /* librdkafka would try Kerberos. */
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--effects-secrets has a SASL login without a mechanism; add a line such "
+			"as "
+			"kafka = sasl.mechanism=PLAIN");
+	}
 	access->sends_plain_password = sasl && !access->url.tls;
 	return kafka_set(conf, "security.protocol", protocols[access->url.tls][sasl], info);
 }
 
+/* `own` are the settings of this kind of client, which the secrets may override. */
 static rt_err kafka_configure(rd_kafka_conf_t *conf, struct td_kafka_access *access,
-	const struct td_secrets *secrets, bool produces, struct rt_errinfo *info)
+	const struct td_secrets *secrets, const struct kafka_setting *own, struct rt_errinfo *info)
 {
 	td_kafka.conf_set_opaque(conf, access);
 	td_kafka.conf_set_log_cb(conf, kafka_on_log);
@@ -176,37 +206,53 @@ static rt_err kafka_configure(rd_kafka_conf_t *conf, struct td_kafka_access *acc
 	td_kafka.conf_set_connect_cb(conf, kafka_on_connect);
 	RT_TRY(kafka_set_brokers(conf, access, info));
 	RT_TRY(kafka_set_all(conf, shared_settings, info));
-	RT_TRY(kafka_set_all(conf, produces ? producer_settings : consumer_settings, info));
-	RT_TRY(kafka_set(conf, produces ? "transactional.id" : "group.id", access->id, info));
+	RT_TRY(kafka_set_all(conf, own, info));
 	if (access->url.tls && access->authorities != NULL) {
 		RT_TRY(kafka_set(conf, "ssl.ca.location", access->authorities, info));
 	}
 	return kafka_set_secrets(conf, access, secrets, info);
 }
 
-rt_err td_kafka_client_new(struct td_kafka_access *access, const struct td_secrets *secrets,
-	void (*on_failed_record)(rd_kafka_t *, const rd_kafka_message_t *, void *),
+/* Takes ownership of `conf`. `err` is the result of filling it. */
+static rt_err kafka_create(rd_kafka_type_t type, rd_kafka_conf_t *conf, rt_err err,
 	rd_kafka_t **out, struct rt_errinfo *info)
 {
-	const bool produces = on_failed_record != NULL;
 	char why[256];
-	RT_TRY(td_kafka_load(info));
-	rd_kafka_conf_t *conf = RT_MUST(td_kafka.conf_new());
-	if (produces) {
-		td_kafka.conf_set_dr_msg_cb(conf, on_failed_record);
-	}
-	rt_err err = kafka_configure(conf, access, secrets, produces, info);
-	if (err == RT_OK) {
-		*out = td_kafka.new(
-			produces ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, why, sizeof(why));
-		err = *out != NULL ? RT_OK
-				   : rt_errinfo_set(
-					     info, RT_E_INVAL, "cannot create the client: %s", why);
+	if (err == RT_OK && (*out = td_kafka.new(type, conf, why, sizeof(why))) == NULL) {
+		err = rt_errinfo_set(info, RT_E_INVAL, "cannot create the client: %s", why);
 	}
 	if (err != RT_OK) {
 		td_kafka.conf_destroy(conf);
 	}
 	return err;
+}
+
+rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
+	const struct td_secrets *secrets, size_t batch_bytes,
+	void (*on_delivery)(rd_kafka_t *, const rd_kafka_message_t *, void *), rd_kafka_t **out,
+	struct rt_errinfo *info)
+{
+	char batch[24];
+	snprintf(batch, sizeof(batch), "%zu", batch_bytes);
+	const struct kafka_setting last[] = {{"transactional.id", access->id},
+		{batch_bytes > 0 ? "batch.size" : NULL, batch}, {NULL, NULL}};
+	RT_TRY(td_kafka_load(info));
+	rd_kafka_conf_t *conf = RT_MUST(td_kafka.conf_new());
+	td_kafka.conf_set_dr_msg_cb(conf, on_delivery);
+	rt_err err = kafka_configure(conf, access, secrets, producer_settings, info);
+	err = err != RT_OK ? err : kafka_set_all(conf, last, info);
+	return kafka_create(RD_KAFKA_PRODUCER, conf, err, out, info);
+}
+
+rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
+	const struct td_secrets *secrets, const char *group, rd_kafka_t **out,
+	struct rt_errinfo *info)
+{
+	RT_TRY(td_kafka_load(info));
+	rd_kafka_conf_t *conf = RT_MUST(td_kafka.conf_new());
+	rt_err err = kafka_configure(conf, access, secrets, consumer_settings, info);
+	err = err != RT_OK ? err : kafka_set(conf, "group.id", group, info);
+	return kafka_create(RD_KAFKA_CONSUMER, conf, err, out, info);
 }
 
 /* ---- life ---- */

@@ -17,7 +17,7 @@
 /* What the clients of one outlet share. It must outlive them. */
 struct td_kafka_access {
 	struct ac_outlet_url url;
-	char id[96]; /* the transactional.id, and the name of the consumer group */
+	char id[96]; /* the transactional.id, and the name of the first consumer group */
 	const struct td_allowlist *allow;
 	const char *authorities;
 	_Atomic bool sends_plain_password; /* SASL without TLS */
@@ -30,13 +30,17 @@ struct td_kafka_access {
 void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options);
 void td_kafka_access_done(struct td_kafka_access *access);
 
-/* Creates the transactional producer or, if `on_failed_record` is NULL, a consumer of the outlet's
- * group. `on_failed_record` is librdkafka's dr_msg_cb, and gets `access` as its last argument.
- * `secrets` may be NULL. Returns RT_E_INVAL if a broker is not allowed, or a setting is invalid. */
-RT_NODISCARD rt_err td_kafka_client_new(struct td_kafka_access *access,
-	const struct td_secrets *secrets,
-	void (*on_failed_record)(rd_kafka_t *, const rd_kafka_message_t *, void *),
-	rd_kafka_t **out, struct rt_errinfo *info);
+/* Creates the transactional producer. `on_delivery` is librdkafka's dr_msg_cb, and gets `access` as
+ * its last argument. `batch_bytes` overrides batch.size unless it is 0. `secrets` may be NULL.
+ * Returns RT_E_INVAL if a broker is not allowed, or a setting is invalid. */
+RT_NODISCARD rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
+	const struct td_secrets *secrets, size_t batch_bytes,
+	void (*on_delivery)(rd_kafka_t *, const rd_kafka_message_t *, void *), rd_kafka_t **out,
+	struct rt_errinfo *info);
+/* Creates a consumer that can read the offsets of `group`. It fails like the producer. */
+RT_NODISCARD rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
+	const struct td_secrets *secrets, const char *group, rd_kafka_t **out,
+	struct rt_errinfo *info);
 
 /* Copies the last error of a connection, or "". librdkafka's own calls mostly report a timeout, and
  * this is its cause. */

@@ -14,12 +14,13 @@
 /* clang-format off */
 #define TD_KAFKA_FUNCTIONS(X) \
 	X(version) X(version_str) X(err2str) X(error_code) X(error_string) X(error_destroy) \
+	X(error_is_retriable) X(consumer_poll) X(message_destroy) \
 	X(conf_new) X(conf_destroy) X(conf_set) X(conf_set_opaque) X(conf_set_log_cb) \
 	X(conf_set_dr_msg_cb) X(conf_set_socket_cb) X(conf_set_connect_cb) \
 	X(new) X(destroy_flags) X(opaque) X(poll) X(flush) X(purge) X(produceva) \
 	X(topic_new) X(topic_destroy) X(metadata) X(metadata_destroy) X(committed) \
 	X(topic_partition_list_new) X(topic_partition_list_add) X(topic_partition_list_destroy) \
-	X(consumer_group_metadata) X(consumer_group_metadata_destroy) \
+	X(consumer_group_metadata_new) X(consumer_group_metadata_destroy) \
 	X(init_transactions) X(begin_transaction) X(send_offsets_to_transaction) \
 	X(commit_transaction) X(abort_transaction)
 /* clang-format on */

@@ -11,6 +11,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
+#include "sharding/shard.h"
 
 #define SLICE_MS       100    /* between looks at `cancelled`, in the calls that can be resumed */
 #define WAIT_MS        15000u /* for all slices of such a call */
@@ -18,16 +19,27 @@
 #define ABORT_MS       1000
 #define TRANSACTION_MS 250u /* while catching up, a transaction takes deliveries for so long */
 #define CAREFUL_MS     30000u
-#define FIXED_FIELDS   6u /* of a record, beside the headers of its attributes */
+/* A broker stores 4,096 bytes with an offset, so a position is split over several consumer groups. */
+#define GROUP_SHARDS   128u
+#define GROUP_TEXT     112u
+#define BATCH_BYTES    1000000u /* librdkafka's default for batch.size */
+#define RECORD_BYTES   100u     /* about what a key and the headers add to a value */
+#define FIXED_FIELDS   6u       /* of a record, beside the headers of its attributes */
 
 /* ---- errors ---- */
 
-static rt_err producer_fail(struct td_kafka_producer *producer, const char *step, const char *why,
-	struct rt_errinfo *info)
+/* A timeout says nothing about its cause, so the last error of a connection replaces it. */
+static rt_err producer_fail(struct td_kafka_producer *producer, const char *step,
+	rd_kafka_resp_err_t code, const char *why, struct rt_errinfo *info)
 {
 	char cause[TD_SINK_ERROR_BYTES];
-	td_kafka_last_error(&producer->access, cause);
-	return rt_errinfo_set(info, RT_E_IO, "cannot %s: %s", step, cause[0] != '\0' ? cause : why);
+	if (code == RD_KAFKA_RESP_ERR__TIMED_OUT || code == RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE ||
+		code == RD_KAFKA_RESP_ERR__TRANSPORT || code == RD_KAFKA_RESP_ERR__WAIT_COORD ||
+		code == RD_KAFKA_RESP_ERR__QUEUE_FULL) {
+		td_kafka_last_error(&producer->access, cause);
+		why = cause[0] != '\0' ? cause : "the brokers do not respond";
+	}
+	return rt_errinfo_set(info, RT_E_IO, "cannot %s: %s", step, why);
 }
 
 static rt_err producer_check_code(struct td_kafka_producer *producer, const char *step,
@@ -35,7 +47,7 @@ static rt_err producer_check_code(struct td_kafka_producer *producer, const char
 {
 	return code == RD_KAFKA_RESP_ERR_NO_ERROR
 		       ? RT_OK
-		       : producer_fail(producer, step, td_kafka.err2str(code), info);
+		       : producer_fail(producer, step, code, td_kafka.err2str(code), info);
 }
 
 /* Frees `error`, which is NULL after a success. */
@@ -45,7 +57,8 @@ static rt_err producer_check(struct td_kafka_producer *producer, const char *ste
 	if (error == NULL) {
 		return RT_OK;
 	}
-	rt_err err = producer_fail(producer, step, td_kafka.error_string(error), info);
+	rt_err err = producer_fail(
+		producer, step, td_kafka.error_code(error), td_kafka.error_string(error), info);
 	td_kafka.error_destroy(error);
 	return err;
 }
@@ -58,23 +71,151 @@ static bool producer_may_wait(const struct td_kafka_producer *producer, uint64_t
 static void producer_note_rejection(
 	struct td_kafka_producer *producer, rd_kafka_resp_err_t err, uint32_t number, size_t size)
 {
-	if ((err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE ||
-		    err == RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE ||
-		    err == RD_KAFKA_RESP_ERR_INVALID_RECORD) &&
-		(producer->rejected.number == 0 || size > producer->rejected.size)) {
-		producer->rejected.err = err;
-		producer->rejected.number = number;
-		producer->rejected.size = size;
+	struct td_kafka_rejected *rejected = &producer->rejected;
+	if (err != RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE &&
+		err != RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE &&
+		err != RD_KAFKA_RESP_ERR_INVALID_RECORD) {
+		return;
+	}
+	rejected->total_bytes += size + RECORD_BYTES;
+	if (rejected->count++ == 0 || size > rejected->size) {
+		rejected->err = err;
+		rejected->number = number;
+		rejected->size = size;
 	}
 }
 
-/* A broker rejects a whole batch of records. Its largest one is then retried alone. */
-static void producer_on_failed_record(
-	rd_kafka_t *client, const rd_kafka_message_t *record, void *arg)
+/* Successes are reported too: that wakes a flush at once, and it frees each record on the thread
+ * that allocated it. */
+static void producer_on_delivery(rd_kafka_t *client, const rd_kafka_message_t *record, void *arg)
 {
 	(void)client;
 	producer_note_rejection(RT_CONTAINER(arg, struct td_kafka_producer, access), record->err,
 		(uint32_t)(uintptr_t)record->_private, record->len);
+}
+
+/* ---- the position in Kafka ---- */
+
+struct producer_position {
+	uint32_t count;
+	uint64_t offsets[SH_SHARDS_MAX];
+	uint32_t marks[SH_SHARDS_MAX];
+};
+
+static rt_err producer_parse_position(const struct td_sink_job *job, const char *text,
+	struct producer_position *out, struct rt_errinfo *info)
+{
+	out->count = (uint32_t)job->delivery->n_shards;
+	return job->delivery->n_shards <= SH_SHARDS_MAX &&
+			       pr_position_parse_marked(text, out->offsets, out->marks, out->count)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_PROTO, "the delivery has an invalid position");
+}
+
+/* Names the consumer group that keeps the shards from `first` on, and returns how many it keeps. */
+static uint32_t producer_group(const struct td_kafka_producer *producer,
+	const struct producer_position *position, uint32_t first, char name[GROUP_TEXT])
+{
+	snprintf(name, GROUP_TEXT, first == 0 ? "%s" : "%s.%u", producer->access.id, first);
+	return position->count - first < GROUP_SHARDS ? position->count - first : GROUP_SHARDS;
+}
+
+/* Returns the one offset that carries a position: that of the topic's partition 0. */
+static rd_kafka_topic_partition_list_t *producer_offsets_new(
+	const struct td_kafka_producer *producer)
+{
+	rd_kafka_topic_partition_list_t *list = RT_MUST(td_kafka.topic_partition_list_new(1));
+	(void)td_kafka.topic_partition_list_add(list, producer->access.url.topic, 0);
+	return list;
+}
+
+/* Sets `out` to the malloc'd text that the group has committed last, or to "" if Kafka has none. */
+static rt_err producer_read_group(struct td_kafka_producer *producer,
+	const struct td_secrets *secrets, const char *group, char **out, struct rt_errinfo *info)
+{
+	rd_kafka_t *consumer = NULL;
+	RT_TRY(td_kafka_client_new_consumer(&producer->access, secrets, group, &consumer, info));
+	rd_kafka_topic_partition_list_t *list = producer_offsets_new(producer);
+	const rd_kafka_topic_partition_t *found = &list->elems[0];
+	rd_kafka_resp_err_t code = td_kafka.committed(consumer, list, CALL_MS);
+	code = code != RD_KAFKA_RESP_ERR_NO_ERROR ? code : found->err;
+	/* If an ACL denies the group, the call times out, and only a poll returns the cause. */
+	rd_kafka_message_t *cause =
+		code != RD_KAFKA_RESP_ERR_NO_ERROR ? td_kafka.consumer_poll(consumer, 0) : NULL;
+	if (cause != NULL) {
+		code = cause->err != RD_KAFKA_RESP_ERR_NO_ERROR ? cause->err : code;
+		td_kafka.message_destroy(cause);
+	}
+	if (code == RD_KAFKA_RESP_ERR_NO_ERROR) {
+		*out = RT_MUST(strndup(cmd_text_field(found->metadata), found->metadata_size));
+	}
+	td_kafka.topic_partition_list_destroy(list);
+	td_kafka.destroy_flags(consumer, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
+	return producer_check_code(producer, "read the outlet's position", code, info);
+}
+
+/* The cluster's position is ahead of Kafka's where it has passed events that were not to be
+ * published, or if Kafka has expired the offset. Kafka's is ahead if the cluster has not saved the
+ * last transactions. So each shard continues from the later of the two. */
+static rt_err producer_load_position(struct td_kafka_producer *producer, struct td_sink_job *job,
+	const struct td_secrets *secrets, struct rt_errinfo *info)
+{
+	struct producer_position position;
+	RT_TRY(producer_parse_position(job, job->delivery->from, &position, info));
+	for (uint32_t first = 0; first < position.count; first += GROUP_SHARDS) {
+		char group[GROUP_TEXT], *text = NULL;
+		uint64_t offsets[GROUP_SHARDS] = {0};
+		uint32_t marks[GROUP_SHARDS] = {0};
+		const uint32_t count = producer_group(producer, &position, first, group);
+		RT_TRY(producer_read_group(producer, secrets, group, &text, info));
+		const bool valid = text == NULL || text[0] == '\0' ||
+				   pr_position_parse_marked(text, offsets, marks, count);
+		free(text);
+		if (!valid) {
+			return rt_errinfo_set(info, RT_E_PROTO,
+				"another program has changed the offset of the consumer group %s; "
+				"delete that group",
+				group);
+		}
+		for (uint32_t i = 0; i < count; i++) {
+			if (offsets[i] > position.offsets[first + i]) {
+				position.offsets[first + i] = offsets[i];
+				position.marks[first + i] = marks[i];
+				job->status = TROUPE__CONSUMERS__STATUS__STATUS_STALE;
+			}
+		}
+	}
+	producer->position = RT_MUST(malloc(PR_POSITION_MAX(position.count)));
+	pr_position_print_marked(
+		position.offsets, position.marks, position.count, producer->position);
+	return RT_OK;
+}
+
+/* Adds the position after the delivery to the open transaction. */
+static rt_err producer_store_position(
+	struct td_kafka_producer *producer, const struct td_sink_job *job, struct rt_errinfo *info)
+{
+	struct producer_position position;
+	RT_TRY(producer_parse_position(job, job->delivery->to, &position, info));
+	for (uint32_t first = 0; first < position.count; first += GROUP_SHARDS) {
+		char name[GROUP_TEXT], text[PR_POSITION_MAX(GROUP_SHARDS)];
+		pr_position_print_marked(position.offsets + first, position.marks + first,
+			producer_group(producer, &position, first, name), text);
+		rd_kafka_consumer_group_metadata_t *group =
+			RT_MUST(td_kafka.consumer_group_metadata_new(name));
+		rd_kafka_topic_partition_list_t *list = producer_offsets_new(producer);
+		rd_kafka_topic_partition_t *offset = &list->elems[0];
+		offset->offset = 0;
+		offset->metadata = text;
+		offset->metadata_size = strlen(text);
+		rd_kafka_error_t *error = td_kafka.send_offsets_to_transaction(
+			producer->client, list, group, CALL_MS);
+		offset->metadata = NULL; /* The list would free it. */
+		td_kafka.topic_partition_list_destroy(list);
+		td_kafka.consumer_group_metadata_destroy(group);
+		RT_TRY(producer_check(producer, "store the outlet's position", error, info));
+	}
+	return RT_OK;
 }
 
 /* ---- connecting ---- */
@@ -85,9 +226,6 @@ static void producer_disconnect(struct td_kafka_producer *producer)
 		/* Otherwise readers wait until the next producer or the broker's timeout aborts it. */
 		(void)producer_check(
 			producer, "", td_kafka.abort_transaction(producer->client, ABORT_MS), NULL);
-	}
-	if (producer->group != NULL) {
-		td_kafka.consumer_group_metadata_destroy(producer->group);
 	}
 	if (producer->client != NULL) {
 		(void)td_kafka.purge(
@@ -101,7 +239,6 @@ static void producer_disconnect(struct td_kafka_producer *producer)
 	free(producer->position);
 	producer->client = NULL;
 	producer->topic = NULL;
-	producer->group = NULL;
 	producer->position = NULL;
 	producer->began_ms = 0;
 }
@@ -112,8 +249,7 @@ static rt_err producer_fence(struct td_kafka_producer *producer, struct rt_errin
 	const uint64_t since_ms = rt_clock_now_ms();
 	rd_kafka_error_t *error;
 	while ((error = td_kafka.init_transactions(producer->client, SLICE_MS)) != NULL &&
-		td_kafka.error_code(error) == RD_KAFKA_RESP_ERR__TIMED_OUT &&
-		producer_may_wait(producer, since_ms)) {
+		td_kafka.error_is_retriable(error) && producer_may_wait(producer, since_ms)) {
 		td_kafka.error_destroy(error);
 	}
 	return producer_check(producer, "start transactions", error, info);
@@ -137,80 +273,17 @@ static rt_err producer_find_topic(struct td_kafka_producer *producer, struct rt_
 	return producer_check_code(producer, "use the topic", code, info);
 }
 
-/* Returns the one offset that carries the position: that of the topic's partition 0. */
-static rd_kafka_topic_partition_list_t *producer_offsets_new(
-	const struct td_kafka_producer *producer)
-{
-	rd_kafka_topic_partition_list_t *list = RT_MUST(td_kafka.topic_partition_list_new(1));
-	(void)td_kafka.topic_partition_list_add(list, producer->access.url.topic, 0);
-	return list;
-}
-
-/* Sets producer->position to the last committed position, or to "" if Kafka has none. */
-static rt_err producer_read_position(struct td_kafka_producer *producer,
-	const struct td_secrets *secrets, struct rt_errinfo *info)
-{
-	rd_kafka_t *consumer = NULL;
-	RT_TRY(td_kafka_client_new(&producer->access, secrets, NULL, &consumer, info));
-	rd_kafka_topic_partition_list_t *list = producer_offsets_new(producer);
-	const rd_kafka_topic_partition_t *found = &list->elems[0];
-	rd_kafka_resp_err_t code = td_kafka.committed(consumer, list, CALL_MS);
-	code = code != RD_KAFKA_RESP_ERR_NO_ERROR ? code : found->err;
-	if (code == RD_KAFKA_RESP_ERR_NO_ERROR) {
-		producer->position =
-			RT_MUST(strndup(cmd_text_field(found->metadata), found->metadata_size));
-		producer->group = RT_MUST(td_kafka.consumer_group_metadata(consumer));
-	}
-	td_kafka.topic_partition_list_destroy(list);
-	td_kafka.destroy_flags(consumer, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
-	return producer_check_code(producer, "read the outlet's position", code, info);
-}
-
-/* The cluster's position is ahead of Kafka's where it has passed events that were not to be
- * published, or if Kafka has expired the offset. Kafka's is ahead if the cluster has not saved the
- * last transactions. So each shard continues from the later of the two. */
-static rt_err producer_merge_position(
-	struct td_kafka_producer *producer, struct td_sink_job *job, struct rt_errinfo *info)
-{
-	const uint32_t count = (uint32_t)job->delivery->n_shards;
-	uint64_t *offsets = RT_MUST(calloc(2 * (size_t)count + 1, sizeof(*offsets)));
-	uint32_t *marks = RT_MUST(calloc(2 * (size_t)count + 1, sizeof(*marks)));
-	bool valid =
-		pr_position_parse_marked(job->delivery->from, offsets, marks, count) &&
-		(producer->position[0] == '\0' || pr_position_parse_marked(producer->position,
-							  offsets + count, marks + count, count));
-	for (uint32_t i = 0; valid && i < count; i++) {
-		if (offsets[count + i] > offsets[i]) {
-			offsets[i] = offsets[count + i];
-			marks[i] = marks[count + i];
-			job->status = TROUPE__CONSUMERS__STATUS__STATUS_STALE;
-		}
-	}
-	free(producer->position);
-	producer->position = RT_MUST(malloc(PR_POSITION_MAX(count)));
-	pr_position_print_marked(offsets, marks, count, producer->position);
-	free(marks);
-	free(offsets);
-	return valid ? RT_OK
-		     : rt_errinfo_set(info, RT_E_PROTO,
-			       "the offset of the consumer group %s was changed by another "
-			       "program; "
-			       "delete that group",
-			       producer->access.id);
-}
-
 static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sink_job *job,
 	const struct td_secrets *secrets, struct rt_errinfo *info)
 {
 	producer_disconnect(producer);
 	td_kafka_clear_error(&producer->access);
-	RT_TRY(td_kafka_client_new(
-		&producer->access, secrets, producer_on_failed_record, &producer->client, info));
+	RT_TRY(td_kafka_client_new_producer(&producer->access, secrets, producer->batch_bytes,
+		producer_on_delivery, &producer->client, info));
 	RT_TRY(producer_fence(producer, info));
 	td_kafka_clear_error(&producer->access);
 	RT_TRY(producer_find_topic(producer, info));
-	RT_TRY(producer_read_position(producer, secrets, info));
-	return producer_merge_position(producer, job, info);
+	return producer_load_position(producer, job, secrets, info);
 }
 
 /* ---- transactions ---- */
@@ -268,19 +341,8 @@ static rt_err producer_send(struct td_kafka_producer *producer, const struct td_
 	return producer_check(producer, "send a record", error, info);
 }
 
-static rt_err producer_commit(
-	struct td_kafka_producer *producer, const char *position, struct rt_errinfo *info)
+static rt_err producer_commit(struct td_kafka_producer *producer, struct rt_errinfo *info)
 {
-	rd_kafka_topic_partition_list_t *list = producer_offsets_new(producer);
-	rd_kafka_topic_partition_t *offset = &list->elems[0];
-	offset->offset = 0;
-	offset->metadata = (void *)(uintptr_t)position;
-	offset->metadata_size = strlen(position);
-	rd_kafka_error_t *error = td_kafka.send_offsets_to_transaction(
-		producer->client, list, producer->group, CALL_MS);
-	offset->metadata = NULL; /* The list would free it. */
-	td_kafka.topic_partition_list_destroy(list);
-	RT_TRY(producer_check(producer, "store the outlet's position", error, info));
 	const uint64_t since_ms = rt_clock_now_ms();
 	rd_kafka_resp_err_t code;
 	do {
@@ -302,37 +364,58 @@ static rt_err producer_publish(
 			td_kafka.begin_transaction(producer->client), info));
 		producer->began_ms = rt_clock_now_ms();
 	}
-	for (uint32_t i = 0; i < job->count; i++) {
-		RT_TRY(producer_send(producer, &job->events[i], info));
-	}
 	const uint64_t now_ms = rt_clock_now_ms();
 	job->provisional = producer->began_ms != 0 && job->delivery->more &&
 			   now_ms < producer->began_ms + TRANSACTION_MS &&
 			   now_ms >= producer->careful_until_ms;
-	if (producer->began_ms != 0 && !job->provisional) {
-		RT_TRY(producer_commit(producer, job->delivery->to, info));
+	const bool commits = producer->began_ms != 0 && !job->provisional;
+	/* The position goes first. While the broker still ends the last transaction, librdkafka
+	 * retries a position after retry.backoff.ms, but a record only after 20 ms. */
+	if (commits) {
+		RT_TRY(producer_store_position(producer, job, info));
 	}
+	for (uint32_t i = 0; i < job->count; i++) {
+		RT_TRY(producer_send(producer, &job->events[i], info));
+	}
+	if (commits) {
+		RT_TRY(producer_commit(producer, info));
+	}
+	(void)td_kafka.poll(producer->client, 0);
 	free(producer->position);
 	producer->position = RT_MUST(strdup(job->delivery->to));
 	return RT_OK;
 }
 
+/* A broker applies its limit to a whole batch, and librdkafka does not split a batch that was
+ * rejected. So the batches shrink until they pass, or until a record that is alone is rejected. */
 static void producer_report_failure(
 	struct td_kafka_producer *producer, struct td_sink_job *job, const char *error)
 {
+	const struct td_kafka_rejected *rejected = &producer->rejected;
+	const size_t batch_bytes = producer->batch_bytes > 0 ? producer->batch_bytes : BATCH_BYTES;
 	producer_disconnect(producer); /* This collects the last failed records. */
 	job->status = TROUPE__CONSUMERS__STATUS__STATUS_FAILED;
-	job->failed_event = producer->rejected.number;
-	if (job->failed_event == 0) {
+	if (rejected->count == 0) {
 		snprintf(job->error, sizeof(job->error), "%s", error);
-		return;
+	} else if (rejected->count > 1 && rejected->size < batch_bytes &&
+		   rejected->err != RD_KAFKA_RESP_ERR_INVALID_RECORD) {
+		producer->batch_bytes = (rejected->total_bytes < batch_bytes ? rejected->total_bytes
+									     : batch_bytes) /
+						2 +
+					1;
+		snprintf(job->error, sizeof(job->error),
+			"a batch of records exceeds the topic's max.message.bytes; retrying with a "
+			"batch.size of %zu",
+			producer->batch_bytes);
+	} else {
+		job->failed_event = rejected->number;
+		producer->careful_until_ms = rt_clock_now_ms() + CAREFUL_MS;
+		snprintf(job->error, sizeof(job->error),
+			"Kafka rejects the record, whose data has %zu bytes (%s); the limits are "
+			"the "
+			"topic's max.message.bytes and the outlet's message.max.bytes",
+			rejected->size, td_kafka.err2str(rejected->err));
 	}
-	producer->careful_until_ms = rt_clock_now_ms() + CAREFUL_MS;
-	snprintf(job->error, sizeof(job->error),
-		"Kafka rejects the record, whose data has %zu bytes, or its batch (%s); the "
-		"topic's max.message.bytes must be at least the outlet's message.max.bytes and "
-		"batch.size",
-		producer->rejected.size, td_kafka.err2str(producer->rejected.err));
 }
 
 void td_kafka_producer_run(struct td_kafka_producer *producer, struct td_sink_job *job,
@@ -345,7 +428,7 @@ void td_kafka_producer_run(struct td_kafka_producer *producer, struct td_sink_jo
 	if (producer->client == NULL || strcmp(producer->position, job->delivery->from) != 0) {
 		err = producer_connect(producer, job, secrets, &info);
 	}
-	producer->rejected.number = 0;
+	producer->rejected = (struct td_kafka_rejected){0};
 	if (err == RT_OK && job->status == TROUPE__CONSUMERS__STATUS__STATUS_STALE) {
 		job->position = RT_MUST(strdup(producer->position));
 	} else if (err != RT_OK || producer_publish(producer, job, &info) != RT_OK) {

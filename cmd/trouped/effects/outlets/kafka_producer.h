@@ -22,16 +22,19 @@ struct td_kafka_producer {
 
 	rd_kafka_t *client; /* NULL while it is not connected */
 	rd_kafka_topic_t *topic;
-	rd_kafka_consumer_group_metadata_t *group;
 	char *position;    /* where the next delivery must begin */
 	uint64_t began_ms; /* when the open transaction began; 0 if none is open */
 	/* Until this time each delivery has its own transaction, so that a record which the broker
 	 * rejects can be traced to its event. */
 	uint64_t careful_until_ms;
+	/* 0, or a smaller batch.size after the broker has rejected a batch as too large. */
+	size_t batch_bytes;
 
-	/* The largest record of the transaction that was rejected for its size or content. */
-	struct {
-		rd_kafka_resp_err_t err;
+	/* The records of the job that were rejected for their size or content. */
+	struct td_kafka_rejected {
+		uint32_t count;
+		size_t total_bytes;
+		rd_kafka_resp_err_t err; /* of the largest one, like the next two */
 		uint32_t number;
 		size_t size;
 	} rejected;
