@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk interop-metrics
+interop: sdk interop-metrics interop-kafka
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -21,6 +21,7 @@ interop: sdk interop-metrics
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
 	$(Q)python3 tests/interop/express.py
+	$(Q)$(PYTHON) tests/interop/pekko_import.py
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
 # are unpacked, not installed: that would start a server.
@@ -35,6 +36,20 @@ interop-metrics:
 	$(Q)cd $(METRICS)/npm && echo '{}' > package.json && npm install --silent --no-audit --no-fund --ignore-scripts \
 	  @grafana/schema@13.2.3 typescript@5
 	$(Q)TOOLS=$(METRICS) $(PYTHON) tests/interop/prometheus.py
+
+# Outlets against a Kafka broker from Maven. Kafka 4 accepts SCRAM only from a newer librdkafka than Debian 12 has, so
+# that case uses the one in the wheel of librdkafka's makers. KAFKA_EVENTS=1000000 KAFKA_DOWN_SECONDS=600 is the long form.
+NEWER_LIBRDKAFKA := $(CURDIR)/$(INTEROP)/kafka/newer/confluent_kafka.libs
+.PHONY: interop-kafka
+interop-kafka:
+	$(Q)$(MAKE) --no-print-directory V=release trouped troupe
+	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
+	$(Q)[ -f $(NEWER_LIBRDKAFKA)/librdkafka.so.1 ] || { \
+	  $(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check --no-deps --upgrade \
+	    --target $(INTEROP)/kafka/newer confluent-kafka==2.16.2 && \
+	  cd $(NEWER_LIBRDKAFKA) && ln -s librdkafka-*.so.1 librdkafka.so.1; }
+	$(Q)NEWER_LIBRDKAFKA=$(NEWER_LIBRDKAFKA) $(PYTHON) tests/interop/kafka_outlets.py
+	$(Q)$(PYTHON) tests/interop/kafka_faults.py
 
 # Clients made of /openapi.json for Python, TypeScript and Java. Not part of `make test-full` either.
 CLIENTS := $(INTEROP)/clients

@@ -1,0 +1,249 @@
+#!/usr/bin/env python3
+"""An outlet publishes each event exactly once while nodes and a real Kafka broker fail.
+
+KAFKA_EVENTS=100000 is the least number of events that the cluster stores during the faults.
+KAFKA_DOWN_SECONDS=20 is the length of the broker's outage, and KAFKA_DOWN_RATE=2000 the commands per second meanwhile.
+"""
+import itertools
+import json
+import math
+import os
+import signal
+import subprocess
+import sys
+import time
+import unittest
+from pathlib import Path
+
+sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "integration"))
+import cluster  # noqa: E402
+from cli import run_troupe  # noqa: E402
+from kafka_broker import Broker  # noqa: E402
+from kafka_compare import defects, digests, feed  # noqa: E402
+from node import Node, troupe, until  # noqa: E402
+
+EVENTS = int(os.environ.get("KAFKA_EVENTS", 100_000))
+DOWN_SECONDS = float(os.environ.get("KAFKA_DOWN_SECONDS", 20))
+DOWN_RATE = int(os.environ.get("KAFKA_DOWN_RATE", 2000))
+MAX_RATE = 8000  # commands per second that three nodes and a broker bear on two cores
+ROUND_SECONDS = 10
+TOPIC = "events"
+
+
+def load(test, url, rate, seconds):
+    process = subprocess.Popen(
+        [troupe(), "bench", "--url", url, "--rate", str(rate), "--seconds", str(seconds), "--entities", "1000",
+         "--keep-going", "--timeout", "120"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    test.addCleanup(process.wait)
+    test.addCleanup(process.kill)
+    return process
+
+
+def result(process):
+    out, err = process.communicate(timeout=600)
+    assert out, err
+    return json.loads(out)
+
+
+def outlet_status(url):
+    """Returns the outlet's status, or an empty one while no node can tell."""
+    found = run_troupe("outlet", "status", "out", "--json", "--timeout", "3", url=url)
+    return json.loads(found.out) if found.code == 0 else {}
+
+
+def wait_for_all(test, broker, url):
+    """Waits until the topic has as many events as the feed. Returns the digests of the feed and the defects."""
+    def caught_up():
+        status = outlet_status(url)
+        return status.get("state") == "running" and not status.get("lagEvents") and not status.get("inFlight")
+
+    expected = digests(feed(troupe(), url))
+    deadline = time.monotonic() + 120
+    while True:
+        until(test, caught_up, 300)
+        found = defects(expected, broker.read(TOPIC))
+        if "lost" not in found or time.monotonic() > deadline:
+            return expected, found
+
+
+class Faults(cluster.ClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.broker = self.enterContext(Broker())
+        self.broker.create(TOPIC, 6)
+        self.frozen = None
+
+    @property
+    def url(self):
+        return ",".join(node.url for node in self.nodes if node.port and node is not self.frozen)
+
+    def owner(self):
+        """Waits until a node runs the outlet, and returns that node."""
+        def find():
+            status = outlet_status(self.url)
+            names = [owner["worker"] for owner in status.get("owners", []) if owner.get("shards")]
+            return status.get("state") == "running" and next(
+                (node for node in self.nodes if node.running() and node is not self.frozen and
+                 any(f"-{node.pid}-" in name for name in names)), None)
+        return until(self, find, 120)
+
+    def meta_leader(self):
+        status = self.wait_status(lambda status: status["groups"][-1]["leader"], "the meta group had a leader")
+        return next(n for n in self.nodes if self.member(status, n)["node"] == status["groups"][-1]["leader"])
+
+    def wait_for_progress(self):
+        """Waits until a transaction has been committed, for which it stores one event of its own."""
+        group, = self.broker.ask("transactions")
+        before = self.broker.ask("offset", id=group, topic=TOPIC)
+        self.call("send", "account/probe", "Deposit", '{"amount": 1}')
+        until(self, lambda: self.broker.ask("offset", id=group, topic=TOPIC) != before, 120)
+
+    def freeze_owner(self):
+        """Stops the owner at a moment when its open transaction has records in the topic."""
+        def attempt():
+            owner.signal(signal.SIGSTOP)
+            if self.broker.ask("open_records", topic=TOPIC) and "ONGOING" in self.broker.ask("transactions").values():
+                return True
+            owner.signal(signal.SIGCONT)
+            return self.load.poll() is not None
+        owner = self.owner()
+        until(self, attempt, 120)
+        return owner
+
+    # ---- the faults
+
+    def kill_owner(self):
+        owner = self.freeze_owner()
+        owner.kill9()
+        self.wait_for_progress()
+        owner.start()
+
+    def kill_broker(self):
+        self.broker.kill9()
+        self.broker.start()
+
+    def freeze_and_thaw_owner(self):
+        self.frozen = self.freeze_owner()
+        try:
+            self.owner()
+            self.wait_for_progress()
+        finally:
+            self.frozen.signal(signal.SIGCONT)
+            self.frozen = None
+
+    def kill_meta_leader(self):
+        leader = self.meta_leader()
+        leader.kill9()
+        self.wait_for_progress()
+        leader.start()
+
+    def kill_owner_and_broker(self):
+        owner = self.freeze_owner()
+        self.broker.kill9()
+        owner.kill9()
+        self.broker.start()
+        owner.start()
+
+    def stop_owner_gracefully(self):
+        owner = self.owner()
+        self.assertEqual(owner.terminate(), 0)
+        owner.start()
+
+    def kill_all_nodes(self):
+        for node in self.nodes:
+            node.kill9()
+        for node in self.nodes:
+            node.start(wait=False)
+        for node in self.nodes:
+            node.wait_ready()
+
+    def test_no_event_is_lost_doubled_or_out_of_order(self):
+        self.start(3, "--effects-allow", self.broker.address())
+        self.call("outlet", "add", "out", "--to", f"kafka://{self.broker.address()}/{TOPIC}")
+        self.send("account/probe", "Open")
+        until(self, lambda: list(self.broker.read(TOPIC)), 120)
+        faults = [self.kill_owner, self.kill_broker, self.freeze_and_thaw_owner, self.kill_meta_leader,
+                  self.kill_owner_and_broker, self.stop_owner_gracefully, self.kill_all_nodes]
+        rate = min(MAX_RATE, math.ceil(EVENTS / len(faults) / ROUND_SECONDS))
+        stored = 0
+        for number, fault in enumerate(itertools.cycle(faults)):
+            if stored >= EVENTS and number >= len(faults):
+                break
+            self.load = load(self, self.url, rate, ROUND_SECONDS)
+            for _ in range(10):
+                self.wait_for_progress()
+            began = time.monotonic()
+            fault()
+            self.wait_for_progress()
+            took = time.monotonic() - began
+            stored += result(self.load)["commands"]
+            print(f"{fault.__name__:24} over after {took:4.1f} s; {stored:9,} commands so far", flush=True)
+            self.wait_even(3)
+
+        expected, found = wait_for_all(self, self.broker, self.url)
+        print(f"{len(expected):,} events, {number} faults; defects for a reader of committed records: {found or 0}")
+        self.assertEqual(found, {}, self.logs())
+        self.assertGreaterEqual(len(expected), EVENTS)
+        found = defects(expected, self.broker.read(TOPIC, committed=False))
+        print(f"defects for a reader of uncommitted records: {found}")
+        self.assertIn("doubled", found, "no fault has aborted a transaction")
+
+
+class Outage(unittest.TestCase):
+    def test_commands_go_on_while_the_broker_is_down_and_all_events_arrive_afterwards(self):
+        """A second node without an outlet gets the same load at the same time, for comparison."""
+        broker = self.enterContext(Broker())
+        broker.create(TOPIC, 6)
+        nodes = [self.enterContext(Node(args=["--effects-allow", broker.address()])) for _ in range(2)]
+        url = nodes[0].url
+        added = run_troupe("outlet", "add", "out", "--to", f"kafka://{broker.address()}/{TOPIC}", url=url)
+        self.assertEqual(added.code, 0, added.err)
+
+        def measure(label, seconds, meanwhile=lambda: None):
+            loads = [load(self, node.url, DOWN_RATE, seconds) for node in nodes]
+            meanwhile()
+            line = f"{label:>12}"
+            for node, figures in zip(nodes, [result(process) for process in loads]):
+                self.assertEqual((figures["failed"], figures["dropped"]), (0, 0))
+                resident = int(Path(f"/proc/{node.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+                line += f" | {figures['p50Us']:8.0f} {figures['p99Us']:8.0f} {resident / 2**20:6.1f}"
+            print(line, "|", outlet_status(url).get("state"), flush=True)
+
+        def kill_broker():
+            until(self, lambda: broker.ask("open_records", topic=TOPIC))
+            broker.kill9()
+
+        print(f"\n{DOWN_RATE} commands/s for each node\n{'':12} | {'with the outlet':^24} | {'without':^24} |")
+        print(f"{'broker':>12}" + f" | {'p50 us':>8} {'p99 us':>8} {'MiB':>6}" * 2 + " | outlet")
+        measure("up", 5)
+        measure("killed", 5, kill_broker)
+        slices = 10
+        for number in range(1, slices + 1):
+            measure(f"down {number * DOWN_SECONDS / slices:.0f} s", DOWN_SECONDS / slices)
+        status = until(self, lambda: (status := outlet_status(url)).get("state") == "stalled" and status)
+        print("error:", status["error"])
+        broker.start()
+        began = time.monotonic()
+        until(self, lambda: (status := outlet_status(url)).get("state") == "running" and not status.get("lagEvents"),
+              300)
+        print(f"caught up {time.monotonic() - began:.1f} s after the broker's return")
+        expected, found = wait_for_all(self, broker, url)
+        print(f"{len(expected):,} events; defects: {found or 0}")
+        self.assertEqual(found, {})
+
+
+class Checker(unittest.TestCase):
+    def test_it_finds_each_planted_fault(self):
+        expected = digests({"type": "account", "id": "a", "seq": seq, "event": "E", "version": 1, "timeMs": 5,
+                            "data": {"n": seq}} for seq in (1, 2, 3))
+        a, b, c, d = ({"key": "account/a", "value": '{"n":%d}' % seq, "partition": 0, "javaPartition": 0,
+                       "headers": {"seq": str(seq), "event": "E", "version": "1", "time": "5"}} for seq in (1, 2, 3, 4))
+        self.assertEqual(defects(expected, [a, b, c]), {})
+        for defect, records in {"lost": [a, c], "doubled": [a, b, b, c], "out of order": [a, c, b],
+                                "unknown": [a, b, c, d], "altered": [a, b, {**c, "value": "{}"}],
+                                "in the wrong partition": [a, b, {**c, "partition": 1}]}.items():
+            self.assertEqual(defects(expected, records), {defect: 1})
+
+
+if __name__ == "__main__":
+    unittest.main()
