@@ -91,7 +91,7 @@ struct tr_options {
 	struct tr_at at;
 	struct tr_part part;
 	struct tr_shards only; /* the shards that a feed is limited to */
-	bool follow;
+	bool follow, deletions;
 	bool stale;
 	struct tr_after after;
 	bool watch, json, wait, all, force, dry_run;

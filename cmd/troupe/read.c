@@ -1,7 +1,9 @@
 /* read.c - troupe events, feed and state: read stored events page by page, or an entity's state. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/sweep_calls.h"
 #include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
@@ -25,7 +27,9 @@ struct reading {
 	tr_event_fn *add; /* NULL: JSON */
 	json_t *types;    /* the list of types, once it was needed */
 	bool feed, stop;
-	bool gone; /* the position belongs to a different history of the cluster */
+	bool hides_deletions;
+	uint64_t hidden; /* the deletions that were not printed */
+	bool gone;       /* the position belongs to a different history of the cluster */
 };
 
 /* Returns {TYPE: {EVENT: NEWEST_VERSION}} for the aggregates that run in the node. */
@@ -84,6 +88,22 @@ static void cli_read_add_json(struct reading *reading, const struct pr_event *ev
 	pr_buffer_str(line, "}");
 }
 
+static bool read_hides(const struct reading *reading, const struct pr_event *event)
+{
+	return reading->hides_deletions && ac_event_is_deleted(event->manifest);
+}
+
+/* Returns true if no further event of the page will be printed. */
+static bool read_ends_page(const struct reading *reading, struct rt_bytes rest)
+{
+	struct pr_event event;
+	int got;
+	do {
+		got = pr_page_next(&rest, &event);
+	} while (got == 1 && read_hides(reading, &event));
+	return got == 0;
+}
+
 /* False: the page is malformed. */
 static bool print_page(struct reading *reading, struct rt_bytes body, const struct pr_page *page)
 {
@@ -95,11 +115,16 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		if (got != 1) {
 			break;
 		}
+		if (read_hides(reading, &event)) {
+			reading->hidden++;
+			continue;
+		}
 		if (reading->add != NULL) {
 			reading->add(reading->options, &event, &line);
 		} else {
 			cli_read_add_json(reading, &event,
-				reading->feed && i + 1 == page->events ? page : NULL, &line);
+				reading->feed && read_ends_page(reading, body) ? page : NULL,
+				&line);
 		}
 		reading->stop = !tr_print_line(&line);
 		reading->left -= reading->left == UINT64_MAX ? 0 : 1;
@@ -125,7 +150,7 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	feed.n_shards = options->only.count;
 	feed.part = options->part.index;
 	feed.parts = options->part.of;
-	feed.notices = options->tag == NULL; /* Without them, an import would undo deletions. */
+	feed.notices = !reading->hides_deletions || !options->follow;
 	feed.marked = true; /* Users keep positions, so a position must identify its history. */
 	const struct rt_bytes request = pr_pack(reading->feed ? &feed.base : &events.base);
 	struct troupe_call call = reading->call;
@@ -256,7 +281,12 @@ enum tr_exit tr_read_events(const struct tr_options *options, const char *type, 
 
 enum tr_exit tr_feed(const struct tr_options *options)
 {
-	struct reading reading = {.options = options, .feed = true};
+	/* The whole feed is what `troupe import` takes, which would otherwise undo deletions. The reader
+	 * of a narrower one may rely on the events that it selects. */
+	const bool is_export = !options->follow && options->type == NULL && options->tag == NULL;
+	struct reading reading = {.options = options,
+		.feed = true,
+		.hides_deletions = !is_export && !options->deletions};
 	reading.position = strdup(options->from != NULL ? options->from : "");
 	reading.call.kind = TROUPE_FEED;
 	enum tr_exit code = read_all(&reading);
@@ -264,6 +294,11 @@ enum tr_exit tr_feed(const struct tr_options *options)
 		tr_terminal_error(
 			"the position is no longer valid; run without --from to start at the first "
 			"event, or with --from end --follow for new events only");
+	}
+	if (reading.hidden > 0 && options->tag == NULL) {
+		tr_terminal_error("left out %" PRIu64
+				  " deletion%s, which an import needs; add --deletions",
+			reading.hidden, reading.hidden == 1 ? "" : "s");
 	}
 	if (code == TR_DONE && !options->follow && reading.position != NULL) {
 		tr_terminal_error("go on with --from %s", reading.position);

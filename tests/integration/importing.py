@@ -422,6 +422,11 @@ class InWorkers(unittest.TestCase):
         note("deleted")
         old.client.send("deleted", Person.leave())
         first = self.call(old, "feed")
+        of_type = self.call(old, "feed", "--type", "person")
+        self.assertEqual(kept(of_type.lines), kept(each for each in first.lines if each["event"] != "$Deleted"))
+        self.assertIn("position", of_type.lines[-1])
+        self.assertIn("left out 2 deletions", of_type.err)
+        self.assertEqual(self.call(old, "feed", "--type", "person", "--deletions").out, first.out)
         self.assertEqual(counts(self.call(new, "import", "--json", stdin=first.out)),
                          {"imported": len(first.lines) - 1, "removed": 1})
         note("expired")

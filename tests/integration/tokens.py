@@ -110,13 +110,17 @@ CASES = [
     Case(call(wire.QUERY, "$catalog", "types", "Releases", {}), "status"),
     Case(call(wire.COMMAND, "$catalog", "types", "Drop", b"\xff", json=False), "cluster", code=wire.BAD_REQUEST),
     Case(call(wire.QUERY, *MINE, "Join", {"kind": "KIND_PROJECTION", "types": ["account"]}), "feed account/ann"),
-    *(Case(call(wire.QUERY, *MINE, name, {}), "feed account/ann", code=wire.NOT_FOUND)
-      for name in ("Poll", "Report", "Step", "Record")),
+    *(Case(call(wire.QUERY, *MINE, name, {}), "feed account/ann", also, code=wire.NOT_FOUND)
+      for name, also in {"Poll": ("effects",), "Report": ("effects",), "Step": (), "Record": ()}.items()),
+    Case(call(wire.QUERY, *MINE, "Join", {"kind": "KIND_OUTLET"}), "effects", code=wire.NOT_FOUND),
+    Case(call(wire.COMMAND, *MINE, "Add", {}), "admin", code=wire.BAD_REQUEST),
     *(Case(call(wire.QUERY, *MINE, "Wait", {}), right, ("command", "process", "status", "work"))
       for right in ("status", "process mine", "command account/ann Balance")),
     Case(call(wire.QUERY, *MINE, "List", {}), "status", ("gate", "process", "projection")),
     *(Case(call(wire.COMMAND, "$consumers", "other", name, {"kind": kind}), kind + " other", code=wire.NOT_FOUND)
       for name in ("Pause", "Resume", "Remove") for kind in ("process", "projection")),
+    Case(call(wire.COMMAND, "$consumers", "other", "Pause", {"kind": "outlet"}), "projection other",
+         code=wire.NOT_FOUND),
     *(Case(call(wire.COMMAND, *MINE, name, {"kind": "process"}), "process mine", code=wire.REFUSED)
       for name in ("Skip", "Continue")),
     Case(call(wire.COMMAND, "$consumers", "other", "Order", {"kind": "process"}), "projection other",

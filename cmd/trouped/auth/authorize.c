@@ -369,9 +369,11 @@ static bool authorize_consumers(const struct check *check)
 		return authorize_join(check);
 	}
 	/* These reach only a session that the same token has opened. */
-	if (rt_bytes_is(name, "Poll") || rt_bytes_is(name, "Report") || rt_bytes_is(name, "Step") ||
-		rt_bytes_is(name, "Record")) {
+	if (rt_bytes_is(name, "Poll") || rt_bytes_is(name, "Report")) {
 		return td_principal_has(some, AC_MAY_EFFECTS) || authorize_verb(check, AC_MAY_FEED);
+	}
+	if (rt_bytes_is(name, "Step") || rt_bytes_is(name, "Record")) {
+		return authorize_verb(check, AC_MAY_FEED);
 	}
 	if (rt_bytes_is(name, "Wait")) {
 		return td_principal_has(some, AC_MAY_COMMAND) || authorize_process(check, false);
