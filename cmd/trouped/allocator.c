@@ -20,6 +20,9 @@ void td_allocator_configure(void)
 	/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
 	mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES);
 	mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
+	/* librdkafka makes seven small allocations for each record. Fast bins would hand these out
+	 * again in a scattered order, which costs a cache miss for each. */
+	mallopt(M_MXFAST, 0);
 	/* NOLINTEND(concurrency-mt-unsafe) */
 }
 
