@@ -2,11 +2,12 @@
 """How fast an outlet publishes to a real Kafka broker, and how soon a reader of committed records sees an event.
 
     make trouped troupe
-    bench/outlet.py [--events 2000000] [--rounds 3] [--rate 10000] [--seconds 20] [--partitions 6]
+    bench/outlet.py [--events 3000000] [--rounds 3] [--rate 10000] [--seconds 20] [--partitions 6]
 
-Catching up: the node has --events events. Each round adds an outlet, and measures the time until its status counts all
-of them as committed. In turn with it, Kafka's own kafka-producer-perf-test sends as many records of the same size in
-transactions of 100 ms. That tool reads no store, and sets neither keys nor headers. Round 0 warms the broker up.
+Catching up: the node has --events events. Each round adds an outlet, and measures the rate from its first commit to its
+last. In turn with it, Kafka's own kafka-producer-perf-test sends as many records of the same size, in transactions of
+250 ms like the outlet's. That tool reads no store, and sets neither keys nor headers. Round 0 warms the JVMs up, and
+does not count.
 
 Latency: at --rate commands a second, the time from an event's timestamp, which the node takes before it syncs the
 event, until Apache's Java client returns the record. Needs Maven and a JDK. The exit code is 1 if a record is missing.
@@ -50,24 +51,33 @@ def fill(node: Node, events: int) -> int:
     return stored
 
 
-def catch_up(node: Node, broker: Broker, topic: str, events: int) -> tuple[float, float]:
-    """Returns the events per second, and the node's CPU microseconds per event."""
-    cpu, began = thread_seconds(node.process.pid), time.monotonic()
+def catch_up(node: Node, broker: Broker, topic: str, events: int) -> tuple[float, float, float]:
+    """Returns the events per second after the first commit, the seconds until then, and the node's CPU microseconds
+    per event."""
+    def done() -> int:
+        found = status(node, topic)
+        if time.monotonic() > added + 600:
+            raise RuntimeError(f"the outlet does not catch up: {found}")
+        return found["done"]
+
+    cpu, added = thread_seconds(node.process.pid), time.monotonic()
     call(node, "outlet", "add", topic, "--to", f"kafka://{broker.address()}/{topic}")
-    while (now := status(node, topic)).get("done", 0) < events:
-        if time.monotonic() > began + 600:
-            raise RuntimeError(f"the outlet does not catch up: {now}")
-        time.sleep(0.05)
-    result = events / (time.monotonic() - began), (thread_seconds(node.process.pid) - cpu) / events * 1e6
+    while not (first := done()):
+        time.sleep(0.01)
+    began = time.monotonic()
+    while (left := events - done()) > 0:
+        time.sleep(left / 1e6)  # Frequent looks would take a share of the cores.
+    rate = (events - first) / (time.monotonic() - began)
+    cpu = thread_seconds(node.process.pid) - cpu
     call(node, "outlet", "remove", topic)
-    return result
+    return rate, began - added, cpu / events * 1e6
 
 
 def peer(broker: Broker, topic: str, records: int, size: int) -> float:
     """Returns the records per second that the tool reports, which leaves out the start of its JVM."""
     printed = subprocess.run(java(
         "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", str(records), "--record-size",
-        str(size), "--throughput", "-1", "--transaction-duration-ms", "100", "--transactional-id", topic,
+        str(size), "--throughput", "-1", "--transaction-duration-ms", "250", "--transactional-id", topic,
         "--bootstrap-server", broker.address(), "--command-property", "batch.size=262144", "linger.ms=5", quick=False),
         check=True, stdout=subprocess.PIPE, text=True).stdout
     return float(re.findall(r"([\d.]+) records/sec", printed)[-1])
@@ -83,16 +93,16 @@ def compare(node: Node, broker: Broker, options: argparse.Namespace) -> bool:
         for topic in topics:
             broker.create(topic, options.partitions)
         with Watch() as watch:
-            ours, cpu = catch_up(node, broker, topics[0], events)
+            ours, start, cpu = catch_up(node, broker, topics[0], events)
             count, size = broker.ask("measure", topic=topics[0])
             theirs = peer(broker, topics[1], events, size // count)
         for topic in topics:
             broker.ask("delete", topic=topic)
         complete &= count == events
         rates.append((ours, theirs))
-        print(f"round {number}: {count:,} of {events:,} records of {size // count} bytes; outlet {ours:,.0f}/s with "
-              f"{cpu:.1f} us of the node's CPU each; kafka-producer-perf-test {theirs:,.0f}/s; other programs used "
-              f"{watch.others:.0%} of the cores", flush=True)
+        print(f"round {number}: {count:,} of {events:,} records of {size // count} bytes; outlet {ours:,.0f}/s (first "
+              f"commit after {start:.1f} s, {cpu:.1f} us of the node's CPU each); kafka-producer-perf-test "
+              f"{theirs:,.0f}/s; other programs used {watch.others:.0%} of the cores", flush=True)
     ours, theirs = map(statistics.median, zip(*rates[1:]))
     print(f"catching up, median: outlet {ours:,.0f} events/s, kafka-producer-perf-test {theirs:,.0f} records/s")
     return complete
@@ -118,7 +128,7 @@ def latency(node: Node, broker: Broker, options: argparse.Namespace) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for name, default in ("events", 2_000_000), ("rounds", 3), ("rate", 10000), ("seconds", 20), ("partitions", 6):
+    for name, default in ("events", 3_000_000), ("rounds", 3), ("rate", 10000), ("seconds", 20), ("partitions", 6):
         parser.add_argument("--" + name, type=int, default=default)
     parser.add_argument("--only", choices=["catch-up", "latency"])
     options = parser.parse_args()

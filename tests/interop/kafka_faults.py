@@ -34,7 +34,7 @@ def load(test, url, rate, seconds):
     process = subprocess.Popen(
         [troupe(), "bench", "--url", url, "--rate", str(rate), "--seconds", str(seconds), "--entities", "1000",
          "--keep-going", "--timeout", "120"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    test.addCleanup(process.wait)
+    test.enterContext(process)
     test.addCleanup(process.kill)
     return process
 
@@ -66,6 +66,15 @@ def wait_for_all(test, broker, url):
             return expected, found
 
 
+def freeze_in_transaction(node, broker):
+    """Stops the node, and lets it go on unless its open transaction has records in the topic."""
+    node.signal(signal.SIGSTOP)
+    if broker.ask("open_records", topic=TOPIC) and "ONGOING" in broker.ask("transactions").values():
+        return True
+    node.signal(signal.SIGCONT)
+    return False
+
+
 class Faults(cluster.ClusterTest):
     def setUp(self):
         super().setUp()
@@ -93,20 +102,18 @@ class Faults(cluster.ClusterTest):
 
     def wait_for_progress(self):
         """Waits until a transaction has been committed, for which it stores one event of its own."""
-        group, = self.broker.ask("transactions")
-        before = self.broker.ask("offset", id=group, topic=TOPIC)
+        before = self.broker.ask("offset", id=self.group, topic=TOPIC)
         self.call("send", "account/probe", "Deposit", '{"amount": 1}')
-        until(self, lambda: self.broker.ask("offset", id=group, topic=TOPIC) != before, 120)
+        until(self, lambda: self.broker.ask("offset", id=self.group, topic=TOPIC) != before, 120)
 
     def freeze_owner(self):
-        """Stops the owner at a moment when its open transaction has records in the topic."""
-        def attempt():
-            owner.signal(signal.SIGSTOP)
-            if self.broker.ask("open_records", topic=TOPIC) and "ONGOING" in self.broker.ask("transactions").values():
-                return True
-            owner.signal(signal.SIGCONT)
-            return self.load.poll() is not None
         owner = self.owner()
+
+        def attempt():
+            if self.load.poll() is not None:  # On a slow machine, the load may end before a freeze succeeds.
+                owner.signal(signal.SIGSTOP)
+                return True
+            return freeze_in_transaction(owner, self.broker)
         until(self, attempt, 120)
         return owner
 
@@ -162,6 +169,7 @@ class Faults(cluster.ClusterTest):
         self.call("outlet", "add", "out", "--to", f"kafka://{self.broker.address()}/{TOPIC}")
         self.send("account/probe", "Open")
         until(self, lambda: list(self.broker.read(TOPIC)), 120)
+        self.group, = self.broker.ask("transactions")
         faults = [self.kill_owner, self.kill_broker, self.freeze_and_thaw_owner, self.kill_meta_leader,
                   self.kill_owner_and_broker, self.stop_owner_gracefully, self.kill_all_nodes]
         rate = min(MAX_RATE, math.ceil(EVENTS / len(faults) / ROUND_SECONDS))
@@ -170,7 +178,7 @@ class Faults(cluster.ClusterTest):
             if stored >= EVENTS and number >= len(faults):
                 break
             self.load = load(self, self.url, rate, ROUND_SECONDS)
-            for _ in range(10):
+            for _ in range(3):
                 self.wait_for_progress()
             began = time.monotonic()
             fault()
@@ -230,6 +238,41 @@ class Outage(unittest.TestCase):
         expected, found = wait_for_all(self, broker, url)
         print(f"{len(expected):,} events; defects: {found or 0}")
         self.assertEqual(found, {})
+
+
+class Timeouts(unittest.TestCase):
+    """The broker's own timers, which are a week by default, are set to their shortest here."""
+
+    def test_the_outlet_survives_each_timeout_of_the_broker(self):
+        broker = self.enterContext(Broker({
+            "offsets.retention.minutes": 1, "offsets.retention.check.interval.ms": 500,
+            "transactional.id.expiration.ms": 20000, "transaction.remove.expired.transaction.cleanup.interval.ms": 500,
+            "producer.id.expiration.ms": 20000, "producer.id.expiration.check.interval.ms": 500,
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500}))
+        broker.create(TOPIC)
+        node = self.enterContext(Node(args=["--effects-allow", broker.address()]))
+        added = run_troupe("outlet", "add", "out", "--to", f"kafka://{broker.address()}/{TOPIC}", url=node.url)
+        self.assertEqual(added.code, 0, added.err)
+
+        def check():
+            result(load(self, node.url, 1000, 0.1))
+            self.assertEqual(wait_for_all(self, broker, node.url)[1], {})
+
+        # The broker aborts the transaction of a frozen node that no other node replaces.
+        running = load(self, node.url, 1000, 600)
+        until(self, lambda: freeze_in_transaction(node, broker))
+        running.kill()
+        try:
+            until(self, lambda: "COMPLETE_ABORT" in broker.ask("transactions").values(), 120)
+        finally:
+            node.signal(signal.SIGCONT)
+        until(self, lambda: outlet_status(node.url))
+        check()
+
+        # The broker forgets the producer and the position of an idle outlet.
+        group, = broker.ask("transactions")
+        until(self, lambda: not broker.ask("transactions") and not broker.ask("offset", id=group, topic=TOPIC), 300)
+        check()
 
 
 class Checker(unittest.TestCase):
