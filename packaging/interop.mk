@@ -38,7 +38,8 @@ interop-metrics:
 	$(Q)TOOLS=$(METRICS) $(PYTHON) tests/interop/prometheus.py
 
 # Outlets against a Kafka broker from Maven. Kafka 4 accepts SCRAM only from a newer librdkafka than Debian 12 has, so
-# that case uses the one in the wheel of librdkafka's makers. KAFKA_EVENTS=1000000 KAFKA_DOWN_SECONDS=600 is the long form.
+# that case uses the one in the wheel of librdkafka's makers.
+# KAFKA_EVENTS=1000000 KAFKA_DOWN_SECONDS=600 is the long form.
 NEWER_LIBRDKAFKA := $(CURDIR)/$(INTEROP)/kafka/newer/confluent_kafka.libs
 .PHONY: interop-kafka
 interop-kafka:

@@ -460,7 +460,10 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 	struct ac_consumer *consumer = session->consumer;
 	uint32_t count = ac_consumer_shard_count(consumer);
 	struct projection_position found = projection_position_new(count, position);
-	bool ahead = found.valid && !consumer->projection.starting, differs = !found.valid;
+	bool differs = !found.valid;
+	/* Kafka's position may be from before a restore, which only a read from there finds out. */
+	bool ahead =
+		found.valid && !consumer->projection.starting && !ac_consumer_is_outlet(consumer);
 	for (uint32_t i = 0; found.valid && i < count; i++) {
 		const struct ac_consumer_shard *shard = &consumer->shards[i];
 		if (shard->busy == session) {

@@ -467,6 +467,38 @@ class Positions(OutletTest):
         self.assertEqual(self.keys(1), ["account/meanwhile"])
 
 
+class Restores(OutletTest):
+    def back_up(self):
+        self.start(shards=1)
+        self.add()
+        self.open("a", "b")
+        self.assert_published()
+        self.call("backup", str(self.directory / "backup"), "--no-throttle")
+
+    def restore(self):
+        self.node.terminate()
+        self.node.data = str(self.directory / "restored")
+        self.call("restore", str(self.directory / "backup"), "--data", self.node.data)
+        self.node.start()
+        self.open("c", "d", "e")
+        self.wait_state("another history")
+
+    def test_a_take_over_continues_after_a_restore_that_lost_nothing(self):
+        self.back_up()
+        self.restore()
+        self.outlet("take-over")
+        self.assert_published()
+
+    def test_a_topic_with_events_that_the_restore_lost_gets_no_more(self):
+        self.back_up()
+        self.open("lost")
+        self.assert_published()
+        self.restore()
+        self.outlet("take-over")
+        self.wait_state("another history", "not in the history of this store")
+        self.assertEqual(self.keys(3), ["account/a", "account/b", "account/lost"])
+
+
 class Library(OutletTest):
     def test_librdkafka_is_loaded_only_for_an_outlet(self):
         self.start()

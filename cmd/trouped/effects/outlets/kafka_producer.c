@@ -305,9 +305,10 @@ static rt_err producer_send(struct td_kafka_producer *producer, const struct td_
 	struct rt_errinfo *info)
 {
 	const struct pr_event *event = &item->event;
-	const struct rt_bytes value = ac_event_is_deleted(event->manifest) ? (struct rt_bytes){0}
-				      : event->payload.size > 0            ? event->payload
-									   : rt_bytes_str("{}");
+	struct rt_bytes value = {0}; /* a tombstone */
+	if (!ac_event_is_deleted(event->manifest)) {
+		value = event->payload.size > 0 ? event->payload : rt_bytes_str("{}");
+	}
 	struct td_attributes attributes;
 	rd_kafka_vu_t fields[FIXED_FIELDS + TD_ATTRIBUTES_MAX];
 	size_t count = 0;
