@@ -104,7 +104,10 @@ class Faults(cluster.ClusterTest):
         """Waits until a transaction has been committed, for which it stores one event of its own."""
         before = self.broker.ask("offset", id=self.group, topic=TOPIC)
         self.call("send", "account/probe", "Deposit", '{"amount": 1}')
-        until(self, lambda: self.broker.ask("offset", id=self.group, topic=TOPIC) != before, 120)
+        try:
+            until(self, lambda: self.broker.ask("offset", id=self.group, topic=TOPIC) != before, 120)
+        except AssertionError:
+            self.fail(f"nothing is committed: {outlet_status(self.url)}\n{self.logs()}")
 
     def freeze_owner(self):
         owner = self.owner()
