@@ -192,7 +192,7 @@ bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call)
 static struct rt_bytes session_permissions(
 	const struct ac_consumer *consumer, const struct pr_call *in)
 {
-	return ac_consumer_is_outlet(consumer) ? (struct rt_bytes){0} : in->position;
+	return ac_consumer_is_outlet(consumer) ? rt_bytes_str("") : in->position;
 }
 
 static struct ac_consumer_session *session_new(

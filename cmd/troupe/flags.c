@@ -94,8 +94,7 @@ const struct tr_flag tr_flags[] = {
 	{"part", TR_PART, AT(part), TR_FLAG_NARROW, "K/N",
 		"split the entities into N parts, and read only part K, counted from 0"},
 	{"deletions", TR_SWITCH, AT(deletions), TR_FLAG_NARROW, NULL,
-		"print the event $Deleted for deleted entities (the default without --type, --tag "
-		"and --follow)"},
+		"print a line with the event $Deleted for each deleted entity"},
 	{"callers", TR_SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",
 		"calls in flight; with --rate, the maximum (default: 256)"},
 	{"entities", TR_SETTING, AT(bench.settings), TR_FLAG_BENCH, "N",

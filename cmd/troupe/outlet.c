@@ -165,7 +165,7 @@ static bool outlet_is_declared(const Troupe__Consumers__Outlet *outlet,
 		const Troupe__AggregateType *one = declared->types[i];
 		const bool followed = outlet->n_types == 0 ||
 				      outlet_lists(outlet->types, outlet->n_types, one->name);
-		found = event == NULL && strcmp(one->name, type) == 0;
+		found = type != NULL && strcmp(one->name, type) == 0;
 		for (size_t k = 0; event != NULL && followed && k < one->n_events; k++) {
 			found = found || strcmp(one->events[k]->name, event) == 0;
 		}

@@ -14,7 +14,9 @@
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 
-#define FOLLOW_WAIT_MS 20000u /* the length of one long poll */
+#define FOLLOW_WAIT_MS       20000u /* the length of one long poll */
+#define DELETIONS_LINE_BYTES (256u * 1024u)
+#define DELETIONS_MAX_BYTES  (8u * 1024u * 1024u)
 
 /* A read that continues page by page. */
 struct reading {
@@ -27,9 +29,13 @@ struct reading {
 	tr_event_fn *add; /* NULL: JSON */
 	json_t *types;    /* the list of types, once it was needed */
 	bool feed, stop;
+	/* Scripts may rely on the events that a feed has, so a deletion gets no line of its own unless
+	 * the user asks for that. It waits here, as a line of JSON, to become a member of another line:
+	 * without it, an import of the feed would bring the entity back. */
 	bool hides_deletions;
-	uint64_t hidden; /* the deletions that were not printed */
-	bool gone;       /* the position belongs to a different history of the cluster */
+	struct pr_buffer deletions;
+	uint64_t deletions_left; /* that are in no line yet */
+	bool gone;               /* the position belongs to a different history of the cluster */
 };
 
 /* Returns {TYPE: {EVENT: NEWEST_VERSION}} for the aggregates that run in the node. */
@@ -72,6 +78,44 @@ static uint64_t read_data_version(struct reading *reading, const struct pr_event
 	return newest != NULL ? (uint64_t)json_integer_value(newest) : event->version;
 }
 
+static bool read_hides(const struct reading *reading, const struct pr_event *event)
+{
+	return reading->hides_deletions && ac_event_is_deleted(event->manifest);
+}
+
+static void read_collect_deletions(struct reading *reading, struct rt_bytes page)
+{
+	struct pr_event event;
+	while (reading->hides_deletions && pr_page_next(&page, &event) == 1) {
+		reading->deletions_left += read_hides(reading, &event);
+		if (read_hides(reading, &event) && reading->deletions.size < DELETIONS_MAX_BYTES) {
+			cmd_event_add(&reading->deletions, &event);
+			pr_buffer_str(&reading->deletions, "}\n");
+		}
+	}
+}
+
+static void read_add_deletions(struct reading *reading, struct pr_buffer *line)
+{
+	struct pr_buffer *waiting = &reading->deletions;
+	size_t taken = 0;
+	if (waiting->size == 0) {
+		return;
+	}
+	pr_json_key(line, "deletions");
+	for (; taken < waiting->size && taken < DELETIONS_LINE_BYTES; reading->deletions_left--) {
+		const char *next = waiting->data + taken;
+		const size_t size =
+			(size_t)((const char *)memchr(next, '\n', waiting->size - taken) - next);
+		pr_buffer_str(line, taken == 0 ? "[" : ",");
+		pr_buffer_add(line, next, size);
+		taken += size + 1;
+	}
+	pr_buffer_str(line, "]");
+	waiting->size -= taken;
+	memmove(waiting->data, waiting->data + taken, waiting->size);
+}
+
 /* Appends an event as JSON. `ends` is its page if the event is the last of a feed's page: the line
  * then carries the position, from which a reader can resume without a gap. */
 static void cli_read_add_json(struct reading *reading, const struct pr_event *event,
@@ -82,15 +126,11 @@ static void cli_read_add_json(struct reading *reading, const struct pr_event *ev
 	if (data_version > event->version) {
 		pr_json_uint(line, "dataVersion", data_version);
 	}
+	read_add_deletions(reading, line);
 	if (ends != NULL) {
 		pr_json_bytes(line, "position", ends->position);
 	}
 	pr_buffer_str(line, "}");
-}
-
-static bool read_hides(const struct reading *reading, const struct pr_event *event)
-{
-	return reading->hides_deletions && ac_event_is_deleted(event->manifest);
 }
 
 /* Returns true if no further event of the page will be printed. */
@@ -110,13 +150,13 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 	struct pr_buffer line = {0};
 	struct pr_event event;
 	int got = 1;
+	read_collect_deletions(reading, body);
 	for (uint32_t i = 0; i < page->events && !reading->stop && reading->left > 0; i++) {
 		got = pr_page_next(&body, &event);
 		if (got != 1) {
 			break;
 		}
 		if (read_hides(reading, &event)) {
-			reading->hidden++;
 			continue;
 		}
 		if (reading->add != NULL) {
@@ -150,7 +190,7 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	feed.n_shards = options->only.count;
 	feed.part = options->part.index;
 	feed.parts = options->part.of;
-	feed.notices = !reading->hides_deletions || !options->follow;
+	feed.notices = options->deletions || reading->hides_deletions;
 	feed.marked = true; /* Users keep positions, so a position must identify its history. */
 	const struct rt_bytes request = pr_pack(reading->feed ? &feed.base : &events.base);
 	struct troupe_call call = reading->call;
@@ -281,12 +321,9 @@ enum tr_exit tr_read_events(const struct tr_options *options, const char *type, 
 
 enum tr_exit tr_feed(const struct tr_options *options)
 {
-	/* The whole feed is what `troupe import` takes, which would otherwise undo deletions. The reader
-	 * of a narrower one may rely on the events that it selects. */
-	const bool is_export = !options->follow && options->type == NULL && options->tag == NULL;
 	struct reading reading = {.options = options,
 		.feed = true,
-		.hides_deletions = !is_export && !options->deletions};
+		.hides_deletions = !options->deletions && !options->follow && options->tag == NULL};
 	reading.position = strdup(options->from != NULL ? options->from : "");
 	reading.call.kind = TROUPE_FEED;
 	enum tr_exit code = read_all(&reading);
@@ -295,14 +332,15 @@ enum tr_exit tr_feed(const struct tr_options *options)
 			"the position is no longer valid; run without --from to start at the first "
 			"event, or with --from end --follow for new events only");
 	}
-	if (reading.hidden > 0 && options->tag == NULL) {
+	if (reading.deletions_left > 0) {
 		tr_terminal_error("left out %" PRIu64
 				  " deletion%s, which an import needs; add --deletions",
-			reading.hidden, reading.hidden == 1 ? "" : "s");
+			reading.deletions_left, reading.deletions_left == 1 ? "" : "s");
 	}
 	if (code == TR_DONE && !options->follow && reading.position != NULL) {
 		tr_terminal_error("go on with --from %s", reading.position);
 	}
+	pr_buffer_clear(&reading.deletions);
 	free(reading.position);
 	return code;
 }

@@ -45,6 +45,8 @@ class Changes(ClusterTest):
         self.call("cluster", "move", "0", "n%d" % other)
         self.assertEqual(self.call("query", "cluster/cluster", "State").answer["reply"]["placements"][0]["replicas"],
                          [other, 3, 4])
+        self.wait_status(lambda status: status["groups"][0]["target"] == [other, 3, 4] and
+                         not any(group["moving"] for group in status["groups"]), "the replica had moved")
         for node in self.nodes[:2]:
             node.kill9()
         self.assert_open(self.open_accounts("zoned", 12))

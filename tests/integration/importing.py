@@ -422,24 +422,24 @@ class InWorkers(unittest.TestCase):
         note("deleted")
         old.client.send("deleted", Person.leave())
         first = self.call(old, "feed")
-        of_type = self.call(old, "feed", "--type", "person")
-        self.assertEqual(kept(of_type.lines), kept(each for each in first.lines if each["event"] != "$Deleted"))
-        self.assertIn("position", of_type.lines[-1])
-        self.assertIn("left out 2 deletions", of_type.err)
-        self.assertEqual(self.call(old, "feed", "--type", "person", "--deletions").out, first.out)
+        self.assertNotIn("$Deleted", [each["event"] for each in first.lines])
+        self.assertIn("position", first.lines[-1])
         self.assertEqual(counts(self.call(new, "import", "--json", stdin=first.out)),
-                         {"imported": len(first.lines) - 1, "removed": 1})
+                         {"imported": len(first.lines) + 1, "removed": 1})
         note("expired")
         old.client.send("later", Person.leave())
         self.call(new, "import", stdin=self.call(old, "feed", "--from", first.err.split()[-1]).out)
-        feed = self.call(old, "feed").lines
+        feed = self.call(old, "feed", "--deletions").lines
         self.assertEqual(counts(self.call(new, "import", "--json", stdin=as_json(feed))), {"present": len(feed)})
         third.client.send("expired", Person.remind("a record without events comes first", 10**6))
         self.call(third, "import", stdin=self.call(new, "feed").out)
-        self.assertEqual(kept(self.call(third, "feed").lines),
+        self.assertEqual(kept(self.call(third, "feed", "--deletions").lines),
                          kept(each for each in feed if (each["id"], each["event"]) != ("swept", "Left")))
         self.assertEqual(states(third), states(old))
         self.call(third, "sweep", "--now")
+        end = self.call(old, "feed").err.split()[-1]
+        self.call(old, "delete", "person/redacted", "--why", "a test")
+        self.assertIn("left out 1 deletion,", self.call(old, "feed", "--from", end).err)
         self.assertEqual(third.client.send("expired", Person.note("next")).seq,
                          old.client.send("expired", Person.note("next")).seq)
 

@@ -2,6 +2,7 @@
 #include "cmd/troupe/import/rows.h"
 
 #include <ctype.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -20,7 +21,8 @@
 /* The names of enum tr_column, another name of the time, and what else `troupe feed` prints. */
 static const char *const column_names[] = {"type", "id", "event", "data", "timeMs", "seq",
 	"version", "dataVersion", "tags", "metadata", "traceparent", "commandId", "by", "time",
-	"shard", "offset", "position", "dependsOn", "together", "togetherEvents", NULL};
+	"shard", "offset", "position", "dependsOn", "together", "togetherEvents", "deletions",
+	NULL};
 
 struct tr_rows {
 	struct tr_lines *lines;
@@ -40,6 +42,8 @@ struct tr_rows {
 	uint32_t notice_count;
 	uint64_t noticed[NOTICES_MAX]; /* hashes of names */
 	struct tr_split split;
+	json_t *deletions; /* further events in the current line of a feed; NULL if there are none */
+	size_t deletions_taken;
 };
 
 struct tr_rows *tr_rows_new(struct tr_lines *lines, struct tr_diagnostics *report)
@@ -52,6 +56,9 @@ struct tr_rows *tr_rows_new(struct tr_lines *lines, struct tr_diagnostics *repor
 
 void tr_rows_free(struct tr_rows *rows)
 {
+	if (rows != NULL) {
+		json_decref(rows->deletions);
+	}
 	free(rows);
 }
 
@@ -238,6 +245,11 @@ static bool rows_take_json(struct tr_rows *rows, struct tr_row *out)
 		return false;
 	}
 	for (uint32_t i = 0; i < split->count; i++) {
+		if (rows->deletions == NULL && rt_bytes_is(split->names[i], "deletions")) {
+			rows->deletions = json_loadb(
+				rt_bytes_chars(split->values[i]), split->values[i].size, 0, NULL);
+			rows->deletions_taken = 0;
+		}
 		if (rows->columns[i] == TR_COLUMN_ID && !split->quoted[i] &&
 			strspn(rt_bytes_chars(split->values[i]), "-0123456789") <
 				split->values[i].size) {
@@ -249,6 +261,26 @@ static bool rows_take_json(struct tr_rows *rows, struct tr_row *out)
 	}
 	rows_fill(rows, out);
 	return true;
+}
+
+/* Reads the next of the deletions that `troupe feed` has put into the current line, like a line. */
+static bool rows_take_deletion(struct tr_rows *rows, struct tr_row *out)
+{
+	struct tr_lines *lines = rows->lines;
+	while (rows->deletions_taken < json_array_size(rows->deletions)) {
+		const size_t size =
+			json_dumpb(json_array_get(rows->deletions, rows->deletions_taken++),
+				lines->text, TR_LINES_TEXT_MAX, JSON_COMPACT | JSON_ENCODE_ANY);
+		lines->is_too_long = size > TR_LINES_TEXT_MAX;
+		lines->size = lines->is_too_long ? 0 : size;
+		lines->text[lines->size] = '\0';
+		if (rows_take_json(rows, out)) {
+			return true;
+		}
+	}
+	json_decref(rows->deletions);
+	rows->deletions = NULL;
+	return false;
 }
 
 /* ---- CSV ---- */
@@ -424,6 +456,9 @@ static void rows_find_format(struct tr_rows *rows)
 
 bool tr_rows_next(struct tr_rows *rows, struct tr_row *out)
 {
+	if (rows->deletions != NULL && rows_take_deletion(rows, out)) {
+		return true;
+	}
 	if (rows->format == ROWS_UNKNOWN) {
 		rows_find_format(rows);
 		if (rows->format == ROWS_JSON && rows_take_json(rows, out)) {

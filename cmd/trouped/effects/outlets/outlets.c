@@ -341,6 +341,7 @@ static void outlet_run(struct td_outlet *outlet)
 		return;
 	}
 	if (outlet->work != NULL) {
+		RT_ASSERT(outlet->sink != NULL);
 		outlet->sink->cancel(outlet->sink);
 		return;
 	}
