@@ -243,6 +243,38 @@ class Outage(unittest.TestCase):
         self.assertEqual(found, {})
 
 
+class ManyOutlets(unittest.TestCase):
+    def test_all_continue_after_a_crash_of_the_broker(self):
+        """A crash leaves about one outlet in thirty with a group whose offset cannot be read."""
+        broker = self.enterContext(Broker())
+        node = self.enterContext(Node(args=["--effects-allow", broker.address(), "--shards", "4"]))
+        names = [f"out{number}" for number in range(32)]
+        adding = []
+        for name in names:
+            broker.create(name, 1)
+            adding.append(subprocess.Popen([troupe(), "outlet", "add", name, "--url", node.url, "--to",
+                                            f"kafka://{broker.address()}/{name}"], stdout=subprocess.DEVNULL))
+        self.assertEqual({process.wait() for process in adding}, {0})
+
+        def done():
+            return [json.loads(run_troupe("outlet", "status", name, "--json", url=node.url).out)["done"]
+                    for name in names]
+
+        running = load(self, node.url, 50, 3600)
+        for _ in range(2):
+            before = max(done())
+            until(self, lambda: min(done()) > before + 50, 120)
+            broker.kill9()
+            broker.start()
+        running.send_signal(signal.SIGINT)
+        result(running)
+        result(load(self, node.url, 50, 0.1))
+        expected = digests(feed(troupe(), node.url))
+        for name in names:
+            records = until(self, lambda: len(found := list(broker.read(name))) >= len(expected) and found, 120)
+            self.assertEqual(defects(expected, records), {})
+
+
 class Timeouts(unittest.TestCase):
     """The broker's own timers, which are a week by default, are set to their shortest here."""
 

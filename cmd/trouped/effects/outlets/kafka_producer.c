@@ -273,6 +273,19 @@ static rt_err producer_find_topic(struct td_kafka_producer *producer, struct rt_
 	return producer_check_code(producer, "use the topic", code, info);
 }
 
+/* After a broker's crash, a group may keep a pending offset of a transaction that has ended, and then
+ * never returns a stable one. Aborting a transaction that includes the group discards that offset. */
+static void producer_discard_pending_offsets(
+	struct td_kafka_producer *producer, const struct td_sink_job *job)
+{
+	if (!producer->cancelled &&
+		producer_check(producer, "", td_kafka.begin_transaction(producer->client), NULL) ==
+			RT_OK) {
+		producer->began_ms = rt_clock_now_ms(); /* The disconnect aborts it. */
+		(void)producer_store_position(producer, job, NULL);
+	}
+}
+
 static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sink_job *job,
 	const struct td_secrets *secrets, struct rt_errinfo *info)
 {
@@ -283,7 +296,11 @@ static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sin
 	RT_TRY(producer_fence(producer, info));
 	td_kafka_clear_error(&producer->access);
 	RT_TRY(producer_find_topic(producer, info));
-	return producer_load_position(producer, job, secrets, info);
+	rt_err err = producer_load_position(producer, job, secrets, info);
+	if (err == RT_E_IO) {
+		producer_discard_pending_offsets(producer, job);
+	}
+	return err;
 }
 
 /* ---- transactions ---- */
