@@ -6,7 +6,7 @@
 
 Catching up: the node has --events events. Each round adds an outlet, and measures the rate from its first commit to its
 last. In turn with it, Kafka's own kafka-producer-perf-test sends as many records of the same size, in transactions of
-250 ms like the outlet's. That tool reads no store, and sets neither keys nor headers. Round 0 warms the JVMs up, and
+500 ms like the outlet's. That tool reads no store, and sets neither keys nor headers. Round 0 warms the JVMs up, and
 does not count.
 
 Latency: at --rate commands a second, the time from an event's timestamp, which the node takes before it syncs the
@@ -77,7 +77,7 @@ def peer(broker: Broker, topic: str, records: int, size: int) -> float:
     """Returns the records per second that the tool reports, which leaves out the start of its JVM."""
     printed = subprocess.run(java(
         "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", str(records), "--record-size",
-        str(size), "--throughput", "-1", "--transaction-duration-ms", "250", "--transactional-id", topic,
+        str(size), "--throughput", "-1", "--transaction-duration-ms", "500", "--transactional-id", topic,
         "--bootstrap-server", broker.address(), "--command-property", "batch.size=262144", "linger.ms=5", quick=False),
         check=True, stdout=subprocess.PIPE, text=True).stdout
     return float(re.findall(r"([\d.]+) records/sec", printed)[-1])

@@ -13,17 +13,18 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define SPAN_MAX         4096u /* most events of a shard after its oldest unfinished one */
-#define STREAM_BYTES     (8u << 20)
-#define HOST_BYTES       (64u << 20)
-#define PAGE_BYTES       (512u * 1024u)
-#define SMALL_PAGE_BYTES (16u * 1024u) /* while a budget is spent */
-#define WAIT_MS          1000u
-#define PROJECTION_MS    250u /* its position passes other events when a long poll ends */
-#define HURRY_MS         5u
-#define RETRY_MS         100u
-#define GONE_MS          2000u
-#define PAGE_EVENT       1u /* field of EventPage */
+#define SPAN_MAX          4096u /* most events of a shard after its oldest unfinished one */
+#define STREAM_BYTES      (8u << 20)
+#define HOST_BYTES        (64u << 20)
+#define PAGE_BYTES        (512u * 1024u)
+#define OUTLET_PAGE_BYTES (2u << 20)    /* fewer seeks, for a consumer that must catch up fast */
+#define SMALL_PAGE_BYTES  (16u * 1024u) /* while a budget is spent */
+#define WAIT_MS           1000u
+#define PROJECTION_MS     250u /* its position passes other events when a long poll ends */
+#define HURRY_MS          5u
+#define RETRY_MS          100u
+#define GONE_MS           2000u
+#define PAGE_EVENT        1u /* field of EventPage */
 
 /* ---- selections ---- */
 
@@ -272,7 +273,9 @@ static void stream_read(struct ac_consumer *consumer)
 	}
 	request.marked = consumer->entry->projection;
 	pr_position_print_marked(offsets, request.marked ? marks : NULL, count, request.position);
-	request.max_bytes = stream_is_within_budget(consumer) ? PAGE_BYTES : SMALL_PAGE_BYTES;
+	request.max_bytes = !stream_is_within_budget(consumer) ? SMALL_PAGE_BYTES
+			    : ac_consumer_is_outlet(consumer)  ? OUTLET_PAGE_BYTES
+							       : PAGE_BYTES;
 	request.wait_ms = stream->hurry || stream->only != 0 ? 0
 			  : request.marked                   ? PROJECTION_MS
 							     : WAIT_MS;

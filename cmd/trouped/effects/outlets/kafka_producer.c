@@ -17,7 +17,7 @@
 #define WAIT_MS        15000u /* for all slices of such a call */
 #define CALL_MS        5000   /* for the other calls */
 #define ABORT_MS       1000
-#define TRANSACTION_MS 250u /* while catching up, a transaction takes deliveries for so long */
+#define TRANSACTION_MS 500u /* while catching up, a transaction takes deliveries for so long */
 #define CAREFUL_MS     30000u
 /* A broker stores 4,096 bytes with an offset, so a position is split over several consumer groups. */
 #define GROUP_SHARDS   128u
@@ -305,15 +305,20 @@ static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sin
 
 /* ---- transactions ---- */
 
-static rd_kafka_vu_t producer_header(const char *name, struct rt_bytes value)
+/* These fill a field in place, because most of its 72 bytes are padding. */
+static void producer_set_header(rd_kafka_vu_t *field, const char *name, struct rt_bytes value)
 {
-	return (rd_kafka_vu_t){
-		RD_KAFKA_VTYPE_HEADER, .u.header = {name, value.data, (ssize_t)value.size}};
+	field->vtype = RD_KAFKA_VTYPE_HEADER;
+	field->u.header.name = name;
+	field->u.header.val = value.data;
+	field->u.header.size = (ssize_t)value.size;
 }
 
-static rd_kafka_vu_t producer_bytes(rd_kafka_vtype_t field, struct rt_bytes bytes)
+static void producer_set_bytes(rd_kafka_vu_t *field, rd_kafka_vtype_t type, struct rt_bytes bytes)
 {
-	return (rd_kafka_vu_t){field, .u.mem = {(void *)(uintptr_t)bytes.data, bytes.size}};
+	field->vtype = type;
+	field->u.mem.ptr = (void *)(uintptr_t)bytes.data;
+	field->u.mem.size = bytes.size;
 }
 
 /* The record's timestamp stays the time of publishing. With the event's own time, Kafka's retention
@@ -330,18 +335,22 @@ static rt_err producer_send(struct td_kafka_producer *producer, const struct td_
 	rd_kafka_vu_t fields[FIXED_FIELDS + TD_ATTRIBUTES_MAX];
 	size_t count = 0;
 	td_attributes_of(event, producer->source, &attributes);
-	fields[count++] = (rd_kafka_vu_t){RD_KAFKA_VTYPE_RKT, .u.rkt = producer->topic};
-	fields[count++] = (rd_kafka_vu_t){RD_KAFKA_VTYPE_MSGFLAGS, .u.i = RD_KAFKA_MSG_F_COPY};
+	fields[count].vtype = RD_KAFKA_VTYPE_RKT;
+	fields[count++].u.rkt = producer->topic;
+	fields[count].vtype = RD_KAFKA_VTYPE_MSGFLAGS;
+	fields[count++].u.i = RD_KAFKA_MSG_F_COPY;
+	fields[count].vtype = RD_KAFKA_VTYPE_OPAQUE;
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr): the pointer only carries the number */
-	fields[count++] =
-		(rd_kafka_vu_t){RD_KAFKA_VTYPE_OPAQUE, .u.ptr = (void *)(uintptr_t)item->number};
-	fields[count++] = producer_bytes(RD_KAFKA_VTYPE_KEY, attributes.entity);
-	fields[count++] = producer_bytes(RD_KAFKA_VTYPE_VALUE, value);
+	fields[count++].u.ptr = (void *)(uintptr_t)item->number;
+	producer_set_bytes(&fields[count++], RD_KAFKA_VTYPE_KEY, attributes.entity);
+	producer_set_bytes(&fields[count++], RD_KAFKA_VTYPE_VALUE, value);
 	if (producer->source[0] != '\0' && value.size > 0) {
-		fields[count++] = producer_header("content-type", rt_bytes_str("application/json"));
+		producer_set_header(
+			&fields[count++], "content-type", rt_bytes_str("application/json"));
 	}
 	for (uint32_t i = 0; i < attributes.count; i++) {
-		fields[count++] = producer_header(attributes.at[i].name, attributes.at[i].value);
+		producer_set_header(
+			&fields[count++], attributes.at[i].name, attributes.at[i].value);
 	}
 	rd_kafka_error_t *error;
 	for (uint64_t since_ms = 0;
