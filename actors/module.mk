@@ -18,4 +18,5 @@ actors_PROTOS := \
 	actors/apps/notes/notes.proto \
 	actors/apps/notes/sharded.proto \
 	actors/contract/journal.proto \
-	actors/contract/progress.proto
+	actors/contract/progress.proto \
+	actors/contract/run_rows.proto

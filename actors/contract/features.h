@@ -21,7 +21,7 @@
 #include "actors/contract/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 5u
+#define AC_FEATURE_LEVEL 6u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -45,6 +45,9 @@ enum ac_feature {
 	/* Histories may be imported. This is gated because an older node would not require the permission
 	 * `admin` for it, and would misread when an imported record was written. */
 	AC_FEATURE_IMPORT,
+	/* The leaders of shards drive the process managers of workers. This is gated because an older
+	 * leader would drive none, and would take their rows for effects. */
+	AC_FEATURE_RUNS,
 	AC_FEATURES
 };
 

@@ -1,0 +1,79 @@
+/*
+ * run_rows.h - the keys and queues of the timer rows in which a shard stores runs (run_rows.proto).
+ *
+ *   row         persistence id   name                           queue
+ *   Checkpoint  $runs|all        PROCESS                        $runs
+ *   Head        $run|TYPE|ID     PROCESS/OFFSET.INDEX           $runs/PROCESS/open, waiting, queued or ended
+ *   Op          $run|TYPE|ID     PROCESS/OFFSET.INDEX/OP        $runs
+ *   backlog     $run|TYPE|ID     PROCESS                        $runs/PROCESS/open
+ *   Watched     $runs|all        $watched                       $runs
+ *   Watch       $watch|TYPE|ID   PROCESS/OFFSET.INDEX/OP/S.R    $runs/$watches
+ *
+ * Numbers are in hex and have fixed widths, so names sort in the order of the log. A backlog row is
+ * empty, and says that the entity has queued runs. A leader keeps all open runs in memory, and every
+ * run after the checkpoint is open. The due time of a waiting run is when it wakes, that of an ended run
+ * when it expires, and that of a queued run is its offset.
+ *
+ * The records that set these rows belong to AC_RUNS_PID, and have no events. Their `depends_on` has the
+ * positions of the commands and awaited events whose outcomes they record.
+ *
+ * Threads: any thread.
+ */
+#ifndef ACTORS_CONTRACT_RUN_ROWS_H
+#define ACTORS_CONTRACT_RUN_ROWS_H
+
+#include "actors/contract/run_rows.pb-c.h"
+#include "persistence/record.h"
+#include "persistence/timer.h"
+#include "proto/wire.h"
+
+#define AC_RUNS_TYPE        "$runs"
+#define AC_RUNS_ALL         "all" /* the id of a call to all shards; all other ids are shard numbers */
+#define AC_RUNS_PAYLOAD_MAX (320u * 1024u)
+#define AC_RUNS_PID         AC_RUNS_TYPE "|" AC_RUNS_ALL
+#define AC_RUN_PID_PREFIX   "$run|"
+#define AC_WATCH_PID_PREFIX "$watch|"
+#define AC_WATCHED_NAME     "$watched"
+#define AC_WATCHES_QUEUE    AC_RUNS_TYPE "/$watches"
+#define AC_PROCESS_NAME_MAX 64u
+#define AC_RUN_NO_OP        UINT32_MAX
+#define AC_RUN_NEVER_MS     (UINT64_C(1) << 47) /* the due time of a run that only an event wakes */
+
+enum ac_run_queue {
+	AC_RUN_QUEUE_NONE,
+	AC_RUN_QUEUE_OPEN,
+	AC_RUN_QUEUE_WAITING,
+	AC_RUN_QUEUE_QUEUED,
+	AC_RUN_QUEUE_ENDED
+};
+
+/* The parts of a row's name. */
+struct ac_run_name {
+	struct rt_bytes process;
+	uint64_t offset; /* 0 for a checkpoint or a backlog */
+	uint32_t index;
+	uint32_t op; /* AC_RUN_NO_OP unless the row is an Op or a Watch */
+};
+
+static inline bool ac_runs_is_call(const struct pr_call *in)
+{
+	return rt_bytes_is(in->type, AC_RUNS_TYPE);
+}
+
+/* Returns true for all rows of this file, which are no timers. */
+static inline bool ac_runs_own_row(struct rt_bytes pid)
+{
+	return rt_bytes_has_prefix(pid, "$run") || rt_bytes_has_prefix(pid, AC_WATCH_PID_PREFIX);
+}
+
+/* These write into `at`, and return what they have written. `entity` is "TYPE|ID". */
+struct rt_bytes ac_run_pid(const char *prefix, struct rt_bytes entity, char at[PS_PID_MAX]);
+struct rt_bytes ac_run_name_print(const struct ac_run_name *name, char at[PS_TIMER_NAME_MAX]);
+struct rt_bytes ac_run_queue_print(
+	struct rt_bytes process, enum ac_run_queue queue, char at[PS_QUEUE_MAX]);
+/* Returns false if the name is malformed. */
+bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
+/* Returns AC_RUN_QUEUE_NONE for the queues of other rows than heads and backlogs. */
+enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
+
+#endif
