@@ -14,7 +14,7 @@ struct ac_request {
 	struct ac_request **slot; /* NULL if the request was cancelled */
 	ac_request_done *done;
 	void *owner;
-	uint8_t bytes[]; /* the call's type, id, name and payload */
+	uint8_t bytes[]; /* the call's type, id, name, payload, `by` and position */
 };
 
 static void request_back(struct rt_thread *thread, struct rt_post *post)
@@ -40,8 +40,9 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 	const struct pr_call *in, ac_request_done *done, void *owner)
 {
 	RT_ASSERT(*slot == NULL);
-	struct ac_request *request = RT_MUST(malloc(
-		sizeof(*request) + in->type.size + in->id.size + in->name.size + in->payload.size));
+	struct ac_request *request =
+		RT_MUST(malloc(sizeof(*request) + in->type.size + in->id.size + in->name.size +
+			       in->payload.size + in->by.size + in->position.size));
 	*request = (struct ac_request){.call = {.in = *in, .done = request_answered},
 		.thread = port->thread,
 		.slot = slot,
@@ -51,7 +52,8 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 		request->call.deadline_ms = rt_thread_now_ms(port->thread) + port->timeout_ms;
 	}
 	struct pr_call *copy = &request->call.in;
-	struct rt_bytes *const fields[] = {&copy->type, &copy->id, &copy->name, &copy->payload};
+	struct rt_bytes *const fields[] = {
+		&copy->type, &copy->id, &copy->name, &copy->payload, &copy->by, &copy->position};
 	uint8_t *at = request->bytes;
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
 		rt_bytes_put(at, *fields[i]);
@@ -88,6 +90,17 @@ void ac_request_progress(const struct ac_request_port *port, struct ac_request *
 {
 	const char *name = message != NULL ? message->descriptor->short_name : "Offsets";
 	const struct pr_call in = request_call_to(AC_PROGRESS_TYPE, id, name, message);
+	ac_request_send(port, slot, &in, done, owner);
+	rt_bytes_free(in.payload);
+}
+
+void ac_request_stored_progress(const struct ac_request_port *port, struct ac_request **slot,
+	const char *id, ac_request_done *done, void *owner)
+{
+	Troupe__Process__Offsets offsets = TROUPE__PROCESS__OFFSETS__INIT;
+	offsets.stored = true;
+	struct pr_call in = request_call_to(AC_PROGRESS_TYPE, id, "Offsets", &offsets.base);
+	in.kind = TROUPE__KIND__KIND_QUERY;
 	ac_request_send(port, slot, &in, done, owner);
 	rt_bytes_free(in.payload);
 }

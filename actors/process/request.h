@@ -2,8 +2,8 @@
  * request.h - the calls that process managers, consumers and sweeps make to their own node.
  *
  * Threads: the port's thread. A response arrives on any thread, and is posted to the port's thread.
- * Memory:  a request copies the call's type, id, name and payload. It is freed after `done`, or when
- *          the response to a cancelled request arrives.
+ * Memory:  a request copies the call's type, id, name, payload, `by` and position. It is freed after
+ *          `done`, or when the response to a cancelled request arrives.
  */
 #ifndef ACTORS_PROCESS_REQUEST_H
 #define ACTORS_PROCESS_REQUEST_H
@@ -36,6 +36,9 @@ void ac_request_progress(const struct ac_request_port *port, struct ac_request *
 	const char *id, const ProtobufCMessage *message, ac_request_done *done, void *owner);
 void ac_request_table(const struct ac_request_port *port, struct ac_request **slot, const char *id,
 	const ProtobufCMessage *message, ac_request_done *done, void *owner);
+/* Queries only what process/ID stores, without the checkpoints that the shards keep themselves. */
+void ac_request_stored_progress(const struct ac_request_port *port, struct ac_request **slot,
+	const char *id, ac_request_done *done, void *owner);
 /* Unpacks the response to such a query into a malloc'd message, which is empty if the entity does
  * not exist. Returns NULL if the query failed. */
 void *ac_request_state(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);

@@ -334,8 +334,8 @@ static void process_work(struct rt_thread *thread, struct rt_post *post)
 	ask = ask || ((runner->halted > 0 || runner->stalled) && runner->reload_ms <= now);
 	ac_process_send_out(runner);
 	if (ask && runner->loading == NULL && runner->ask_ms <= now) {
-		ac_request_progress(&runner->port, &runner->loading, runner->jobs.process->name,
-			NULL, process_progress_loaded, runner);
+		ac_request_stored_progress(&runner->port, &runner->loading,
+			runner->jobs.process->name, process_progress_loaded, runner);
 	} else if (ask && runner->loading == NULL) {
 		wake_at(runner, runner->ask_ms);
 	}
