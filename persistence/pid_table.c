@@ -68,6 +68,27 @@ void *ps_pid_table_put(struct ps_pid_table *table, struct rt_bytes pid)
 	return key;
 }
 
+/* No entry may lie behind a free slot, so those that follow the removed one are placed again. */
+void ps_pid_table_remove(struct ps_pid_table *table, struct rt_bytes pid)
+{
+	struct rt_bytes *key = ps_pid_table_find(table, pid);
+	if (key == NULL) {
+		return;
+	}
+	table->count--;
+	table->bytes -= key->size + MALLOC_OVERHEAD;
+	rt_bytes_free(*key);
+	memset(key, 0, table->entry_size);
+	size_t at = (size_t)((uint8_t *)key - table->slots) / table->entry_size;
+	while ((key = pid_table_key(table, ++at & (table->size - 1)))->data != NULL) {
+		struct rt_bytes *slot = pid_table_slot(table, *key);
+		if (slot != key) {
+			memcpy(slot, key, table->entry_size);
+			memset(key, 0, table->entry_size);
+		}
+	}
+}
+
 void ps_pid_table_clear(struct ps_pid_table *table)
 {
 	const struct rt_bytes *key;

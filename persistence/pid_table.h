@@ -22,6 +22,8 @@ struct ps_pid_table { /* zeroed but for entry_size, it is empty */
 void *ps_pid_table_find(const struct ps_pid_table *table, struct rt_bytes pid);
 /* Returns the pid's entry, which is zeroed if it is new. Other entries may move. */
 void *ps_pid_table_put(struct ps_pid_table *table, struct rt_bytes pid);
+/* Removes the pid's entry, if it has one. Other entries may move. */
+void ps_pid_table_remove(struct ps_pid_table *table, struct rt_bytes pid);
 /* Iterates over the entries. *cursor starts as 0. Returns NULL at the end. */
 void *ps_pid_table_next(const struct ps_pid_table *table, size_t *cursor);
 void ps_pid_table_clear(struct ps_pid_table *table);

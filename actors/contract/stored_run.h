@@ -1,0 +1,50 @@
+/*
+ * stored_run.h - decodes the Head and Op rows of runs (run_rows.h) for those who read them from a log
+ * without the engine: sweeps, restores and recoveries.
+ *
+ * Threads: any thread.
+ * Memory:  a decoded row borrows the timer's bytes, and owns its messages.
+ */
+#ifndef ACTORS_CONTRACT_STORED_RUN_H
+#define ACTORS_CONTRACT_STORED_RUN_H
+
+#include "actors/contract/run_rows.h"
+#include "proto/runs.pb-c.h"
+#include "proto/together.h"
+
+struct ac_stored_row {
+	struct ac_run_name name;
+	struct rt_bytes run;      /* the name of the run's Head */
+	struct rt_bytes entity;   /* the trigger's persistence id */
+	Troupe__Rows__Head *head; /* NULL for an Op row, and for a row that is cleared */
+	Troupe__Rows__Op **ops;   /* the operations in this row */
+	size_t op_count;
+	Troupe__Rows__Op *own; /* of an Op row */
+};
+
+/* Fills in the first three fields. Returns false unless the timer sets or clears a Head or an Op. */
+bool ac_stored_row_peek(const struct ps_timer *timer, struct ac_stored_row *out);
+/* Fills in the other fields after ac_stored_row_peek. Returns false if the row is malformed. */
+bool ac_stored_row_unpack(const struct ps_timer *timer, struct ac_stored_row *row);
+void ac_stored_row_done(struct ac_stored_row *row);
+
+/* The entities that an operation addresses. */
+struct ac_op_targets {
+	struct rt_bytes pids[PR_PARTS_MAX];
+	uint32_t count;
+	char text[PR_PARTS_MAX][PS_PID_MAX];
+};
+/* A wait or a command has one target, a transaction several, and other operations have none. */
+void ac_op_find_targets(const Troupe__Rows__Op *op, struct ac_op_targets *out);
+
+static inline bool ac_op_is_command(const Troupe__Rows__Op *op)
+{
+	return op->kind == TROUPE__RUNS__TO_NODE_KIND__TO_NODE_COMMAND;
+}
+
+static inline bool ac_op_is_wait(const Troupe__Rows__Op *op)
+{
+	return op->kind == TROUPE__RUNS__TO_NODE_KIND__TO_NODE_WAIT;
+}
+
+#endif
