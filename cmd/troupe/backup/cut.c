@@ -1,6 +1,7 @@
 /* cut.c - extends a restore point until it includes the causes of all its records. */
 #include "cmd/troupe/backup/cut.h"
 
+#include "cmd/troupe/backup/run_entries.h"
 #include "persistence/together.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
@@ -15,6 +16,9 @@ struct walk {
 	uint64_t *wanted; /* of each shard: the cut has to go at least so far */
 	bool (*see)(struct walk *walk, const struct tr_stored *stored);
 	uint32_t shard, part;
+	struct tr_entries entries;
+	uint32_t
+		first_part; /* that has an order or an entry after the cut; UINT32_MAX if none has */
 	rt_err err;
 	struct rt_errinfo *info;
 };
@@ -137,10 +141,14 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 {
 	struct tr_cut *cut = walk->cut;
 	struct tr_order order;
-	if (tr_order_of(stored, &order) && order.event.shard < cut_shards(cut) &&
-		order.event.offset <= cut->ends[order.event.shard]) {
-		order.part = walk->part;
+	const bool is_order = tr_order_of(stored, &order) && order.event.shard < cut_shards(cut) &&
+			      order.event.offset <= cut->ends[order.event.shard];
+	if (is_order) {
 		tr_orders_add(&cut->orders, &order);
+	}
+	if ((is_order || tr_entries_see_later(&walk->entries, stored, cut->ends[stored->shard])) &&
+		walk->part < walk->first_part) {
+		walk->first_part = walk->part;
 	}
 	return true;
 }
@@ -155,6 +163,7 @@ static bool walk_see_sibling(struct walk *walk, const struct tr_stored *stored)
 	if (stored->offset > cut->ends[stored->shard]) {
 		return false;
 	}
+	tr_entries_see_command(&walk->entries, stored);
 	if (!tr_order_of(stored, &order) || order.number == 0) {
 		return true;
 	}
@@ -168,25 +177,37 @@ static bool walk_see_sibling(struct walk *walk, const struct tr_stored *stored)
 	return true;
 }
 
+static bool walk_see_earlier(struct walk *walk, const struct tr_stored *stored)
+{
+	if (stored->offset > walk->cut->ends[stored->shard]) {
+		return false;
+	}
+	tr_entries_see_earlier(&walk->entries, stored);
+	return true;
+}
+
 static rt_err cut_see_orders(struct walk *walk)
 {
 	struct tr_cut *cut = walk->cut;
 	cut_find_part(cut);
 	cut->orders.count = 0;
+	walk->first_part = UINT32_MAX;
 	walk->see = walk_see_later;
 	for (uint32_t i = 0; i < cut_shards(cut); i++) {
 		RT_TRY(walk_run(walk, i, cut->ends[i] + 1, cut->part));
 	}
 	tr_orders_sort(&cut->orders);
-	uint32_t first = cut->part; /* that has one of them */
-	for (size_t i = 0; i < cut->orders.count; i++) {
-		first = cut->orders.at[i].part < first ? cut->orders.at[i].part : first;
-	}
+	const uint32_t first = walk->first_part;
 	walk->see = walk_see_sibling;
-	for (uint32_t i = 0; cut->orders.count > 0 && i < cut_shards(cut); i++) {
+	for (uint32_t i = 0; first != UINT32_MAX && i < cut_shards(cut); i++) {
 		uint64_t before =
 			first > 0 ? cut->backup->parts[first - 1].ends[i].second_asked : 0;
 		RT_TRY(walk_run(walk, i, before + 1, cut->part));
+	}
+	walk->see = walk_see_earlier;
+	for (uint32_t i = 0; i < cut_shards(cut); i++) {
+		const uint64_t from = tr_entries_first_trigger(&walk->entries, i);
+		RT_TRY(from != 0 ? walk_run(walk, i, from, cut->part) : RT_OK);
 	}
 	return RT_OK;
 }
@@ -202,6 +223,7 @@ rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info)
 	for (bool first = true; err == RT_OK && (first || cut_lacks(&walk)); first = false) {
 		err = cut_grow(&walk, first);
 		err = err == RT_OK && !cut_lacks(&walk) ? cut_see_orders(&walk) : err;
+		tr_entries_finish(&walk.entries, walk.wanted);
 	}
 	free(walk.wanted);
 	return err;

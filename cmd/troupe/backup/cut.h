@@ -3,9 +3,10 @@
  * that they depend on.
  *
  * A cut is a prefix of each shard's log. With each record it includes the records named in its
- * depends_on and in its field `together`. With each command of a process manager it includes the earlier commands for the same
- * event, since the process manager may have seen their outcomes. These rules only ever extend the
- * cut, so a wrong depends_on adds records and loses none.
+ * depends_on and in its field `together`. With each command of a process manager it includes the
+ * command's journal entry (run_entries.h), and the earlier commands for the same event, since the
+ * process manager may have seen their outcomes. These rules only ever extend the cut, so a wrong
+ * depends_on adds records and loses none.
  *
  * Undeclared causes, as when a client sends a command after receiving a response, are included only
  * because the restore point goes by the nodes' clocks. That holds as far as those clocks agree.

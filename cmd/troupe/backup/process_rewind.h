@@ -16,8 +16,8 @@
 struct tr_order {
 	/* The event that caused the order, and the process manager that sent it. */
 	struct ac_process_step event;
-	uint32_t number;      /* position among the orders for that event */
-	uint32_t shard, part; /* the shard and the backup part that hold the order's record */
+	uint32_t number; /* position among the orders for that event */
+	uint32_t shard;  /* that holds the order's record */
 	uint64_t offset, time_ms;
 };
 
