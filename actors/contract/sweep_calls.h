@@ -56,6 +56,12 @@ static inline bool ac_sweep_rewrites(const Troupe__Sweeps__Start *start)
 	return start->n_subjects > 0 || start->redaction != NULL;
 }
 
+/* Returns true if the sweep completes an erasure or a redaction in the journals of runs. */
+static inline bool ac_sweep_is_for_journals(const Troupe__Sweeps__Start *start)
+{
+	return start->n_changed > 0;
+}
+
 /* Returns true if the shard has planned the sweep with this id, or has failed to. */
 static inline bool ac_sweep_has_ended(const Troupe__Sweeps__Shard *shard, uint64_t id)
 {

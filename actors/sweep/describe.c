@@ -135,7 +135,7 @@ static void describe_strip(
 	const struct ac_plan_touched *entity = ps_pid_table_find(&plan->touched, record->pid);
 	const bool is_due = record->stripped == PS_STRIPPED_NOT && entity != NULL &&
 			    (offset < entity->patched || entity->is_ours);
-	const char *process = is_due ? ac_plan_find_sender(plan, record) : NULL;
+	const char *process = is_due ? ac_plan_find_sender(plan, offset, record) : NULL;
 	if (process != NULL) {
 		ac_plan_spare(plan, record->pid,
 			"a reply stays, because process manager %s may still need it; see `troupe "

@@ -370,6 +370,14 @@ rt_err ac_draft_take(
 			" yet; see `troupe process list`",
 			process, record.first_seq);
 	}
+	const struct ac_plan_touched *entity = ps_pid_table_find(&draft->plan->touched, record.pid);
+	if (entity != NULL && entity->pin != NULL && offset >= entity->pin->offset) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"process manager %s needs event %" PRIu64 " until its run %" PRIu32
+			":%" PRIu64 " has ended",
+			entity->pin->process, record.first_seq, entity->pin->shard,
+			entity->pin->offset);
+	}
 	return size + SWEEP_SPACE <= PS_RECORD_MAX && draft->bytes <= PATCH_BYTES &&
 			       draft->names.bytes <= NAMES_BYTES
 		       ? RT_OK

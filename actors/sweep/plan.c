@@ -81,7 +81,12 @@ void ac_plan_extend(struct ac_plan *plan, uint64_t committed)
 
 void ac_plan_done(struct ac_plan *plan)
 {
+	const struct ac_plan_touched *entity;
+	for (size_t cursor = 0; (entity = ps_pid_table_next(&plan->touched, &cursor)) != NULL;) {
+		free(entity->pin);
+	}
 	ac_subjects_done(&plan->subjects);
+	ps_pid_table_clear(&plan->journals.runs);
 	ps_pid_table_clear(&plan->touched);
 	ps_pid_table_clear(&plan->removals);
 	ps_pid_table_clear(&plan->entities);

@@ -15,6 +15,7 @@
 #define ACTORS_SWEEP_PLAN_H
 
 #include "actors/contract/sweep_calls.h"
+#include "actors/sweep/journals.h"
 #include "actors/sweep/replaced.h"
 #include "actors/sweep/subjects.h"
 #include "persistence/pid_table.h"
@@ -35,6 +36,7 @@ struct ac_plan_entity {
 	uint64_t ends;     /* the offset of its tombstone, or 0 */
 	uint64_t first_ms; /* time of its oldest event after its last carry, or 0 */
 	uint64_t last_ms;  /* time of its last event that is not a carry, or 0 */
+	bool is_awaited;   /* a run keeps records that were due to go */
 };
 
 /* An entity that has a recent patch, or that the request is about. */
@@ -43,8 +45,9 @@ struct ac_plan_touched {
 	uint64_t patched, patched_ms; /* offset and time of its newest patch, or 0 */
 	uint64_t
 		named; /* its last record with events, once one of them has named a subject; or 0 */
-	uint64_t checked; /* its records up to this offset need no further patch */
-	bool is_ours;     /* one of its patches is for this request's subjects or entity */
+	uint64_t checked;   /* its records up to this offset need no further patch */
+	struct ac_pin *pin; /* malloc'd if it has a run that has not ended; or NULL */
+	bool is_ours;       /* one of its patches is for this request's subjects or entity */
 	bool is_changed, is_spared;
 };
 
@@ -52,7 +55,8 @@ struct ac_plan {
 	/* The caller sets these fields, and zeroes the others. */
 	struct ps_store *store;
 	const struct ac_registry *registry;
-	uint32_t shard;
+	uint32_t shard, shard_count;
+	uint32_t (*shard_of)(uint64_t hash, uint32_t shard_count);
 	const Troupe__Sweeps__Start *request;
 	uint64_t now_ms;
 	uint64_t committed; /* the last offset to look at */
@@ -68,6 +72,8 @@ struct ac_plan {
 	struct ac_plan_stop {
 		uint64_t event, command;
 	} * stops;
+	struct ac_journals journals;
+	char awaited_why[RT_ERRINFO_TEXT];
 	struct ac_subjects subjects;
 	struct ps_pid_table touched;
 	uint64_t patched; /* the newest patch that is for this request */
@@ -88,13 +94,15 @@ RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
 /* Lets a finished survey go on up to the offset `committed`. */
 void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
+/* Frees all but what the shard's report shows, which includes plan->journals. */
 void ac_plan_done(struct ac_plan *plan);
 
 /* Return the name of a process manager that has not handled the record's events yet, or that may
  * send its command again; or NULL. */
 const char *ac_plan_find_reader(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
-const char *ac_plan_find_sender(const struct ac_plan *plan, const struct ps_record *record);
+const char *ac_plan_find_sender(
+	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Notes that the sweep removes or changes data of the entity's type. */
 void ac_plan_note_removal(struct ac_plan *plan, struct rt_bytes pid, bool changed);
 

@@ -66,8 +66,12 @@ bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__St
 	uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong =
-		start->id == 0                          ? "field id: must not be 0"
-		: start->n_processes > 0                ? "field processes: must be empty"
+		start->id == 0           ? "field id: must not be 0"
+		: start->n_processes > 0 ? "field processes: must be empty"
+		: start->n_committed > 0 ? "field committed: must be empty"
+		: ac_sweep_is_for_journals(start) &&
+				(!start->now || ac_sweep_rewrites(start) || start->n_rules > 0)
+			? "field changed: needs `now`, and no subjects, redaction or rules"
 		: start->catalog != 0                   ? "field catalog: must be 0"
 		: start->n_rules > 0 && !start->dry_run ? "field rules: needs dry_run"
 		: start->n_shards > shard_count

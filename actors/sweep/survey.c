@@ -1,5 +1,8 @@
 /* survey.c - the first half of a plan: finds how far the sweep reaches, what process managers still
  * need, where each entity's history may be cut, and which entities an erasure concerns. */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "actors/contract/call.h"
 #include "actors/contract/copy_command.h"
 #include "actors/contract/progress.h"
@@ -49,10 +52,23 @@ static bool process_gets_event(
 	return false;
 }
 
-/* A process manager repeats an event's commands until its checkpoint has passed the event, and needs
- * the first responses then. Its command ids begin with its key. */
-static bool process_may_repeat(
-	const Troupe__Sweeps__Process *process, const struct ps_record *record)
+/* The checkpoint of runs also passes those that have not ended. Such a run may have sent a command
+ * since `answered` was read, so that says nothing about the records that were committed later. */
+static bool process_has_outcome(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
+	uint64_t offset, struct pr_shard_offset trigger)
+{
+	const Troupe__Sweeps__Start *request = plan->request;
+	return process->n_answered == 0 ||
+	       (trigger.shard < process->n_answered &&
+		       trigger.offset <= process->answered[trigger.shard] &&
+		       plan->shard < request->n_committed &&
+		       offset <= request->committed[plan->shard]);
+}
+
+/* A process manager repeats an event's commands until its checkpoint has passed the event and it has
+ * stored their outcomes, and needs the first responses then. Its command ids begin with its key. */
+static bool process_may_repeat(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
+	uint64_t offset, const struct ps_record *record)
 {
 	struct pr_shard_offsets causes;
 	if (process->outlet || record->depends_on.size == 0 || record->command_id.size < 4 ||
@@ -61,7 +77,8 @@ static bool process_may_repeat(
 		return false;
 	}
 	for (size_t i = 0; i < causes.count; i++) {
-		if (!process_has_passed(process, causes.at[i].shard, causes.at[i].offset)) {
+		if (!process_has_passed(process, causes.at[i].shard, causes.at[i].offset) ||
+			!process_has_outcome(plan, process, offset, causes.at[i])) {
 			return true;
 		}
 	}
@@ -91,10 +108,11 @@ const char *ac_plan_find_reader(
 	return NULL;
 }
 
-const char *ac_plan_find_sender(const struct ac_plan *plan, const struct ps_record *record)
+const char *ac_plan_find_sender(
+	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {
-		if (process_may_repeat(plan->request->processes[i], record)) {
+		if (process_may_repeat(plan, plan->request->processes[i], offset, record)) {
 			return plan->request->processes[i]->name;
 		}
 	}
@@ -109,7 +127,7 @@ static void survey_note_stops(struct ac_plan *plan, uint64_t offset, const struc
 		if (stop->event == 0 && process_awaits(process, plan->shard, offset, record)) {
 			stop->event = offset;
 		}
-		if (stop->command == 0 && process_may_repeat(process, record)) {
+		if (stop->command == 0 && process_may_repeat(plan, process, offset, record)) {
 			stop->command = offset;
 		}
 	}
@@ -184,26 +202,67 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 	return expires ? offset : 0;
 }
 
-static void survey_note_events(
-	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, struct rt_bytes type)
+/* An erasure does not fail for a deleted entity of somebody else. */
+static void survey_count_awaited(
+	struct ac_plan *plan, struct rt_bytes pid, const struct ac_pin *pin)
 {
-	const Troupe__Sweeps__Rule *rule = survey_rule_of(plan, type);
-	if ((rule == NULL && record->boundary != PS_BOUNDARY_ENDS) ||
-		!survey_includes(plan, record->pid)) {
+	const char *only = plan->request->entity;
+	struct rt_bytes type, id;
+	if (ac_sweep_rewrites(plan->request) || (only[0] != '\0' && !rt_bytes_is(pid, only)) ||
+		plan->counts.awaited++ > 0) {
 		return;
 	}
-	struct ac_plan_entity *entity = ps_pid_table_put(&plan->entities, record->pid);
-	entity->rule = rule;
-	const uint64_t cut = survey_cut_at(plan, entity, offset, record);
-	const Troupe__Sweeps__Process *holder = cut != 0 ? survey_find_holder(plan, type) : NULL;
+	ac_pid_split(pid, &type, &id);
+	snprintf(plan->awaited_why, sizeof(plan->awaited_why),
+		"%.*s/%.*s: its events stay until a run has ended; `troupe process cancel %s "
+		"%" PRIu32 ":%" PRIu64 "` would end it now",
+		RT_BYTES_ARG(type), RT_BYTES_ARG(id), pin->process, pin->shard, pin->offset);
+}
+
+/* Moves the entity's cut up to this record, unless somebody needs an earlier one. */
+static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t cut,
+	const struct ps_record *record)
+{
+	const bool is_carry = record->boundary == PS_BOUNDARY_BEGINS;
+	struct rt_bytes type, id;
+	struct ac_pin pin;
+	ac_pid_split(record->pid, &type, &id);
+	const Troupe__Sweeps__Process *holder = survey_find_holder(plan, type);
 	if (holder != NULL) {
 		ac_plan_spare(plan, record->pid,
 			"%s %s has not handled all earlier events; see `troupe %s list`",
 			holder->outlet ? "outlet" : "process manager", holder->name,
 			holder->outlet ? "outlet" : "process");
-	} else if (cut != 0) {
+		return RT_OK;
+	}
+	RT_TRY(ac_journals_find_run(plan, record->pid, cut, &pin));
+	if (pin.offset == 0) {
+		RT_TRY(ac_journals_find_watch(
+			plan, record->pid, is_carry ? record->first_seq : UINT64_MAX, &pin));
+	}
+	if (pin.offset == 0) {
 		entity->cut = cut;
-		entity->cut_seq = record->boundary == PS_BOUNDARY_BEGINS ? record->first_seq : 0;
+		entity->cut_seq = is_carry ? record->first_seq : 0;
+	} else if (!entity->is_awaited) {
+		entity->is_awaited = true;
+		survey_count_awaited(plan, record->pid, &pin);
+	}
+	return RT_OK;
+}
+
+static rt_err survey_note_events(
+	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, struct rt_bytes type)
+{
+	const Troupe__Sweeps__Rule *rule = survey_rule_of(plan, type);
+	if ((rule == NULL && record->boundary != PS_BOUNDARY_ENDS) ||
+		!survey_includes(plan, record->pid)) {
+		return RT_OK;
+	}
+	struct ac_plan_entity *entity = ps_pid_table_put(&plan->entities, record->pid);
+	entity->rule = rule;
+	const uint64_t cut = survey_cut_at(plan, entity, offset, record);
+	if (cut != 0) {
+		RT_TRY(survey_try_cut(plan, entity, cut, record));
 	}
 	entity->seq = record->first_seq + record->event_count - 1;
 	entity->ends = record->boundary == PS_BOUNDARY_ENDS ? offset : 0;
@@ -221,6 +280,7 @@ static void survey_note_events(
 	if (plan->entities.bytes > (plan->bytes_max != 0 ? plan->bytes_max : AC_PLAN_BYTES)) {
 		survey_halve(plan);
 	}
+	return RT_OK;
 }
 
 /* ---- erasures and redactions ---- */
@@ -245,6 +305,13 @@ static rt_err survey_note_named(
 	}
 	entity = entity != NULL ? entity : ps_pid_table_put(&plan->touched, record->pid);
 	plan->counts.found += entity->named == 0 && !entity->is_ours;
+	if (entity->named == 0) {
+		struct ac_pin pin;
+		RT_TRY(ac_journals_find_run(plan, record->pid, UINT64_MAX, &pin));
+		entity->pin = pin.offset != 0
+				      ? memcpy(RT_MUST(malloc(sizeof(pin))), &pin, sizeof(pin))
+				      : NULL;
+	}
 	entity->named = offset;
 	return plan->counts.found * sizeof(*entity) <= AC_PLAN_BYTES / 4
 		       ? RT_OK
@@ -298,8 +365,10 @@ static rt_err survey_take_record(
 	if (record->kind == PS_KIND_COMMAND) {
 		ac_pid_split(record->pid, &type, &id);
 		survey_note_stops(plan, offset, record);
-		if (record->event_count > 0) {
-			survey_note_events(plan, offset, record, type);
+		if (ac_sweep_is_for_journals(plan->request)) {
+			ac_journals_take(plan, record);
+		} else if (record->event_count > 0) {
+			RT_TRY(survey_note_events(plan, offset, record, type));
 			return ac_sweep_rewrites(plan->request)
 				       ? survey_note_named(plan, offset, record)
 				       : RT_OK;
@@ -321,6 +390,10 @@ rt_err ac_plan_survey(struct ac_plan *plan)
 		plan->next = first;
 		RT_TRY(ac_replaced_load(
 			&plan->replaced, plan->store, plan->shard, plan->committed, &plan->info));
+		RT_TRY(ac_journals_load(plan));
+	}
+	if (ac_sweep_is_for_journals(plan->request) && !plan->journals.has_rows) {
+		return RT_OK;
 	}
 	RT_TRY(ac_plan_read(plan, plan->committed, survey_take_record, plan));
 	if (plan->next <= plan->committed) {

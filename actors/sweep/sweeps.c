@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "actors/contract/consumer_table.pb-c.h"
+#include "actors/contract/features.h"
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
 #include "actors/timers/timers.h"
@@ -80,6 +81,7 @@ static void sweeps_wake(struct ac_sweeps *sweeps, uint64_t after_ms)
 static void run_free(struct run *run)
 {
 	ac_plan_done(&run->plan);
+	ac_journals_done(&run->plan.journals);
 	troupe__sweeps__start__free_unpacked(run->request, NULL);
 	free(run);
 }
@@ -95,12 +97,13 @@ static void run_conclude(struct run *run, rt_err result)
 			"shard %u: a sweep left %" PRIu64 " entities alone, such as %s",
 			run->shard->index, run->plan.counts.spared, run->plan.spared_why);
 	}
-	if (!run->request->dry_run) {
+	if (!run->request->dry_run && !ac_sweep_is_for_journals(run->request)) {
 		sweeps->shards[run->shard->index].missed =
 			result != RT_OK ? 1 : run->plan.counts.spared;
 	}
 	run->result = result;
 	run->stage = RUN_ENDED;
+	ac_journals_conclude(&run->plan);
 	ac_plan_done(&run->plan);
 	TAILQ_REMOVE(&sweeps->queue, run, queued);
 	sweeps_wake(sweeps, 0);
@@ -235,6 +238,10 @@ static void run_rewritten(void *arg, bool has_written)
 
 static void run_surveyed(struct run *run)
 {
+	if (ac_sweep_is_for_journals(run->request) && !run->plan.journals.has_copies) {
+		run_conclude(run, RT_OK);
+		return;
+	}
 	if (!ac_sweep_rewrites(run->request) || run->rounds++ == ROUNDS_MAX) {
 		run->plan.is_partial = run->plan.is_partial || run->rounds > ROUNDS_MAX;
 		run_check(run);
@@ -386,6 +393,7 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 {
 	Troupe__Sweeps__Shard report = TROUPE__SWEEPS__SHARD__INIT;
 	report.shard = shard->index;
+	report.committed = shard->committed;
 	report.state = (char *)(uintptr_t)(run != NULL ? run_state(run) : "idle");
 	if (run != NULL) {
 		report.id = run->request->id;
@@ -404,6 +412,13 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 			ac_sweep_rewrites(run->request) ? sizeof(run->plan.subjects.named) : 0,
 			run->plan.subjects.named};
 		report.pending_why = run->plan.pending_why;
+		report.awaited_why = run->plan.awaited_why;
+		report.holders = run->plan.journals.named;
+		report.n_holders = run->plan.journals.named_count;
+		if (run->plan.journals.changed.offset != 0 &&
+			ac_feature_is_on(run->plan.registry, AC_FEATURE_RUNS)) {
+			report.changed = &run->plan.journals.changed;
+		}
 	}
 	ac_call_reply(call, &report.base);
 }
@@ -429,6 +444,8 @@ static void sweeps_start(
 		.plan = {.store = shard->host->store,
 			.registry = shard->host->codec.registry,
 			.shard = shard->index,
+			.shard_count = sweeps->options.shard_count,
+			.shard_of = sweeps->options.shard_of,
 			.request = request,
 			.committed = shard->tail}};
 	sweeps->shards[shard->index].run = run;

@@ -19,6 +19,7 @@ struct ac_sweeps;
 struct ac_sweeps_options {
 	struct ac_host *host;
 	uint32_t shard_count;
+	uint32_t (*shard_of)(uint64_t hash, uint32_t shard_count);
 	/* Returns false if leadership is about to move, so that nothing may be written. */
 	bool (*is_open)(const struct ac_shard *shard);
 	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */

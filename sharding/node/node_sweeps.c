@@ -29,6 +29,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/sweep_answers.h"
 
 #define RULES_ID "keep" /* the table of retention rules; a row's key is its type */
 #define CALL_MS  6000u
@@ -52,6 +53,7 @@ struct sweep_job {
 	Troupe__Sweeps__Start start;  /* for the leaders */
 	struct ac_catalog_read catalog;
 	size_t process_cap, checkpoints;
+	struct sh_sweep_answers *answers;
 	struct sweep_part *parts;
 	uint32_t part_count, parts_left;
 };
@@ -68,6 +70,7 @@ struct sh_sweeps {
 static void sweep_job_free(struct sweep_job *job)
 {
 	ac_request_cancel(&job->request);
+	sh_sweep_answers_free(job->answers);
 	for (uint32_t i = 0; i < job->part_count; i++) {
 		ac_request_cancel(&job->parts[i].request);
 		troupe__sweeps__shard__free_unpacked(job->parts[i].report, NULL);
@@ -248,6 +251,20 @@ static void sweep_job_add_own_processes(struct sweep_job *job)
 	}
 }
 
+static void sweep_job_take_answered(void *job)
+{
+	sweep_job_ask_shards(job);
+}
+
+static void sweep_job_read_answered(struct sweep_job *job)
+{
+	job->answers = sh_sweep_answers_read(&job->sweeps->port, &job->start,
+		job->sweeps->node->shard_count, sweep_job_take_answered, job);
+	if (job->answers == NULL) {
+		sweep_job_ask_shards(job);
+	}
+}
+
 static void sweep_job_read_checkpoint(struct sweep_job *job);
 
 static void sweep_job_take_checkpoint(void *owner, const struct ac_call *call)
@@ -270,7 +287,7 @@ static void sweep_job_read_checkpoint(struct sweep_job *job)
 		job->checkpoints++;
 	}
 	if (job->checkpoints == job->start.n_processes) {
-		sweep_job_ask_shards(job);
+		sweep_job_read_answered(job);
 	} else {
 		ac_request_progress(&job->sweeps->port, &job->request,
 			job->start.processes[job->checkpoints]->name, NULL,
@@ -303,6 +320,9 @@ static void sweep_job_add_registered(
 			pr_position_parse(entry->subscription->position, process->offsets, count)
 				? count
 				: 0;
+	} else if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS)) {
+		process->n_answered = job->sweeps->node->shard_count;
+		process->answered = sweep_job_alloc(job, process->n_answered * sizeof(uint64_t));
 	}
 }
 
@@ -350,7 +370,7 @@ static void sweep_job_take_rules(void *owner, const struct ac_call *call)
 		sweep_job_reply(job, &rules.base);
 		return;
 	}
-	if (job->start.n_rules == 0) {
+	if (job->start.n_rules == 0 && !ac_sweep_is_for_journals(&job->start)) {
 		job->start.rules = rules.rules;
 		job->start.n_rules = rules.n_rules;
 	}

@@ -147,8 +147,9 @@ rt_err sh_region_open(
 	sh_fetches_open(&region->fetches);
 	sh_calls_open(&region->calls);
 	ac_host_init(&region->host);
-	region->sweeps = ac_sweeps_new(&(struct ac_sweeps_options){&region->host,
-		options->shard_count, sh_time_port.is_open, options->submit, options->arg});
+	region->sweeps =
+		ac_sweeps_new(&(struct ac_sweeps_options){&region->host, options->shard_count,
+			sh_shard_of_hash, sh_time_port.is_open, options->submit, options->arg});
 	region->together = ac_together_new(
 		&(struct ac_together_options){&region->host, options->shard_count, sh_shard_of_hash,
 			sh_time_port.is_open, region_locks_loaded, options->submit, options->arg});

@@ -1,5 +1,6 @@
 /* delete.c - troupe delete: deletes an entity, and with --now sweeps its shard. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "actors/contract/sweep_calls.h"
 #include "cmd/text.h"
@@ -94,6 +95,9 @@ enum tr_exit tr_delete(const struct tr_options *options)
 		return TR_USAGE;
 	}
 	const enum tr_exit code = delete_send(options, &entity, &shard);
+	char pid[2 * PS_PID_MAX];
+	snprintf(pid, sizeof(pid), "%s|%s", entity.type, entity.id);
+	start.entity = pid;
 	start.now = true;
 	start.shards = &shard;
 	start.n_shards = 1;

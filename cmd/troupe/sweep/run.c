@@ -36,6 +36,8 @@ static const struct {
 	COUNT(old_events, "events that are older than their retention rule"),
 	COUNT(carried, "entities that get the carry command"),
 	COUNT(idle, "idle entities that are deleted"),
+	COUNT(awaited, "entities whose events stay until a run has ended"),
+	COUNT(runs, "runs that may hold the old values"),
 	COUNT(spared, "entities that are left alone")};
 #define COUNT_LINES (sizeof(count_lines) / sizeof(count_lines[0]))
 
@@ -51,7 +53,10 @@ struct sweeping {
 	bool partial;
 	struct tr_patched patched;
 	uint8_t named[AC_SUBJECTS_MAX / 8];
-	enum tr_exit code; /* of the shards that have ended */
+	Troupe__Sweeps__Changed *changed[TR_SHARDS_MAX]; /* malloc'd */
+	size_t changed_count;
+	bool is_for_journals; /* this is the second sweep of an erasure or redaction */
+	enum tr_exit code;    /* of the shards that have ended */
 };
 
 enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_client *client,
@@ -114,6 +119,12 @@ static void sweeping_take_rewrite(struct sweeping *sweeping, const Troupe__Sweep
 	for (size_t i = 0; i < shard->named.len && i < sizeof(sweeping->named); i++) {
 		sweeping->named[i] |= shard->named.data[i];
 	}
+	if (shard->changed != NULL) {
+		const struct rt_bytes packed = pr_pack(&shard->changed->base);
+		sweeping->changed[sweeping->changed_count++] =
+			RT_MUST(troupe__sweeps__changed__unpack(NULL, packed.size, packed.data));
+		rt_bytes_free(packed);
+	}
 	if (shard->counts->pending > 0) {
 		tr_terminal_error("shard %u has %" PRIu64
 				  " pending timers, effects or schedules that may "
@@ -124,17 +135,42 @@ static void sweeping_take_rewrite(struct sweeping *sweeping, const Troupe__Sweep
 	}
 }
 
+static void sweeping_take_journals(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
+{
+	sweeping->counts.records += shard->counts->records;
+	sweeping->counts.bytes += shard->counts->bytes;
+	sweeping->counts.runs += shard->counts->runs;
+	for (size_t i = 0; i < shard->n_holders; i++) {
+		const Troupe__Sweeps__Holder *holder = shard->holders[i];
+		tr_terminal_error("the run %s %u:%" PRIu64 " %s, and may hold the old values",
+			holder->process, shard->shard, holder->offset,
+			holder->ended ? "is kept after its end" : "has not ended");
+	}
+	if (shard->counts->runs > shard->n_holders || shard->partial) {
+		tr_terminal_error("shard %u has further such runs", shard->shard);
+	}
+	if (shard->counts->runs > 0 || shard->partial) {
+		sweeping_fall_short(sweeping);
+	}
+}
+
 static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
 {
 	sweeping->open[shard->shard] = false;
 	sweeping->open_count--;
-	sweeping->sweeps[shard->shard] = shard->sweep;
-	sweeping->partial = sweeping->partial || shard->partial;
+	if (shard->sweep != 0) {
+		sweeping->sweeps[shard->shard] = shard->sweep;
+	}
 	if (shard->counts == NULL) {
 		sweeping->code = TR_FAIL(
 			TR_UNAVAILABLE, "shard %u was not swept: %s", shard->shard, shard->error);
 		return;
 	}
+	if (sweeping->is_for_journals) {
+		sweeping_take_journals(sweeping, shard);
+		return;
+	}
+	sweeping->partial = sweeping->partial || shard->partial;
 	for (size_t i = 0; i < COUNT_LINES; i++) {
 		*counts_field(&sweeping->counts, i) += *counts_field(shard->counts, i);
 	}
@@ -144,6 +180,10 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 			tr_terminal_error("shard %u has %" PRIu64 " more such problems",
 				shard->shard, shard->counts->spared - 1);
 		}
+		sweeping_fall_short(sweeping);
+	}
+	if (shard->counts->awaited > 0) {
+		tr_terminal_error("%s", shard->awaited_why);
 		sweeping_fall_short(sweeping);
 	}
 	sweeping_take_rewrite(sweeping, shard);
@@ -256,6 +296,29 @@ static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Star
 
 /* ---- the end of an erasure or redaction ---- */
 
+/* Runs the second sweep, in all shards. A leader that has ended the first one ignores its id. */
+static enum tr_exit sweeping_plan_journals(
+	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
+{
+	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
+	start.id = first->id + 1;
+	start.now = true;
+	start.dry_run = first->dry_run;
+	start.changed = sweeping->changed;
+	start.n_changed = sweeping->changed_count;
+	sweeping->is_for_journals = true;
+	const enum tr_exit code = sweeping_plan(sweeping, start);
+	if (sweeping->counts.runs > 0) {
+		tr_terminal_error("wait for these runs, and run this again. Or end a run now: "
+				  "`troupe process "
+				  "cancel NAME SHARD:OFFSET` lets it compensate, and `troupe "
+				  "process skip NAME "
+				  "SHARD:OFFSET` does not. Skipping a run that has ended removes "
+				  "what is kept of it");
+	}
+	return code;
+}
+
 /* Nobody can tell a misspelt id from a person without data, so both are reported. */
 static void sweeping_check_found(struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
 {
@@ -326,6 +389,9 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 	sweeping->heard_ms = rt_clock_now_ms();
 	start->id = rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
 	enum tr_exit code = sweeping->client != NULL ? sweeping_plan(sweeping, *start) : TR_USAGE;
+	if (code == TR_DONE && sweeping->changed_count > 0) {
+		code = sweeping_plan_journals(sweeping, start);
+	}
 	troupe_client_close(sweeping->client);
 	if (isatty(STDERR_FILENO) == 1) {
 		tr_terminal_clear_progress();
@@ -335,6 +401,9 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 		code = sweeping_await(sweeping, start);
 	}
 	code = code == TR_DONE ? sweeping->code : code;
+	for (size_t i = 0; i < sweeping->changed_count; i++) {
+		troupe__sweeps__changed__free_unpacked(sweeping->changed[i], NULL);
+	}
 	free(sweeping);
 	return code;
 }

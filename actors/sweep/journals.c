@@ -1,0 +1,259 @@
+/* journals.c - finds the runs that pin an entity, and those that may hold what an erasure has changed. */
+#include "actors/sweep/journals.h"
+
+#include "actors/contract/stored_run.h"
+#include "actors/sweep/plan.h"
+#include "persistence/timer_rows.h"
+#include "proto/validate.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+
+/* The Bloom filters of all shards must fit into one call. With eight bytes for each entity, one in
+ * 10^10 other entities matches. */
+#define FILTERS_BYTES (128u << 10)
+#define FILTER_LEAST  64u
+#define ENTITY_BYTES  8u
+#define FILTER_PROBES 16u
+
+struct journals_run {
+	struct rt_bytes name; /* of its Head */
+	bool has_ended;
+};
+
+/* ---- pins ---- */
+
+struct pin_search {
+	uint64_t before;
+	uint32_t shard;
+	struct ac_pin *pin;
+};
+
+static bool journals_visit_any(void *arg, const struct ps_timer_row *row)
+{
+	(void)row;
+	*(bool *)arg = true;
+	return false;
+}
+
+rt_err ac_journals_load(struct ac_plan *plan)
+{
+	const struct ps_timer_walk walk = {plan->store, plan->shard, journals_visit_any,
+		&plan->journals.has_rows, &plan->info};
+	plan->journals.runs.entry_size = sizeof(struct journals_run);
+	return ps_timers_named(&walk, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0});
+}
+
+static void pin_set(struct ac_pin *pin, const struct ac_run_name *name, uint32_t shard)
+{
+	*pin = (struct ac_pin){.offset = name->offset, .shard = shard};
+	(void)rt_bytes_put((uint8_t *)pin->process, name->process);
+}
+
+static bool journals_visit_head(void *arg, const struct ps_timer_row *row)
+{
+	struct pin_search *search = arg;
+	struct ac_stored_row stored;
+	if (ac_stored_row_peek(&row->timer, &stored) && stored.name.op == AC_RUN_NO_OP &&
+		stored.name.offset < search->before &&
+		ac_run_queue_parse(row->timer.queue) != AC_RUN_QUEUE_ENDED) {
+		pin_set(search->pin, &stored.name, search->shard);
+		search->before = stored.name.offset;
+	}
+	return true;
+}
+
+static bool journals_visit_watch(void *arg, const struct ps_timer_row *row)
+{
+	const struct pin_search *search = arg;
+	struct ac_run_name name;
+	Troupe__Runs__Watch *watch =
+		pr_validate_unpack_large(&troupe__runs__watch__descriptor, NULL, row->timer.what);
+	if (watch != NULL && watch->after + 1 < search->before &&
+		ac_run_name_parse(rt_bytes_str(watch->process), &name)) {
+		name.offset = watch->offset;
+		pin_set(search->pin, &name, watch->shard);
+	}
+	troupe__runs__watch__free_unpacked(watch, NULL);
+	return search->pin->offset == 0;
+}
+
+static rt_err journals_search(struct ac_plan *plan, const char *prefix, struct rt_bytes pid,
+	const struct ps_timer_walk *walk)
+{
+	char owner[PS_PID_MAX];
+	return plan->journals.has_rows && strlen(prefix) + pid.size <= PS_PID_MAX
+		       ? ps_timers_named(walk, ac_run_pid(prefix, pid, owner), (struct rt_bytes){0})
+		       : RT_OK;
+}
+
+rt_err ac_journals_find_run(
+	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out)
+{
+	struct pin_search search = {before, plan->shard, out};
+	const struct ps_timer_walk walk = {
+		plan->store, plan->shard, journals_visit_head, &search, &plan->info};
+	out->offset = 0;
+	return journals_search(plan, AC_RUN_PID_PREFIX, pid, &walk);
+}
+
+rt_err ac_journals_find_watch(
+	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out)
+{
+	struct pin_search search = {before_seq, plan->shard, out};
+	const struct ps_timer_walk walk = {
+		plan->store, plan->shard, journals_visit_watch, &search, &plan->info};
+	out->offset = 0;
+	return journals_search(plan, AC_WATCH_PID_PREFIX, pid, &walk);
+}
+
+/* ---- changed entities ---- */
+
+static size_t filter_bit(const ProtobufCBinaryData *filter, uint64_t hash, uint32_t probe)
+{
+	return rt_hash_mix(rt_hash_mix(hash) + probe) % (8 * filter->len);
+}
+
+/* Returns the report of the entity's shard if that has changed the entity, or else NULL. */
+static const Troupe__Sweeps__Changed *journals_find_change(
+	const struct ac_plan *plan, struct rt_bytes pid)
+{
+	const uint64_t hash = rt_hash(pid.data, pid.size);
+	const uint32_t shard = plan->shard_of(hash, plan->shard_count);
+	for (size_t i = 0; i < plan->request->n_changed; i++) {
+		const Troupe__Sweeps__Changed *changed = plan->request->changed[i];
+		bool has = changed->shard == shard && changed->filter.len > 0;
+		for (uint32_t probe = 0; has && probe < FILTER_PROBES; probe++) {
+			const size_t bit = filter_bit(&changed->filter, hash, probe);
+			has = (changed->filter.data[bit / 8] >> bit % 8 & 1) != 0;
+		}
+		if (has) {
+			return changed;
+		}
+	}
+	return NULL;
+}
+
+/* An entity that could not be changed yet counts too, so that its runs are listed at once. */
+static void journals_report_changed(struct ac_plan *plan)
+{
+	Troupe__Sweeps__Changed *changed = &plan->journals.changed;
+	const size_t most = FILTERS_BYTES / plan->shard_count;
+	const size_t wanted = FILTER_LEAST + ENTITY_BYTES * plan->counts.found;
+	const struct ac_plan_touched *entity;
+	troupe__sweeps__changed__init(changed);
+	changed->shard = plan->shard;
+	changed->filter.len = wanted < most ? wanted : most;
+	changed->filter.data = RT_MUST(calloc(changed->filter.len, 1));
+	for (size_t cursor = 0; (entity = ps_pid_table_next(&plan->touched, &cursor)) != NULL;) {
+		if (!entity->is_ours && !entity->is_spared) {
+			continue;
+		}
+		const uint64_t hash = rt_hash(entity->pid.data, entity->pid.size);
+		const uint64_t offset = entity->is_spared ? plan->committed : entity->patched;
+		const uint64_t time_ms = entity->is_spared ? plan->now_ms : entity->patched_ms;
+		changed->offset = offset > changed->offset ? offset : changed->offset;
+		changed->time_ms = time_ms > changed->time_ms ? time_ms : changed->time_ms;
+		for (uint32_t probe = 0; probe < FILTER_PROBES; probe++) {
+			const size_t bit = filter_bit(&changed->filter, hash, probe);
+			changed->filter.data[bit / 8] |= (uint8_t)(1u << bit % 8);
+		}
+	}
+}
+
+/* ---- runs that may hold old values ---- */
+
+/* The clocks of two leaders may differ, so the position of an outcome counts as well as the time. */
+static bool journals_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op *op)
+{
+	struct ac_op_targets targets;
+	ac_op_find_targets(op, &targets);
+	for (uint32_t i = 0; i < targets.count; i++) {
+		const Troupe__Sweeps__Changed *changed =
+			journals_find_change(plan, targets.pids[i]);
+		if (changed != NULL && (op->time_ms <= changed->time_ms ||
+					       (op->shard == changed->shard && op->offset != 0 &&
+						       op->offset <= changed->offset))) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static bool journals_row_holds(
+	const struct ac_plan *plan, const struct ps_timer *timer, struct ac_stored_row *row)
+{
+	const Troupe__Sweeps__Changed *own = journals_find_change(plan, row->entity);
+	bool holds = (own != NULL && row->name.offset <= own->offset) ||
+		     !ac_stored_row_unpack(timer, row);
+	for (size_t i = 0; !holds && i < row->op_count; i++) {
+		holds = journals_op_holds(plan, row->ops[i]);
+	}
+	return holds;
+}
+
+static void journals_take_row(
+	struct ac_plan *plan, const struct ps_timer *timer, struct ac_stored_row *row)
+{
+	struct ac_journals *journals = &plan->journals;
+	struct journals_run *run = ps_pid_table_find(&journals->runs, row->run);
+	const bool is_head = row->name.op == AC_RUN_NO_OP;
+	if (timer->due_ms == 0) {
+		if (is_head) {
+			ps_pid_table_remove(&journals->runs, row->run);
+		}
+		return;
+	}
+	if (run == NULL && journals_row_holds(plan, timer, row)) {
+		journals->has_copies = true;
+		plan->is_partial = plan->is_partial || journals->runs.bytes > AC_PLAN_BYTES;
+		run = plan->is_partial ? NULL : ps_pid_table_put(&journals->runs, row->run);
+	}
+	if (run != NULL && is_head) {
+		run->has_ended = ac_run_queue_parse(timer->queue) == AC_RUN_QUEUE_ENDED;
+	}
+}
+
+void ac_journals_take(struct ac_plan *plan, const struct ps_record *record)
+{
+	struct rt_bytes rest = record->timers, packed;
+	struct ac_stored_row row;
+	struct ps_timer timer;
+	while (ps_timers_next(&rest, &packed, &timer)) {
+		if (ac_stored_row_peek(&timer, &row)) {
+			journals_take_row(plan, &timer, &row);
+			ac_stored_row_done(&row);
+		}
+	}
+}
+
+static void journals_report_runs(struct ac_plan *plan)
+{
+	struct ac_journals *journals = &plan->journals;
+	const struct journals_run *run;
+	struct ac_run_name name;
+	plan->counts.runs = journals->runs.count;
+	for (size_t cursor = 0; journals->named_count < AC_JOURNALS_NAMED &&
+				(run = ps_pid_table_next(&journals->runs, &cursor)) != NULL;) {
+		const size_t at = journals->named_count++;
+		Troupe__Sweeps__Holder *holder = journals->named[at] = &journals->holders[at];
+		RT_ASSERT(ac_run_name_parse(run->name, &name));
+		(void)rt_bytes_put((uint8_t *)journals->names[at], name.process);
+		troupe__sweeps__holder__init(holder);
+		holder->process = journals->names[at];
+		holder->offset = name.offset;
+		holder->ended = run->has_ended;
+	}
+}
+
+void ac_journals_conclude(struct ac_plan *plan)
+{
+	if (ac_sweep_rewrites(plan->request) && plan->counts.found > 0) {
+		journals_report_changed(plan);
+	}
+	journals_report_runs(plan);
+}
+
+void ac_journals_done(struct ac_journals *journals)
+{
+	free(journals->changed.filter.data);
+}

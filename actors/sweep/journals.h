@@ -1,0 +1,59 @@
+/*
+ * journals.h - what a plan learns from the rows of runs (actors/contract/run_rows.h).
+ *
+ * A run that has not ended reads its trigger again at each replay, so it pins its entity's records
+ * from the trigger on. A watch pins the events that it may still have to report.
+ *
+ * A journal holds the payloads and replies of commands, the results of steps and awaited events, and
+ * may be in any shard. So an erasure has two sweeps. In the first, each shard reports the entities that
+ * it has changed. The second gets all these reports. It removes the old rows of the runs that have to do
+ * with those entities, and lists the runs that still have rows.
+ *
+ * Threads: those of the plan's steps.
+ */
+#ifndef ACTORS_SWEEP_JOURNALS_H
+#define ACTORS_SWEEP_JOURNALS_H
+
+#include "actors/contract/run_rows.h"
+#include "persistence/pid_table.h"
+#include "proto/json.h"
+#include "proto/sweeps.pb-c.h"
+
+#define AC_JOURNALS_NAMED 10u /* the most runs that a shard's report names */
+
+struct ac_plan;
+
+/* The earliest run of an entity that has not ended, or a run that waits for the entity. */
+struct ac_pin {
+	uint64_t offset; /* of its trigger; 0 if there is no such run */
+	uint32_t shard;
+	char process[AC_PROCESS_NAME_MAX + 1];
+};
+
+struct ac_journals {              /* zeroed at first */
+	bool has_rows;            /* the shard has had runs or watches */
+	bool has_copies;          /* some row in the log may hold a changed value */
+	struct ps_pid_table runs; /* the runs of those rows, unless they are cleared */
+
+	/* For the shard's report. */
+	Troupe__Sweeps__Changed changed;
+	Troupe__Sweeps__Holder holders[AC_JOURNALS_NAMED], *named[AC_JOURNALS_NAMED];
+	char names[AC_JOURNALS_NAMED][AC_PROCESS_NAME_MAX + 1];
+	size_t named_count;
+};
+
+/* These three read rows, and block on the disk. The second finds a run whose trigger lies below the
+ * offset `before`. The third finds a watch for events below the sequence number `before_seq`. */
+RT_NODISCARD rt_err ac_journals_load(struct ac_plan *plan);
+RT_NODISCARD rt_err ac_journals_find_run(
+	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out);
+RT_NODISCARD rt_err ac_journals_find_watch(
+	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out);
+
+/* Looks at the rows that a record sets or clears, in the second sweep of an erasure. */
+void ac_journals_take(struct ac_plan *plan, const struct ps_record *record);
+/* Fills in the fields for the report and the count of runs, once the plan is complete. */
+void ac_journals_conclude(struct ac_plan *plan);
+void ac_journals_done(struct ac_journals *journals);
+
+#endif
