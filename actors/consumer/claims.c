@@ -229,7 +229,7 @@ static bool claims_is_running(const struct ac_consumer *consumer, uint32_t relea
 	while (session != NULL && session->release != release) {
 		session = TAILQ_NEXT(session, in_consumer);
 	}
-	return session != NULL;
+	return session != NULL || ac_front_runs_release(consumer, release);
 }
 
 /* Forgets the oldest release that no worker runs and that is not the newest. */

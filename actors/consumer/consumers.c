@@ -38,6 +38,9 @@ static const struct ac_consumer_verb verbs[] = {
 	{"Skip", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_skip},
 	{"Continue", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_continue},
 	{"Remove", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_remove},
+	{"Start", COMMAND, &troupe__consumers__ask__descriptor, ac_front_start},
+	{"Offsets", QUERY, &troupe__process__offsets__descriptor, ac_front_offsets},
+	{"", TROUPE__KIND__KIND_STATE, &troupe__read_state__descriptor, ac_front_offsets},
 	{"Add", COMMAND, &troupe__consumers__ask__descriptor, ac_outlet_add},
 	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_action}};
 
@@ -88,6 +91,7 @@ struct ac_consumer *ac_consumer_new(
 	TAILQ_INIT(&consumer->process.failed);
 	TAILQ_INSERT_TAIL(&host->consumers, consumer, in_host);
 	host->consumer_count++;
+	ac_front_init(consumer);
 	ac_consumer_wake(consumer);
 	return consumer;
 }
@@ -101,6 +105,7 @@ void ac_consumer_free(struct ac_consumer *consumer)
 	ac_start_free(&consumer->start);
 	ac_start_free(&consumer->projection.end);
 	ac_request_cancel(&consumer->process.request);
+	ac_front_done(consumer);
 	TAILQ_REMOVE(&consumer->host->consumers, consumer, in_host);
 	consumer->host->consumer_count--;
 	troupe__process__progress__free_unpacked(consumer->process.progress, NULL);
@@ -140,6 +145,7 @@ static void waiter_finish(struct ac_consumer_waiter *waiter)
 	}
 	protobuf_c_message_free_unpacked(waiter->message, NULL);
 	free(waiter->places);
+	free(waiter->why);
 	free(waiter);
 }
 

@@ -48,6 +48,11 @@ void ac_consumers_lead(struct ac_consumers *host);
  * fail with UNAVAILABLE. */
 void ac_consumers_leave(struct ac_consumers *host);
 
+/* Returns true if the call reads the present progress of a process manager, which includes the
+ * checkpoints that the shards keep. Such a call must go to the service instead of the entity
+ * process/NAME. Any thread may call this. */
+bool ac_consumers_merge_progress(const struct ac_registry *registry, const struct pr_call *in);
+
 /* Handles a call to the service. The call always gets a response, either later or before this
  * returns. Access control must have set `by` to the name of the caller's token. For Join and Poll
  * it must also have set `position` to that token's feed permissions, one on each line (empty allows

@@ -18,6 +18,7 @@
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
+ *   front.h           lists the files for process managers that the engines of runs drive
  *
  * Nothing here chains callbacks. An input changes state and calls ac_consumer_wake; the loop then
  * does whatever that state allows. A call that cannot be answered yet waits as a struct
@@ -39,6 +40,7 @@
 #include "proto/pack.h"
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/arena.h"
 #include "runtime/base/queue.h"
 #include "runtime/base/random.h"
 
@@ -192,6 +194,8 @@ struct ac_consumer_session {
 	struct ac_queued_events retries; /* failed events that this worker is to retry */
 	uint32_t next_slot;
 
+	struct ac_relay *relay; /* NULL unless the consumer has a `front` */
+
 	/* Used by projection.c. */
 	uint64_t ticket; /* ticket of the delivery in flight; 0 if there is none */
 	uint64_t sent_ms, retry_ms;
@@ -250,6 +254,7 @@ struct ac_consumer {
 	/* Since when deliveries drain before the selection changes; 0 if they do not. */
 	uint64_t draining_ms;
 
+	struct ac_front *front; /* NULL unless the engines of runs drive this process manager */
 	struct ac_stream stream;
 	struct ac_start *start; /* the search for the consumer's first position */
 	struct ac_consumer_shard *shards;
@@ -312,6 +317,9 @@ struct ac_consumer_waiter {
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
+	uint64_t until_ms; /* when a Wait times out */
+	uint64_t serial;   /* see ac_front_serial */
+	char *why;         /* what an engine has said that a Wait is waiting for, or NULL */
 	/* The session that carries out the operator's action. */
 	struct ac_consumer_session *session;
 	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
@@ -324,6 +332,8 @@ struct ac_consumers {
 	struct rt_random random;
 	bool leading;
 	uint64_t led_ms;
+
+	uint64_t surveys; /* the last serial number of survey.h */
 
 	struct rt_post post;
 	bool posted;
@@ -451,6 +461,8 @@ void ac_claims_forget_replaced(struct ac_consumer *consumer);
 bool ac_consumer_join(struct ac_consumer_waiter *waiter);
 bool ac_consumer_poll(struct ac_consumer_waiter *waiter);
 bool ac_consumer_report(struct ac_consumer_waiter *waiter);
+bool ac_consumer_step(struct ac_consumer_waiter *waiter);
+bool ac_consumer_record(struct ac_consumer_waiter *waiter);
 /* Fills in the defaults. Returns false, with the call failed, if a field is invalid. */
 bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call);
 /* Returns the session with this id. Returns NULL, with the call failed, if it has ended or belongs
@@ -516,9 +528,27 @@ struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
 const uint64_t *ac_start_run(struct ac_start *start);
 void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
+/* ---- the files of front.h ---- */
+/* Gives a new consumer its `front` if it is a process manager and the feature `runs` is on. */
+void ac_front_init(struct ac_consumer *consumer);
+void ac_front_done(struct ac_consumer *consumer);
+/* Returns true if an engine has a worker of the release. */
+bool ac_front_runs_release(const struct ac_consumer *consumer, uint32_t release);
+/* Returns false while a listing waits for the engines of the process managers that it shows. */
+bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter);
+const char *ac_front_state(const struct ac_consumer *consumer);
+/* Completes an entry of a Listing with what the engines have said. */
+void ac_front_describe(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
+	struct rt_arena *arena);
+bool ac_front_start(struct ac_consumer_waiter *waiter);
+bool ac_front_offsets(struct ac_consumer_waiter *waiter);
+
 /* ---- process.c ---- */
-bool ac_consumer_step(struct ac_consumer_waiter *waiter);
-bool ac_consumer_record(struct ac_consumer_waiter *waiter);
+/* Handle the calls Step and Record, and may take the waiter's call. */
+void ac_consumer_process_step(
+	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
+void ac_consumer_process_record(
+	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
 /* Retries at once the failed events at `place`, or all failed events if `place` is NULL. */
 void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place);
 /* Drops the events that the checkpoint, which was just read, shows as finished elsewhere or
@@ -528,11 +558,16 @@ void ac_consumer_process_drop(struct ac_consumer *consumer);
 /* ---- progress.c ---- */
 /* Reads and saves the checkpoint, and finds a first position. */
 void ac_consumer_progress_run(struct ac_consumer *consumer);
+/* Saves what is finished for the engines of runs, without waiting for the outcome. Call it before
+ * the consumer is freed. */
+void ac_consumer_progress_hand_over(struct ac_consumer *consumer);
 
 /* ---- finished.c ---- */
 /* Load and save the rows of finished events. Both use process.request, which must be free. */
 void ac_finished_load(struct ac_consumer *consumer);
 void ac_finished_save(struct ac_consumer *consumer);
+/* Saves all rows that have changed, without waiting for the outcome. */
+void ac_finished_hand_over(struct ac_consumer *consumer);
 /* Returns true if the event was finished before the stream began. */
 bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *event);
 

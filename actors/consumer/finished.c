@@ -108,20 +108,35 @@ static void finished_put(struct ac_consumer *consumer, uint32_t index)
 	free(finished.except);
 }
 
+/* Until the stream is past the old row, a new one would know less. */
+static bool finished_has_changed(const struct ac_consumer_shard *shard)
+{
+	return shard->overtaken && !TAILQ_EMPTY(&shard->queue) &&
+	       (shard->finished == NULL || shard->read >= shard->finished->upto);
+}
+
 void ac_finished_save(struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
 		const struct ac_queued_event *first = TAILQ_FIRST(&shard->queue);
-		/* Until the stream is past the old row, a new one would know less. */
-		if (shard->overtaken && first != NULL && first->since_ms != 0 &&
-			now >= first->since_ms + STUCK_MS && now >= shard->finished_ms &&
-			(shard->finished == NULL || shard->read >= shard->finished->upto)) {
+		if (finished_has_changed(shard) && first->since_ms != 0 &&
+			now >= first->since_ms + STUCK_MS && now >= shard->finished_ms) {
 			shard->overtaken = false;
 			shard->finished_ms = now + SAVE_MS;
 			finished_put(consumer, i);
 			return;
+		}
+	}
+}
+
+void ac_finished_hand_over(struct ac_consumer *consumer)
+{
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		if (finished_has_changed(&consumer->shards[i])) {
+			finished_put(consumer, i);
+			ac_request_cancel(&consumer->process.request);
 		}
 	}
 }

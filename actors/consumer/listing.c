@@ -106,7 +106,8 @@ static const char *listing_state_of(const struct ac_consumer *consumer)
 
 void ac_consumer_update_state(struct ac_consumer *consumer)
 {
-	const char *state = listing_state_of(consumer);
+	const char *state =
+		consumer->front != NULL ? ac_front_state(consumer) : listing_state_of(consumer);
 	if (consumer->state == NULL || strcmp(state, consumer->state) != 0) {
 		bool loaded = consumer->state == NULL && consumer->heard_ms == 0;
 		consumer->state_ms =
@@ -224,6 +225,9 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	}
 	listing_add_owners(consumer, out, arena);
 	listing_add_stop(consumer, out, arena);
+	if (consumer->front != NULL) {
+		ac_front_describe(consumer, out, arena);
+	}
 	return out;
 }
 
@@ -246,6 +250,9 @@ bool ac_consumer_list(struct ac_consumer_waiter *waiter)
 	Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
 	struct ac_consumer *consumer;
 	struct rt_arena arena;
+	if (!ac_front_are_surveyed(waiter)) {
+		return false;
+	}
 	rt_arena_init(&arena, 0, 0);
 	listing.consumers = all;
 	TAILQ_FOREACH (consumer, &host->consumers, in_host) {

@@ -1,6 +1,6 @@
 /* operator.c - the operators' commands for consumers: Pause, Resume, Remove, Skip, Continue and
  * Order. Stage 0 of each handler acts, and later stages wait for the outcome. */
-#include "actors/consumer/consumers_core.h"
+#include "actors/consumer/front.h"
 #include "actors/entity/reply.h"
 
 /* Returns the next consumer that the call names after `previous`, or the first one if `previous` is
@@ -68,6 +68,12 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_session *session = NULL;
 	bool removed = waiter->stage > 0;
+	struct ac_consumer *process = ac_consumers_find_process(waiter->host, waiter->name);
+	if (!removed && process != NULL && process->front != NULL && process->session_count == 0 &&
+		ac_consumer_is_asked(process, waiter) &&
+		(!ac_front_prepare_removal(waiter, process) || waiter->finished)) {
+		return waiter->finished;
+	}
 	for (struct ac_consumer *consumer = operator_next(waiter, NULL);
 		waiter->stage == 0 && consumer != NULL;
 		consumer = operator_next(waiter, consumer)) {
@@ -87,12 +93,19 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 	if (session == NULL) {
 		return operator_fail_unknown(waiter);
 	}
-	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
-		"cannot remove %s: the worker %s runs it; stop its workers first", waiter->name,
-		session->join->worker);
+	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED, AC_CONSUMER_IN_USE,
+		waiter->name, session->join->worker);
 }
 
 /* ---- Skip and Continue ---- */
+
+/* The stages of Skip and Continue. */
+enum {
+	STAGE_NEW,
+	STAGE_ENGINE,  /* the engine of the place has the call */
+	STAGE_STORING, /* the call is to be stored for process managers that no engine drives */
+	STAGE_LISTING
+};
 
 /* The place that the call names or, if it names none, at which the consumer has stopped. Returns
  * false, with the call failed, if there is neither. */
@@ -101,6 +114,12 @@ static bool operator_place_of(const struct ac_consumer_waiter *waiter,
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct pr_shard_offsets places;
+	const Troupe__Runs__Run *run =
+		consumer != NULL && consumer->front != NULL ? ac_front_stopped_run(consumer) : NULL;
+	if (ask->position[0] == '\0' && run != NULL) {
+		*out = (struct pr_shard_offset){run->shard, run->offset};
+		return true;
+	}
 	if (ask->position[0] == '\0') {
 		const struct ac_queued_event *pending =
 			consumer != NULL ? ac_consumer_stopped_at(consumer) : NULL;
@@ -152,6 +171,7 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 		consumer = operator_next(waiter, consumer)) {
 		parked = operator_park(consumer, named ? &place : NULL) || parked;
 	}
+	waiter->stage = parked ? STAGE_LISTING : STAGE_NEW;
 	return parked ? ac_consumer_list(waiter)
 		      : ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
 				"%s %s has no failing event%s%s",
@@ -166,6 +186,9 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 	if (call->out.code != TROUPE__CODE__CODE_OK) {
 		waiter->finished = ac_consumers_fail(
 			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
+	} else if (consumer != NULL && consumer->front != NULL) {
+		consumer->front->entry_hash =
+			0; /* The engines read the skips with the registration. */
 	} else if (consumer != NULL) {
 		consumer->process.read_ms = 0;
 		ac_consumer_wake(consumer);
@@ -173,31 +196,92 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
+/* An engine refuses a place at which it has no run. Such a call is stored, as are the calls
+ * for a worker that reads the feed itself. */
+static void operator_engine_answered(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
+	const uint32_t code = call->out.code;
+	if (code == TROUPE__CODE__CODE_OK && consumer != NULL && consumer->front->foreign_ms == 0) {
+		waiter->stage = STAGE_LISTING;
+	} else if (code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED) {
+		waiter->stage = STAGE_STORING;
+	} else {
+		waiter->finished = ac_consumers_fail(
+			waiter->call, code, "%.*s", RT_BYTES_ARG(call->out.error));
+	}
+	waiter->serial = 0;
+	ac_consumers_wake(waiter->host);
+}
+
+/* Finds the call's place, and passes the call on to its engine if it has one. Returns false while
+ * that goes on, and if the call has failed, which sets waiter->finished. */
+static bool operator_pass_on(
+	struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, const char *verb)
+{
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	bool has_engines = consumer != NULL && consumer->front != NULL;
+	struct pr_shard_offset place = {0};
+	if (waiter->stage != STAGE_NEW) {
+		return waiter->stage != STAGE_ENGINE;
+	}
+	if (has_engines && ask->position[0] == '\0' &&
+		!ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter))) {
+		return false;
+	}
+	waiter->finished = !operator_place_of(waiter, consumer, &place);
+	if (waiter->finished) {
+		return false;
+	}
+	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));
+	waiter->places->at[waiter->places->count++] = place;
+	waiter->stage = has_engines ? STAGE_ENGINE : STAGE_STORING;
+	if (has_engines) {
+		ac_front_pass_on(waiter, verb, place, operator_engine_answered);
+	}
+	return !has_engines;
+}
+
+/* Returns false while the call has to wait. The entity does not know the shards' checkpoints. */
+static bool operator_store_skip(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
+{
+	Troupe__Process__Skip skip = TROUPE__PROCESS__SKIP__INIT;
+	skip.shard = waiter->places->at[0].shard;
+	skip.offset = waiter->places->at[0].offset;
+	if (consumer != NULL && consumer->front != NULL && consumer->front->foreign_ms == 0) {
+		if (!ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter))) {
+			return false;
+		}
+		if (skip.offset <= ac_survey_checkpoint(consumer->front->survey, skip.shard)) {
+			return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+				"cannot skip: the process manager is already past that event");
+		}
+	}
+	waiter->stage = STAGE_LISTING;
+	ac_request_progress(&waiter->host->port, &waiter->request, waiter->name, &skip.base,
+		operator_skipped, waiter);
+	return false;
+}
+
 bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	if (waiter->stage > 0) { /* The listing is to show the consumer after the skip. */
+	if (waiter->stage == STAGE_LISTING) { /* It is to show the consumer after the skip. */
 		return waiter->request == NULL &&
-		       (consumer == NULL || (consumer->process.read_ms != 0 &&
-						    consumer->process.request == NULL)) &&
+		       (consumer == NULL || consumer->front != NULL ||
+			       (consumer->process.read_ms != 0 &&
+				       consumer->process.request == NULL)) &&
 		       ac_consumer_list(waiter);
 	}
-	if (strcmp(ask->kind, "process") != 0 && (ask->kind[0] != '\0' || consumer == NULL)) {
+	if (waiter->stage == STAGE_NEW && strcmp(ask->kind, "process") != 0 &&
+		(ask->kind[0] != '\0' || consumer == NULL)) {
 		return operator_next(waiter, NULL) != NULL ? operator_skip_in_projection(waiter)
 							   : operator_fail_unknown(waiter);
 	}
-	struct pr_shard_offset place = {0};
-	if (!operator_place_of(waiter, consumer, &place)) {
-		return true;
-	}
-	Troupe__Process__Skip skip = TROUPE__PROCESS__SKIP__INIT;
-	skip.shard = place.shard;
-	skip.offset = place.offset;
-	waiter->stage = 1;
-	ac_request_progress(&waiter->host->port, &waiter->request, waiter->name, &skip.base,
-		operator_skipped, waiter);
-	return false;
+	return operator_pass_on(waiter, consumer, "Skip") ? operator_store_skip(waiter, consumer)
+							  : waiter->finished;
 }
 
 /* A Continue that is being written to the journal. It may outlast the leadership. */
@@ -215,7 +299,7 @@ static void operator_continued(void *arg, struct ac_call *call)
 	const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;
 	if (call->out.code == TROUPE__CODE__CODE_OK) {
 		ac_reply_message(call, &nothing.base);
-		if (consumer != NULL) {
+		if (consumer != NULL && consumer->front == NULL) {
 			ac_consumer_process_retry(consumer, &continuing->place);
 		}
 	}
@@ -223,13 +307,14 @@ static void operator_continued(void *arg, struct ac_call *call)
 	free(continuing);
 }
 
+/* A worker that reads the feed itself may have the event too, so "$journal" always gets the mark. */
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
-	struct pr_shard_offset place = {0};
-	if (!operator_place_of(waiter, ac_consumers_find_process(host, waiter->name), &place)) {
-		return true;
+	if (!operator_pass_on(waiter, ac_consumers_find_process(host, waiter->name), "Continue")) {
+		return waiter->finished;
 	}
+	const struct pr_shard_offset place = waiter->places->at[0];
 	struct operator_continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
 	*continuing = (struct operator_continuing){.host = host, .place = place};
 	memcpy(continuing->name, waiter->name, sizeof(continuing->name));

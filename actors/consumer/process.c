@@ -425,37 +425,35 @@ const struct ac_consumer_kind ac_consumer_process = {.name = "process",
 
 /* Returns NULL, with the call failed, unless the delivery is in flight. */
 static struct ac_steps *process_steps_of(
-	struct ac_consumer_waiter *waiter, uint64_t id, uint64_t ticket)
+	const struct ac_consumer_session *session, uint64_t ticket, struct ac_call *call)
 {
-	const struct ac_consumer_session *session = ac_consumer_session_find(waiter, id);
-	const struct ac_queued_event *pending =
-		session != NULL ? process_in_flight(session, ticket) : NULL;
-	if (session != NULL && pending == NULL) {
-		(void)ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+	const struct ac_queued_event *pending = process_in_flight(session, ticket);
+	if (pending == NULL) {
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"the delivery is over: its event was reported, skipped or finished "
 			"elsewhere");
 	}
 	return pending != NULL ? pending->process.steps : NULL;
 }
 
-bool ac_consumer_step(struct ac_consumer_waiter *waiter)
+void ac_consumer_process_step(
+	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Step *step = waiter->message;
-	struct ac_steps *steps = process_steps_of(waiter, step->session, step->ticket);
+	struct ac_steps *steps = process_steps_of(session, step->ticket, waiter->call);
 	if (steps != NULL) {
 		ac_steps_step(steps, step, waiter->call);
 		waiter->call = NULL;
 	}
-	return true;
 }
 
-bool ac_consumer_record(struct ac_consumer_waiter *waiter)
+void ac_consumer_process_record(
+	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Record *record = waiter->message;
-	struct ac_steps *steps = process_steps_of(waiter, record->session, record->ticket);
+	struct ac_steps *steps = process_steps_of(session, record->ticket, waiter->call);
 	if (steps != NULL) {
 		ac_steps_record(steps, record, waiter->call);
 		waiter->call = NULL;
 	}
-	return true;
 }

@@ -128,12 +128,25 @@ void ac_consumer_progress_run(struct ac_consumer *consumer)
 		ac_finished_load(consumer);
 	} else if (now >= consumer->process.read_ms) {
 		consumer->process.read_ms = now + READ_MS;
-		ac_request_progress(&consumer->host->port, &consumer->process.request,
-			consumer->entry->name, NULL, progress_was_read, consumer);
+		ac_request_stored_progress(&consumer->host->port, &consumer->process.request,
+			consumer->entry->name, progress_was_read, consumer);
 	} else if (now >= consumer->process.save_ms && progress_is_due(consumer)) {
 		consumer->process.save_ms = now + SAVE_MS;
 		progress_reach(consumer);
 	} else {
 		ac_finished_save(consumer);
 	}
+}
+
+void ac_consumer_progress_hand_over(struct ac_consumer *consumer)
+{
+	if (consumer->kind != &ac_consumer_process || !consumer->positioned) {
+		return;
+	}
+	ac_request_cancel(&consumer->process.request);
+	if (progress_is_due(consumer)) {
+		progress_reach(consumer);
+		ac_request_cancel(&consumer->process.request);
+	}
+	ac_finished_hand_over(consumer);
 }

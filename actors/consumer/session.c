@@ -1,6 +1,7 @@
-/* session.c - the sessions of consumers' workers: the calls Join, Poll and Report, the leases, and
+/* session.c - the sessions of consumers' workers: their calls, the leases, and
  * which worker gets the events of which shard. */
-#include "actors/consumer/consumers_core.h"
+#include "actors/consumer/front.h"
+#include "actors/consumer/relay.h"
 #include "actors/contract/fair_share.h"
 #include "actors/entity/reply.h"
 #include "persistence/record.h"
@@ -16,6 +17,7 @@
 #define CAUSE_WAIT_MS  5000u
 #define CLOCK_SLACK_MS 60000u /* by which a start time may lie in the future */
 #define LEAVE_MS       1000u  /* a leaving worker waits so long for its progress to be saved */
+#define RELAY_MS       250u   /* a Report waits so long for the engines */
 #define REJOIN_MS      2000u
 #define SESSION_BITS   53u
 #define WORK_ORDER     3u /* field of Work */
@@ -242,6 +244,9 @@ static bool join_has_writer(const struct ac_consumer *consumer)
 static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
+	if (consumer->front != NULL) {
+		return ac_front_is_positioned(consumer, waiter);
+	}
 	if (!consumer->entry->projection) {
 		return consumer->positioned && !consumer->process.must_save;
 	}
@@ -261,6 +266,36 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	}
 	waiter->stage = 2;
 	return consumer->start == NULL;
+}
+
+/* A worker that does not know runs.proto gets a session, for which the front relays. */
+static void join_reply_for_engines(
+	struct ac_consumer *consumer, struct ac_consumer_waiter *waiter, uint32_t release)
+{
+	const Troupe__Consumers__Join *join = waiter->message;
+	Troupe__Consumers__Joined joined = TROUPE__CONSUMERS__JOINED__INIT;
+	struct ac_consumer_session *session = NULL;
+	char warning[AC_FRONT_TEXT];
+	if (consumer->entry->copy_of[0] != '\0') {
+		joined.warning = ac_front_explain_copy(consumer, warning);
+	}
+	if (join->runs) {
+		joined.runs = true;
+		joined.shard_count = ac_consumer_shard_count(consumer);
+		joined.release = release;
+	} else {
+		session = session_new(consumer, waiter, release);
+		joined.session = session->id;
+	}
+	ac_reply_message(waiter->call, &joined.base);
+	if (session != NULL) {
+		if (joined.warning[0] != '\0') { /* Such a worker logs only those of a Work. */
+			ac_consumers_keep_text(&session->warning, rt_bytes_str(joined.warning));
+		}
+		ac_relay_open(session, waiter->call);
+		waiter->call = NULL;
+	}
+	ac_consumer_wake(consumer);
 }
 
 /* A Join is answered when its start is fixed and its claim is durable. So every event after the
@@ -309,6 +344,10 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	uint32_t release = ac_claims_record(consumer, join);
 	if (consumer->dirty || waiter->host->saving == consumer) {
 		return false;
+	}
+	if (consumer->front != NULL) {
+		join_reply_for_engines(consumer, waiter, release);
+		return true;
 	}
 	Troupe__Consumers__Joined joined = TROUPE__CONSUMERS__JOINED__INIT;
 	joined.session = session_new(consumer, waiter, release)->id;
@@ -423,7 +462,7 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 			ac_consumer_session_end(session, "has lost its lease");
 		}
 	}
-	if (!consumer->positioned || !ac_consumer_is_listed(consumer)) {
+	if (consumer->front != NULL || !consumer->positioned || !ac_consumer_is_listed(consumer)) {
 		return;
 	}
 	const struct ac_consumer_session *best = session_preferred(consumer);
@@ -473,6 +512,17 @@ static void session_reply_work(struct ac_consumer_session *session, struct rt_by
 	session_answer_poll(session);
 }
 
+static bool session_may_deliver(const struct ac_consumer_session *session)
+{
+	struct ac_consumer *consumer = session->consumer;
+	if (session->leaving || (consumer->entry->paused && !session->provisional)) {
+		return false;
+	}
+	return session->relay != NULL ||
+	       (consumer->stream.open && consumer->stream.gone == NULL &&
+		       consumer->draining_ms == 0 && ac_readers_are_ready(consumer));
+}
+
 static void session_serve(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -481,9 +531,7 @@ static void session_serve(struct ac_consumer_session *session)
 	if (session->action != NULL && session->action_ticket == 0) {
 		session_add_action(session, &bytes);
 	}
-	if (consumer->stream.open && consumer->stream.gone == NULL &&
-		(!consumer->entry->paused || session->provisional) && consumer->draining_ms == 0 &&
-		!session->leaving && ac_readers_are_ready(consumer)) {
+	if (session_may_deliver(session)) {
 		consumer->kind->deliver(session, &bytes);
 	}
 	work.number = bytes.size > 0 ? ++session->number : 0;
@@ -554,6 +602,11 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 
 /* ---- Report ---- */
 
+enum {
+	REPORT_SAVING = 1,
+	REPORT_RELAYING
+};
+
 /* A worker that leaves is answered when what it has finished is saved. */
 static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 {
@@ -563,11 +616,28 @@ static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
 }
 
+/* A relayed worker is answered when the engines have its results. */
+static bool report_is_relayed(const struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Report *report = waiter->message;
+	struct ac_consumer_session *session = session_lookup(waiter, report->session);
+	if (session != NULL && !ac_relay_has_told(session, waiter->goal) &&
+		ac_consumers_now_ms(waiter->host) <
+			waiter->began_ms + (report->leave ? LEAVE_MS : RELAY_MS)) {
+		return false;
+	}
+	if (session != NULL && report->leave) {
+		ac_consumer_session_end(session, NULL);
+	}
+	return true;
+}
+
 bool ac_consumer_report(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Report *report = waiter->message;
 	if (waiter->stage > 0) {
-		return report_is_saved(waiter);
+		return waiter->stage == REPORT_SAVING ? report_is_saved(waiter)
+						      : report_is_relayed(waiter);
 	}
 	struct ac_consumer_session *session = ac_consumer_session_find(waiter, report->session);
 	if (session == NULL) {
@@ -584,12 +654,41 @@ bool ac_consumer_report(struct ac_consumer_waiter *waiter)
 	}
 	session->leaving = session->leaving || report->leaving;
 	ac_consumer_wake(consumer);
+	if (session->relay != NULL) {
+		waiter->stage = REPORT_RELAYING;
+		waiter->goal = ac_relay_reported(session, report->leave);
+		return report_is_relayed(waiter);
+	}
 	if (!report->leave) {
 		return true;
 	}
 	ac_consumer_session_end(session, NULL);
 	ac_subscription_run(consumer, true);
-	waiter->stage = 1;
+	waiter->stage = REPORT_SAVING;
 	waiter->goal = consumer->process.finished;
 	return report_is_saved(waiter);
+}
+
+/* ---- Step and Record ---- */
+
+bool ac_consumer_step(struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Step *step = waiter->message;
+	struct ac_consumer_session *session = ac_consumer_session_find(waiter, step->session);
+	if (session != NULL) {
+		(session->relay != NULL ? ac_relay_step : ac_consumer_process_step)(
+			session, waiter);
+	}
+	return true;
+}
+
+bool ac_consumer_record(struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Record *record = waiter->message;
+	struct ac_consumer_session *session = ac_consumer_session_find(waiter, record->session);
+	if (session != NULL) {
+		(session->relay != NULL ? ac_relay_record : ac_consumer_process_record)(
+			session, waiter);
+	}
+	return true;
 }

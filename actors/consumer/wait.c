@@ -1,24 +1,26 @@
 /*
  * wait.c - the call Wait: has a process manager finished the events at some offsets?
  *
- * For a process manager that this service feeds, the queues have the answer. Process managers in
- * the nodes, and in workers that read the feed themselves, only have their saved checkpoint, which
+ * The engines have the answer (front_calls.c) or, without the feature `runs`, this service's queues.
+ * Process managers in the nodes, and in workers that read the feed themselves, only have their saved checkpoint, which
  * is polled. The checkpoint does not move for a record that they do not follow, so for those in the
  * nodes the record is examined first.
  */
 #include <troupe/process.h>
 
-#include "actors/consumer/consumers_core.h"
+#include "actors/consumer/front.h"
 
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
 #define POLL_MS     50u
+#define REASON_MS   100u  /* of the call's time, which are left to learn why it has timed out */
 #define UNKNOWN_MS  3000u /* a name without progress may belong to a worker that has just begun */
 
 enum {
 	WAIT_NEW,
 	WAIT_UNKNOWN, /* nothing is known of the name */
-	WAIT_KNOWN
+	WAIT_KNOWN,
+	WAIT_REGISTERED
 };
 
 const struct troupe_process *ac_consumers_in_node(const struct ac_consumers *host, const char *name)
@@ -95,8 +97,8 @@ static bool wait_fail_consumer(struct ac_consumer_waiter *waiter, struct ac_cons
 			waiter->name, consumer->state, place.shard,
 			(unsigned long long)place.offset);
 	}
-	if (error == NULL && consumer->failing > 0) {
-		error = consumer->error;
+	if (pending != NULL && pending->process.blocked) {
+		error = "it waits for an earlier event of its entity";
 	}
 	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
 		"process manager %s (%s) has not finished with %u:%llu, %s%s%s", waiter->name,
@@ -182,7 +184,7 @@ static void wait_check_progress(struct ac_consumer_waiter *waiter)
 		wait_probe(waiter, process);
 	} else if (now >= waiter->again_ms) {
 		waiter->again_ms = now + POLL_MS;
-		ac_request_progress(&waiter->host->port, &waiter->request, waiter->name, NULL,
+		ac_request_stored_progress(&waiter->host->port, &waiter->request, waiter->name,
 			wait_progress_read, waiter);
 	}
 }
@@ -194,7 +196,10 @@ static bool wait_begin(struct ac_consumer_waiter *waiter)
 	const Troupe__Consumers__Wait *wait = waiter->message;
 	uint32_t wait_ms = wait->wait_ms != 0 ? wait->wait_ms : WAIT_MS;
 	uint64_t until = waiter->began_ms + (wait_ms < WAIT_MAX_MS ? wait_ms : WAIT_MAX_MS);
-	waiter->deadline_ms = until < waiter->deadline_ms ? until : waiter->deadline_ms;
+	uint64_t latest = waiter->deadline_ms > waiter->began_ms + REASON_MS
+				  ? waiter->deadline_ms - REASON_MS
+				  : waiter->deadline_ms;
+	waiter->until_ms = until < latest ? until : latest;
 	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));
 	waiter->stage = WAIT_UNKNOWN;
 	const char *wrong = wait->position[0] == '\0'
@@ -215,21 +220,26 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter)
 			? ac_consumers_find_process(waiter->host, waiter->name)
 			: NULL;
 	uint64_t now = ac_consumers_now_ms(waiter->host);
-	if (consumer != NULL) {
-		waiter->stage = WAIT_KNOWN;
+	if (consumer != NULL && waiter->stage != WAIT_REGISTERED) {
+		waiter->stage = WAIT_REGISTERED;
 		ac_request_cancel(&waiter->request);
+	}
+	if (consumer != NULL && consumer->front != NULL) {
+		return ac_front_wait(waiter, consumer, wait_is_for_all_before(waiter));
+	}
+	if (consumer != NULL) {
 		wait_check_queues(waiter, consumer);
 	} else {
 		wait_check_progress(waiter);
 	}
 	if (waiter->stage == WAIT_UNKNOWN) {
-		return (now >= waiter->deadline_ms || now >= waiter->began_ms + UNKNOWN_MS) &&
+		return (now >= waiter->until_ms || now >= waiter->began_ms + UNKNOWN_MS) &&
 		       waiter->probe &&
 		       ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
 			       "there is no process manager \"%s\"; troupe process list shows them",
 			       waiter->name);
 	}
-	if (waiter->places->count == 0 || now < waiter->deadline_ms) {
+	if (waiter->places->count == 0 || now < waiter->until_ms) {
 		return waiter->places->count == 0;
 	}
 	if (consumer != NULL) {

@@ -18,6 +18,8 @@
 
 #define BUCKETS     1024u
 #define EVENT_BYTES 14u /* of a command id: key, shard, offset and index */
+#define MARK_BYTE   12u /* the high byte of the index */
+#define MARK        0x80u
 #define NOTES_MAX   16u
 #define NOTE_MS     5000u /* senders retry about once a second */
 #define NOTE_TEXT   512u
@@ -362,11 +364,22 @@ static void positional_arrive(struct rt_thread *thread, struct rt_post *post)
 	check_schedule(check, &table->port);
 }
 
+void ac_positional_exempt(uint8_t *command_id)
+{
+	command_id[MARK_BYTE] |= MARK;
+}
+
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 {
 	const struct ac_jobs *sender = call->in.settled ? positional_sender(call) : NULL;
 	if ((sender != NULL && sender->is_built_in) ||
 		!ac_positional_is_process_command(&call->in)) {
+		return false;
+	}
+	if ((call->in.command_id.data[MARK_BYTE] & MARK) != 0) {
+		memmove(call->made_id, call->in.command_id.data, AC_JOURNAL_ID);
+		call->made_id[MARK_BYTE] &= (uint8_t)~MARK;
+		call->in.command_id = rt_bytes_of(call->made_id, AC_JOURNAL_ID);
 		return false;
 	}
 	struct rt_system *system = positional->options.system;

@@ -7,7 +7,8 @@
  * on. If the slot holds a different command, the call fails with UNAVAILABLE and a description of
  * the difference: sending it would be mistaken for a retry of the other command, or would repeat a
  * command under a new id. After `troupe process continue`, the command gets the id of a slot that
- * matches. A command whose id came from a Step call finds its own entry.
+ * matches. A command whose id came from a Step call finds its own entry or, if the journal of a run
+ * has it instead (proto/runs.proto), carries a mark that exempts it from the check.
  *
  * Order:   the commands for one event go on in the order in which they arrived.
  * Limits:  the checker holds only calls that the node has admitted.
@@ -40,8 +41,11 @@ void ac_positional_free(struct ac_positional *positional);
 /* Returns true if the call is a command whose id and depends_on have the form that process managers
  * use. */
 bool ac_positional_is_process_command(const struct pr_call *in);
+/* Marks the id of a command that is in the journal of a run, before a worker gets that id. The mark
+ * is the highest bit of the event's index, which no event has. */
+void ac_positional_exempt(uint8_t *command_id);
 /* Takes the call for checking, and later passes it to `checked`. Returns false, without taking the
- * call, if it needs no check. */
+ * call, if it needs no check; its id then has no mark any more. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
 /* Call this for each response. A process manager treats BAD_REQUEST and TOO_LARGE as business
  * refusals, so for its commands this changes them to UNAVAILABLE, unless the target's entity id is

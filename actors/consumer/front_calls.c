@@ -1,0 +1,259 @@
+/* front_calls.c - the calls for a process manager that the front passes on to the engines, or answers
+ * from their checkpoints. */
+#include "actors/consumer/front.h"
+#include "actors/contract/features.h"
+#include "actors/entity/entity.h"
+#include "actors/entity/reply.h"
+
+#define WAIT_CALL_MS 5000u /* of one Wait at an engine, well within the timeout of a request */
+#define RETRY_MS     50u
+#define EXPLAIN_MS   500u  /* for which a Wait that has timed out may wait for the reason */
+#define COMPLETE_MS  4000u /* for which a call waits for a shard that cannot be asked */
+
+static void calls_ask_engine(struct ac_consumer_waiter *waiter, struct pr_call in, uint32_t shard,
+	Troupe__Runs__Ask *ask, ac_request_done *done)
+{
+	ask->process = waiter->name;
+	in.payload = pr_pack(&ask->base);
+	in.by = waiter->call->in.by;
+	ac_engine_call(&waiter->host->port, &waiter->request, shard, in, done, waiter);
+	rt_bytes_free(in.payload);
+}
+
+void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
+	struct pr_shard_offset place, ac_request_done *done)
+{
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND, .name = rt_bytes_str(verb)};
+	Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;
+	ask.offset = place.offset;
+	calls_ask_engine(waiter, in, place.shard, &ask, done);
+}
+
+/* Returns true once all shards have responded. Fails the call, and sets waiter->finished, if one
+ * does not. */
+static bool calls_survey_all(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
+{
+	struct ac_survey *survey = ac_front_survey(consumer);
+	if (!survey->stored_only && ac_survey_is_complete(survey, ac_front_serial(waiter))) {
+		return true;
+	}
+	if (ac_consumers_now_ms(waiter->host) - waiter->began_ms < COMPLETE_MS) {
+		return false;
+	}
+	for (uint32_t i = 0; !waiter->finished && i < survey->shard_count; i++) {
+		waiter->finished = survey->shards[i].failing_ms != 0 &&
+				   ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNAVAILABLE,
+					   "cannot ask shard %u for the progress of %s: %s", i,
+					   waiter->name, survey->error);
+	}
+	return false;
+}
+
+/* ---- Wait ---- */
+
+static void wait_drop_first(struct ac_consumer_waiter *waiter)
+{
+	waiter->places->at[0] = waiter->places->at[--waiter->places->count];
+	free(waiter->why);
+	waiter->why = NULL;
+}
+
+static void wait_answered(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	if (call->out.code == TROUPE__CODE__CODE_OK) {
+		wait_drop_first(waiter);
+	} else {
+		ac_consumers_keep_text(&waiter->why, call->out.error);
+		waiter->again_ms = ac_consumers_now_ms(waiter->host) + RETRY_MS;
+	}
+	ac_consumers_wake(waiter->host);
+}
+
+/* The reason is the engine's, and is about this event alone. */
+static bool wait_fail(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
+{
+	struct pr_shard_offset place = waiter->places->at[0];
+	char copy[AC_FRONT_TEXT];
+	const char *why = consumer->entry->copy_of[0] != '\0'
+				  ? ac_front_explain_copy(consumer, copy)
+			  : waiter->why != NULL ? waiter->why
+						: "its shard has not responded";
+	bool hides = rt_bytes_is(waiter->call->in.position, AC_CONSUMERS_NO_DETAILS);
+	ac_consumer_update_state(consumer);
+	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
+		"process manager %s (%s) has not finished with %u:%llu%s%s", waiter->name,
+		consumer->state, place.shard, (unsigned long long)place.offset, hides ? "; " : ", ",
+		hides ? "troupe process list says why" : why);
+}
+
+bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, bool before)
+{
+	const struct pr_shard_offset *place = &waiter->places->at[0];
+	uint64_t now = ac_consumers_now_ms(waiter->host);
+	while (waiter->places->count > 0 &&
+		place->offset <= ac_survey_stored(consumer->front->survey, place->shard)) {
+		ac_request_cancel(&waiter->request);
+		wait_drop_first(waiter);
+	}
+	if (waiter->places->count == 0) {
+		return true;
+	}
+	if (now >= waiter->deadline_ms || now >= waiter->until_ms + EXPLAIN_MS) {
+		return wait_fail(waiter, consumer);
+	}
+	if (waiter->request != NULL) {
+		return false;
+	}
+	if (now >= waiter->until_ms && waiter->why != NULL) {
+		return ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter)) &&
+		       wait_fail(waiter, consumer);
+	}
+	if (now >= waiter->again_ms) {
+		const struct pr_call in = {
+			.kind = TROUPE__KIND__KIND_QUERY, .name = rt_bytes_str("Wait")};
+		uint64_t left_ms = waiter->until_ms > now ? waiter->until_ms - now : 1;
+		Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;
+		ask.offset = place->offset;
+		ask.before = before;
+		ask.wait_ms = left_ms < WAIT_CALL_MS ? (uint32_t)left_ms : WAIT_CALL_MS;
+		calls_ask_engine(waiter, in, place->shard, &ask, wait_answered);
+	}
+	return false;
+}
+
+/* ---- Remove ---- */
+
+static void removal_saved(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	waiter->finished = call->out.code != TROUPE__CODE__CODE_OK &&
+			   ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNAVAILABLE,
+				   "cannot save the progress of %s: %.*s", waiter->name,
+				   RT_BYTES_ARG(call->out.error));
+	ac_consumers_wake(waiter->host);
+}
+
+/* The shards are not asked about a name that is not registered, so process/NAME takes their
+ * progress. It must not pass a halted run, which would then count as finished. */
+bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
+{
+	if (waiter->probe) {
+		return waiter->request == NULL;
+	}
+	if (!calls_survey_all(waiter, consumer)) {
+		return waiter->finished;
+	}
+	const struct ac_survey *survey = consumer->front->survey;
+	const Troupe__Runs__WorkerStatus *worker = ac_survey_any_worker(survey);
+	if (worker != NULL) {
+		waiter->finished = ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			AC_CONSUMER_IN_USE, waiter->name, worker->name);
+		return true;
+	}
+	for (uint32_t i = 0; i < survey->shard_count; i++) {
+		const struct ac_survey_source *shard = &survey->shards[i];
+		consumer->shards[i].origin =
+			shard->reached < shard->checkpoint ? shard->reached : shard->checkpoint;
+	}
+	waiter->probe = true;
+	ac_front_save_origin(consumer, &waiter->request, removal_saved, waiter);
+	return false;
+}
+
+/* ---- Offsets ---- */
+
+bool ac_consumers_merge_progress(const struct ac_registry *registry, const struct pr_call *in)
+{
+	if (!rt_bytes_is(in->type, AC_PROGRESS_TYPE) || in->stale ||
+		!ac_feature_is_on(registry, AC_FEATURE_RUNS)) {
+		return false;
+	}
+	if (in->kind != TROUPE__KIND__KIND_QUERY || !rt_bytes_is(in->name, "Offsets")) {
+		return in->kind == TROUPE__KIND__KIND_STATE &&
+		       in->name.size + in->payload.size == 0;
+	}
+	struct ac_call copy = {.in = *in};
+	Troupe__Process__Offsets *offsets =
+		ac_payload_unpack(&copy, &troupe__process__offsets__descriptor);
+	bool merges = offsets != NULL && !offsets->stored;
+	troupe__process__offsets__free_unpacked(offsets, NULL);
+	ac_call_clear(&copy);
+	return merges;
+}
+
+/* Raises the offsets to the shards' checkpoints, and leaves out the skips that these have passed. */
+static void offsets_merge(Troupe__Process__Progress *progress, const struct ac_survey *survey)
+{
+	size_t kept = 0;
+	for (size_t i = survey->shard_count; i-- > 0;) {
+		uint64_t checkpoint = survey->shards[i].checkpoint;
+		if (checkpoint != 0 && i >= progress->n_offsets) {
+			progress->offsets =
+				RT_MUST(realloc(progress->offsets, (i + 1) * sizeof(uint64_t)));
+			while (progress->n_offsets <= i) {
+				progress->offsets[progress->n_offsets++] = 0;
+			}
+		}
+		if (checkpoint != 0 && checkpoint > progress->offsets[i]) {
+			progress->offsets[i] = checkpoint;
+		}
+	}
+	for (size_t i = 0; i < progress->n_skipped; i++) {
+		Troupe__Process__Skipped *skip = progress->skipped[i];
+		if (skip->shard < progress->n_offsets &&
+			skip->offset <= progress->offsets[skip->shard]) {
+			troupe__process__skipped__free_unpacked(skip, NULL);
+		} else {
+			progress->skipped[kept++] = skip;
+		}
+	}
+	progress->n_skipped = kept;
+}
+
+/* The sequence number is the entity's, which a worker's next Reach expects. */
+static void offsets_reply(
+	struct ac_call *call, const Troupe__Process__Progress *progress, uint64_t seq)
+{
+	if (call->in.kind == TROUPE__KIND__KIND_STATE) {
+		struct pr_buffer text = {0};
+		pr_json_print_message(&progress->base, &text);
+		ac_stream_show_state(call, seq, rt_bytes_of(text.data, text.size));
+		pr_buffer_clear(&text);
+	} else {
+		ac_reply_message(call, &progress->base);
+	}
+	call->out.seq = seq;
+}
+
+static void offsets_read(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
+	Troupe__Process__Progress *progress =
+		ac_request_state(call, &troupe__process__progress__descriptor);
+	if (progress != NULL && consumer != NULL && consumer->front != NULL) {
+		offsets_merge(progress, consumer->front->survey);
+	}
+	if (progress != NULL &&
+		(call->out.code == TROUPE__CODE__CODE_OK || progress->n_offsets > 0)) {
+		offsets_reply(waiter->call, progress, call->out.seq);
+	} else {
+		(void)ac_consumers_fail(
+			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
+	}
+	troupe__process__progress__free_unpacked(progress, NULL);
+	waiter->finished = true;
+	ac_consumers_wake(waiter->host);
+}
+
+bool ac_front_offsets(struct ac_consumer_waiter *waiter)
+{
+	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
+	if (waiter->request == NULL && (consumer == NULL || consumer->front == NULL ||
+					       calls_survey_all(waiter, consumer))) {
+		ac_request_stored_progress(
+			&waiter->host->port, &waiter->request, waiter->name, offsets_read, waiter);
+	}
+	return waiter->finished;
+}

@@ -1,0 +1,340 @@
+/*
+ * front_start.c - decides where a process manager with a new name starts.
+ *
+ * Progress and command ids are stored under the name. So a process manager whose name was merely
+ * corrected would handle all past events again, and repeat their commands. A new name is therefore
+ * held as a *copy* if it has the code of an *original* that has handled events, until the program or
+ * an operator says where it starts. A worker that runs both has not renamed anything: one function
+ * may serve several process managers, and all those of a C module have the same code.
+ */
+#include <stdio.h>
+
+#include "actors/consumer/front.h"
+#include "runtime/base/log.h"
+
+#define RETRY_MS  100u
+#define BESIDE_MS 2000u /* a Join waits so long for its worker to join the original too */
+#define WATCH_MS  200u
+
+/* ---- the first position ---- */
+
+/* The registry gets the change at once unless a first Join is about to register the name. */
+static void start_set_copy_of(struct ac_consumer *consumer, const char *name)
+{
+	Troupe__Consumer__Registration *entry = consumer->entry;
+	if (strcmp(entry->copy_of, name) != 0) {
+		if (entry->copy_of != protobuf_c_empty_string) {
+			free(entry->copy_of);
+		}
+		entry->copy_of = RT_MUST(strdup(name));
+		consumer->dirty = ac_consumer_is_listed(consumer);
+	}
+	consumer->front->decided = true;
+	consumer->front->survey_ms = 0;
+	ac_consumer_wake(consumer);
+}
+
+static void start_saved(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer *consumer = owner;
+	if (call->out.code == TROUPE__CODE__CODE_OK) {
+		consumer->front->placing = false;
+		start_set_copy_of(consumer, "");
+	} else {
+		consumer->front->retry_ms = ac_consumers_now_ms(consumer->host) + RETRY_MS;
+	}
+}
+
+/* Starts at the feed's end, at a time or, with neither, at the first event. */
+static void start_at(struct ac_consumer *consumer, bool now, uint64_t time_ms)
+{
+	if (now || time_ms != 0) {
+		consumer->start = ac_start_new(consumer, time_ms);
+		consumer->front->placing = true;
+		ac_consumer_wake(consumer);
+	} else {
+		start_set_copy_of(consumer, "");
+	}
+}
+
+static void start_place(struct ac_consumer *consumer)
+{
+	struct ac_front *front = consumer->front;
+	const uint64_t *offsets = consumer->start != NULL ? ac_start_run(consumer->start) : NULL;
+	if (offsets != NULL) {
+		for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+			consumer->shards[i].origin = offsets[i];
+		}
+		ac_start_free(&consumer->start);
+	}
+	if (consumer->start == NULL && front->request == NULL &&
+		ac_consumers_now_ms(consumer->host) >= front->retry_ms) {
+		ac_front_save_origin(consumer, &front->request, start_saved, consumer);
+	}
+}
+
+/* ---- copies ---- */
+
+char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRONT_TEXT])
+{
+	const char *name = consumer->entry->name, *original = consumer->entry->copy_of;
+	(void)snprintf(out, AC_FRONT_TEXT,
+		"%.64s gets no events yet: it has the code of the process manager %.64s, which has "
+		"handled events, and would handle them all again. If it was renamed, give it its "
+		"old "
+		"name, or go on where that stopped: troupe process start %.64s --after %.64s. "
+		"Otherwise set its option start, or run: troupe process start %.64s now (or "
+		"beginning)",
+		name, original, name, original, name);
+	return out;
+}
+
+/* The Join's types are sorted, like those of a release. */
+static bool start_has_code_of(
+	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Join *join)
+{
+	bool same = false;
+	for (size_t i = 0; !same && i < entry->n_releases; i++) {
+		const Troupe__Consumer__Release *release = entry->releases[i];
+		same = strcmp(release->code, join->code) == 0 &&
+		       strcmp(release->tag, join->tag) == 0 && release->n_types == join->n_types;
+		for (size_t k = 0; same && k < join->n_types; k++) {
+			same = strcmp(release->types[k], join->types[k]) == 0;
+		}
+	}
+	return same && join->code[0] != '\0' && !entry->projection && entry->copy_of[0] == '\0';
+}
+
+/* Returns whichever of `best` and the entry's name is the first possible original after `previous`. */
+static const char *start_prefer(const char *best, const Troupe__Consumer__Registration *entry,
+	const Troupe__Consumers__Join *join, const char *previous)
+{
+	bool better = strcmp(entry->name, previous) > 0 &&
+		      (best == NULL || strcmp(entry->name, best) < 0);
+	return better && start_has_code_of(entry, join) ? entry->name : best;
+}
+
+/* Returns the next process manager, in the order of names, that has the Join's code; or NULL. */
+static const char *start_next_original(
+	const struct ac_consumers *host, const Troupe__Consumers__Join *join, const char *previous)
+{
+	const struct ac_consumer *other;
+	const char *best = NULL;
+	TAILQ_FOREACH (other, &host->consumers, in_host) {
+		best = other->removed ? best : start_prefer(best, other->entry, join, previous);
+	}
+	return best;
+}
+
+static void start_watch(struct ac_consumer *consumer, const char *original)
+{
+	struct ac_front *front = consumer->front;
+	ac_survey_free(&front->original);
+	front->original = ac_survey_new(consumer, original);
+	front->original_serial = ac_survey_serial(consumer->host);
+	front->original_ms = ac_consumers_now_ms(consumer->host) + WATCH_MS;
+}
+
+/* A first position is a single event of process/NAME, and says nothing about handled events. */
+static bool start_has_handled(const struct ac_consumer *consumer, const struct ac_survey *original)
+{
+	const struct ac_consumer *other = ac_consumers_find_process(consumer->host, original->name);
+	bool handled = original->seq > (other != NULL && other->entry->fresh ? 1 : 0);
+	for (uint32_t i = 0; !handled && i < original->shard_count; i++) {
+		handled = original->shards[i].handled;
+	}
+	return handled;
+}
+
+static bool start_is_beside(
+	const struct ac_survey *original, const char *name, const char *label, const char *code)
+{
+	struct ac_survey_cursor cursor = {0};
+	const Troupe__Runs__WorkerStatus *worker;
+	while ((worker = ac_survey_next_worker(original, &cursor)) != NULL) {
+		if (name[0] != '\0' && strcmp(worker->name, name) == 0 &&
+			strcmp(worker->label, label) == 0 && strcmp(worker->code, code) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* Examines one possible original after the other. */
+static void start_check_copy(struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Join *join = waiter->message;
+	struct ac_front *front = consumer->front;
+	struct ac_survey *original = front->original;
+	if (original != NULL && !ac_survey_is_complete(original, front->original_serial)) {
+		return;
+	}
+	if (original != NULL && start_has_handled(consumer, original) &&
+		!start_is_beside(original, join->worker, join->label, join->code)) {
+		uint64_t patience_ms = (waiter->deadline_ms - waiter->began_ms) / 2;
+		if (ac_consumers_now_ms(consumer->host) - waiter->began_ms >=
+			(patience_ms < BESIDE_MS ? patience_ms : BESIDE_MS)) {
+			char text[AC_FRONT_TEXT];
+			start_set_copy_of(consumer, original->name);
+			rt_log(RT_LOG_WARN, "consumer", "%s",
+				ac_front_explain_copy(consumer, text));
+		}
+		return;
+	}
+	const char *next =
+		start_next_original(consumer->host, join, original != NULL ? original->name : "");
+	if (next != NULL) {
+		start_watch(consumer, next);
+		(void)ac_survey_is_complete(front->original, front->original_serial);
+	} else {
+		start_set_copy_of(consumer, "");
+	}
+}
+
+/* A worker may join the original later than the copy. */
+static void start_review_copy(struct ac_consumer *consumer)
+{
+	struct ac_front *front = consumer->front;
+	struct ac_survey_cursor cursor = {0};
+	const Troupe__Runs__WorkerStatus *worker;
+	if (front->original == NULL) {
+		start_watch(consumer, consumer->entry->copy_of);
+	}
+	while ((worker = ac_survey_next_worker(front->survey, &cursor)) != NULL) {
+		if (start_is_beside(front->original, worker->name, worker->label, worker->code)) {
+			start_set_copy_of(consumer, "");
+			return;
+		}
+	}
+}
+
+void ac_front_start_run(struct ac_consumer *consumer)
+{
+	struct ac_front *front = consumer->front;
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	bool listed = ac_consumer_is_listed(consumer);
+	if (front->placing) {
+		start_place(consumer);
+	} else if (consumer->entry->copy_of[0] != '\0' &&
+		   ac_survey_any_worker(front->survey) != NULL) {
+		start_review_copy(consumer);
+	} else if (listed) {
+		ac_survey_free(&front->original);
+	}
+	if (front->original != NULL && now >= front->original_ms) {
+		front->original_ms = now + (listed ? 5 * WATCH_MS : WATCH_MS);
+		(void)ac_survey_is_complete(front->original, ac_survey_serial(consumer->host));
+	}
+}
+
+/* ---- Join ---- */
+
+bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Join *join = waiter->message;
+	struct ac_front *front = consumer->front;
+	bool says_where = join->start_beginning || join->start_now || join->start_time_ms != 0;
+	if (front->placing) {
+		return false;
+	}
+	if (front->decided || ac_consumer_is_listed(consumer)) {
+		if (consumer->entry->copy_of[0] != '\0' && says_where) {
+			start_at(consumer, join->start_now, join->start_time_ms);
+		}
+		return !front->placing;
+	}
+	if (!ac_survey_is_complete(ac_front_survey(consumer), ac_front_serial(waiter))) {
+		return false;
+	}
+	consumer->entry->fresh = front->survey->seq == 0;
+	if (front->survey->progress->n_offsets > 0) {
+		start_set_copy_of(consumer, "");
+	} else if (says_where) {
+		start_at(consumer, join->start_now, join->start_time_ms);
+	} else {
+		start_check_copy(consumer, waiter);
+	}
+	return front->decided;
+}
+
+/* ---- Start ---- */
+
+/* Returns true, with the call failed, if the events after the checkpoints of `old` are not left to
+ * its successor. */
+static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct ac_survey *old)
+{
+	const Troupe__Runs__WorkerStatus *worker = ac_survey_any_worker(old);
+	uint64_t sum = 0;
+	for (uint32_t i = 0; i < old->shard_count; i++) {
+		sum += ac_survey_checkpoint(old, i);
+	}
+	if (worker != NULL) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"cannot start %s after %s: the worker %s still runs that, so both would "
+			"handle the next events; stop its workers first",
+			waiter->name, old->name, worker->name);
+	}
+	return sum == 0 && ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
+				   "cannot start %s: no process manager \"%s\" has progress; "
+				   "troupe process list shows them",
+				   waiter->name, old->name);
+}
+
+/* Returns true if the call has failed. Sets the waiter's stage once the checkpoints are known. */
+static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	struct ac_front *front = consumer->front;
+	if (front->after != NULL && strcmp(front->after->name, ask->arguments) != 0) {
+		ac_survey_free(&front->after);
+	}
+	if (front->after == NULL) {
+		front->after = ac_survey_new(consumer, ask->arguments);
+	}
+	front->after->stored_only = ac_consumers_find_process(waiter->host, ask->arguments) == NULL;
+	if (!ac_survey_is_complete(front->after, ac_front_serial(waiter))) {
+		return false;
+	}
+	bool refused = start_refuse_after(waiter, front->after);
+	for (uint32_t i = 0; !refused && i < ac_consumer_shard_count(consumer); i++) {
+		consumer->shards[i].origin = ac_survey_checkpoint(front->after, i);
+	}
+	ac_survey_free(&front->after);
+	front->placing = !refused;
+	waiter->stage = 1;
+	waiter->serial = 0;
+	ac_consumer_wake(consumer);
+	return refused;
+}
+
+bool ac_front_start(struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
+	bool now = strcmp(ask->position, "now") == 0, after = ask->arguments[0] != '\0';
+	if (consumer == NULL) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
+			"no worker has joined as the process manager \"%s\"", waiter->name);
+	}
+	if (waiter->stage > 0) {
+		return !consumer->front->placing && ac_claims_are_saved(waiter->host) &&
+		       ac_consumer_list(waiter);
+	}
+	if (after ? ask->position[0] != '\0' || !ac_id_is_good(rt_bytes_str(ask->arguments))
+		  : !now && strcmp(ask->position, "beginning") != 0) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"either set the field position to \"beginning\" or \"now\", or the field "
+			"arguments to the name of a process manager");
+	}
+	if (consumer->front == NULL || consumer->entry->copy_of[0] == '\0' ||
+		consumer->front->placing) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"cannot start %s: it has started already", waiter->name);
+	}
+	if (after) {
+		return start_after(consumer, waiter);
+	}
+	start_at(consumer, now, 0);
+	waiter->stage = 1;
+	return false;
+}

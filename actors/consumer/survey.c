@@ -1,0 +1,227 @@
+/* survey.c - asks the engines and the entity process/NAME about one process manager. */
+#include "actors/consumer/survey.h"
+
+#include <stdio.h>
+
+#include "actors/contract/run_rows.h"
+#include "proto/validate.h"
+
+#define ASK_MS   1000u /* after which a shard without a leader counts as failing */
+#define RETRY_MS 100u
+
+void ac_engine_call(const struct ac_request_port *port, struct ac_request **slot, uint32_t shard,
+	struct pr_call in, ac_request_done *done, void *owner)
+{
+	char id[12];
+	(void)snprintf(id, sizeof(id), "%u", shard);
+	in.type = rt_bytes_str(AC_RUNS_TYPE);
+	in.id = rt_bytes_str(id);
+	in.trace.maker = PR_TRACE_NODE;
+	ac_request_send(port, slot, &in, done, owner);
+}
+
+struct ac_survey *ac_survey_new(struct ac_consumer *owner, const char *name)
+{
+	uint32_t count = ac_consumer_shard_count(owner);
+	struct ac_survey *survey =
+		RT_MUST(calloc(1, sizeof(*survey) + count * sizeof(*survey->shards)));
+	survey->owner = owner;
+	survey->shard_count = count;
+	survey->stored.survey = survey;
+	(void)snprintf(survey->name, sizeof(survey->name), "%s", name);
+	for (uint32_t i = 0; i < count; i++) {
+		survey->shards[i] = (struct ac_survey_source){.survey = survey, .via = i};
+	}
+	return survey;
+}
+
+static void survey_drop_status(struct ac_survey_source *source)
+{
+	troupe__runs__status__free_unpacked(source->status, NULL);
+	source->status = NULL;
+}
+
+void ac_survey_free(struct ac_survey **survey)
+{
+	if (*survey == NULL) {
+		return;
+	}
+	for (uint32_t i = 0; i < (*survey)->shard_count; i++) {
+		ac_request_cancel(&(*survey)->shards[i].request);
+		survey_drop_status(&(*survey)->shards[i]);
+	}
+	ac_request_cancel(&(*survey)->stored.request);
+	troupe__process__progress__free_unpacked((*survey)->progress, NULL);
+	free((*survey)->error);
+	free(*survey);
+	*survey = NULL;
+}
+
+/* ---- responses ---- */
+
+static void survey_fail(struct ac_survey_source *source)
+{
+	uint64_t now = ac_consumers_now_ms(source->survey->owner->host);
+	source->failing_ms = source->failing_ms != 0 ? source->failing_ms : now;
+	source->retry_ms = now + RETRY_MS;
+}
+
+static void survey_take_progress(void *owner, const struct ac_call *call)
+{
+	struct ac_survey *survey = owner;
+	Troupe__Process__Progress *progress =
+		ac_request_state(call, &troupe__process__progress__descriptor);
+	ac_consumer_wake(survey->owner);
+	if (progress == NULL) {
+		survey_fail(&survey->stored);
+		return;
+	}
+	troupe__process__progress__free_unpacked(survey->progress, NULL);
+	survey->progress = progress;
+	survey->seq = call->out.code == TROUPE__CODE__CODE_OK ? call->out.seq : 0;
+	survey->stored.heard = survey->stored.asked;
+	survey->stored.failing_ms = 0;
+}
+
+static void survey_cover(struct ac_survey_source *asked, const Troupe__Runs__ShardStatus *status)
+{
+	struct ac_survey *survey = asked->survey;
+	struct ac_survey_source *shard = &survey->shards[status->shard];
+	if (shard->asked <= asked->asked) {
+		ac_request_cancel(&shard->request);
+	}
+	survey_drop_status(shard);
+	shard->via = (uint32_t)(asked - survey->shards);
+	shard->heard = asked->asked;
+	shard->failing_ms = 0;
+	shard->reached = status->reached;
+	shard->checkpoint = status->checkpoint;
+	shard->handled = status->handled;
+}
+
+static void survey_take_status(void *owner, const struct ac_call *call)
+{
+	struct ac_survey_source *asked = owner;
+	struct ac_survey *survey = asked->survey;
+	Troupe__Runs__Status *status =
+		call->out.code == TROUPE__CODE__CODE_OK
+			? pr_validate_unpack_large(
+				  &troupe__runs__status__descriptor, NULL, call->out.payload)
+			: NULL;
+	survey_drop_status(asked);
+	for (size_t i = 0; status != NULL && i < status->n_shards; i++) {
+		if (status->shards[i]->shard < survey->shard_count) {
+			survey_cover(asked, status->shards[i]);
+		}
+	}
+	asked->status = status;
+	if (asked->heard < asked->asked) {
+		survey_drop_status(asked);
+		survey_fail(asked);
+		ac_consumers_keep_text(&survey->error,
+			status == NULL ? call->out.error : rt_bytes_str("its leader is not ready"));
+	}
+	ac_survey_run(survey);
+	ac_consumer_wake(survey->owner);
+}
+
+/* ---- calls ---- */
+
+static bool survey_is_due(const struct ac_survey_source *source)
+{
+	return source->heard < source->survey->wanted && source->request == NULL &&
+	       ac_consumers_now_ms(source->survey->owner->host) >= source->retry_ms;
+}
+
+static void survey_ask(struct ac_survey *survey, uint32_t index)
+{
+	struct ac_survey_source *shard = &survey->shards[index];
+	struct ac_request_port port = survey->owner->host->port;
+	Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;
+	port.timeout_ms = ASK_MS;
+	ask.process = survey->name;
+	ask.reload = shard->heard < survey->reload;
+	shard->asked = survey->owner->host->surveys;
+	shard->via = index;
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.name = rt_bytes_str("Status"),
+		.payload = pr_pack(&ask.base)};
+	ac_engine_call(&port, &shard->request, index, in, survey_take_status, shard);
+	rt_bytes_free(in.payload);
+}
+
+void ac_survey_run(struct ac_survey *survey)
+{
+	struct ac_consumers *host = survey->owner->host;
+	if (survey_is_due(&survey->stored)) {
+		survey->stored.asked = host->surveys;
+		ac_request_stored_progress(&host->port, &survey->stored.request, survey->name,
+			survey_take_progress, survey);
+	}
+	for (uint32_t i = 0; !survey->stored_only && i < survey->shard_count; i++) {
+		if (survey->shards[i].via == i && survey_is_due(&survey->shards[i])) {
+			survey_ask(survey, i);
+		}
+	}
+	/* The shard that stood for these has failed, or has another leader now. */
+	for (uint32_t i = 0; !survey->stored_only && i < survey->shard_count; i++) {
+		if (survey_is_due(&survey->shards[i]) &&
+			survey->shards[survey->shards[i].via].request == NULL) {
+			survey_ask(survey, i);
+		}
+	}
+}
+
+static bool survey_has_heard(struct ac_survey *survey, uint64_t serial, bool tolerant)
+{
+	bool heard = survey->stored.heard >= serial || (tolerant && survey->stored.failing_ms != 0);
+	for (uint32_t i = 0; heard && !survey->stored_only && i < survey->shard_count; i++) {
+		const struct ac_survey_source *shard = &survey->shards[i];
+		heard = shard->heard >= serial || (tolerant && shard->failing_ms != 0);
+	}
+	survey->wanted = serial > survey->wanted ? serial : survey->wanted;
+	ac_survey_run(survey);
+	return heard;
+}
+
+bool ac_survey_is_complete(struct ac_survey *survey, uint64_t serial)
+{
+	return survey_has_heard(survey, serial, false);
+}
+
+bool ac_survey_is_current(struct ac_survey *survey, uint64_t serial)
+{
+	return survey_has_heard(survey, serial, true);
+}
+
+/* ---- results ---- */
+
+uint64_t ac_survey_stored(const struct ac_survey *survey, uint32_t shard)
+{
+	const Troupe__Process__Progress *progress = survey->progress;
+	return progress != NULL && shard < progress->n_offsets ? progress->offsets[shard] : 0;
+}
+
+uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard)
+{
+	uint64_t stored = ac_survey_stored(survey, shard);
+	return survey->shards[shard].checkpoint > stored ? survey->shards[shard].checkpoint
+							 : stored;
+}
+
+const Troupe__Runs__WorkerStatus *ac_survey_next_worker(
+	const struct ac_survey *survey, struct ac_survey_cursor *cursor)
+{
+	for (; cursor->shard < survey->shard_count; cursor->shard++, cursor->index = 0) {
+		const Troupe__Runs__Status *status = survey->shards[cursor->shard].status;
+		if (status != NULL && cursor->index < status->n_workers) {
+			return status->workers[cursor->index++];
+		}
+	}
+	return NULL;
+}
+
+const Troupe__Runs__WorkerStatus *ac_survey_any_worker(const struct ac_survey *survey)
+{
+	return ac_survey_next_worker(survey, &(struct ac_survey_cursor){0});
+}
