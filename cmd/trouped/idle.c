@@ -14,6 +14,8 @@
 
 #define POLL_MS   2u
 #define ITEMS_MAX 1000u
+/* Where the clock stops, a step's retry is waited for if it is due within this time. */
+#define RETRY_MS  2000u
 
 uint64_t td_idle_time_ms(void)
 {
@@ -96,10 +98,23 @@ static rt_err idle_check_items(struct td_idle *idle, const char *query, const ch
 	return err;
 }
 
-/* Returns RT_E_AGAIN if the feed has an event for the consumer after its position. */
-static rt_err idle_check_consumer(
-	struct td_idle *idle, const Troupe__Consumers__Consumer *consumer, struct rt_errinfo *info)
+/* Returns true if only the clock holds back a process manager's position. A run whose step waits for
+ * its next attempt has not finished, but has nothing to do until then. */
+static bool idle_is_in_backoff(
+	const struct td_idle *idle, const Troupe__Consumers__Consumer *consumer)
 {
+	return consumer->lag_events > 0 &&
+	       consumer->next_due_ms > td_idle_time_ms() + (idle->advancing ? 0 : RETRY_MS);
+}
+
+/* Returns RT_E_AGAIN if the consumer is at work or has halted, or if the feed has an event for it
+ * after its position. Lowers *next_ms to the end of its runs' next sleep, timeout or backoff. */
+static rt_err idle_check_consumer(struct td_idle *idle, const Troupe__Consumers__Consumer *consumer,
+	uint64_t *next_ms, struct rt_errinfo *info)
+{
+	const bool process = strcmp(consumer->kind, "process") == 0;
+	const uint64_t due_ms = consumer->next_due_ms != 0 ? consumer->next_due_ms : UINT64_MAX;
+	*next_ms = due_ms < *next_ms ? due_ms : *next_ms;
 	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 	read.position = consumer->position;
 	read.n_types = consumer->n_types;
@@ -108,10 +123,12 @@ static rt_err idle_check_consumer(
 	read.notices = consumer->forgets;
 	read.changes = consumer->changes;
 	read.limit = 1;
-	bool busy =
-		consumer->position[0] == '\0' || consumer->rebuilding || consumer->in_flight > 0;
+	/* A run stays in flight, in its worker, during a short sleep. */
+	bool busy = consumer->position[0] == '\0' || consumer->rebuilding || consumer->halted > 0 ||
+		    (process ? consumer->busy : consumer->in_flight) > 0 ||
+		    due_ms <= td_idle_time_ms();
 	Troupe__EventPage *last = NULL;
-	for (bool more = !busy; more;) {
+	for (bool more = !busy && !idle_is_in_backoff(idle, consumer); more;) {
 		Troupe__EventPage *page = idle_read_feed(idle, &read, info);
 		troupe__event_page__free_unpacked(last, NULL);
 		if (page == NULL) {
@@ -127,12 +144,12 @@ static rt_err idle_check_consumer(
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, RT_E_AGAIN, "the %s %s (%s) has not finished%s%s%s%s",
-		strcmp(consumer->kind, "process") == 0 ? "process manager" : consumer->kind,
-		consumer->name, consumer->state, consumer->stopped_event[0] != '\0' ? " with " : "",
-		consumer->stopped_event, consumer->error[0] != '\0' ? ": " : "", consumer->error);
+		process ? "process manager" : consumer->kind, consumer->name, consumer->state,
+		consumer->stopped_event[0] != '\0' ? " with " : "", consumer->stopped_event,
+		consumer->error[0] != '\0' ? ": " : "", consumer->error);
 }
 
-static rt_err idle_check_consumers(struct td_idle *idle, struct rt_errinfo *info)
+static rt_err idle_check_consumers(struct td_idle *idle, uint64_t *next_ms, struct rt_errinfo *info)
 {
 	const Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
 	Troupe__Consumers__Listing *list = idle_call(idle, idle_query("$consumers", "List"),
@@ -146,7 +163,7 @@ static rt_err idle_check_consumers(struct td_idle *idle, struct rt_errinfo *info
 		const Troupe__Consumers__Consumer *consumer = list->consumers[i];
 		running += consumer->n_owners > 0;
 		if (consumer->n_owners > 0 && strcmp(consumer->state, "paused") != 0) {
-			err = idle_check_consumer(idle, consumer, info);
+			err = idle_check_consumer(idle, consumer, next_ms, info);
 		}
 	}
 	troupe__consumers__listing__free_unpacked(list, NULL);
@@ -166,7 +183,7 @@ static rt_err idle_check_all(struct td_idle *idle, uint64_t *next_ms, struct rt_
 	if (idle->effects) {
 		RT_TRY(idle_check_items(idle, "Effects", "effect", next_ms, info));
 	}
-	return idle_check_consumers(idle, info);
+	return idle_check_consumers(idle, next_ms, info);
 }
 
 /* Returns RT_E_AGAIN, with the reason in `info`, unless the node is idle. */
@@ -213,6 +230,7 @@ rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *inf
 		return RT_E_IO;
 	}
 	uint64_t next_ms = UINT64_MAX;
+	idle->advancing = ms > 0;
 	RT_TRY(idle_wait(idle, &next_ms, info));
 	while (ms > 0 && !td_shutdown_requested(NULL)) {
 		const uint64_t now_ms = td_idle_time_ms();
@@ -220,6 +238,7 @@ rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *inf
 		const uint64_t step_ms = until_due_ms < ms ? until_due_ms : ms;
 		rt_clock_skip(step_ms);
 		ms -= step_ms;
+		idle->advancing = ms > 0;
 		RT_TRY(idle_wait(idle, &next_ms, info));
 	}
 	return RT_OK;

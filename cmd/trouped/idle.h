@@ -3,8 +3,9 @@
  * the next.
  *
  * A node is idle if no timer, schedule or effect is due, and no process manager or projection that
- * has a worker has an event to handle. Those facts are read one after the other, so they count only
- * if the logs have not grown meanwhile.
+ * has a worker has an event to handle. A run that waits for an event, or for the end of a sleep or a
+ * backoff, has nothing to do; that end, or its timeout, is a due time like a timer's. Those facts are
+ * read one after the other, so they count only if the logs have not grown meanwhile.
  *
  * Threads:  one, which is not a shard thread.
  * Blocking: calls the node as a client.
@@ -22,6 +23,7 @@ struct td_idle {
 	uint64_t consumers;  /* how many process managers and projections must have a worker */
 	uint64_t timeout_ms; /* of each wait until the node is idle */
 	struct troupe_client *client; /* NULL until the first call */
+	bool advancing;               /* the clock will move on after the current wait */
 };
 
 /* Moves the clock forward by `ms`, which may be 0. Waits until the node is idle before that, at each
