@@ -186,6 +186,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_find(node, call);
 	} else if (sh_node_is_timers(call)) {
 		sh_node_answer_timers(node, call);
+	} else if (sh_node_is_runs(call)) {
+		sh_node_answer_runs(node, call);
 	} else {
 		return false;
 	}

@@ -229,6 +229,11 @@ bool sh_node_is_timers(const struct ac_call *call);
 /* Responds to an admitted call about the timers of all shards (AC_TIMERS_ALL). */
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
 
+/* ---- node_runs.c ---- */
+bool sh_node_is_runs(const struct ac_call *call);
+/* Responds to an admitted call about the runs of all shards (AC_RUNS_ALL). */
+void sh_node_answer_runs(struct sh_node *node, struct ac_call *call);
+
 /* ---- node_sweeps.c ---- */
 /* Returns a malloc'd struct. Start and stop it on every shard thread. */
 struct sh_sweeps *sh_sweeps_new(struct sh_node *node);
