@@ -341,6 +341,30 @@ const struct tr_command tr_commands[] = {
 		"Lists the process managers of all workers, and those inside the node that you\n"
 		"call, for the shards that it leads.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_list},
+	{"process runs", "[NAME [EVENT]]", "show runs, and what each of them waits for",
+		"A run is one process manager handling one event. Each is shown with its\n"
+		"commands, steps, sleeps and waits, and their attempts and errors. EVENT is\n"
+		"SHARD:OFFSET. A pipe gets one line of JSON for each run. Times are UTC.\n"
+		"  troupe process runs --entity order/17\n"
+		"  troupe process runs checkout --state stuck\n",
+		0, 2, TR_FLAG_CLIENT | TR_FLAG_RUNS | TR_FLAG_JSON, tr_process_runs},
+	{"process result", "NAME EVENT", "wait for the end of a run, and show its result",
+		"EVENT is SHARD:OFFSET, as send printed it. Exits with 1 if the run has failed,\n"
+		"or was cancelled or skipped, and with 3 if it has not ended within --timeout\n"
+		"or a minute.\n"
+		"  troupe process result checkout 12:345\n",
+		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_process_result},
+	{"process cancel", "NAME EVENT", "cancel a run, which may then compensate",
+		"The function gets the cancellation at its steps, sleeps and waits. Commands\n"
+		"that it has sent still take effect. To end a run without its code, skip it.\n"
+		"  troupe process cancel checkout 12:345\n",
+		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_process_cancel},
+	{"process start", "NAME [now|beginning]", "tell a renamed process manager where to start",
+		"A new name with the code of a process manager that has handled events is in the\n"
+		"state \"needs start\", and gets no events. With now it handles only new events,\n"
+		"and with beginning all old ones too. After a rename, use --after.\n"
+		"  troupe process start checkout --after chekout\n",
+		1, 2, TR_FLAG_CLIENT | TR_FLAG_START, tr_process_start},
 	{"process pause", "NAME", "pause a process manager that runs in workers",
 		"It stays paused across restarts of workers and nodes.\n", 1, 1, TR_FLAG_CLIENT,
 		tr_process_control},

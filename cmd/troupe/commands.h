@@ -29,6 +29,10 @@ enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
 /* Runs `process` pause, resume, skip, continue or remove, as the command's second word says. */
 enum tr_exit tr_process_control(const struct tr_options *options);
+enum tr_exit tr_process_start(const struct tr_options *options);
+enum tr_exit tr_process_runs(const struct tr_options *options);
+enum tr_exit tr_process_result(const struct tr_options *options);
+enum tr_exit tr_process_cancel(const struct tr_options *options);
 enum tr_exit tr_outlet_add(const struct tr_options *options);
 /* Runs any other subcommand of `outlet`. */
 enum tr_exit tr_outlet(const struct tr_options *options);

@@ -9,7 +9,7 @@
 
 #include "cmd/troupe/options.h"
 
-#define TR_FLAGS_MAX 160u
+#define TR_FLAGS_MAX 176u
 
 enum tr_flag_kind {
 	TR_TEXT,

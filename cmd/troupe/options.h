@@ -136,6 +136,9 @@ struct tr_options {
 		bool clear, keep;
 	} projection;
 	struct {
+		const char *state, *entity, *after;
+	} runs;
+	struct {
 		const char *due, *clear, *name, *missed;
 		bool parked, failing, clear_all;
 	} timers;
@@ -212,12 +215,14 @@ struct tr_command {
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */
 #define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved --keep --full --keys --dry-run */
 #define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as and others */
-#define TR_FLAG_TIMERS    UINT64_C(0x20000000)  /* --due --clear --limit */
-#define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)  /* --missed */
-#define TR_FLAG_TIMES     UINT64_C(0x80000000)  /* --limit */
-#define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
-#define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
-#define TR_FLAG_OUTLET    UINT64_C(0x400000000) /* --to --type --event --tag and others */
+#define TR_FLAG_TIMERS    UINT64_C(0x20000000)   /* --due --clear --limit */
+#define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)   /* --missed */
+#define TR_FLAG_TIMES     UINT64_C(0x80000000)   /* --limit */
+#define TR_FLAG_EFFECTS   UINT64_C(0x100000000)  /* --parked --to --limit */
+#define TR_FLAG_PARKED    UINT64_C(0x200000000)  /* --to --all */
+#define TR_FLAG_OUTLET    UINT64_C(0x400000000)  /* --to --type --event --tag and others */
+#define TR_FLAG_RUNS      UINT64_C(0x800000000)  /* --state --entity --limit */
+#define TR_FLAG_START     UINT64_C(0x2000000000) /* --after NAME */
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)      /* its options, and arguments after "--" */
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)       /* --wait DURATION */

@@ -11,6 +11,7 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
+#include "cmd/troupe/process_runs.h"
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/terminal.h"
@@ -19,7 +20,7 @@
 
 #define PROCESSES_MAX 64u
 #define ONLY_PROCESS  "\"kind\":\"process\""
-#define LINE          "%-16s %-9s %10s %10s %8s %10s %10s %7s\n"
+#define LINE          "%-16s %-11s %10s %10s %8s %10s %10s %7s\n"
 
 /* The totals of one process manager over a node's threads. */
 struct row {
@@ -106,6 +107,21 @@ static bool cli_process_is_in_workers(const json_t *consumer)
 	       cmd_text_is(consumer, PR_FIELD(runsIn), "worker");
 }
 
+static void cli_process_add_runs(const json_t *one, struct pr_buffer *out)
+{
+	static const char *const states[] = {
+		PR_FIELD(halted), PR_FIELD(retrying), PR_FIELD(waiting)};
+	bool any = false;
+	for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
+		if (cmd_count_of(one, states[i]) > 0) {
+			pr_buffer_printf(out, "%s%" PRIu64 " %s",
+				any ? ", " : "  runs: ", cmd_count_of(one, states[i]), states[i]);
+			any = true;
+		}
+	}
+	pr_buffer_str(out, any ? "\n" : "");
+}
+
 /* Appends the process managers that run in workers. The error of a stopped or stalled one is shown
  * in its alert below the table instead. */
 static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *out)
@@ -123,6 +139,7 @@ static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *o
 			cli_process_cell(one, PR_FIELD(lagMs)).text,
 			cli_process_cell(one, PR_FIELD(shardCount)).text);
 		tr_owners_add(json_object_get(one, PR_FIELD(owners)), "  in worker ", out);
+		cli_process_add_runs(one, out);
 		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0) {
 			cli_process_add_line(
 				"  last error: ", cmd_text_of(one, PR_FIELD(error)), out);
@@ -146,7 +163,7 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
 		pr_buffer_printf(out,
-			"%-16s %-9s %10" PRIu64 " %10" PRIu64 " %8" PRIu64 " %10" PRIu64
+			"%-16s %-11s %10" PRIu64 " %10" PRIu64 " %8" PRIu64 " %10" PRIu64
 			" %10" PRIu64 " %7" PRIu64 "\n",
 			row->name, row->halted > 0 ? "stopped" : "running", row->events,
 			row->orders, row->refused, row->in_flight, row->behind_ms, row->shards);
@@ -284,16 +301,12 @@ static enum tr_exit cli_process_find(
 	return code;
 }
 
-static enum tr_exit cli_process_order_workers(
-	const struct tr_options *options, const char *verb, const json_t *event)
+/* Sends the command whose name is `verb` with a capital initial. */
+static enum tr_exit cli_process_command(
+	const struct tr_options *options, const char *verb, const char *json)
 {
-	char command[16], json[96] = "{" ONLY_PROCESS "}";
+	char command[16];
 	snprintf(command, sizeof(command), "%c%s", toupper((unsigned char)verb[0]), verb + 1);
-	if (json_object_size(event) > 0) {
-		snprintf(json, sizeof(json),
-			"{" ONLY_PROCESS ",\"position\":\"%" PRIu64 ":%" PRIu64 "\"}",
-			cmd_count_of(event, "shard"), cmd_count_of(event, "offset"));
-	}
 	const struct troupe_call call = tr_json_call(
 		TROUPE_COMMAND, AC_CONSUMERS_TYPE, options->words[0], command, rt_bytes_str(json));
 	struct troupe_answer answer;
@@ -311,6 +324,18 @@ static enum tr_exit cli_process_order_workers(
 	return code;
 }
 
+static enum tr_exit cli_process_order_workers(
+	const struct tr_options *options, const char *verb, const json_t *event)
+{
+	char json[96] = "{" ONLY_PROCESS "}";
+	if (json_object_size(event) > 0) {
+		snprintf(json, sizeof(json),
+			"{" ONLY_PROCESS ",\"position\":\"%" PRIu64 ":%" PRIu64 "\"}",
+			cmd_count_of(event, "shard"), cmd_count_of(event, "offset"));
+	}
+	return cli_process_command(options, verb, json);
+}
+
 static enum tr_exit cli_process_order_nodes(
 	const struct tr_options *options, const char *verb, const json_t *event)
 {
@@ -324,8 +349,19 @@ static enum tr_exit cli_process_order_nodes(
 	return code;
 }
 
-/* Continues one event after the other, until the oldest failing event fails for another reason. */
-static enum tr_exit cli_process_continue_all(const struct tr_options *options)
+static enum tr_exit cli_process_continue(const struct tr_options *options, const char *place)
+{
+	json_t *event = json_object();
+	enum tr_exit code = tr_projection_parse_event(place, event)
+				    ? cli_process_order_workers(options, "continue", event)
+				    : TR_USAGE;
+	json_decref(event);
+	return code;
+}
+
+/* For a cluster that does not list runs: continues one event after the other, until the oldest
+ * failing event fails for another reason. */
+static enum tr_exit cli_process_continue_oldest(const struct tr_options *options)
 {
 	struct found found, before = {0};
 	enum tr_exit code;
@@ -336,11 +372,7 @@ static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 			uv_sleep(LOOK_MS);
 			continue;
 		}
-		json_t *event = json_object();
-		code = tr_projection_parse_event(found.differs_at, event)
-			       ? cli_process_order_workers(options, "continue", event)
-			       : TR_USAGE;
-		json_decref(event);
+		code = cli_process_continue(options, found.differs_at);
 		if (code != TR_DONE) {
 			return code;
 		}
@@ -359,6 +391,22 @@ static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 			"list",
 			options->words[0]);
 	}
+	return code;
+}
+
+static enum tr_exit cli_process_continue_all(const struct tr_options *options)
+{
+	json_t *places = tr_runs_that_differ(options, options->words[0]);
+	if (json_object_size(places) == 0) {
+		json_decref(places);
+		return cli_process_continue_oldest(options);
+	}
+	enum tr_exit code = TR_DONE;
+	for (void *at = json_object_iter(places); code == TR_DONE && at != NULL;
+		at = json_object_iter_next(places, at)) {
+		code = cli_process_continue(options, json_object_iter_key(at));
+	}
+	json_decref(places);
 	return code;
 }
 
@@ -383,5 +431,24 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 			       : cli_process_order_nodes(options, verb, event);
 	}
 	json_decref(event);
+	return code;
+}
+
+enum tr_exit tr_process_start(const struct tr_options *options)
+{
+	const char *where = options->word_count > 1 ? options->words[1] : "";
+	const char *after = cmd_text_field(options->runs.after);
+	const bool named = strcmp(where, "now") == 0 || strcmp(where, "beginning") == 0;
+	if (after[0] != '\0' ? options->word_count > 1 : !named) {
+		return TR_FAIL(TR_USAGE,
+			"expected one of now, beginning and --after NAME, to say where %s starts",
+			options->words[0]);
+	}
+	struct pr_buffer json = {0};
+	tr_add_json_string(&json, "{" ONLY_PROCESS ",\"position\":", where);
+	tr_add_json_string(&json, ",\"arguments\":", after);
+	pr_buffer_add(&json, "}", sizeof("}"));
+	enum tr_exit code = cli_process_command(options, "start", json.data);
+	pr_buffer_clear(&json);
 	return code;
 }

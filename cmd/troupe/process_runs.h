@@ -1,0 +1,16 @@
+/*
+ * process_runs.h - lists the runs of process managers, for the subcommands of `troupe process`.
+ *
+ * Threads: one.
+ */
+#ifndef CMD_TROUPE_PROCESS_RUNS_H
+#define CMD_TROUPE_PROCESS_RUNS_H
+
+#include "cmd/troupe/client.h"
+
+/* Returns an object whose keys are the SHARD:OFFSET of the halted runs of the process manager `name`
+ * that differ from their journals. Returns NULL, without printing an error, if the cluster does not
+ * list all of its runs, as without the feature `runs`. The caller owns the result. */
+json_t *tr_runs_that_differ(const struct tr_options *options, const char *name);
+
+#endif
