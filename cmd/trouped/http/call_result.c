@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "actors/contract/consumer_table.h"
+#include "actors/contract/run_rows.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
@@ -191,7 +192,7 @@ void td_answer_decode(struct td_request *request)
 		request->parked = parked_in(out->payload);
 	}
 	/* A Listing is read by its route, and has no position. */
-	bool lists = ac_timers_is_call(&request->call.in) ||
+	bool lists = ac_timers_is_call(&request->call.in) || ac_runs_is_call(&request->call.in) ||
 		     rt_bytes_equal(request->call.in.type, rt_bytes_str(AC_CONSUMERS_TYPE));
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {
 		answer->json = rt_arena_copy(&request->arena, out->payload.data, out->payload.size);

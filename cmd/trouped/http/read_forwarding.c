@@ -6,6 +6,7 @@
 #include <troupe/client.h>
 
 #include "actors/contract/consumer_table.h"
+#include "actors/contract/run_rows.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
@@ -63,10 +64,10 @@ bool td_proxy_forward(struct troupe_client *client, struct ac_call *call)
 		return false;
 	}
 	/* The session would belong to this node's token, which may read more than the caller's. */
-	if (ac_consumers_is_call(in) && !rt_bytes_equal(in->name, rt_bytes_str("List"))) {
+	if ((ac_consumers_is_call(in) && !rt_bytes_is(in->name, "List")) || ac_runs_is_call(in)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
-			"this node only serves views; call " AC_CONSUMERS_TYPE
-			" at a node that has the events");
+			"this node only serves views; call %.*s at a node that has the events",
+			RT_BYTES_ARG(in->type));
 		call->done(call);
 		return true;
 	}

@@ -10,6 +10,7 @@
 #include "actors/contract/content_hash.h"
 #include "actors/contract/declared.h"
 #include "actors/contract/features.h"
+#include "actors/contract/run_rows.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
@@ -228,13 +229,15 @@ static void request_forbid_system_calls(struct troupe_http *http)
 	bool calls = http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY;
 	if (calls && (strcmp(http->type, AC_TIMERS_TYPE) == 0 ||
 			     strcmp(http->type, AC_CONSUMERS_TYPE) == 0 ||
+			     strcmp(http->type, AC_RUNS_TYPE) == 0 ||
 			     strcmp(http->type, AC_SWEEPS_TYPE) == 0 ||
 			     strcmp(http->name, AC_DELETE_COMMAND) == 0 ||
 			     strcmp(http->name, AC_EFFECT_COMMAND) == 0)) {
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 404,
 			"an application's route may not call " AC_TIMERS_TYPE ", " AC_CONSUMERS_TYPE
-			", " AC_SWEEPS_TYPE ", " AC_DELETE_COMMAND " or " AC_EFFECT_COMMAND);
+			", " AC_RUNS_TYPE ", " AC_SWEEPS_TYPE ", " AC_DELETE_COMMAND
+			" or " AC_EFFECT_COMMAND);
 	}
 }
 

@@ -25,6 +25,9 @@ static const struct troupe_http_field feed_parameters[] = {
 	{"tag", "only events with this tag"},
 	{"limit", "maximum number of events"},
 	{WAIT},
+	{"shard", "only events of this shard"},
+	{"offset", "with shard, instead of position: start at this offset"},
+	{"time", "with shard, instead of position: start at a time such as 2024-05-17T09:30:00Z"},
 	{"announce", "\"true\": a stream sends the event caught-up when it reaches the feed's end"},
 	{0},
 };
@@ -66,6 +69,22 @@ static const struct troupe_http_field which_parameters[] = {
 };
 static const struct troupe_http_field place_parameters[] = {
 	{"event", "SHARD:OFFSET of the event"},
+	{0},
+};
+static const struct troupe_http_field runs_parameters[] = {
+	{"process", "only runs of this process manager"},
+	{"entity", "only runs for the events of this entity, as TYPE/ID"},
+	{"event", "with process: only runs for the event at this SHARD:OFFSET"},
+	{"state", "\"stuck\", \"unfinished\", or the state of a run (default: all)"},
+	{"operations", "\"true\": with each run's operations, as for an entity or an event"},
+	{LIMIT},
+	{AFTER},
+	{0},
+};
+static const struct troupe_http_field result_parameters[] = {
+	{"event", "SHARD:OFFSET of the event"},
+	{"wait",
+		"how long to wait for the run's end, up to 25s; a bare number is ms (default: 1s)"},
 	{0},
 };
 static const struct troupe_http_field timers_parameters[] = {
@@ -216,6 +235,12 @@ const struct td_builtin_route td_builtin_routes[] = {
 	{ROUTE("POST", "/admin/rebuild", "Alias of /v1/projections/rebuild."),
 		.handle = td_projections_rebuild_all, OPERATIONS, .deprecated = true},
 
+	{ROUTE("GET", "/processes/runs", "Lists runs of process managers, and what they wait for."),
+		OPERATION(td_runs_list, runs_parameters), .gives = "Runs"},
+	{ROUTE("GET", "/processes/{name}/result", "Waits for the end of a run; 504 if it goes on."),
+		OPERATION(td_runs_result, result_parameters), .gives = "Runs"},
+	{ROUTE("POST", "/processes/{name}/cancel", "Cancels a run, which may then compensate."),
+		OPERATION(td_runs_cancel, place_parameters), .gives = "Runs"},
 	{ROUTE("POST", "/processes/{name}/pause", "Pauses a process manager that runs in workers."),
 		OPERATION(td_processes_action, NULL)},
 	{ROUTE("POST", "/processes/{name}/resume", "Resumes a process manager."),

@@ -9,6 +9,7 @@
 #define CMD_TROUPED_HTTP_API_BUILTIN_ROUTES_H
 
 #include "cmd/trouped/http/request.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/duration.h"
 
 /* ---- handler_steps.c: the steps that the handlers share ---- */
@@ -55,6 +56,10 @@ void td_v1_cluster(struct td_request *request);
 void td_v1_usage(struct td_request *request);
 void td_v1_status(struct td_request *request);
 
+/* ---- feed_seek.c ---- */
+/* Runs each step of a feed request that has the parameter `shard`. `read` has its other parameters. */
+void td_v1_feed_seek(struct td_request *request, Troupe__ReadFeed read);
+
 /* ---- together.c ---- */
 void td_v1_together(struct td_request *request);
 /* Turns the response to that handler's call into the HTTP response, whatever its code. */
@@ -81,6 +86,13 @@ void td_projections_parked_action(struct td_request *request);
 
 /* ---- process_managers.c ---- */
 void td_processes_action(struct td_request *request);
+/* Returns false, and responds with 400, unless the text of the parameter `event` is SHARD:OFFSET. */
+bool td_processes_check_event(struct td_request *request, const char *text);
+
+/* ---- runs.c ---- */
+void td_runs_list(struct td_request *request);
+void td_runs_result(struct td_request *request);
+void td_runs_cancel(struct td_request *request);
 
 /* ---- timers.c ---- */
 /* These handlers list or change timers, schedules and effects. The last segment of the path names

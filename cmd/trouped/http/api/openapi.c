@@ -74,6 +74,10 @@ static const char builtin_schemas[] =
 	"\"Events\":{\"type\":\"object\",\"required\":[\"events\",\"more\"],"
 		"\"properties\":{\"events\":" OBJECTS ",\"more\":{\"type\":\"boolean\"},"
 		"\"next\":" REF("Integer64") ",\"position\":" STRING "}},\n"
+	"\"Runs\":{\"type\":\"object\",\"required\":[\"runs\"],"
+		"\"properties\":{\"runs\":" OBJECTS ",\"next\":" STRING ","
+		"\"expired\":{\"type\":\"boolean\"},"
+		"\"missed\":{\"type\":\"array\",\"items\":" STRING "}}},\n"
 	"\"Rows\":{\"type\":\"object\",\"required\":[\"rows\",\"position\"],"
 		"\"properties\":{\"rows\":" OBJECTS ",\"position\":" STRING "}}";
 /* clang-format on */

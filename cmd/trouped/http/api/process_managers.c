@@ -9,12 +9,17 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-static bool processes_is_place(const char *text)
+bool td_processes_check_event(struct td_request *request, const char *text)
 {
 	size_t shard = strspn(text, "0123456789");
 	size_t offset = text[shard] == ':' ? strspn(text + shard + 1, "0123456789") : 0;
-	return shard > 0 && shard <= 9 && offset > 0 && offset <= 18 &&
-	       text[shard + 1 + offset] == '\0';
+	bool good = shard > 0 && shard <= 9 && offset > 0 && offset <= 18 &&
+		    text[shard + 1 + offset] == '\0';
+	if (!good) {
+		troupe_http_invalid(&request->http, "event",
+			"expected SHARD:OFFSET in the URL, found \"%s\"", text);
+	}
+	return good;
 }
 
 /* Sends the command whose name is `verb` with a capital initial. */
@@ -22,9 +27,7 @@ static void processes_command(struct td_request *request, const char *verb)
 {
 	bool at_event = strcmp(verb, "skip") == 0 || strcmp(verb, "continue") == 0;
 	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
-	if (at_event && !processes_is_place(event)) {
-		troupe_http_invalid(&request->http, "event",
-			"expected SHARD:OFFSET in the URL, found \"%s\"", event);
+	if (at_event && !td_processes_check_event(request, event)) {
 		return;
 	}
 	char json[80], *name = RT_MUST(rt_arena_copy(&request->arena, verb, strlen(verb)));

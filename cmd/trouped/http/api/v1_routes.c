@@ -275,13 +275,20 @@ void td_v1_feed(struct td_request *request)
 	if (td_v1_fetch_types(request, td_v1_is_type(request, feed.type) ? NULL : feed.type)) {
 		return;
 	}
-	if (request->in.step > 0) {
+	const bool seeks = troupe_http_parameter(http, "shard") != NULL;
+	const bool streams = accept != NULL && strstr(accept, "text/event-stream") != NULL;
+	if (request->in.step > 0 && !seeks) {
 		td_v1_page(request);
 	} else if (!td_v1_is_type(request, feed.type)) {
 		troupe_http_invalid(http, "type", "there is no aggregate \"%s\" here", feed.type);
 	} else if (!td_v1_boolean(request, "announce", &request->announces)) {
 		return;
-	} else if (accept != NULL && strstr(accept, "text/event-stream") != NULL) {
+	} else if (seeks ? streams
+			 : troupe_http_parameter(http, "offset") != NULL ||
+				   troupe_http_parameter(http, "time") != NULL) {
+		troupe_http_invalid(http, "shard", "%s",
+			seeks ? "a stream always has all shards" : "offset and time need a shard");
+	} else if (streams) {
 		request->from = position;
 		troupe_http_stream(http, &feed);
 	} else if (v1_read_paging(request, &read.limit, &read.wait_ms)) {
@@ -290,7 +297,11 @@ void td_v1_feed(struct td_request *request)
 		read.type = cmd_text_field(feed.type);
 		read.id = cmd_text_field(feed.id);
 		read.tag = cmd_text_field(feed.tag);
-		td_v1_call(request, TROUPE__KIND__KIND_FEED, "", "", "", &read.base);
+		if (seeks) {
+			td_v1_feed_seek(request, read);
+		} else {
+			td_v1_call(request, TROUPE__KIND__KIND_FEED, "", "", "", &read.base);
+		}
 	}
 }
 
