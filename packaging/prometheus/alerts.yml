@@ -87,6 +87,14 @@ groups:
         annotations:
           summary: "More than 5 % of the calls to {{ $labels.job }} fail with server errors."
           runbook: docs/operate.md#trouperequestsfailing
+      - alert: TroupeProcessStopped
+        expr: max by (job) (troupe_trouble{kind="process_stopped"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A process manager of {{ $labels.job }} is halted or stalled."
+          runbook: docs/operate.md#troupeprocessstopped
       - alert: TroupeWorkerMissing
         expr: max by (job) (troupe_trouble{kind="worker_missing"}) == 1
         for: 1m
@@ -105,14 +113,6 @@ groups:
         annotations:
           summary: "Calls to {{ $labels.job }} fail because no connected worker can read them."
           runbook: docs/operate.md#troupecallsunserved
-      - alert: TroupeProcessStopped
-        expr: max by (job) (troupe_trouble{kind="process_stopped"}) == 1
-        for: 1m
-        labels:
-          severity: critical
-        annotations:
-          summary: "A process manager of {{ $labels.job }} is halted or stalled."
-          runbook: docs/operate.md#troupeprocessstopped
       - alert: TroupeProjectionStuck
         expr: max by (job) (troupe_trouble{kind="projection_stuck"}) == 1
         for: 2m

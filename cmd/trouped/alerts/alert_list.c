@@ -13,7 +13,7 @@
 #include "runtime/base/text.h"
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full", "node_down",
-	"node_slow", "overloaded", "worker_missing", "calls_unserved", "process_stopped",
+	"node_slow", "overloaded", "process_stopped", "worker_missing", "calls_unserved",
 	"projection_stuck", "outlet_stuck", "quarantined", "entities_locked", "timers_stuck",
 	"effects_unsent", "effects_parked", "sweep_stuck", "certificate_ending", "token_expiring",
 	"clock_off", "versions_differ", "catalog_filling"};

@@ -24,9 +24,9 @@ enum td_alert_kind {
 	TD_NODE_DOWN,
 	TD_NODE_SLOW,
 	TD_OVERLOADED,
-	TD_WORKER_MISSING,
-	TD_CALLS_UNSERVED,
 	TD_PROCESS_STOPPED,
+	TD_WORKER_MISSING, /* also for types that nobody uses any more, of which there may be many */
+	TD_CALLS_UNSERVED,
 	TD_PROJECTION_STUCK,
 	TD_OUTLET_STUCK,
 	TD_QUARANTINED,

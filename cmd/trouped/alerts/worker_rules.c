@@ -105,6 +105,7 @@ struct wording {
 	const char *verb; /* "process", "projection" or "outlet", as in the commands */
 	bool has_tables;
 	char who[900], at[EXCERPT_BYTES + 16];
+	char runs[600]; /* how many runs are stuck and how to list them, after "; "; or "" */
 	struct td_shell_word name;
 	struct excerpt error;
 };
@@ -138,6 +139,28 @@ static void worker_rules_add_database(const json_t *list, const json_t *one, str
 	}
 }
 
+static void worker_rules_count_runs(const json_t *one, struct wording *out)
+{
+	const unsigned long long halted = td_count_of(one, PR_FIELD(halted));
+	const unsigned long long retrying = td_count_of(one, PR_FIELD(retrying));
+	char first[64] = "", second[64] = "";
+	if (halted > 0) {
+		snprintf(first, sizeof(first), "%llu %s halted%s", halted,
+			halted == 1 ? "run has" : "runs have", retrying > 0 ? " and " : "");
+	}
+	if (retrying > 0) {
+		snprintf(second, sizeof(second), "%llu %s retrying", retrying,
+			retrying == 1 ? "run keeps" : "runs keep");
+	}
+	out->runs[0] = '\0';
+	if (halted + retrying > 0) {
+		snprintf(out->runs, sizeof(out->runs),
+			"; %s%s, and other entities are not held back (troupe process runs %.300s "
+			"--state stuck)",
+			first, second, out->name.text);
+	}
+}
+
 static void worker_rules_word(const json_t *one, struct wording *out)
 {
 	bool process = cmd_text_is(one, PR_FIELD(kind), "process");
@@ -158,6 +181,7 @@ static void worker_rules_word(const json_t *one, struct wording *out)
 		cmd_text_is(one, PR_FIELD(stoppedEvent), "") ? "" : " at ",
 		worker_rules_excerpt(one, PR_FIELD(stoppedEvent), "").text);
 	out->error = worker_rules_excerpt(one, PR_FIELD(error), "no error is known");
+	worker_rules_count_runs(one, out);
 }
 
 static void worker_rules_say_stopped(
@@ -168,17 +192,18 @@ static void worker_rules_say_stopped(
 		/* The error has its own advice, for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_alert_list_add(out, w->kind,
-			"%s has stopped%s (%.*s); start the release that began handling this "
+			"%s has stopped%s (%.*s)%s; start the release that began handling this "
 			"event, or drop the remaining commands with troupe process skip, or send "
 			"the new release's commands as well: troupe process continue %s %s",
 			w->who, w->at,
 			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
-			w->error.text, w->name.text, place);
+			w->error.text, w->runs, w->name.text, place);
 	} else if (w->kind == TD_PROCESS_STOPPED) {
 		td_alert_list_add(out, w->kind,
-			"%s has stopped%s (%s); it resumes when a worker can handle that event; or "
+			"%s has stopped%s (%s)%s; it resumes when a worker can handle that event; "
+			"or "
 			"skip the event: troupe process skip %s %s",
-			w->who, w->at, w->error.text, w->name.text, place);
+			w->who, w->at, w->error.text, w->runs, w->name.text, place);
 	} else if (!w->has_tables) {
 		td_alert_list_add(out, w->kind,
 			"%s has stopped%s (%s); it resumes when that event is accepted; or leave "
@@ -208,6 +233,12 @@ static void worker_rules_say_stalled(
 				one, PR_FIELD(error), "its destination does not respond")
 				.text,
 			w->name.text);
+	} else if (w->runs[0] != '\0' && place[0] != '\0') {
+		td_alert_list_add(out, w->kind,
+			"%s is stalled%s (%s)%s; it resumes when that call succeeds; otherwise "
+			"cancel the run with troupe process cancel, or skip the event: troupe "
+			"process skip %s %s",
+			w->who, w->at, why.text, w->runs, w->name.text, place);
 	} else if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
 		td_alert_list_add(out, w->kind,
 			"%s is stalled%s (%s); it resumes when the call that it waits for returns; "
