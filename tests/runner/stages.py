@@ -295,7 +295,7 @@ STAGES = {
     "tsan": (stage_tsan, "threaded parts, thread sanitizer"),
     "compat": (stage_compat, "stores, programs and responses of earlier releases"),
     "conformance": (stage_conformance, "each kind of change to an application, as deploy and as rollback"),
-    "spin": (stage_spin, "models of membership change and hand-off, every state"),
+    "spin": (stage_spin, "models of membership change, hand-off, transactions and runs, every state"),
     "mutants": (stage_mutants, "some broken rules of consensus, each seen by its test"),
     "explore": (stage_explore, "every order of events in small groups of the real Raft core"),
     "sim": (stage_sim, "groups of replicas on a simulated network and disk, from seeds"),

@@ -31,6 +31,11 @@ MODELS = {
     "together": ([], [], [["-D" + fault] for fault in (
         "UNSORTED", "SEND_EARLY", "ANSWER_EARLY", "NO_REFUSAL_ROW", "NO_VERDICT_ROW", "FORGET_EARLY", "NO_CHECK",
         "GIVE_UP", "LOCKS_LOST", "NO_QUERY_WAIT")]),
+    "runs": (["-DCHANGES=2"], ["-DCHANGES=4"], [["-D" + fault] for fault in (
+        "SEND_EARLY", "ANY_ORDER", "ATTEMPT_EARLY", "NO_HOLDER_WAIT", "NO_ATTACH", "PASS_EARLY", "CLEAR_EARLY")]),
+    "watches": (["-DCHANGES=1"], ["-DCHANGES=2"], [["-D" + fault] for fault in (
+        "NO_SECOND_READ", "TRUST_WAKE", "IGNORE_WAKE", "ACK_EARLY", "OFFSET_EARLY", "NO_LAST_READ", "WAKE_AGAIN")]),
+    "adoption": ([], [], [["-DNO_CHECK"], ["-DCHECK_READS"], ["-DFLAG_LOST"], ["-DNO_COPY"]]),
 }
 
 
