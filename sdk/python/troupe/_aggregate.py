@@ -152,11 +152,15 @@ class Aggregate:
         for key, field in fields.items():  # A @dataclass of the author's own has to find them again.
             setattr(cls, key, field)
 
-    def evolve(self, event: Any) -> None:
-        """Applies one event, new or replayed, to the state. No other method may change the state.
+    if TYPE_CHECKING:  # With a positional parameter, an override may give it any name.
+        def evolve(self, event: Any, /) -> None:
+            """Applies one event, new or replayed, to the state. No other method may change the state.
 
-        If stored events have a class that no command returns any more, declare that class in the type hint of `event`.
-        """
+            If stored events have a class that no command returns any more, declare it in the type hint of `event`.
+            """
+    else:
+        def evolve(self, event: Any) -> None:
+            """Applies one event, new or replayed, to the state."""
 
 
 class Reply(Generic[R, E]):

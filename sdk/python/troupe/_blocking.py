@@ -18,6 +18,8 @@ from ._feed import Interest, Source
 from ._link import Nodes, addresses
 from ._process import Process
 from ._results import Entity, EntityPage, Page, Position, Positions, Rows, Sent, Stored
+from ._run_handle import RunStatus, Trigger
+from ._run_loop import RunLoop
 from ._schedules import Schedule
 from ._sessions import SERVING
 from ._together import Part
@@ -82,7 +84,8 @@ class Client:
         - `expected`: for optimistic concurrency, the sequence number that the entity must have (0 for a new entity).
           Raises `Conflict` if the entity has another.
         - `depends_on`: the positions of events that projections must apply before this command's events.
-        - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
+        - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause
+          (default: that of the current OpenTelemetry span).
         - `metadata`: your own texts by key, such as the acting user. The events keep it, and so do the commands that
           they cause.
         """
@@ -194,9 +197,14 @@ class Client:
     def wait_for(self, process: Process | str, position: Positions, *, timeout: float | None = None) -> None:
         """Waits until a process manager has finished handling the events at `position`, such as `sent.position`.
 
+        A run counts as finished once it waits only for sleeps and events; `run_of` waits for its end.
         Raises `Timeout`, whose message says what is still pending, if that takes more than `timeout` seconds.
         """
         self._wait(lambda client: client.wait_for(process, position, timeout=timeout))
+
+    def run_of(self, process: Process | str, trigger: Trigger) -> RunHandle:
+        """Returns the handle of a process manager's run for `trigger`: a `Sent`, an event, or its position."""
+        return RunHandle(self, process, trigger)
 
     def add_schedule(self, name: str, rule: str, id: Id, command: Command[Any], *,
                      missed: Literal["once", "skip"] = "once",
@@ -253,7 +261,10 @@ class Client:
         async def run(client: AsyncClient) -> T:
             return await call(client)
 
-        if asyncio._get_running_loop() in SERVING:
+        loop = asyncio._get_running_loop()
+        if isinstance(loop, RunLoop):
+            loop.reject("a Client")
+        if loop in SERVING:
             slips.report("the blocking Client is called in the event loop of a worker, which cannot answer until the "
                          "call returns: use AsyncClient there, or asyncio.to_thread")
         with self._lock():
@@ -268,3 +279,28 @@ class Client:
             except StopAsyncIteration:
                 return
             yield from map(interest.decode, page.events)
+
+
+class RunHandle:
+    """The run of a process manager for a command's event. `Client.run_of` returns it."""
+
+    def __init__(self, client: Client, process: Process | str, trigger: Trigger) -> None:
+        self._client, self._process, self._trigger = client, process, trigger
+        self.position = client._started().client.run_of(process, trigger).position
+        """The position of the run's event. Store its text to get the handle again later."""
+
+    def result(self, timeout: float | None = None) -> Any:
+        """Waits until the run has ended, and returns the function's result.
+
+        Raises `RunFailed` or `RunCancelled` if it has ended so, `Timeout` after `timeout` seconds (default: that of the
+        client), and `NotFound` if the run is so old that its result may have expired.
+        """
+        return self._client._wait(lambda client: client.run_of(self._process, self._trigger).result(timeout))
+
+    def status(self) -> RunStatus:
+        """Returns the run's state and operations. Of several runs for one command, it takes the first unfinished."""
+        return self._client._wait(lambda client: client.run_of(self._process, self._trigger).status())
+
+    def cancel(self) -> None:
+        """Raises `RunCancelled` in the runs of the command's events, unless they have ended. It does not wait."""
+        self._client._wait(lambda client: client.run_of(self._process, self._trigger).cancel())

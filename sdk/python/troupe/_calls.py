@@ -45,8 +45,9 @@ def _settle(future: asyncio.Future[Answer], answer: Answer) -> None:
 class _Group:
     """The calls of one type. They share no message with others, since an answer waits for every call of its message."""
 
-    def __init__(self, name: bytes) -> None:
-        self.name = name
+    def __init__(self, name: bytes, apart: bool) -> None:
+        self.key = name, apart
+        self.most_prompt, self.most_flights, self.most_calls = (_FLIGHTS_MAX,) * 2 + (1,) if apart else (2, 32, 128)
         self.queue: deque[_Try] = deque()
         self.flights: set[asyncio.Task[Any]] = set()
         self.late: set[asyncio.Task[Any]] = set()  # those that have waited so long that others do not wait for them
@@ -55,18 +56,18 @@ class _Group:
 class _Lane:
     """The calls that share a connection to one node. Each message in flight has a task."""
 
-    def __init__(self, calls: Calls, node: Address, apart: bool) -> None:
+    def __init__(self, calls: Calls, node: Address) -> None:
         self._calls, self.node = calls, node
-        self._most_prompt, self._most_of_group, self._most_calls = (_FLIGHTS_MAX,) * 2 + (1,) if apart else (2, 32, 128)
-        self._groups: dict[bytes, _Group] = {}  # that have calls
+        self._groups: dict[tuple[bytes, bool], _Group] = {}  # that have calls
         self._flights: set[asyncio.Task[None]] = set()
         self._link: Link | None = None
         self._closer: AsyncGenerator[None, None] | None = None
         self._opening = asyncio.Lock()
 
-    def add(self, one: _Try) -> None:
+    def add(self, one: _Try, apart: bool) -> None:
+        """Queues a call. One that goes `apart` gets a message of its own."""
         name = one.body[:2 + one.body[1]] if one.body[0] == _TYPE_TAG else b""
-        group = self._groups.get(name) or self._groups.setdefault(name, _Group(name))
+        group = self._groups.get((name, apart)) or self._groups.setdefault((name, apart), _Group(name, apart))
         group.queue.append(one)
         self._start(group)
 
@@ -98,7 +99,7 @@ class _Lane:
         self._calls.leave(self.node)
 
     def _start(self, group: _Group) -> None:
-        if (group.queue and len(group.flights) < min(len(group.late) + self._most_prompt, self._most_of_group)
+        if (group.queue and len(group.flights) < min(len(group.late) + group.most_prompt, group.most_flights)
                 and len(self._flights) < _FLIGHTS_MAX):
             flight = asyncio.create_task(self._fly(group))
             group.flights.add(flight)
@@ -130,7 +131,7 @@ class _Lane:
                 if self._link:
                     timer = flight.get_loop().call_later(_PROMPT_SECONDS, self._overdue, group, flight)
                     try:
-                        await self._exchange(self._link, group.queue, taken)
+                        await self._exchange(self._link, group, taken)
                     finally:
                         timer.cancel()
         except OSError as error:
@@ -144,11 +145,11 @@ class _Lane:
         for other in list(self._groups.values()):
             self._start(other)
             if not other.flights and not other.queue:
-                del self._groups[other.name]
+                del self._groups[other.key]
 
-    async def _exchange(self, link: Link, queue: deque[_Try], taken: deque[_Try]) -> None:
-        bodies, size, now = [], 0, asyncio.get_running_loop().time()
-        while queue and len(taken) < self._most_calls and size < _MESSAGE_SOFT:
+    async def _exchange(self, link: Link, group: _Group, taken: deque[_Try]) -> None:
+        queue, bodies, size, now = group.queue, [], 0, asyncio.get_running_loop().time()
+        while queue and len(taken) < group.most_calls and size < _MESSAGE_SOFT:
             one = queue.popleft()
             if not one.answer.done():
                 taken.append(one)
@@ -169,7 +170,7 @@ class _DirectLane(_Lane):
     """A lane to a leader. It connects in the background, and gets calls once the node has confirmed its route."""
 
     def __init__(self, calls: Calls, node: Address, route: bytes) -> None:
-        super().__init__(calls, node, False)
+        super().__init__(calls, node)
         self._route = route
         self._dial_at, self._pause = 0., _REDIAL_SECONDS
 
@@ -259,10 +260,10 @@ class Calls:
             await asyncio.sleep(5)
 
     async def call(self, kind: int, body: bytes, timeout: float, *, apart: bool = False, wait: float = 0,
-                   json: bool = True, entity: bytes = b"") -> Answer:
+                   json: bool = True, entity: bytes = b"", shard: int | None = None) -> Answer:
         """The last answer. Calls that may wait at the node go `apart`; a long poll has `wait` seconds more.
 
-        With `entity`, the first attempt goes to the leader of its shard if that is known.
+        With `entity` or `shard`, the first attempt goes to the shard's leader if that is known.
         """
         loop = asyncio.get_running_loop()
         if self.closed:
@@ -273,14 +274,18 @@ class Calls:
         deadline, tries, doubt = loop.time() + timeout + wait, 0, False
         answer, never = Answer(), set[Address]()  # nodes that will not serve it, however long it waits
         lanes = self._lanes.get(loop) or self._new_lanes(loop)
+        apart = apart or wait > 0
+        target: bytes | int = entity if shard is None else shard
         while True:
             before, token = answer, self.credentials.field
             direct = lanes.routes.begin(entity) if entity and not tries else None
-            lane = direct or self._lane(lanes, apart or wait > 0)
+            if shard is not None and not tries:
+                direct = lanes.routes.to_shard(shard)
+            lane = direct or self._lane(lanes, apart)
             node = lane.node
             seconds = wait + (2 << min(tries, 5) if direct or len(self.nodes) > 1 else min(timeout, 500))
             try:
-                answer = await self._try(lane, _Try(body, seconds, deadline, loop.create_future()))
+                answer = await self._try(lane, _Try(body, seconds, deadline, loop.create_future()), apart)
             finally:
                 if entity and not tries:
                     lanes.routes.end(entity)
@@ -291,8 +296,8 @@ class Calls:
                 return answer._replace(code=Unknown.code, error=b"an earlier attempt may have been written, and its "
                                                                 b"retry was denied access: " + answer.error)
             if answer.code not in _AGAIN:
-                if answer.route and entity and node.port and not self.closed:  # The local socket needs no token.
-                    lanes.routes.learn(entity, answer.route)
+                if answer.route and target != b"" and node.port and not self.closed:  # The local socket needs no token.
+                    lanes.routes.learn(target, answer.route)
                 return answer
             if direct and answer.code != Busy.code:
                 lanes.routes.drop(direct)
@@ -321,10 +326,10 @@ class Calls:
 
     def _lane(self, lanes: _Lanes, apart: bool) -> _Lane:
         key = self._current, apart
-        return lanes.given.get(key) or lanes.given.setdefault(key, _Lane(self, *key))
+        return lanes.given.get(key) or lanes.given.setdefault(key, _Lane(self, self._current))
 
-    async def _try(self, lane: _Lane, one: _Try) -> Answer:
-        lane.add(one)
+    async def _try(self, lane: _Lane, one: _Try, apart: bool) -> Answer:
+        lane.add(one, apart)
         timer = one.answer.get_loop().call_at(one.deadline, _settle, one.answer, _EXPIRED)
         try:
             return await one.answer

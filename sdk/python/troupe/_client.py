@@ -15,6 +15,7 @@ from . import _metadata
 from . import _refusals as refusals
 from . import _schedules as schedules
 from . import _slips as slips
+from . import _tracing as tracing
 from . import _wire as wire
 from ._aggregate import Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._calls import Calls
@@ -30,6 +31,7 @@ from ._together import TOGETHER, Part, Transaction
 
 if TYPE_CHECKING:
     from ._process import Process
+    from ._run_handle import AsyncRunHandle, Trigger
 
 T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
@@ -80,6 +82,8 @@ def _entity(type: str, id: Id, stale: bool = False) -> bytes:
 
 def _traced(traceparent: str | None) -> bytes:
     """The node ignores one that is not valid; what could fail a whole message is not sent."""
+    if traceparent is None:
+        traceparent = tracing.current_traceparent()
     return wire.text(19, traceparent) if traceparent and traceparent.isascii() and len(traceparent) <= 512 else b""
 
 
@@ -106,6 +110,15 @@ def _expecting(expected: int | None) -> bytes:
 def _sent(command: Command[T], answer: wire.Answer, command_id: bytes) -> Sent[T]:
     return Sent(reply_to(command, answer.payload), answer.seq, answer.events, Position(answer.shard, answer.offset),
                 command_id, bool(answer.repeated))
+
+
+def sent_together(transaction: Transaction, answer: wire.Answer, command_id: bytes) -> list[Sent[Any]]:
+    answers = transaction.answers(answer)
+    if answer.code and answers:
+        index, own = answers[0].call_id, answer._replace(payload=answers[0].payload)
+        raise transaction.blame(_error_of(own, transaction.parts[index].command, command_id), index)
+    _checked(answer, None, command_id)
+    return [_sent(part.command, one, command_id) for part, one in zip(transaction.parts, answers)]
 
 
 def _reading(stale: bool, after: Position | str) -> bytes:
@@ -179,7 +192,8 @@ class AsyncClient:
         - `expected`: for optimistic concurrency, the sequence number that the entity must have (0 for a new entity).
           Raises `Conflict` if the entity has another.
         - `depends_on`: the positions of events that projections must apply before this command's events.
-        - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
+        - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause
+          (default: that of the current OpenTelemetry span).
         - `metadata`: your own texts by key, such as the acting user. The events keep it, and so do the commands that
           they cause.
         """
@@ -320,6 +334,7 @@ class AsyncClient:
     async def wait_for(self, process: Process | str, position: Positions, *, timeout: float | None = None) -> None:
         """Waits until a process manager has finished handling the events at `position`, such as `sent.position`.
 
+        A run counts as finished once it waits only for sleeps and events; `run_of` waits for its end.
         Raises `Timeout`, whose message says what is still pending, if that takes more than `timeout` seconds.
         """
         name, now = process if isinstance(process, str) else process.name, asyncio.get_running_loop().time
@@ -334,6 +349,11 @@ class AsyncClient:
                 if answer.code != Timeout.code or now() >= deadline:
                     break
             _checked(answer)
+
+    def run_of(self, process: Process | str, trigger: Trigger) -> AsyncRunHandle:
+        """Returns the handle of a process manager's run for `trigger`: a `Sent`, an event, or its position."""
+        from ._run_handle import AsyncRunHandle
+        return AsyncRunHandle(self, process, trigger)
 
     async def add_schedule(self, name: str, rule: str, id: Id, command: Command[Any], *,
                            missed: Literal["once", "skip"] = "once",
@@ -409,12 +429,7 @@ class AsyncClient:
         body = _call(type, id, TOGETHER, transaction.payload) + wire.blob(6, command_id) + options
         answer = await self._calls.call(wire.COMMAND, body, self._timeout if timeout is None else _seconds(timeout),
                                         json=False, entity=_entity(type, id))
-        answers = transaction.answers(answer)
-        if answer.code and answers:
-            index, own = answers[0].call_id, answer._replace(payload=answers[0].payload)
-            raise transaction.blame(_error_of(own, transaction.parts[index].command, command_id), index)
-        _checked(answer, None, command_id)
-        return [_sent(part.command, one, command_id) for part, one in zip(transaction.parts, answers)]
+        return sent_together(transaction, answer, command_id)
 
     async def _query(self, id: Id, query: Query[Any], stale: bool = False, after: Position | str = "",
                      timeout: float | None = None, traceparent: str | None = None) -> wire.Answer:

@@ -53,6 +53,7 @@ class Member(NamedTuple):
     lease: float  # seconds
     reads: bytes  # that field of Join
     joined: Callable[[], None]  # is called after each Join
+    grace: float | None = None  # seconds for the work in flight at a stop; None means the defaults
 
 
 def start_fields(start: Start) -> bytes:
@@ -89,6 +90,7 @@ class Consumer:
     def __init__(self, name: str, member: Member) -> None:
         self.name, self.client, self._joined = name, member.client, member.joined
         self.session = 0
+        self._grace = member.grace
         self._identity = (wire.text(7, member.worker) + wire.number(8, round(member.lease * 1000)) + member.reads
                           + wire.text(11, os.environ.get("TROUPE_RELEASE", "")) + wire.number(22, 1))
         self._tasks: set[asyncio.Task[None]] = set()
@@ -141,20 +143,18 @@ class Consumer:
                 with contextlib.suppress(Error):  # Other workers get its shards meanwhile.
                     await self.call("Report", wire.number(1, self.session) + wire.number(4, 1), 1)
             if self._tasks:  # Polling continues, to keep the lease.
-                await asyncio.wait(self._tasks, timeout=DRAIN_SECONDS)
+                await asyncio.wait(self._tasks, timeout=DRAIN_SECONDS if self._grace is None else self._grace)
             raise
         finally:
             await cancel(serving)
             await self._leave()
 
-    async def _serve(self) -> None:
+    async def join(self) -> tuple[bytes, bytes]:
+        """Retries until the node accepts or rejects the consumer. Returns the Join and the Joined."""
         failures, said = 0, ""
-        while not self._draining:
+        while True:
             try:
-                await self._join()
-                self._joined()
-                failures, said = 0, ""
-                await self._poll()
+                exchange = await self._join()
             except (BadRequest, Unauthenticated, Forbidden):
                 raise
             except Error as error:
@@ -162,8 +162,22 @@ class Consumer:
                     log.warning("%s: %s; retrying", self.name, said := str(error))
                 failures += 1
                 await asyncio.sleep(pause(failures, 1))
+            else:
+                self._joined()
+                return exchange
 
-    async def _join(self) -> None:
+    async def _serve(self) -> None:
+        while not self._draining:
+            await self.join()
+            try:
+                await self._poll()
+            except (BadRequest, Unauthenticated, Forbidden):
+                raise
+            except Error as error:
+                log.warning("%s: %s; retrying", self.name, error)
+                await asyncio.sleep(pause(1))
+
+    async def _join(self) -> tuple[bytes, bytes]:
         self._rejoining = False
         join = await self.describe() + self._identity + wire.number(12, self.session)
         try:
@@ -176,6 +190,7 @@ class Consumer:
                         "upgrade the nodes first") from None
         self.session = wire.parse(joined, [0])[0]
         self.check_joined(joined)
+        return join, joined
 
     async def _poll(self) -> None:
         received, failures = 0, 0

@@ -23,6 +23,7 @@ from ._worker import FOLLOWERS, Follower, Worker
 
 Part = Union[type[Aggregate], Follower]
 _START_SECONDS = 60
+_STOP_SECONDS = 7
 _PATIENCE_SECONDS = 3600  # for breakpoints
 
 
@@ -95,7 +96,8 @@ class TestNode:
                 seconds: float = 0) -> datetime:
         """Moves the node's clock forward, and returns its new time.
 
-        Each timer and schedule on the way fires at its own time, and the node becomes idle before the clock moves on.
+        Each timer, schedule, sleep and timeout on the way fires at its own time, and the node becomes idle before the
+        clock moves on.
         """
         if not isinstance(by, timedelta):
             raise TypeError(f"expected a timedelta or a unit, as in advance(days=3), found {by!r:.80}")
@@ -147,9 +149,10 @@ class TestNode:
                 ready.set()
 
         def stop() -> None:
-            with contextlib.suppress(RuntimeError):  # The loop has ended already.
-                loop.call_soon_threadsafe(task.cancel)
-            thread.join(_START_SECONDS)
+            for seconds in (_STOP_SECONDS, _START_SECONDS):  # The second cancellation gives up the running steps.
+                with contextlib.suppress(RuntimeError):  # The loop has ended already.
+                    loop.call_soon_threadsafe(task.cancel)
+                thread.join(seconds)
 
         thread = threading.Thread(target=run, name="troupe-test-worker", daemon=True)
         thread.start()

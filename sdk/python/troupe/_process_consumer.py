@@ -1,31 +1,25 @@
-"""Runs a process manager on the events that the node delivers. The node stores its progress and its journal."""
+"""Runs a process manager with the deliveries of consumers.proto, while the cluster's feature `runs` is off.
+
+The worker then sends the commands and retries the steps itself. Only `serve_until_upgrade` is used elsewhere.
+"""
 from __future__ import annotations
 
 import asyncio
-import functools
-import inspect
+import contextlib
 import itertools
-import logging
-import re
-from collections.abc import Awaitable, Callable
-from pathlib import Path
-from typing import Any, TypeVar
+from collections.abc import Awaitable
+from typing import Any
 
+from . import _run_wire as runs
 from . import _wire as wire
-from ._aggregate import Command
-from ._consumer import FAILED, RETRYING, Consumer, Delivery, Member, start_fields
-from ._digest import digest
+from ._attempts import Attempt, Waiter, error_text
+from ._consumer import FAILED, RETRYING, Consumer, Delivery
 from ._errors import BadRequest, Busy, Error, Forbidden, NotFound, Refused, TooLarge, Unauthenticated
-from ._feed import label
-from ._link import pause
-from ._process import Process, StepFunction
-from ._results import Sent, Stored
-from ._together import TOGETHER, Transaction
-
-T = TypeVar("T")
-log = logging.getLogger("troupe")
-_SEND_SECONDS = 7  # The node says after 5 s why no worker takes a command.
-_LOGGED_MAX = 1000
+from ._execution import Operation
+from ._link import cancel, pause
+from ._operations import CommandRequest
+from ._run_host import Host
+from ._steps import NO_OPTIONS, StepRequest
 
 
 class _Differs(Exception):
@@ -36,77 +30,114 @@ class _Ended(Exception):
     """The node has taken the delivery back."""
 
 
-def _step(number: int, type: str, id: str, name: str, payload: bytes) -> bytes:
-    return (wire.number(3, number) + wire.text(4, type) + wire.text(5, id.replace("\0", " ")) + wire.text(6, name)
-            + wire.blob(7, payload))
+class _Upgraded(Exception):
+    """The feature `runs` is on."""
 
 
-class _NodePort:
-    """Carries out the run for one delivery."""
+def _needs_upgrade(what: str) -> RuntimeError:
+    return RuntimeError(f"{what} needs the cluster's feature `runs`, which is off; upgrade all nodes to 0.15.0 or "
+                        "later, and run `troupe cluster upgrade`")
 
-    def __init__(self, consumer: ProcessConsumer, delivery: Delivery) -> None:
-        self._consumer, self._ticket, self._event = consumer, delivery.ticket, delivery.events[0]
+
+class _DeliveryPort:
+    """Carries out the operations for one delivery, each in a task."""
+
+    def __init__(self, consumer: _ProcessConsumer, delivery: Delivery) -> None:
+        self._consumer, self._host, self._ticket = consumer, consumer.host, delivery.ticket
+        self._event = delivery.events[0]
         self._head = wire.number(1, consumer.session) + wire.number(2, delivery.ticket)
+        self._numbers = itertools.count(), itertools.count()  # Commands and steps are numbered apart.
+        self._tasks: list[asyncio.Task[None]] = []
+        self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._execution = self._host.process._execution(self._host.process, self._event, self)
 
-    async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
-        step = _step(number, command.type, id, command.name, command.payload) + wire.number(8, 1)
-        return await self._retry(f"{command.name} to {command.type}/{id}", step, metadata,
-                                 functools.partial(self._consumer.client._send, id, command))
+    async def run(self) -> None:
+        if self._execution.strict:
+            raise _needs_upgrade("a function with a Run")
+        self._execution.begin()
+        try:
+            await self._done
+        finally:
+            self._execution.drop()
+            await cancel(*self._tasks)
 
-    async def together(self, number: int, transaction: Transaction, metadata: bytes) -> list[Sent[Any]]:
-        async def attempt(command_id: bytes, options: bytes, timeout: float) -> list[Sent[Any]]:
-            try:
-                return await self._consumer.client._together(transaction, command_id, options, timeout)
-            except BadRequest as error:
-                if found := re.fullmatch(r"part (\d): (field id: needs 1 to .*)", str(error)):  # No entity can have it.
-                    raise transaction.blame(Refused(found[2]), int(found[1])) from None
-                raise
+    def start(self, op: Operation) -> None:
+        self._tasks.append(asyncio.Task(self._carry_out(op, next(self._numbers[op.request.kind]))))
 
-        first = transaction.first
-        if len(transaction.parts) == 1:
-            return await transaction.alone(self.send(number, first.id, first.command, metadata))
-        step = _step(number, first.command.type, first.id, TOGETHER, transaction.payload)
-        return await self._retry(str(transaction), step, metadata, attempt)
+    def cancel(self, op: Operation, foreign: bool) -> None:
+        self._execution.fail(_needs_upgrade(f"cancelling {op.request}, as a timeout or a TaskGroup does,"))
 
-    async def _retry(self, what: str, step: bytes, metadata: bytes,
-                     attempt: Callable[[bytes, bytes, float], Awaitable[T]]) -> T:
-        """Journals `step`, and calls `attempt` with the command id, options and timeout until there is a decision."""
-        # Settled, and with a fixed content: an upgrade may fill the command in another way.
-        options = wire.text(13, str(self._event.position)) + wire.number(15, 1) + wire.number(16, 1)
-        options += wire.text(19, self._event.traceparent) + wire.text(22, metadata.decode())
+    def idle(self) -> None:
+        pass
+
+    def end(self, ending: int, error: str, result: bytes) -> None:
+        if not self._done.done():
+            self._done.set_result(None)
+
+    def halt(self, defect: Exception) -> None:
+        if not self._done.done():
+            self._done.set_exception(defect)
+
+    def send_from_step(self, request: CommandRequest, command_id: bytes) -> Awaitable[Any]:
+        return self._host.send(request, command_id, self._event)
+
+    async def _carry_out(self, op: Operation, number: int) -> None:
+        try:
+            if self._execution.over:
+                return
+            if isinstance(op.request, StepRequest):
+                outcome = runs.Message(op=op.index, payload=await self._record(op.request, number))
+            else:
+                assert isinstance(op.request, CommandRequest)
+                outcome = (await self._send(op.request, number))._replace(op=op.index)
+            self._execution.deliver(outcome)
+        except Exception as error:
+            self._execution.fail(error)
+
+    async def _send(self, request: CommandRequest, number: int) -> runs.Message:
+        step = (wire.number(3, number) + wire.text(4, request.command.type)
+                + wire.text(5, request.id.replace("\0", " ")) + wire.text(6, request.name)
+                + wire.blob(7, request.payload) + wire.number(8, request.is_json))
         for failures in itertools.count():
             command_id, _, _ = await self._ask("Step", step)  # Each time, so that a skip ends the retries.
+            answer = await self._host.call(request, command_id, self._event)
             try:
-                return await attempt(command_id, options, _SEND_SECONDS)
-            except Refused:
-                raise
+                with contextlib.suppress(Refused):
+                    request.read(answer, command_id)
             except (BadRequest, TooLarge) as error:
-                if str(error).startswith("field id: needs 1 to"):  # No entity can have it.
-                    raise Refused(str(error)) from None
-                raise RuntimeError(f"{what} is malformed: {error}") from None
+                raise RuntimeError(f"{request} is malformed: {error}") from None
             except Error as error:
-                await self._back_off(f"{what}: {error}", failures, 1)
-        raise AssertionError
-
-    async def record(self, number: int, step: StepFunction) -> bytes:
-        for failures in itertools.count():
-            _, key, result = await self._ask("Step", wire.number(3, number) + wire.text(6, step.name))
-            if result:
-                return result
-            if key in self._consumer.unstorable:
-                raise TypeError(self._consumer.unstorable[key])
-            try:
-                value = await step.call(key.decode())
-            except Exception as error:
-                await self._back_off(f"step {step.name!r}: {error!r}", failures + 3, 30, error)
+                await self._back_off(f"{request}: {error}", failures, 1)
             else:
                 break
-        try:
-            stored = step.encode(value)
-        except (TypeError, ValueError) as error:
-            self._consumer.unstorable[key] = str(error)
-            raise
-        return (await self._ask("Record", wire.number(3, number) + wire.blob(4, stored)))[2]
+        return runs.Message(payload=answer.payload, outcome=runs.REFUSED if answer.code else runs.OK,
+                            error=answer.error, key=command_id, code=answer.code, shard=answer.shard,
+                            offset=answer.offset, seq=answer.seq, events=answer.events)
+
+    async def _record(self, step: StepRequest, number: int) -> bytes:
+        if step.options != NO_OPTIONS:
+            raise _needs_upgrade(f"{step}, which has options,")
+        for failures in itertools.count():
+            _, key, result = await self._ask("Step", wire.number(3, number) + wire.text(6, step.name))
+            if not result:
+                attempt = await self._attempt(step, key, failures + 1)
+                if attempt.error:
+                    self._host.attempts.forget(key)
+                    await self._back_off(f"{step}: {error_text(attempt.error)}", failures + 3, 30)
+                    continue
+                result = (await self._ask("Record", wire.number(3, number) + wire.blob(4, attempt.result)))[2]
+            self._host.attempts.forget(key)
+            return result
+        raise AssertionError
+
+    async def _attempt(self, step: StepRequest, key: bytes, number: int) -> Attempt:
+        waiter = Waiter()
+        self._host.attempts.request(step, key, number, self._event, waiter, 0)
+        attempt = await waiter.ended
+        self._host.log_attempt(attempt)
+        if attempt.defect:
+            raise attempt.defect
+        return attempt
 
     async def _ask(self, name: str, fields: bytes) -> list[bytes]:
         for failures in itertools.count():
@@ -126,54 +157,41 @@ class _NodePort:
                 await self._back_off(str(error), failures, 1)
         raise AssertionError
 
-    async def _back_off(self, why: str, failures: int, most: float, error: Exception | None = None) -> None:
-        if self._consumer.is_news(self._event, why):
-            log.warning("%s retries a command or step for the event at %s, %s: %s", self._consumer.name,
-                        self._event.position, label(self._event), why, exc_info=error)
+    async def _back_off(self, why: str, failures: int, most: float) -> None:
+        self._host.log_retry(self._event, why, None)
         self._consumer.report(self._ticket, RETRYING, why)
         await asyncio.sleep(pause(failures, most))
 
 
-class ProcessConsumer(Consumer):
-    def __init__(self, process: Process, member: Member) -> None:
-        super().__init__(process.name, member)
-        self._process = process
-        self._logged: dict[tuple[object, int, str], None] = {}
-        # Why the result of a step could not be stored, by its key. Calling it again would only repeat its effect.
-        self.unstorable: dict[bytes, str] = {}
-        function, interest = inspect.unwrap(process._function), process._interest
-        self._join_fields = (b"".join(wire.text(2, name) for name in interest.models) + wire.text(3, interest.tag)
-                             + wire.number(4, process.version) + start_fields(process._start)
-                             + wire.text(5, f"{Path(function.__code__.co_filename).name}:{function.__name__}")
-                             + wire.text(6, digest(process._function).hex()[:32]))
+class _ProcessConsumer(Consumer):
+    def __init__(self, host: Host, session: int) -> None:
+        super().__init__(host.name, host.member)
+        self.host, self.session = host, session
 
     async def describe(self) -> bytes:
-        return self._join_fields
+        return self.host.join_fields
 
-    def is_news(self, event: Stored[bytes], why: str) -> bool:
-        """True the first time that the event fails in this way."""
-        key = event.position, event.index, why.partition(":")[0]
-        if key in self._logged:
-            return False
-        if len(self._logged) == _LOGGED_MAX:
-            del self._logged[next(iter(self._logged))]
-        self._logged[key] = None
-        return True
+    def check_joined(self, joined: bytes) -> None:
+        if wire.parse(joined, [0] * 6)[5]:
+            raise _Upgraded
 
     async def deliver(self, delivery: Delivery) -> None:
         event = delivery.events[0]
         try:
-            if self._process._interest.wants(event):
-                await self._process._react(event, _NodePort(self, delivery))
+            if self.host.process._handles(event):
+                await _DeliveryPort(self, delivery).run()
         except _Ended:
             self.report(delivery.ticket, FAILED, "the node withdrew the event from this worker")
         except Exception as error:
-            differs, at = isinstance(error, _Differs), event.position
-            why = str(error) if differs else f"{type(error).__name__}: {error}"
-            if self.is_news(event, why):
-                advice = "" if differs else f"; troupe process skip {self.name} {at} skips that event"
-                log.error("%s stops at %s, %s: %s%s", self.name, at, label(event), why, advice,
-                          exc_info=None if differs else error)
+            differs = isinstance(error, _Differs)
+            why = str(error) if differs else error_text(error)
+            self.host.log_halt(event, why, None if differs else error)
             self.report(delivery.ticket, FAILED, why)
         else:
             self.report(delivery.ticket)
+
+
+async def serve_until_upgrade(host: Host, session: int) -> None:
+    """Takes over from `session`, and returns when a Join finds the feature `runs` on."""
+    with contextlib.suppress(_Upgraded):
+        await _ProcessConsumer(host, session).run()

@@ -70,13 +70,19 @@ class Routes(Generic[W]):
         if count > 1:
             self._unanswered[entity] = way, count - 1
 
-    def learn(self, entity: bytes, route: bytes) -> None:
+    def to_shard(self, shard: int) -> W | None:
+        """The way for the first attempt of a call whose id is a shard's number, or None."""
+        way = self._of_shard.get(shard)
+        return way if way and way.usable else None
+
+    def learn(self, target: bytes | int, route: bytes) -> None:
+        """`target` is the entity or the shard of the call that was forwarded."""
         self._forwarded += 1
         if self._off or self._forwarded < _FORWARDED_MIN:
             return
         if way := self.ways.get(route) or self._add(route):
             way.dial()
-            self._of_shard[stable_hash(entity) % self._shards] = way
+            self._of_shard[target if isinstance(target, int) else stable_hash(target) % self._shards] = way
 
     def drop(self, way: W) -> None:
         """Forgets which shards the way's node leads."""

@@ -24,6 +24,18 @@ def _install() -> None:
     vars(warnings)["_warn_unawaited_coroutine"] = hook
 
 
+def watch() -> list[str]:
+    """Returns a list that gets the name of a coroutine which is dropped in the current context or its copies."""
+    _install()
+    names: list[str] = []
+    _dropped.set(names)
+    return names
+
+
+def complaint(names: list[str]) -> str:
+    return f"{names[0]}() was called but never awaited, so it has not run; add the await"
+
+
 @contextlib.contextmanager
 def forbidden() -> Iterator[None]:
     """Raises RuntimeError at its end if this thread or task has dropped a coroutine meanwhile."""
@@ -35,4 +47,4 @@ def forbidden() -> Iterator[None]:
     finally:
         _dropped.reset(token)
     if names:
-        raise RuntimeError(f"{names[0]}() was called but never awaited, so it has not run; add the await")
+        raise RuntimeError(complaint(names))

@@ -24,9 +24,9 @@ from ._errors import Error, Unavailable
 from ._link import Nodes, addresses, cancel
 from ._model import model_of
 from ._process import Process
-from ._process_consumer import ProcessConsumer
 from ._projection import Projection
 from ._projection_runner import run_projection
+from ._run_worker import RunWorker
 from ._sessions import Sessions
 from ._subscription import Subscription
 from ._subscription_consumer import SubscriptionConsumer
@@ -46,6 +46,18 @@ def _patience(given: float | None) -> float:
     raise ValueError(f"{source}: expected 0.1 to 3600 seconds or a duration such as 500ms or 10m, found {found}")
 
 
+def _grace(given: float | None) -> float | None:
+    source, found = "grace", str(given)
+    if given is None:
+        source, found = "TROUPE_GRACE", os.environ.get("TROUPE_GRACE", "").strip()
+        if not found:
+            return None
+    with contextlib.suppress(ValueError):
+        if 0 <= (seconds := parse_seconds(found)) < math.inf:
+            return seconds
+    raise ValueError(f"{source}: expected 0 or more seconds, or a duration such as 500ms or 10m, found {found}")
+
+
 def _defined(base: type[Aggregate]) -> set[str]:
     """The names of all aggregates of this program, served or not."""
     return {name for cls in base.__subclasses__() for name in (cls._troupe_name, *_defined(cls)) if name}
@@ -56,8 +68,8 @@ class Worker:
 
     def __init__(self, *parts: type[Aggregate] | Follower, nodes: Nodes = None, name: str = "",
                  patience: float | None = None, memory_mb: float = 256, token: str | None = None,
-                 ca: Authority = None) -> None:
-        patience = _patience(patience)
+                 ca: Authority = None, grace: float | None = None) -> None:
+        patience, self._grace = _patience(patience), _grace(grace)
         for part in parts:
             if isinstance(part, (list, tuple, set)):
                 raise TypeError(f"expected each part as an argument, found a {type(part).__name__}: write run(*parts)")
@@ -152,11 +164,11 @@ class Worker:
         await welcomed.wait()  # A release that is rejected must not handle any event.
         async with AsyncClient._of(self._nodes, self._credentials, 10) as client:
             reads = part._interest.reads({model.name for model in self._models})
-            member = Member(client, self._name, self._patience, reads, joined)
+            member = Member(client, self._name, self._patience, reads, joined, self._grace)
             finding = asyncio.create_task(client._calls.discover())
             try:
                 if isinstance(part, Process):
-                    await ProcessConsumer(part, member).run()
+                    await RunWorker(part, member).run()
                 elif isinstance(part, Subscription):
                     await SubscriptionConsumer(part, member).run()
                 else:
@@ -184,7 +196,8 @@ async def _until_signal(worker: Worker) -> None:
 
 
 def run(*parts: type[Aggregate] | Follower, nodes: Nodes = None, name: str = "",
-        patience: float | None = None, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
+        patience: float | None = None, memory_mb: float = 256, token: str | None = None, ca: Authority = None,
+        grace: float | None = None) -> None:
     """Runs a worker for aggregates, process managers, projections and subscriptions until SIGINT or SIGTERM.
 
     The worker also exits if its token is refused or if a node rejects its types.
@@ -194,10 +207,13 @@ def run(*parts: type[Aggregate] | Follower, nodes: Nodes = None, name: str = "",
     - `patience`: the turn timeout. After this many seconds without a result, a node gives the work to another worker
       (default: TROUPE_PATIENCE, else 3).
     - `memory_mb`: the memory budget for cached states. Beyond it, the least recently used states are evicted.
+    - `grace`: how many seconds the work in flight may take after a signal (default: TROUPE_GRACE, else 5, and 30 for
+      running steps).
     - `token`, `ca`: the same as for `Client`.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-    worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb, token=token, ca=ca)
+    worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb, token=token, ca=ca,
+                    grace=grace)
     try:
         asyncio.run(_until_signal(worker))
     except Unavailable as error:

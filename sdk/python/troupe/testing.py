@@ -31,9 +31,11 @@ from ._ephemeral import StartNode, TestNode
 from ._errors import Invalid, NamedRefusal, Refused
 from ._feed import Interest
 from ._model import Model, model_of
-from ._process import Process, StepFunction
+from ._operations import Duration, WaitRequest, duration_ms
+from ._process import Process
+from ._process_kit import Reaction, Script, Simulation, Slow, Tries, check_alone
 from ._projection import Projection
-from ._results import Position, Sent, Stored
+from ._results import Position, Stored
 from ._scalars import dumps
 from ._subscription import Subscription
 from ._subscription_kit import deliver_with_repeats
@@ -41,11 +43,13 @@ from ._timers import Timer, meaning, milliseconds, unix_ms
 from ._together import Transaction
 from ._turns import check_evolved, check_shared, decide, pack_plans, parse_event, read_arguments, record, reply_of
 
-__all__ = ["Raw", "Scenario", "StartNode", "TestNode", "Together", "deliver", "given", "project", "react", "together"]
+__all__ = ["Raw", "Reaction", "Scenario", "Slow", "StartNode", "TestNode", "Together", "Tries", "deliver", "given",
+           "project", "react", "together"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
 A = TypeVar("A", bound=Aggregate)
 C = TypeVar("C")
 K = TypeVar("K", bound=Id)
+Later = tuple[Duration, Id, object]
 _TIME = datetime(2030, 1, 1, tzinfo=timezone.utc)
 _AT_ONCE_MAX = 1000
 
@@ -70,12 +74,6 @@ class _Outcome(NamedTuple):
 def _same(found: object, expected: object, what: str) -> None:
     if found != expected:
         raise AssertionError(f"{what}\n  expected: {expected!r}\n     found: {found!r}")
-
-
-def _check_alone(message: Command[Any], handler: object, advice: str) -> None:
-    if not getattr(handler, "alone", True):
-        raise AssertionError(f"the command {message.name} of {message.type} must not be sent alone: a node responds "
-                             f"with BadRequest; use {advice} with the commands that belong to it")
 
 
 def _split(returned: Iterable[object]) -> tuple[list[object], list[Timer | Effect]]:
@@ -278,7 +276,7 @@ class Scenario(Generic[A]):
         self._begin()
 
     def _check_alone(self, command: Command[Any]) -> None:
-        _check_alone(command, self._model.handlers[wire.COMMAND].get(command.name.encode()), "together")
+        check_alone(command, self._model.handlers[wire.COMMAND].get(command.name.encode()), "together")
 
     def _begin(self) -> None:
         self._reject_unseen_refusal()
@@ -482,70 +480,66 @@ def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
     return found
 
 
-class _Outcomes:
-    """Carries out the runs of a process manager in a test."""
-
-    def __init__(self, outcomes: Sequence[object], steps: Mapping[str, object]) -> None:
-        self._outcomes, self._steps = outcomes, steps
-        self.sent: list[Any] = []
-        self.recorded: dict[str, bytes] = {}
-
-    async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
-        _check_alone(command, command._handler, "send.together")
-        self.sent.append((id, command))
-        outcome = self._outcomes[number] if number < len(self._outcomes) else None
-        if isinstance(outcome, Refused):
-            raise outcome
-        return Sent(outcome, 1, 1, Position(1, number + 1), b"command-%d" % number, False)
-
-    async def together(self, number: int, transaction: Transaction, metadata: bytes) -> list[Sent[Any]]:
-        if len(transaction.parts) == 1:
-            _check_alone(transaction.first.command, transaction.first.command._handler, "send.together")
-        self.sent.append([(part.id, part.command) for part in transaction.parts])
-        outcome, count = self._outcomes[number] if number < len(self._outcomes) else None, len(transaction.parts)
-        replies = [outcome] * count if outcome is None or isinstance(outcome, Refused) else outcome
-        if not isinstance(replies, list) or len(replies) != count:
-            raise AssertionError(f"outcome {number} is for {transaction}: expected None, a Refused, or a list of "
-                                 f"{count} outcomes, found {outcome!r:.80}")
-        for index, reply in enumerate(replies):
-            if isinstance(reply, Refused):
-                raise transaction.blame(copy.copy(reply), index)
-        return [Sent(reply, 1, 1, Position(1, number + 1), b"command-%d" % number, False) for reply in replies]
-
-    async def record(self, number: int, step: StepFunction) -> bytes:
-        if step.name not in self.recorded:
-            value = self._steps[step.name] if step.name in self._steps else await step.call("key-" + step.name)
-            self.recorded[step.name] = step.encode(value)
-        return self.recorded[step.name]
+def _history(trigger: Stored[bytes], later: Sequence[Later], used: set[int], wait: WaitRequest) -> list[Stored[bytes]]:
+    """Returns the events of a wait's entity, in order. Adds the indexes of those from `later` to `used`."""
+    model = None if isinstance(wait.source, str) else model_of(wait.source)
+    found = [trigger] if (wait.type, wait.id) == (trigger.type, trigger.id) else []
+    times = [milliseconds("later", after) if isinstance(after, timedelta) else milliseconds("later", seconds=after)
+             for after, _, _ in later]
+    for index in sorted(range(len(later)), key=times.__getitem__):
+        _, id, event = later[index]
+        if checked_id(id) == wait.id and (event.type in ("", wait.type) if isinstance(event, Raw) else
+                                          isinstance(event, Delete) or model and type(event) in model.by_class):
+            name, version, payload, tags = [DELETED.encode(), 1, b"", ()] if isinstance(event, Delete) else (
+                _encoded(model, event))
+            found.append(Stored(payload, wait.type, wait.id, len(found) + 1, name.decode(), version,
+                                trigger.time_ms + times[index], Position(0, index + 2),
+                                tags=tuple(map(bytes.decode, tags))))
+            used.add(index)
+    return found
 
 
 def react(process: Process, id: Id, event: object, *outcomes: object, steps: Mapping[str, object] | None = None,
-          metadata: Mapping[str, str] | None = None) -> list[Any]:
+          metadata: Mapping[str, str] | None = None, later: Sequence[Later] = (),
+          cancel_after: Duration | None = None, unpatched: Sequence[str] = ()) -> Reaction:
     """Runs a process manager on one event of the entity `id`, and returns the (id, command) pairs that it sends.
 
-    `outcomes` are the results of its first commands, each a reply, None or a `Refused`. Later commands are accepted.
-    The returned ids are text. `steps` maps the names of recorded steps to a result or a `Refused`. The function of
-    any other step is called, once. The process manager runs twice, and the test fails unless both runs send the same
-    commands. `metadata` is that of the event.
+    The returned list also has the run's `state`, `result`, `error`, `elapsed` time and `attempts`. Its ids are text.
+    Sleeps, waits, timeouts and backoff use the test's own clock, so they take no real time. The process manager runs
+    twice, and the test fails unless both runs send the same commands and have the same result.
+
+    - `outcomes`: the results of its first commands, each a reply, None or a `Refused`. Later commands are accepted.
+    - `steps`: maps the names of steps to a result, a `Refused`, another exception with which each attempt fails,
+      `Slow(seconds, outcome)`, or `Tries(outcome, ...)`. The function of any other step is called, in the first run.
+    - `later`: the events that `run.wait_for` can see, each as (time after the event, id, event or `Delete()`).
+    - `cancel_after`: cancels the run after this time.
+    - `unpatched`: the names for which `run.patched` is false, as in a run that older code has begun.
+    - `metadata`: that of the event.
 
     A `send.together` counts as one command, and appears in the result as a list of pairs. Its outcome is None, a list
     with an outcome for each part, or a `Refused`, which is then that of its first part.
     """
-    port = _Outcomes(outcomes, steps or {})
+    for one in later:
+        if not isinstance(one, tuple) or len(one) != 3:
+            raise TypeError(f'later: expected events such as (timedelta(days=2), "o1", Approved()), found {one!r:.80}')
+    stored, used = _stored(process._interest, [(id, event)], metadata), set[int]()
+    script = Script(outcomes, steps or {}, lambda wait: _history(stored[0], later, used, wait),
+                    None if cancel_after is None else duration_ms("cancel_after", cancel_after), unpatched, {})
 
-    async def run() -> list[Any]:
-        port.sent = []
-        for stored in _stored(process._interest, [(id, event)], metadata):
-            await process._react(stored, port)
-        return port.sent
+    async def run() -> Reaction:
+        return await Simulation(process, stored[0], script).run() if stored else Reaction()
 
     with ThreadPoolExecutor(1) as thread:  # The test may have a loop running.
         first, second = (thread.submit(lambda: asyncio.run(run())).result() for _ in range(2))
     _same(second, first, f"{process.name} sends different commands the second time")
+    _same(second.result, first.result, f"{process.name} has a different result the second time")
+    _same(second._steps, first._steps, f"{process.name} has different steps or arguments the second time")
     if len(outcomes) > len(first):
         raise AssertionError(f"{len(outcomes)} outcomes were given, but {process.name} sends only {first}")
-    if unused := sorted((steps or {}).keys() - port.recorded.keys()):
-        raise AssertionError(f"{process.name} has no steps {unused}; it has {list(port.recorded)}")
+    if unused := sorted((steps or {}).keys() - first.attempts.keys()):
+        raise AssertionError(f"{process.name} has no steps {unused}; it has {list(first.attempts)}")
+    if unseen := [one for index, one in enumerate(later) if index not in used]:
+        raise AssertionError(f"{process.name} does not wait for the entity of {unseen[0]}")
     return first
 
 

@@ -1,0 +1,158 @@
+"""Serves one process manager in a worker: joins, keeps a session for every shard, and stops gracefully."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import random
+import secrets
+from collections import deque
+from collections.abc import Iterable
+
+from . import _consumer
+from . import _wire as wire
+from ._attempts import Attempt
+from ._consumer import Consumer, Member
+from ._errors import BadRequest, Error, Forbidden, NotFound, Unauthenticated
+from ._feed import label
+from ._link import cancel, pause
+from ._process import Process
+from ._process_consumer import serve_until_upgrade
+from ._run_host import Host
+from ._run_session import Session, call
+
+log = logging.getLogger("troupe")
+STEP_GRACE_SECONDS = 30.0
+_CONFIRM_SECONDS = 3.0
+_OPENS_AT_ONCE = 8
+_ENDED_MAX = 64
+_LASTING = NotFound, BadRequest, Unauthenticated, Forbidden
+_JOINED = [0, 0, b"", 0, b"", 0, 0, 0, b""]
+
+
+def _listed(attempts: Iterable[Attempt]) -> str:
+    names = [f"{attempt.step} for {label(attempt.event)}" for attempt in attempts]
+    return ", ".join(names[:5]) + (f" and {len(names) - 5} more" if len(names) > 5 else "")
+
+
+class RunWorker(Consumer):
+    def __init__(self, process: Process, member: Member) -> None:
+        super().__init__(process.name, member)
+        self._host = Host(process, member)
+        self._id = secrets.randbelow((1 << 53) - 1) + 1
+        self._sessions: dict[Session, asyncio.Task[None]] = {}
+        self._ended: deque[int] = deque(maxlen=_ENDED_MAX)
+        self._changed = asyncio.Event()
+        self._is_served_by_engine = False
+
+    async def describe(self) -> bytes:
+        return self._host.join_fields
+
+    async def run(self) -> None:
+        """Raises if the node rejects the process manager or the token. When cancelled, it stops gracefully."""
+        serving, ticking = asyncio.create_task(self._serve()), asyncio.create_task(self._tick())
+        try:
+            await asyncio.shield(serving)
+        except asyncio.CancelledError:
+            if self._is_served_by_engine:
+                await self._drain(serving)
+            raise
+        finally:
+            sessions = dict(self._sessions)
+            try:
+                await cancel(serving, ticking, *sessions.values())
+            finally:
+                self._host.attempts.close()
+            await asyncio.gather(*[session.leave() for session in sessions])
+
+    async def _tick(self) -> None:
+        while True:
+            await asyncio.sleep(1)
+            self._host.attempts.tick()
+
+    async def _serve(self) -> None:
+        while True:
+            join, joined = await self.join()
+            *_, has_runs, shard_count, release, warning = wire.parse(joined, _JOINED)
+            if warning:
+                log.warning("%s: %s", self.name, warning.decode(errors="replace"))
+            self._is_served_by_engine = bool(has_runs)
+            if not has_runs:
+                await serve_until_upgrade(self._host, self.session)
+                continue
+            with contextlib.suppress(NotFound):
+                await self._keep_sessions(shard_count, wire.text(1, self.name) + wire.number(2, self._id)
+                                          + wire.blob(3, join) + wire.number(4, release))
+            await asyncio.sleep(pause(5))
+
+    async def _keep_sessions(self, shard_count: int, identity: bytes) -> None:
+        """Raises `NotFound` if the worker has to join again."""
+        failures, said = 0, ""
+        while True:
+            self._changed.clear()
+            for session, task in list(self._sessions.items()):
+                if task.done():
+                    del self._sessions[session]
+                    self._ended.append(session.id)
+                    task.result()
+            missing = list(set(range(shard_count)).difference(*(session.shards for session in self._sessions)))
+            if not missing:
+                await self._changed.wait()
+                continue
+            # One response covers many shards, and a shard without a leader must not hold up the others.
+            shards = random.sample(missing, min(len(missing), _OPENS_AT_ONCE))
+            errors = await asyncio.gather(*[self._open(shard, identity) for shard in shards], return_exceptions=True)
+            for error in errors:
+                if error and (not isinstance(error, Error) or isinstance(error, _LASTING)):
+                    raise error
+            failures = failures + 1 if all(errors) else 0
+            if failures > 1 and str(errors[0]) != said:
+                log.warning("%s: %s; retrying", self.name, said := str(errors[0]))
+            await asyncio.sleep(pause(failures, 1) if failures else 0)
+
+    async def _open(self, shard: int, identity: bytes) -> None:
+        ask = identity + b"".join(wire.number(5, id) for id in self._ended) + wire.number(6, self._draining)
+        id, shards = wire.parse(await call(self._host, shard, "Open", ask), [0, wire.MANY])
+        shards = shards or [shard]
+        for session in self._sessions:
+            if session.id == id:
+                session.shards = shards
+                return
+        session = Session(self._host, id, shards, self._changed)
+        if self._draining:
+            session.announce_leaving()
+        self._sessions[session] = asyncio.create_task(session.run())
+        self._sessions[session].add_done_callback(lambda _: self._changed.set())
+
+    async def _drain(self, serving: asyncio.Task[None]) -> None:
+        """Lets runs and steps finish. A thread cannot be stopped, so the worker keeps its leases until it has ended."""
+        self._draining = True
+        for session in self._sessions:
+            session.announce_leaving()
+        attempts, grace, now = self._host.attempts, self._host.member.grace, asyncio.get_running_loop().time
+        runs_end = now() + (_consumer.DRAIN_SECONDS if grace is None else grace)
+        steps_end = now() + (STEP_GRACE_SECONDS if grace is None else grace)
+        confirmed_by, is_overdue = now() + _CONFIRM_SECONDS, False
+        while not serving.done():
+            if attempts.running:
+                confirmed_by = now() + _CONFIRM_SECONDS
+            elif not (now() < runs_end and any(session.is_busy for session in self._sessions)
+                      or now() < confirmed_by and attempts.unconfirmed()):
+                break
+            if now() >= steps_end and attempts.running:
+                threads = [attempt for attempt in attempts.running if not attempt.task]
+                if not threads:
+                    break
+                if not is_overdue:
+                    log.warning("%s is stopping, and waits for the threads of %s, so that no other worker starts a "
+                                "second copy", self.name, _listed(threads))
+                is_overdue = True
+                for attempt in threads:
+                    attempt.abort()
+            # A step that is not started here runs at another worker as soon as this one has left.
+            self._host.starts_attempts = now() < runs_end or now() < steps_end and bool(attempts.running)
+            await asyncio.sleep(.02)
+        if abandoned := [*attempts.running, *attempts.unconfirmed()]:
+            log.warning("%s stops, and gives up %s; another worker will call that again", self.name, _listed(abandoned))
+        if count := sum(port.execution.is_busy for session in self._sessions for port in session.runs.values()):
+            log.info("%s stops, and leaves %d unfinished runs to other workers", self.name, count)
