@@ -62,7 +62,7 @@ struct pr_status_fields {
 		rebuild, done, left, leftMs;
 	/* consumers. Those of workers have the fields of Consumer in consumers.proto. */
 	char runsIn, tag, stateMs, owners, worker, inFlight, stoppedAt, stoppedEvent, differs,
-		database, fedBy;
+		database, fedBy, copyOf;
 	/* Added by cmd/trouped/metrics/metrics.c to its own copy of the status */
 	char late, allProcesses, workerProcesses, fedProcesses, workerProjections, outlets;
 };

@@ -247,6 +247,7 @@ void ac_front_describe(const struct ac_consumer *consumer, Troupe__Consumers__Co
 	out->retrying = totals.sums.retrying;
 	out->busy = totals.sums.busy;
 	out->next_due_ms = totals.sums.next_due_ms;
+	out->copy_of = consumer->entry->copy_of;
 	front_add_workers(consumer, out, arena);
 	front_add_release(consumer, out);
 	front_add_error(consumer, &totals, out, arena);

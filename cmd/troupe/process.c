@@ -122,8 +122,8 @@ static void cli_process_add_runs(const json_t *one, struct pr_buffer *out)
 	pr_buffer_str(out, any ? "\n" : "");
 }
 
-/* Appends the process managers that run in workers. The error of a stopped or stalled one is shown
- * in its alert below the table instead. */
+/* Appends the process managers that run in workers. The error of one that has an alert is shown
+ * in that alert, below the table, instead. */
 static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
@@ -140,7 +140,8 @@ static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *o
 			cli_process_cell(one, PR_FIELD(shardCount)).text);
 		tr_owners_add(json_object_get(one, PR_FIELD(owners)), "  in worker ", out);
 		cli_process_add_runs(one, out);
-		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0) {
+		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0 &&
+			strcmp(state, "needs start") != 0) {
 			cli_process_add_line(
 				"  last error: ", cmd_text_of(one, PR_FIELD(error)), out);
 		}

@@ -175,7 +175,7 @@ class Table(unittest.TestCase):
         rights = [re.sub("([A-Z]{2,})", r"{\1}", right).lower().format(**words) for right in row.rights]
         body = FILES.get(path, (b'{"amount":1}' if name == "Deposit" else None, "application/json"))
         asks = {"reset": "?to=end", "redrive": "?event=all", "drop": "?event=all", "continue": "?event=0:1",
-                "result": "?event=0:1&wait=1", "cancel": "?event=0:1",
+                "result": "?event=0:1&wait=1", "cancel": "?event=0:1", "start": "?from=now",
                 "skip": "?event=0:1" if "/processes/" in path else ""}.get(path.split("/")[-1], "")
         return Door(method, path.format(**words) + asks, row, tuple(rights), *body)
 

@@ -255,6 +255,20 @@ static void worker_rules_say_stalled(
 	}
 }
 
+static void worker_rules_say_needs_start(
+	const json_t *one, const struct wording *w, struct td_alert_list *out)
+{
+	struct td_shell_word original;
+	td_shell_quote(cmd_text_of(one, PR_FIELD(copyOf)), &original);
+	td_alert_list_add(out, w->kind,
+		"%s gets no events, since it has the code of %s and would handle the same events "
+		"again; if it is meant to be another one, start it with troupe process start %s "
+		"now "
+		"(or beginning); if it was renamed, go on where the old name stopped: troupe "
+		"process start %s --after %s",
+		w->who, original.text, w->name.text, w->name.text, original.text);
+}
+
 /* Returns true if other workers write the same database, in another generation or version. A worker
  * that cannot reach its database reports none, and has its own alert. */
 static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
@@ -325,6 +339,8 @@ static void worker_rules_check_consumer(
 		worker_rules_say_stopped(one, &w, out);
 	} else if (cmd_text_is(one, PR_FIELD(state), "stalled")) {
 		worker_rules_say_stalled(one, &w, out);
+	} else if (cmd_text_is(one, PR_FIELD(state), "needs start")) {
+		worker_rules_say_needs_start(one, &w, out);
 	} else if (worker_rules_is_replaced(list, one) ||
 		   worker_rules_say_unwritten(one, &w, out)) {
 		return;

@@ -71,6 +71,11 @@ static const struct troupe_http_field place_parameters[] = {
 	{"event", "SHARD:OFFSET of the event"},
 	{0},
 };
+static const struct troupe_http_field start_parameters[] = {
+	{"from", "\"now\" for new events only, or \"beginning\" for all"},
+	{"after", "instead of from: go on where the process manager of this name has stopped"},
+	{0},
+};
 static const struct troupe_http_field runs_parameters[] = {
 	{"process", "only runs of this process manager"},
 	{"entity", "only runs for the events of this entity, as TYPE/ID"},
@@ -241,6 +246,9 @@ const struct td_builtin_route td_builtin_routes[] = {
 		OPERATION(td_runs_result, result_parameters), .gives = "Runs"},
 	{ROUTE("POST", "/processes/{name}/cancel", "Cancels a run, which may then compensate."),
 		OPERATION(td_runs_cancel, place_parameters), .gives = "Runs"},
+	{ROUTE("POST", "/processes/{name}/start",
+		 "Tells a renamed process manager where to start."),
+		OPERATION(td_processes_start, start_parameters)},
 	{ROUTE("POST", "/processes/{name}/pause", "Pauses a process manager that runs in workers."),
 		OPERATION(td_processes_action, NULL)},
 	{ROUTE("POST", "/processes/{name}/resume", "Resumes a process manager."),

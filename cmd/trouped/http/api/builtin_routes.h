@@ -86,6 +86,7 @@ void td_projections_parked_action(struct td_request *request);
 
 /* ---- process_managers.c ---- */
 void td_processes_action(struct td_request *request);
+void td_processes_start(struct td_request *request);
 /* Returns false, and responds with 400, unless the text of the parameter `event` is SHARD:OFFSET. */
 bool td_processes_check_event(struct td_request *request, const char *text);
 

@@ -39,6 +39,32 @@ static void processes_command(struct td_request *request, const char *verb)
 		RT_MUST(rt_arena_copy(&request->arena, json, (size_t)size)), (size_t)size);
 }
 
+void td_processes_start(struct td_request *request)
+{
+	const char *from = cmd_text_field(troupe_http_parameter(&request->http, "from"));
+	const char *after = cmd_text_field(troupe_http_parameter(&request->http, "after"));
+	const bool named = strcmp(from, "now") == 0 || strcmp(from, "beginning") == 0;
+	if (request->in.step > 0) {
+		if (!td_v1_failed(request, 409)) {
+			troupe_http_respond(&request->http, 204, NULL);
+		}
+	} else if (after[0] != '\0' ? from[0] != '\0' : !named) {
+		troupe_http_invalid(&request->http, "from",
+			"expected one of from=now, from=beginning and after=NAME");
+	} else {
+		struct pr_buffer json = {0};
+		pr_buffer_str(&json, "{\"kind\":\"process\"");
+		pr_json_text(&json, "position", from);
+		pr_json_text(&json, "arguments", after);
+		pr_buffer_str(&json, "}");
+		troupe_http_command(
+			&request->http, AC_CONSUMERS_TYPE, request->in.path[0], "Start", NULL);
+		request->http.payload = rt_bytes_of(
+			RT_MUST(rt_arena_copy(&request->arena, json.data, json.size)), json.size);
+		pr_buffer_clear(&json);
+	}
+}
+
 static bool processes_is_listed(const struct troupe_http_answer *answer)
 {
 	json_t *listing =
