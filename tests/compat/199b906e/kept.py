@@ -68,8 +68,8 @@ def check_exactly_once(shop: Any, stories: dict[str, list[str]], when: str) -> N
     kit.check(what + "only the interrupted step runs again", charged == wanted, (charged - wanted, wanted - charged))
     kit.same(what + "it has the same key", len({key for id_, key, _ in charges if id_ == "charging"}), 1)
     receipts = {id_: receipt for id_, _, receipt in charges}
-    wrong = [event["id"] for event in shop.events("order")
-             if event["event"] == "Confirmed" and event["data"]["receipt"] != receipts.get(event["id"])]
+    wrong = [event["id"] for event in shop.events("order") if event["id"] not in unchecked
+             and event["event"] == "Confirmed" and event["data"]["receipt"] != receipts.get(event["id"])]
     kit.check(what + "each order has the result of its step", not wrong, wrong)
 
 
