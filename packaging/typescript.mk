@@ -24,10 +24,11 @@ $(TS_OUT)/package.ok: $(wildcard $(addprefix $(TS_SDK)/,src/*.ts *.json debian/*
 	$(Q)cp $(TS_SDK)/package.json $(TS_PACKAGE) && cp -r $(TS_SDK)/debian/better-sqlite3 $(TS_OUT)/node_modules
 	@touch $@
 
-$(TS_OUT)/programs.ok: $(TS_OUT)/package.ok $(wildcard $(TS_SDK)/examples/* $(TS_SDK)/test/* docs/shop/typescript/*.ts)
+$(TS_OUT)/programs.ok: $(TS_OUT)/package.ok $(wildcard $(TS_SDK)/examples/* $(TS_SDK)/test/* docs/*/typescript/*.ts)
 	$(call say,TSC)
-	$(Q)cd $(TS_OUT) && rm -rf examples test shop && mkdir shop && echo '{"type": "module"}' > package.json
+	$(Q)cd $(TS_OUT) && rm -rf examples test shop recipes && mkdir shop recipes && echo '{"type": "module"}' > package.json
 	$(Q)cp -r $(wildcard $(TS_SDK)/examples $(TS_SDK)/test) $(TS_OUT) && cp docs/shop/typescript/*.ts $(TS_OUT)/shop
+	$(Q)cp docs/recipes/typescript/*.ts $(TS_OUT)/recipes
 	$(Q)$(TSC) --strict --noUnusedLocals --target es2022 --lib es2022 --module node16 --skipDefaultLibCheck \
 	  --typeRoots $(TS_OUT)/none $(TS_SDK)/debian/node.d.ts $(TS_OUT)/*/*.ts
 	@touch $@

@@ -13,7 +13,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import cluster  # noqa: E402
-from node import ROOT, Node, troupe, trouped  # noqa: E402
+from node import ROOT, Node, troupe, trouped, until  # noqa: E402
 from safe import SafeNode  # noqa: E402
 
 BUILT = os.path.join(ROOT, "build", "typescript")
@@ -48,7 +48,7 @@ class TypeScript(cluster.ClusterTest):
         pool = cls.enterClassContext(ThreadPoolExecutor())
         cls.runs = {name: pool.submit(run_with_node, f"{BUILT}/test/{name}.test.js")
                     for name in ("client", "worker", "running", "process", "projection", "timers", "application",
-                                 "together")}
+                                 "together", "runs", "run-faults")}
 
     def test_codecs(self) -> None:
         run_file(f"{BUILT}/test/codecs.test.js")
@@ -100,6 +100,29 @@ class TypeScript(cluster.ClusterTest):
 
     def test_process_managers(self) -> None:
         self.runs["process"].result()
+
+    def test_runs(self) -> None:
+        self.runs["runs"].result()
+
+    def test_races_loops_and_branches_in_runs(self) -> None:
+        self.runs["run-faults"].result()
+
+    def test_kit_with_sleeps_waits_and_tries(self) -> None:
+        run_file(f"{BUILT}/test/run-kit.test.js")
+
+    def test_recipes(self) -> None:
+        run_file(f"{BUILT}/test/recipes.test.js", TROUPED=os.path.abspath(trouped()))
+
+    def test_a_step_outlasts_its_node(self) -> None:
+        node = self.enterContext(Node(args=["--shards", "4"]))
+        request = os.path.join(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")), "restart")
+        with ThreadPoolExecutor() as pool:
+            run = pool.submit(run_file, f"{BUILT}/test/run-restart.test.js", TROUPE_URL=node.url, RESTART=request)
+            until(lambda: run.done() or os.path.exists(request), "the step runs")
+            if not run.done():
+                node.restart()
+                os.remove(request)
+            run.result()
 
     def test_projections(self) -> None:
         self.runs["projection"].result()

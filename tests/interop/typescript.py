@@ -102,7 +102,8 @@ class WithRealTools(unittest.TestCase):
     def setUpClass(cls) -> None:
         project = cls.project = Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="troupe-test-")))
         for source, name in (*((f"sdk/typescript/{name}", name) for name in ("src", "examples", "test")),
-                             ("docs/shop/typescript", "shop"), ("docs/shop/restate", "restate")):
+                             ("docs/shop/typescript", "shop"), ("docs/shop/restate", "restate"),
+                             ("docs/recipes/typescript", "recipes")):
             (project / name).mkdir()
             for path in Path(ROOT, source).glob("*.ts"):
                 shutil.copy(path, project / name)
@@ -116,6 +117,9 @@ class WithRealTools(unittest.TestCase):
 
     def test_format(self) -> None:
         do(self.project, "npx", "prettier", "--print-width", "120", "--check", "*/*.ts")
+
+    def test_opentelemetry(self) -> None:
+        run_with_node(f"{self.project}/test/tracing.test.js")
 
     def test_better_sqlite3(self) -> None:
         compile_driver(self.project)

@@ -66,11 +66,13 @@ declare const process: {
   listeners(signal: string): unknown[];
   off(signal: string, listener: (signal: string) => void): typeof process;
   prependListener(signal: string, listener: (signal: string) => void): typeof process;
+  on(event: string, listener: (value: never, promise: object) => void): typeof process;
   once(signal: string, listener: () => void): typeof process;
 };
 
 declare module "node:assert/strict" {
   const assert: {
+    AssertionError: new (options: { message: string }) => Error;
     deepEqual(found: unknown, expected: unknown, message?: string): void;
     equal(found: unknown, expected: unknown, message?: string): void;
     fail(message: string): never;
@@ -80,6 +82,12 @@ declare module "node:assert/strict" {
     throws(run: () => unknown, expected: object, message?: string): void;
   };
   export default assert;
+}
+declare module "node:async_hooks" {
+  export class AsyncLocalStorage<T> {
+    getStore(): T | undefined;
+    run<R>(store: T, run: () => R): R;
+  }
 }
 declare module "node:child_process" {
   type Done = (error: Error | null, out: string, err: string) => void;
@@ -198,6 +206,13 @@ declare module "node:tls" {
   }
   export function connect(options: { host: string; port: number; rejectUnauthorized: boolean }): TLSSocket;
   export function createSecureContext(options: { ca?: string[]; minVersion: "TLSv1.2" }): SecureContext;
+}
+declare module "node:v8" {
+  interface Hooks {
+    init(promise: Promise<unknown>, parent: Promise<unknown>): void;
+    settled(promise: Promise<unknown>): void;
+  }
+  export const promiseHooks: { createHook(hooks: Hooks): unknown };
 }
 declare module "node:vm" {
   export function runInThisContext(code: string): unknown;

@@ -19,11 +19,14 @@ import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./option
 import { type CommandPart, blame, blameNamed, checkingPart, encodeParts } from "./parts.js";
 import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
+import { Routes } from "./routes.js";
+import { RunHandle } from "./run-handle.js";
 import { Schedules } from "./schedules.js";
 import { type Schema, t } from "./schema.js";
 import { answersOf, callOf, transactionOf } from "./together.js";
+import { activeTraceparent } from "./tracing.js";
 import { atMost, pause } from "./wait.js";
-import { type Answer, type Call, Code, Kind } from "./wire.js";
+import { type Answer, type Call, Code, Kind, RUNS } from "./wire.js";
 
 /** The options of `new Client`. */
 export interface ClientOptions extends CredentialOptions {
@@ -65,8 +68,8 @@ const LIMITS = [
   ["payload", 256 << 10],
 ] as const;
 
-/** Before it joins a batch, where it would harm the others. */
-function checkCall(call: Call): void {
+/** @internal Checks a call before it joins a batch, where it would harm the others. */
+export function checkCall(call: Call): void {
   call.parts?.forEach((one, index) => checkingPart(index, one, () => checkCall(callOf(one))));
   for (const [field, limit] of LIMITS) {
     const value: unknown = call[field];
@@ -88,6 +91,13 @@ const check = (method: keyof typeof OPTIONS, options: unknown): void =>
 /** A newer worker may reply with fields that this program does not know. */
 function replyOf({ payload }: Answer, schema: Schema = t.json): unknown {
   return payload.length > 0 ? schema.read(parseJson(payload.toString()), "lenient") : undefined;
+}
+
+/** @internal The reply of a command that a process manager has sent, or those of its parts. Throws its refusal. */
+export function repliesOf(call: Call, answer: Answer, reply?: Schema): unknown {
+  if (answer.code !== Code.ok) throw errorOf(call, answer, reply);
+  const { parts } = call;
+  return parts ? answersOf(call, answer).map((one, i) => replyOf(one, parts[i].reply)) : replyOf(answer, reply);
 }
 
 function sentOf(answer: Answer, commandId: string, reply?: Schema): Sent {
@@ -140,10 +150,11 @@ export class Client {
     const urls = addresses.map(({ url }) => url);
     noteCluster(urls.join(), () => new Client({ nodes: urls, token, ca }));
     const first = Math.floor(Math.random() * addresses.length);
-    this.#batched = new Lane(addresses, credentials, first, { flights: 2, calls: 128 });
+    const routes = new Routes(credentials);
+    this.#batched = new Lane(addresses, credentials, first, { flights: 2, calls: 128 }, routes);
     // A node takes 256 messages of a connection, and 1,536 that wait.
     const most = { flights: 250, calls: 1 };
-    this.#apart = Array.from({ length: 6 }, () => new Lane(addresses, credentials, first, most));
+    this.#apart = Array.from({ length: 6 }, () => new Lane(addresses, credentials, first, most, routes));
     this.#timeoutMs = timeoutOf(timeoutMs);
   }
 
@@ -337,8 +348,8 @@ export class Client {
   }
 
   /**
-   * Resolves when a process manager has finished handling a command's events. At the deadline it rejects with
-   * `Timeout`, whose message says what is still pending.
+   * Resolves when a process manager has finished handling a command's events, or only sleeps or waits for events. At the
+   * deadline it rejects with `Timeout`, whose message says what is still pending.
    *
    * @example await client.waitFor(fulfilment, await client.send(order, "o1", "Place", data))
    */
@@ -361,6 +372,20 @@ export class Client {
         if (!(error instanceof Timeout) || performance.now() >= deadline) throw error;
       }
     }
+  }
+
+  /**
+   * Returns a handle for the run in which a process manager handles an event. `trigger` is the event, or the result of
+   * the command that produced it. Nothing is sent until you call a method of the handle.
+   *
+   * @example const result = await client.runOf(checkout, await client.send(order, "o1", "Place", data)).result()
+   */
+  runOf<Result = unknown>(manager: string | { readonly name: string }, trigger: Position): RunHandle<Result> {
+    const call = async (given: Call, options: CallOptions, waitMs: number): Promise<Buffer> => {
+      const commandId = given.kind === Kind.command ? this.#newId() : "";
+      return (await this.call({ ...given, commandId }, options, waitMs)).payload;
+    };
+    return new RunHandle(typeof manager === "string" ? manager : manager.name, trigger, call, this.#timeoutMs);
   }
 
   /** Lists the aggregates that the cluster knows. Given an `aggregate`, describes it with its message fields. */
@@ -410,7 +435,9 @@ export class Client {
     waitMs = 0,
     reply?: Schema,
   ): Promise<Answer> {
-    checkCall(call);
+    // A message of a session may hold a command of the largest size, and the node takes more for that.
+    if (call.type !== RUNS) checkCall(call);
+    if (!call.type?.startsWith("$")) traceparent ??= activeTraceparent();
     // The node ignores one that is not valid; what could fail a whole batch is not sent.
     if (traceparent && /^[\t -~]{1,512}$/.test(traceparent)) call = { ...call, traceparent };
     const starts = call.parts?.flatMap(({ type }) => startOf(type) ?? []);

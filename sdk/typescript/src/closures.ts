@@ -53,20 +53,36 @@ export class Closures {
     } finally {
       Reflect.deleteProperty(global, SLOT);
     }
-    session.on("Debugger.scriptParsed", ({ params }) => this.#urls.set(params.scriptId, params.url));
-    this.#post("Debugger.enable", {});
+  }
+
+  /** The outer variables of a function, if the runtime shows them. It is much quicker than `open`. */
+  static scopesOf(value: object): Hidden["scopes"] | undefined {
+    const closures = Closures.#connect(false);
+    try {
+      return closures?.hidden(value).scopes;
+    } finally {
+      closures?.close();
+    }
   }
 
   /** Undefined where the runtime has no inspector that shows closures. */
   static open(): Closures | undefined {
+    return Closures.#connect(true);
+  }
+
+  static #connect(needsUrls: boolean): Closures | undefined {
     let session: Session | undefined;
     try {
       const inspector = createRequire(process.execPath)("node:inspector") as { Session: new () => Session };
       session = new inspector.Session();
       session.connect();
       const closures = new Closures(session);
+      if (needsUrls) {
+        session.on("Debugger.scriptParsed", ({ params }) => closures.#urls.set(params.scriptId, params.url));
+        closures.#post("Debugger.enable", {});
+      }
       const { url, scopes } = closures.hidden(() => closures);
-      if (url !== undefined && Object.values(scopes[0]).includes(closures)) return closures;
+      if ((url !== undefined || !needsUrls) && Object.values(scopes[0]).includes(closures)) return closures;
     } catch {
       // The caller does without.
     }

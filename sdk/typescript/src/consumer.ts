@@ -49,6 +49,8 @@ export interface Member {
   /** The worker's name. */
   worker: string;
   leaseMs: number;
+  /** The option of `work`. */
+  drainMs: number | undefined;
   /** The aggregates that the worker runs. */
   served: ReadonlySet<string>;
   /** Called after each Join. */
@@ -56,7 +58,8 @@ export interface Member {
 }
 
 const POLL_MS = 1000;
-const DRAIN_MS = 5000;
+/** @internal How long a worker that stops finishes its work, by default. */
+export const DRAIN_MS = 5000;
 /** In one Report, which stays below the limit of a payload. */
 const RESULTS_MAX = 128;
 
@@ -169,6 +172,9 @@ export abstract class Consumer {
   /** Called with those fields of each Joined. Returns why the worker cannot use this node, if it cannot. */
   protected objection?(joined: { subscription: boolean }): string | undefined;
 
+  /** Called with each Join and its Joined. If the node has opened no session, returns what to run in its place. */
+  protected sessionless?(join: Buffer, joined: Buffer): ((signal: AbortSignal) => Promise<void>) | undefined;
+
   /** Calls `session.report`; a rejection is reported as failed. */
   protected abstract deliver(delivery: Delivery, session: Session): Promise<void>;
 
@@ -198,10 +204,10 @@ export abstract class Consumer {
     let said = "";
     for (let failures = 0; !signal.aborted;) {
       try {
-        const session = await this.#join(signal);
+        const serve = await this.#join(signal);
         [failures, said] = [0, ""];
         this.member.joined();
-        await this.#serve(session, signal);
+        await serve(signal);
       } catch (error) {
         if (signal.aborted) break;
         if (!(error instanceof TroupeError) || isDenial(error)) throw error;
@@ -221,17 +227,23 @@ export abstract class Consumer {
     await this.call("Report", new Writer().number(1, id).number(3, true), undefined, 1000).catch(() => undefined);
   }
 
-  async #join(signal: AbortSignal): Promise<Session> {
+  /** Resolves with the function that serves until the worker must join again. */
+  async #join(signal: AbortSignal): Promise<(signal: AbortSignal) => Promise<void>> {
     this.#isRejoining = false;
     const join = (await this.describe()).bytes(7, this.member.worker).number(8, this.member.leaseMs);
     join.bytes(11, process.env.TROUPE_RELEASE).number(12, this.#session?.id).number(22, true);
-    const joined = new Reader(await this.call("Join", join, signal)).into({ id: 0, subscription: false });
+    const response = await this.call("Join", join, signal);
+    this.#session = undefined;
+    const other = this.sessionless?.(join.done(), response);
+    if (other) return other;
+    const joined = new Reader(response).into({ id: 0, subscription: false });
     const objection = this.objection?.(joined);
     if (objection) {
       await this.#leave(joined.id);
       throw new BadRequest(objection);
     }
-    return (this.#session = new Session(this, joined.id));
+    const session = (this.#session = new Session(this, joined.id));
+    return () => this.#serve(session, signal);
   }
 
   async #serve(session: Session, signal: AbortSignal): Promise<void> {
@@ -239,7 +251,7 @@ export abstract class Consumer {
     const drain = (): void => {
       const leaving = new Writer().number(1, session.id).number(4, true);
       this.call("Report", leaving, session.signal, 1000).catch(() => undefined);
-      void session.drain(DRAIN_MS).then(() => session.end());
+      void session.drain(this.member.drainMs ?? DRAIN_MS).then(() => session.end());
     };
     if (signal.aborted) return;
     signal.addEventListener("abort", drain);

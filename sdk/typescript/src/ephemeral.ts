@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Client } from "./client.js";
+import { DRAIN_MS } from "./consumer.js";
 import { Unavailable } from "./errors.js";
 import { type Logger, standardError } from "./log.js";
 import { checkOptions, strictly } from "./slips.js";
@@ -125,7 +126,8 @@ export async function startNode(parts: readonly Part[], given: TestNodeOptions =
   };
   try {
     if (parts.length !== 0) {
-      const worker = work(parts, { ...connection, log, patienceMs: PATIENCE_MS, signal: ending.signal });
+      const times = { patienceMs: PATIENCE_MS, drainMs: DRAIN_MS };
+      const worker = work(parts, { ...connection, ...times, log, signal: ending.signal });
       working = worker.catch((error: unknown) => daemon.fail(error));
       await worker.ready;
       consumers = parts.filter((part) => !("rules" in part)).length;

@@ -7,6 +7,7 @@ import { INT32_MAX } from "./options.js";
 import { type EncodedPart, blame, blameNamed } from "./parts.js";
 import { parseRefusal } from "./refusals.js";
 import { show, t } from "./schema.js";
+import { activeTraceparent } from "./tracing.js";
 import { backoffMs, onAbort, pause } from "./wait.js";
 
 /** The part of `fetch` that the client uses. */
@@ -115,6 +116,7 @@ export class Transport {
   async request(request: Request, timeoutMs: number, { signal, traceparent }: CallOptions): Promise<Response> {
     const url = this.#urlOf(request);
     const deadline = performance.now() + timeoutMs;
+    traceparent ??= activeTraceparent();
     const headers = { ...request.headers, ...(traceparent && /^[ -~]{1,512}$/.test(traceparent) && { traceparent }) };
     let isUnsure = false; // An attempt may have taken effect without our knowing.
     for (let failures = 0, attemptMs = FIRST_ATTEMPT_MS; ; failures++) {

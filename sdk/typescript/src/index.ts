@@ -40,19 +40,32 @@ export { part } from "./parts.js";
 export type { CommandPart, PartOptions } from "./parts.js";
 export type { Position } from "./position.js";
 export { processManager } from "./process.js";
-export type { ProcessManager, ProcessOptions, ProcessTools, Recorded, TogetherTool } from "./process.js";
+export type { ProcessManager, ProcessOptions } from "./process.js";
 export { projection } from "./projection.js";
 export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
 export { EntityExists, EntityNotFound, refusal } from "./refusals.js";
 export type { RefusalClass } from "./refusals.js";
+export { Cancelled, RunFailed, StepFailed } from "./run-errors.js";
+export type { RunHandle, RunOperation, RunState, RunStatus } from "./run-handle.js";
 export type { Schedule, ScheduleOptions, Schedules } from "./schedules.js";
 export { Mismatch, t } from "./schema.js";
 export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
 export { shaped } from "./standard-shape.js";
+export { limit } from "./step.js";
+export type { Limit, LimitOptions, StepContext, StepOptions } from "./step.js";
 export type { Handlers } from "./subscriber.js";
 export { subscription } from "./subscription.js";
 export type { Identified, SubscribedEvent, Subscription, SubscriptionOptions } from "./subscription.js";
 export type { Duration } from "./timers.js";
+export type {
+  AwaitedEvent,
+  DurableTools,
+  ProcessTools,
+  Recorded,
+  RunTools,
+  TogetherTool,
+  WaitOptions,
+} from "./tools.js";
 export { unique } from "./unique.js";
 export type { Unique, UniqueOptions } from "./unique.js";
 export { versions } from "./versions.js";

@@ -5,9 +5,9 @@ import { Timeout, Unavailable, Unknown } from "./errors.js";
 import { textOf } from "./log.js";
 import { type Address, INT32_MAX } from "./options.js";
 import { Writer } from "./protobuf.js";
-import { type Route, Routes, type Trail } from "./routes.js";
+import type { Route, Routes, Trail } from "./routes.js";
 import { backoffMs, onAbort } from "./wait.js";
-import { type Answer, type Call, Code, Kind, writeCall } from "./wire.js";
+import { type Answer, type Call, Code, Kind, RUNS, writeCall } from "./wire.js";
 
 /** A message is full from here on; with the largest call added, it is still below 1 MiB. */
 const BATCH_BYTES = 512 << 10;
@@ -52,7 +52,6 @@ class Queue {
 export class Lane {
   readonly #open = new Set<Pending>();
   readonly #queues = new Map<string, Queue>();
-  readonly #routes: Routes | undefined;
   #awaitsOverdue = false;
   #serial = 0;
   #flights = 0;
@@ -69,9 +68,9 @@ export class Lane {
     private readonly credentials: Credentials,
     private node: number,
     private readonly most: { flights: number; calls: number },
-  ) {
-    if (most.calls > 1) this.#routes = new Routes(credentials);
-  }
+    /** The lanes of a client share them. */
+    private readonly routes: Routes,
+  ) {}
 
   /** The next call would wait for others to end. */
   get isFull(): boolean {
@@ -84,7 +83,7 @@ export class Lane {
       signal?.throwIfAborted();
       if (this.#closed) throw new Unavailable("the client is closed");
       const end: Pending["end"] = (answer, error) => {
-        if (this.#open.delete(pending) && trail) this.#routes?.end(trail);
+        if (this.#open.delete(pending) && trail) this.routes.end(trail);
         clearTimeout(timer);
         unlisten?.();
         if (answer) resolve(answer);
@@ -92,7 +91,9 @@ export class Lane {
         else reject(error);
       };
       const deadline = performance.now() + timeoutMs;
-      const trail = this.#routes?.begin(call);
+      // Of the calls that wait, only a worker's polls are few enough to share the one connection to a leader.
+      const isRouted = this.most.calls > 1 || (call.type === RUNS && call.name === "Poll");
+      const trail = isRouted ? this.routes.begin(call) : undefined;
       const pending: Pending = {
         call,
         serial: this.#serial++,
@@ -116,7 +117,7 @@ export class Lane {
   close(): void {
     this.#closed = true;
     this.#connection?.close();
-    this.#routes?.close();
+    this.routes.close();
     for (const { end, away, unsure } of this.#open)
       end(undefined, new (away || unsure ? Unknown : Unavailable)("the client is closed"));
   }
@@ -204,7 +205,7 @@ export class Lane {
   /** Gives up the queue's route, and leaves its waiting calls to the node in use. */
   #unroute(queue: Queue): void {
     if (!queue.route) return;
-    this.#routes?.drop(queue.route);
+    this.routes.drop(queue.route);
     this.#requeue(queue.calls.splice(queue.first));
   }
 
@@ -293,7 +294,7 @@ export class Lane {
     } else if (isFinal) pending.end(answer);
     // A caller at the local socket needs no token there.
     if (isFinal && answer.route.length > 0 && pending.trail && "host" in address.socket && !this.#closed)
-      this.#routes?.learn(pending.trail, answer.route);
+      this.routes.learn(pending.trail, answer.route);
     pending.last = answer;
     pending.unsure ||= answer.code === Code.unknown || answer.code === Code.timeout;
     return isFinal;

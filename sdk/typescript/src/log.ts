@@ -68,6 +68,14 @@ export function textOf(error: unknown): string {
   }
 }
 
+/** The words of an error and of its causes, as in "fetch failed: connect ECONNREFUSED 127.0.0.1:80". */
+export function causesOf(error: unknown): string {
+  let text = textOf(error);
+  for (let depth = 0; depth < 5 && (error = (error as { cause?: unknown } | undefined)?.cause); depth++)
+    if (!text.includes(textOf(error))) text += `: ${textOf(error)}`;
+  return text;
+}
+
 /** Where it was thrown: lines to append to an entry. */
 export function traceOf(error: unknown): string {
   return (error instanceof Error && error.stack?.match(/\n +at .*/g)?.join("")) || "";

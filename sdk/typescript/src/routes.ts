@@ -4,7 +4,7 @@ import type { Credentials } from "./credentials.js";
 import { hash64 } from "./hash.js";
 import { type Address, bare } from "./options.js";
 import { Reader } from "./protobuf.js";
-import { type Call, Kind } from "./wire.js";
+import { type Call, Kind, RUNS } from "./wire.js";
 
 /** A program that makes only a few calls opens no further connections. */
 const FORWARDED_MIN = 32;
@@ -56,7 +56,8 @@ export class Route {
 
 /** The unanswered calls of one entity. They all take the same way, so that they stay in order. */
 export interface Trail {
-  readonly entity: string;
+  /** The entity, or the number of the shard that a call to "$runs" names. */
+  readonly entity: string | number;
   route: Route | undefined;
   calls: number;
 }
@@ -66,7 +67,7 @@ export class Routes {
   /** By their Route message. */
   readonly #all = new Map<string, Route>();
   readonly #ofShard = new Map<number, Route>();
-  readonly #trails = new Map<string, Trail>();
+  readonly #trails = new Map<Trail["entity"], Trail>();
   #shards = BigInt(1);
   #forwarded = 0;
 
@@ -76,14 +77,18 @@ export class Routes {
   begin({ kind, type, id, stale }: Call): Trail | undefined {
     const reads = kind === Kind.query || kind === Kind.state;
     if (this.#isOff || !type || !id || !(kind === Kind.command || (reads && !stale))) return undefined;
+    // These calls need no order. A session always has one in flight, so a shared trail would never take a new route.
+    if (type === RUNS) return this.#trailOf(Number(id));
     const entity = `${type}|${id}`;
     let trail = this.#trails.get(entity);
-    if (!trail) {
-      const route = this.#ofShard.size > 0 ? this.#ofShard.get(this.#shardOf(entity)) : undefined;
-      this.#trails.set(entity, (trail = { entity, route: route?.usable && route, calls: 0 }));
-    }
-    trail.calls++;
+    if (trail) trail.calls++;
+    else this.#trails.set(entity, (trail = this.#trailOf(entity)));
     return trail;
+  }
+
+  #trailOf(entity: Trail["entity"]): Trail {
+    const route = this.#ofShard.size > 0 ? this.#ofShard.get(this.#shardOf(entity)) : undefined;
+    return { entity, route: route?.usable && route, calls: 1 };
   }
 
   end(trail: Trail): void {
@@ -107,8 +112,8 @@ export class Routes {
     for (const route of this.#all.values()) route.close();
   }
 
-  #shardOf(entity: string): number {
-    return Number(hash64(entity) % this.#shards);
+  #shardOf(entity: Trail["entity"]): number {
+    return typeof entity === "number" ? entity : Number(hash64(entity) % this.#shards);
   }
 
   #add(message: Buffer): Route | undefined {
@@ -117,7 +122,7 @@ export class Routes {
     }
     let [url, shards] = ["", 0];
     try {
-      for (const from = new Reader(message); from.next(); ) {
+      for (const from = new Reader(message); from.next();) {
         if (from.field === 1) url = from.text();
         else if (from.field === 2) shards = from.number;
       }

@@ -39,6 +39,12 @@ export abstract class Subscriber<Tools> {
     return this.#sources.has(type);
   }
 
+  /** @internal */
+  handlerOf({ type, name }: Envelope): object | undefined {
+    const handlers = this.#sources.get(type)?.handlers;
+    return handlers && Object.hasOwn(handlers, name) ? handlers[name] : undefined;
+  }
+
   /** @internal A digest of its functions. */
   get code(): string {
     return digest(...[...this.#sources.values()].map(({ handlers }) => handlers));

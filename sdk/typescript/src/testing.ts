@@ -26,7 +26,9 @@ import type { View } from "./view.js";
 
 export { type TestNode, type TestNodeOptions, startNode } from "./ephemeral.js";
 export type { Requested } from "./testing-effects.js";
-export { type Expected, reacts, requests, sends, sendsTogether } from "./testing-process.js";
+export { arrives, attempts, reacts, requests, sends, sendsTogether, takes } from "./testing-process.js";
+export type { Expected, ReactsOptions } from "./testing-process.js";
+export type { Arrival } from "./testing-run.js";
 export { deliver } from "./testing-subscription.js";
 export { type ScenarioPart, TogetherOutcome, together } from "./testing-together.js";
 

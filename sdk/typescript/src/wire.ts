@@ -6,6 +6,9 @@ import { parseRefusal } from "./refusals.js";
 
 export const EMPTY = Buffer.alloc(0);
 
+/** The type of the calls of proto/runs.proto, whose id is the number of a shard. */
+export const RUNS = "$runs";
+
 export const Kind = {
   command: 0,
   query: 1,

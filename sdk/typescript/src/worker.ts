@@ -8,9 +8,9 @@ import { Unavailable } from "./errors.js";
 import { helloOf, patienceOf } from "./hello.js";
 import { onSignals, register } from "./lifecycle.js";
 import { type Logger, Repeats, standardError } from "./log.js";
-import { INT32_MAX, addressOf, addressesOf, bare } from "./options.js";
+import { INT32_MAX, addressOf, addressesOf, bare, whole } from "./options.js";
 import { ProcessManager } from "./process.js";
-import { ProcessConsumer } from "./process-consumer.js";
+import { RunConsumer } from "./run-consumer.js";
 import { show } from "./schema.js";
 import { Sessions } from "./sessions.js";
 import { checkOptions, collecting } from "./slips.js";
@@ -35,6 +35,11 @@ export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca
    * evicted. Default: 256.
    */
   memoryMb?: number | undefined;
+  /**
+   * How many milliseconds a worker that stops has to finish its events. It then aborts the signals of its steps, and
+   * other workers take over. Default: 5,000, and 30,000 while a step is running.
+   */
+  drainMs?: number | undefined;
   /** Stops the worker when aborted. Without a signal, SIGINT and SIGTERM stop the worker and then the process. */
   signal?: AbortSignal | undefined;
   /** The worker's logger. Default: a logger that writes to standard error. */
@@ -62,7 +67,7 @@ interface Life {
   welcomed: () => void;
 }
 
-const OPTIONS = ["nodes", "token", "ca", "name", "patienceMs", "memoryMb", "signal", "log"];
+const OPTIONS = ["nodes", "token", "ca", "name", "patienceMs", "memoryMb", "drainMs", "signal", "log"];
 
 const rehearsalUrl = (): string => bare(process.env.TROUPE_REHEARSAL ?? "");
 
@@ -168,7 +173,9 @@ async function run(
   };
   const worker = options.name ?? `${parts[0].name}@${hostname()}:${process.pid}`;
   const aggregates = parts.filter((part): part is Aggregate => "rules" in part);
-  const common = { log, worker, leaseMs: patienceOf(options.patienceMs), served: new Set(aggregates.map(nameOf)) };
+  const drainMs = options.drainMs === undefined ? undefined : whole("drainMs", options.drainMs, 0, INT32_MAX);
+  const served = new Set(aggregates.map(nameOf));
+  const common = { log, worker, leaseMs: patienceOf(options.patienceMs), drainMs, served };
   const unjoined = new Set(rehearsalUrl() ? [] : parts.filter(startsNow));
   let admit!: () => void;
   const admitted = new Promise<void>((resolve) => (admit = resolve));
@@ -189,7 +196,7 @@ async function run(
         ? part.run(client, member, ending.signal)
         : part instanceof Subscription
           ? new SubscriptionConsumer(part, client, member).run(ending.signal)
-          : new ProcessConsumer(part, client, member).run(ending.signal);
+          : new RunConsumer(part, client, member).run(ending.signal);
     await Promise.all([running, client.discover(ending.signal)]).finally(() => client.close());
   };
   const unlisten = options.signal ? onAbort(options.signal, end) : onSignals(end);

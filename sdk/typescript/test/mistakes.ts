@@ -160,5 +160,19 @@ export async function transactions(client: Client, page: web.Client, use: (value
       // @ts-expect-error: the reply of another part in a process manager
       use(shipped.size);
     },
+    async Placed(_, { id, step, waitFor }) {
+      use(await step("a", ({ attempt }, n) => attempt + n, { args: [1] }));
+      // @ts-expect-error: a step without options gets only the key
+      await step("b", ({ key }) => key);
+      // @ts-expect-error: an argument of another type
+      await step("c", (_, n: number) => n, { args: ["1"] });
+      // @ts-expect-error: a missing argument
+      await step("d", (_, n: number) => n, { tries: 1 });
+      use((await waitFor(order, id, ["Paid"])).data.amount);
+      // @ts-expect-error: a wait with a timeout may get no event
+      use((await waitFor(order, id, ["Paid"], { timeoutMs: 1 })).data.amount);
+      // @ts-expect-error: the event of a wait
+      await waitFor(order, id, ["Payed"]);
+    },
   });
 }
