@@ -22,8 +22,8 @@ static bool causes_is_lacking(const struct ac_consumer *consumer, struct pr_shar
 
 static void causes_give_up(const struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
-	char label[AC_CONSUMER_LABEL];
-	ac_queued_event_label(pending, label);
+	char label[AC_EVENT_LABEL];
+	ac_event_label(&pending->event, label);
 	rt_log(RT_LOG_WARN, "consumer",
 		"projection %s gets %s, although the event at %u:%llu that it depends on is "
 		"missing",

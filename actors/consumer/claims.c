@@ -183,17 +183,6 @@ static bool claims_clash(
 	return (elsewhere && !moved) || disjoint || (projection && !claims_follow_the_same(a, b));
 }
 
-const Troupe__Consumer__Release *ac_claims_newest(const Troupe__Consumer__Registration *entry)
-{
-	const Troupe__Consumer__Release *newest = NULL;
-	for (size_t i = 0; i < entry->n_releases; i++) {
-		if (newest == NULL || entry->releases[i]->version >= newest->version) {
-			newest = entry->releases[i];
-		}
-	}
-	return newest;
-}
-
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer)
 {
 	const Troupe__Consumer__Registration *entry = consumer->entry;
@@ -202,14 +191,14 @@ const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *con
 			return entry->releases[i];
 		}
 	}
-	return ac_claims_newest(entry);
+	return ac_newest_release(entry);
 }
 
 /* The recorded release that keeps `claim` out, or NULL. */
 static const Troupe__Consumer__Release *claims_holder(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumer__Release *claim)
 {
-	const Troupe__Consumer__Release *holder = ac_claims_newest(entry);
+	const Troupe__Consumer__Release *holder = ac_newest_release(entry);
 	if (holder == NULL || claim->version > holder->version) {
 		return NULL;
 	}
@@ -236,7 +225,7 @@ static bool claims_is_running(const struct ac_consumer *consumer, uint32_t relea
 static void claims_trim(struct ac_consumer *consumer)
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
-	const Troupe__Consumer__Release *newest = ac_claims_newest(entry);
+	const Troupe__Consumer__Release *newest = ac_newest_release(entry);
 	for (size_t i = 0; i < entry->n_releases; i++) {
 		if (entry->releases[i] != newest &&
 			!claims_is_running(consumer, entry->releases[i]->number)) {
@@ -375,7 +364,7 @@ static void claims_reject(const struct ac_consumer *consumer,
 		"version to %u",
 		consumer->entry->name,
 		consumer->entry->projection ? "projection" : "process manager", has, wants,
-		ac_claims_newest(consumer->entry)->version + 1);
+		ac_newest_release(consumer->entry)->version + 1);
 }
 
 /* Returns false, with the call failed, if the registry or the token's share of it is full. */

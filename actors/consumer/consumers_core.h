@@ -33,6 +33,7 @@
 #include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/releases.h"
+#include "actors/process/readers.h"
 #include "actors/process/request.h"
 #include "actors/process/steps.h"
 #include "proto/consumers.pb-c.h"
@@ -51,7 +52,6 @@
 #define AC_CONSUMER_STALL_MS       5000u /* a delivery that takes longer is stalled */
 /* Bytes of events in one Work message, which one record may exceed. */
 #define AC_CONSUMER_WORK_BYTES     (512u * 1024u)
-#define AC_CONSUMER_LABEL          320u
 #define AC_CONSUMER_EVENTS_MAX     2000u /* events in a projection's delivery, and one record more */
 /* The `database` under which these consumers are registered. */
 #define AC_SUBSCRIPTION_DATABASE   "subscription"
@@ -167,12 +167,8 @@ struct ac_consumer_session {
 	struct ac_selection selection;
 	uint32_t release; /* number of the worker's release */
 
-	/* Used by event_readers.c. */
-	/* One for each of join->reads; a reader without a type checks nothing. */
-	struct ac_event_reader *readers;
-	uint64_t reads_hash;
-	char *warning;          /* a warning to send with the next Work */
-	bool warned, held_back; /* whether each kind of warning has been given */
+	struct ac_readers readers;
+	char *warning; /* a warning to send with the next Work */
 
 	bool leaving; /* the worker finishes what it has, and gets nothing new */
 
@@ -446,8 +442,6 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call);
 /* Records the release of an admitted Join, and returns its number. */
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join);
-/* Returns the release with the highest version that joined last, or NULL if there is none. */
-const Troupe__Consumer__Release *ac_claims_newest(const Troupe__Consumer__Registration *entry);
 /* Returns the release that the workers run, or else the one that would be preferred. */
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer);
 /* Returns true if the consumer has the key's name, kind and database, in any generation. */
@@ -500,24 +494,11 @@ bool ac_stream_page_end(
 	const struct pr_page *page, uint32_t shard_count, uint64_t *offsets, uint32_t *marks);
 /* Makes the stream skip the shard's events up to `offset` from now on. */
 void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark);
-/* Describes an event for messages, such as "order/17 event 3 (Placed)". Returns `out`. */
-char *ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL]);
 
 /* ---- event_readers.c ---- */
-/* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
-void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__Release *release);
-/* Returns false, with the call failed, if a declaration cannot be parsed. */
-bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
-void ac_readers_init(struct ac_consumer_session *session);
-void ac_readers_done(struct ac_consumer_session *session);
 /* Returns true if the node knows the release that wrote each queued event. Otherwise reads the
  * catalog, and wakes the consumer afterwards. */
 bool ac_readers_are_ready(struct ac_consumer *consumer);
-/* Returns false if the session must not get the event; pending->error then says why. */
-bool ac_readers_admit(struct ac_consumer_session *session, struct ac_queued_event *pending);
-/* Returns the name of a type whose events the session's release may misread after a rollback, or
- * NULL. */
-const char *ac_readers_outdated_type(struct ac_consumer_session *session);
 
 /* ---- start_position.c ---- */
 /* Starts a search for the feed position just before the first events of `time_ms`. If that is 0,

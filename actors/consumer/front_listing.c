@@ -214,8 +214,8 @@ static void front_add_error(const struct ac_consumer *consumer, const struct tot
 		out->stopped_at = front_alloc(arena, PLACE_TEXT);
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", run->shard,
 			(unsigned long long)run->offset);
-		out->stopped_event = front_alloc(arena, AC_CONSUMER_LABEL);
-		(void)snprintf(out->stopped_event, AC_CONSUMER_LABEL, "%s/%s event %llu (%s)",
+		out->stopped_event = front_alloc(arena, AC_EVENT_LABEL);
+		(void)snprintf(out->stopped_event, AC_EVENT_LABEL, "%s/%s event %llu (%s)",
 			run->type, run->id, (unsigned long long)run->seq, run->event);
 		out->differs = run->differs;
 		out->error = run->reason;

@@ -170,7 +170,7 @@ static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consume
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", pending->event.shard,
 			(unsigned long long)pending->event.offset);
 		out->stopped_event =
-			ac_queued_event_label(pending, listing_alloc(arena, AC_CONSUMER_LABEL));
+			ac_event_label(&pending->event, listing_alloc(arena, AC_EVENT_LABEL));
 		out->differs = !consumer->entry->projection && pending->process.differs;
 		out->error = pending->error != NULL ? pending->error : out->error;
 	}

@@ -419,9 +419,10 @@ bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer_session *session = operator_choose(waiter);
 	/* Parked events are in the database, where the node cannot check them one by one. */
-	const char *type = session != NULL && strcmp(ask->verb, "redrive") == 0
-				   ? ac_readers_outdated_type(session)
-				   : NULL;
+	const char *type =
+		session != NULL && strcmp(ask->verb, "redrive") == 0
+			? ac_readers_outdated_type(&session->readers, session->consumer->entry)
+			: NULL;
 	if (type != NULL) {
 		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
 			"worker %s may misread parked events, since a newer release of %s has "

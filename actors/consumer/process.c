@@ -168,10 +168,10 @@ static bool process_is_skipped(
 	if (!ac_progress_skips(progress, pending->event.shard, pending->event.offset)) {
 		return false;
 	}
-	char label[AC_CONSUMER_LABEL];
+	char label[AC_EVENT_LABEL];
 	rt_log(RT_LOG_WARN, "consumer", "%s skips %u:%llu, %s", consumer->entry->name,
 		pending->event.shard, (unsigned long long)pending->event.offset,
-		ac_queued_event_label(pending, label));
+		ac_event_label(&pending->event, label));
 	return true;
 }
 
@@ -211,8 +211,8 @@ static void process_fail(struct ac_consumer *consumer, struct ac_queued_event *p
 		return;
 	}
 	if (pending->failures++ == 0 && ++consumer->failing <= LOGGED_MAX && logs) {
-		char label[AC_CONSUMER_LABEL];
-		ac_queued_event_label(pending, label);
+		char label[AC_EVENT_LABEL];
+		ac_event_label(&pending->event, label);
 		rt_log(RT_LOG_ERROR, "consumer",
 			"%s stops at %u:%llu, %s: %s; troupe process skip %s %u:%llu leaves that "
 			"event out",
@@ -336,7 +336,8 @@ static bool process_send_all(
 		if (pending == NULL) {
 			return true;
 		}
-		if (ac_readers_admit(session, pending)) {
+		if (ac_readers_admit(&session->readers, session->consumer->entry, &pending->event,
+			    &pending->error)) {
 			process_send(session, pending, work);
 		} else {
 			process_fail(session->consumer, pending, false);

@@ -208,7 +208,9 @@ static bool projection_admits(struct ac_consumer_session *session, struct ac_que
 	for (struct ac_queued_event *pending = first;
 		pending != NULL && pending->event.offset == first->event.offset;
 		pending = TAILQ_NEXT(pending, in_shard)) {
-		if (!pending->projection.park && !ac_readers_admit(session, pending)) {
+		if (!pending->projection.park &&
+			!ac_readers_admit(&session->readers, session->consumer->entry,
+				&pending->event, &pending->error)) {
 			projection_count_failure(session->consumer, pending);
 			return false;
 		}
@@ -408,8 +410,8 @@ static void projection_deliver(struct ac_consumer_session *session, struct pr_bu
 
 void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
-	char label[AC_CONSUMER_LABEL];
-	ac_queued_event_label(pending, label);
+	char label[AC_EVENT_LABEL];
+	ac_event_label(&pending->event, label);
 	rt_log(RT_LOG_WARN, "consumer", "%s %s %s %u:%llu, %s: %s", ac_consumer_kind_name(consumer),
 		consumer->entry->name, consumer->entry->subscription != NULL ? "skips" : "parks",
 		pending->event.shard, (unsigned long long)pending->event.offset, label,
@@ -428,8 +430,8 @@ static void projection_event_failed(
 	if (pending->failures >= ATTEMPTS && session->join->parks) {
 		ac_consumer_projection_park(consumer, pending);
 	} else if (pending->failures == ATTEMPTS) {
-		char label[AC_CONSUMER_LABEL];
-		ac_queued_event_label(pending, label);
+		char label[AC_EVENT_LABEL];
+		ac_event_label(&pending->event, label);
 		rt_log(RT_LOG_ERROR, "consumer",
 			"%s %s stops at %u:%llu, %s: %s; troupe %s skip %s %s that event",
 			ac_consumer_kind_name(consumer), consumer->entry->name,

@@ -69,7 +69,7 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	consumer->owner_count = 0;
 	ac_consumer_wake(consumer);
 	ac_selection_done(&session->selection);
-	ac_readers_done(session);
+	ac_readers_done(&session->readers);
 	troupe__consumers__join__free_unpacked(session->join, NULL);
 	rt_bytes_free(session->by);
 	rt_bytes_free(session->work);
@@ -108,26 +108,11 @@ struct ac_consumer_session *ac_consumer_session_find(struct ac_consumer_waiter *
 
 /* ---- Join ---- */
 
-static int join_compare_types(const void *a, const void *b)
-{
-	return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
 /* Sorts the types and drops repeats. Returns false, with the call failed, if they are no good. */
 static bool join_check_types(Troupe__Consumers__Join *join, struct ac_call *call)
 {
-	size_t kept = 0;
-	if (join->n_types > 0) {
-		qsort(join->types, join->n_types, sizeof(char *), join_compare_types);
-	}
-	for (size_t i = 0; i < join->n_types; i++) {
-		if (kept > 0 && strcmp(join->types[i], join->types[kept - 1]) == 0) {
-			free(join->types[i]);
-		} else {
-			join->types[kept++] = join->types[i];
-		}
-	}
-	join->n_types = kept;
+	ac_join_sort_types(join);
+	const size_t kept = join->n_types;
 	if (kept > AC_CONSUMER_TYPES_MAX) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field types: a consumer may follow at most %u types, but lists %zu",
@@ -211,7 +196,8 @@ static struct ac_consumer_session *session_new(
 	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
 	session->by = rt_bytes_dup(in->by);
 	ac_selection_init(&session->selection, join, session_permissions(consumer, in));
-	ac_readers_init(session);
+	ac_readers_init(&session->readers, consumer->host->options.registry, session->join,
+		session->by, &session->warning);
 	TAILQ_INIT(&session->retries);
 	TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
 	consumer->session_count++;

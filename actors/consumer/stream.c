@@ -90,15 +90,6 @@ static bool stream_may_read(const struct ac_stream *stream, const struct pr_even
 
 /* ---- queues ---- */
 
-char *ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL])
-{
-	const struct pr_event *event = &pending->event;
-	(void)snprintf(out, AC_CONSUMER_LABEL, "%.*s/%.*s event %llu (%.*s)",
-		RT_BYTES_ARG(event->type), RT_BYTES_ARG(event->id), (unsigned long long)event->seq,
-		RT_BYTES_ARG(event->manifest));
-	return out;
-}
-
 void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	TAILQ_REMOVE(&consumer->shards[pending->event.shard].queue, pending, in_shard);

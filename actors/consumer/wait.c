@@ -85,9 +85,9 @@ static bool wait_fail_consumer(struct ac_consumer_waiter *waiter, struct ac_cons
 	struct pr_shard_offset place = waiter->places->at[0];
 	const struct ac_queued_event *pending = wait_pending_at(waiter, consumer, place);
 	const char *error = pending != NULL ? pending->error : NULL;
-	char label[AC_CONSUMER_LABEL] = "which it has not read yet";
+	char label[AC_EVENT_LABEL] = "which it has not read yet";
 	if (pending != NULL) {
-		ac_queued_event_label(pending, label);
+		ac_event_label(&pending->event, label);
 	}
 	ac_consumer_update_state(consumer);
 	if (rt_bytes_is(waiter->call->in.position, AC_CONSUMERS_NO_DETAILS)) {

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "actors/contract/call.h"
 #include "runtime/base/assert.h"
 
 #define OFFSET_DIGITS 12u
@@ -72,6 +73,12 @@ static bool rows_take_number(struct rt_bytes *rest, char separator, uint32_t dig
 	}
 	*rest = rt_bytes_of(rest->data + digits + 1, rest->size - digits - 1);
 	return true;
+}
+
+bool ac_run_process_is_good(struct rt_bytes name)
+{
+	return ac_id_is_good(name) && name.size <= AC_PROCESS_NAME_MAX && name.data[0] != '$' &&
+	       memchr(name.data, '/', name.size) == NULL;
 }
 
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out)

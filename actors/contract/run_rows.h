@@ -71,6 +71,8 @@ struct rt_bytes ac_run_pid(const char *prefix, struct rt_bytes entity, char at[P
 struct rt_bytes ac_run_name_print(const struct ac_run_name *name, char at[PS_TIMER_NAME_MAX]);
 struct rt_bytes ac_run_queue_print(
 	struct rt_bytes process, enum ac_run_queue queue, char at[PS_QUEUE_MAX]);
+/* Returns true if the name of a process manager or a limit may be a part of a row's name. */
+bool ac_run_process_is_good(struct rt_bytes name);
 /* Returns false if the name is malformed. */
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
 /* Returns AC_RUN_QUEUE_NONE for the queues of other rows than heads and backlogs. */

@@ -14,7 +14,7 @@ struct ac_request {
 	struct ac_request **slot; /* NULL if the request was cancelled */
 	ac_request_done *done;
 	void *owner;
-	uint8_t bytes[]; /* the call's type, id, name, payload, `by` and position */
+	uint8_t bytes[]; /* all that the call points to */
 };
 
 static void request_back(struct rt_thread *thread, struct rt_post *post)
@@ -42,7 +42,8 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 	RT_ASSERT(*slot == NULL);
 	struct ac_request *request =
 		RT_MUST(malloc(sizeof(*request) + in->type.size + in->id.size + in->name.size +
-			       in->payload.size + in->by.size + in->position.size));
+			       in->payload.size + in->by.size + in->position.size +
+			       in->command_id.size + in->depends_on.size + in->metadata.size));
 	*request = (struct ac_request){.call = {.in = *in, .done = request_answered},
 		.thread = port->thread,
 		.slot = slot,
@@ -52,8 +53,8 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 		request->call.deadline_ms = rt_thread_now_ms(port->thread) + port->timeout_ms;
 	}
 	struct pr_call *copy = &request->call.in;
-	struct rt_bytes *const fields[] = {
-		&copy->type, &copy->id, &copy->name, &copy->payload, &copy->by, &copy->position};
+	struct rt_bytes *const fields[] = {&copy->type, &copy->id, &copy->name, &copy->payload,
+		&copy->by, &copy->position, &copy->command_id, &copy->depends_on, &copy->metadata};
 	uint8_t *at = request->bytes;
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
 		rt_bytes_put(at, *fields[i]);

@@ -2,8 +2,8 @@
  * request.h - the calls that process managers, consumers and sweeps make to their own node.
  *
  * Threads: the port's thread. A response arrives on any thread, and is posted to the port's thread.
- * Memory:  a request copies the call's type, id, name, payload, `by` and position. It is freed after
- *          `done`, or when the response to a cancelled request arrives.
+ * Memory:  a request copies all that the call points to. It is freed after `done`, or when the
+ *          response to a cancelled request arrives.
  */
 #ifndef ACTORS_PROCESS_REQUEST_H
 #define ACTORS_PROCESS_REQUEST_H

@@ -1,5 +1,6 @@
 /* timers.c - the loop that fires a shard's due timers and reads ahead. Also writes timer records,
  * dispatches calls, and handles changes of leadership. */
+#include "actors/contract/run_rows.h"
 #include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
 #include "persistence/together.h"
@@ -174,7 +175,8 @@ void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_rec
 	for (uint32_t i = 0;
 		timers != NULL && timers->leading && ps_timers_next(&rest, &row.packed, &row.timer);
 		i++) {
-		if (rt_bytes_is(row.timer.pid, PS_TOGETHER_PID)) {
+		if (rt_bytes_is(row.timer.pid, PS_TOGETHER_PID) ||
+			ac_runs_own_row(row.timer.pid.size > 0 ? row.timer.pid : record->pid)) {
 			continue;
 		}
 		row.ticket = ps_ticket(offset, i);

@@ -265,6 +265,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.cache_bytes = (uint32_t)cache_bytes,
 			.tails = node->tails,
 			.processes = node->processes[i],
+			.runs = node->runs[i],
 			.consumers = i == node->shard_count % node->thread_count ? node->consumers
 										 : NULL,
 			.node = node->self.node,
@@ -326,6 +327,7 @@ static void open_processes(struct sh_node *node)
 		.checked = sh_node_take_checked,
 		.arg = node});
 	node->processes = RT_MUST(calloc(node->thread_count, sizeof(struct ac_processes *)));
+	node->runs = RT_MUST(calloc(node->thread_count, sizeof(struct ac_runs *)));
 	for (uint32_t i = 0; i < node->thread_count; i++) {
 		const struct ac_processes_options options = {.registry = node->registry,
 			.thread = rt_system_thread(node->system, i),
@@ -333,6 +335,12 @@ static void open_processes(struct sh_node *node)
 			.submit = node_submit,
 			.arg = node};
 		node->processes[i] = ac_processes_open(&options);
+		node->runs[i] = ac_runs_new(&(struct ac_runs_options){.registry = node->registry,
+			.thread = options.thread,
+			.shard_count = node->shard_count,
+			.seed = sh_node_random(),
+			.submit = node_submit,
+			.arg = node});
 	}
 }
 
@@ -518,8 +526,10 @@ void sh_node_close(struct sh_node *node)
 	rt_system_free(node->system);
 	for (uint32_t i = 0; node->processes != NULL && i < node->thread_count; i++) {
 		ac_processes_free(node->processes[i]);
+		ac_runs_free(node->runs[i]);
 	}
 	free(node->processes);
+	free(node->runs);
 	ac_consumers_free(node->consumers);
 	ac_positional_free(node->positional);
 	ac_sessions_free(node->sessions);

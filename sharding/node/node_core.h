@@ -111,6 +111,7 @@ struct sh_node {
 	uint32_t shard_count, thread_count;
 	struct sh_region **regions;      /* one for each shard thread */
 	struct ac_processes **processes; /* one for each shard thread */
+	struct ac_runs **runs;           /* likewise */
 	struct ac_positional *positional;
 	struct ac_consumers *consumers;
 	struct sh_feed *feed;

@@ -247,6 +247,8 @@ static void listing_continue(struct listing *listing)
 				.type = listing->call->in.type,
 				.id = rt_bytes_str(part->id),
 				.name = listing->call->in.name,
+				.by = listing->call->in.by,
+				.position = listing->call->in.position,
 				.payload = listing->payload,
 				.trace.maker = PR_TRACE_NODE},
 			.deadline_ms = now_ms + PATIENCE_MS,

@@ -31,7 +31,7 @@ static bool check_names_shard(const struct ac_call *call)
 {
 	return sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
 	       ac_timers_is_call(&call->in) || ac_sweeps_is_call(&call->in) ||
-	       ac_locks_is_call(&call->in);
+	       ac_locks_is_call(&call->in) || ac_runs_is_call(&call->in);
 }
 
 void sh_region_address(struct ac_call *call, uint32_t shard_count)
@@ -167,7 +167,8 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 		ac_call_no_type(call, true);
 	} else if (!ac_id_is_good(call->in.id)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_ID_NEEDS, PR_ID_MAX);
-	} else if (call->in.payload.size > PR_PAYLOAD_MAX) {
+	} else if (call->in.payload.size >
+		   (ac_runs_is_call(&call->in) ? AC_RUNS_PAYLOAD_MAX : PR_PAYLOAD_MAX)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"the payload has %zu bytes, a call takes %u at most", call->in.payload.size,
 			PR_PAYLOAD_MAX);

@@ -175,9 +175,10 @@ static void calls_together(struct sh_group *group, struct ac_call *call)
 	}
 }
 
+/* A session of runs has other shards too, so its calls do not wait for this one. */
 static bool calls_pass_transfer(const struct sh_group *group, const struct ac_call *call)
 {
-	return group->transfer.to == 0 ||
+	return group->transfer.to == 0 || (ac_runs_is_call(&call->in) && sh_calls_is_read(call)) ||
 	       ((ac_part_is_call(&call->in) || ac_locks_is_call(&call->in)) &&
 		       sh_transfer_awaits_callers(group));
 }
@@ -190,6 +191,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		calls_find(group, call);
 	} else if (ac_timers_is_call(&call->in)) {
 		calls_timers(group, call);
+	} else if (ac_runs_is_call(&call->in) && group->region->options.runs != NULL) {
+		ac_runs_call(group->region->options.runs, &group->shard, call);
 	} else if (ac_sweeps_is_call(&call->in)) {
 		calls_sweeps(group, call);
 	} else if (ac_together_is_call(&call->in)) {
@@ -252,7 +255,7 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&
 		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in) &&
 		   !ac_sweeps_is_call(&call->in) && !ac_locks_is_call(&call->in) &&
-		   sh_serve_is_consistent(group)) {
+		   !ac_runs_is_call(&call->in) && sh_serve_is_consistent(group)) {
 		ac_shard_read(&group->shard, call);
 	} else if (group->serve.state == SH_SERVING && calls_pass_transfer(group, call)) {
 		calls_serve(group, call);

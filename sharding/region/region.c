@@ -250,6 +250,9 @@ void sh_region_end_polls(struct sh_region *region)
 	if (region->options.consumers != NULL) {
 		ac_consumers_leave(region->options.consumers);
 	}
+	if (region->options.runs != NULL) {
+		ac_runs_stop(region->options.runs);
+	}
 	sh_forwards_end_polls(region);
 }
 
@@ -261,6 +264,9 @@ void sh_region_drop(struct sh_region *region, const char *why)
 	for (uint32_t i = 0; i < region->count; i++) {
 		sh_replica_fail(region->groups[i].replica);
 		sh_serve_drop(&region->groups[i], why);
+	}
+	if (region->options.runs != NULL) {
+		ac_runs_stop(region->options.runs);
 	}
 	sh_calls_end(region, why);
 	if (region->starting > 0) {

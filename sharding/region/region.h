@@ -26,6 +26,7 @@
 #include "actors/consumer/consumers.h"
 #include "actors/entity/shard.h"
 #include "actors/process/processes.h"
+#include "actors/runs/runs.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/cluster/coordinator.h"
 #include "sharding/region/pace.h"
@@ -54,6 +55,7 @@ struct sh_region_options {
 	struct sh_pace *pace;
 	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
 	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
+	struct ac_runs *runs;           /* the engine of this thread; may be NULL */
 	/* The consumer service if this thread owns the meta group; otherwise NULL. */
 	struct ac_consumers *consumers;
 

@@ -242,6 +242,7 @@ void sh_secret_tick(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;
+extern const struct ac_runs_port sh_runs_port;
 bool sh_time_has_peers(struct ps_store *store); /* decides by the stored cluster table; blocks */
 void sh_time_start(struct sh_region *region);
 void sh_time_link(struct sh_region *region, uint64_t node); /* the node became reachable */

@@ -25,6 +25,7 @@ static void time_submit(const struct ac_shard *shard, struct ac_call *call)
 }
 
 const struct ac_timers_port sh_time_port = {.is_open = time_is_open, .submit = time_submit};
+const struct ac_runs_port sh_runs_port = {.is_open = time_is_open, .shard_of = sh_shard_of_hash};
 
 /* Sends this node's wall clock. Every shard thread of the receiver gets the frame, so only thread 0
  * sends it. */

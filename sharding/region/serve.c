@@ -126,6 +126,13 @@ static struct ac_processes *serve_processes(const struct sh_group *group)
 	return sh_region_is_meta(region, group->shard.index) ? NULL : region->options.processes;
 }
 
+/* Returns the engine that drives the shard's runs, or NULL. */
+static struct ac_runs *serve_runs(const struct sh_group *group)
+{
+	const struct sh_region *region = group->region;
+	return sh_region_is_meta(region, group->shard.index) ? NULL : region->options.runs;
+}
+
 /* NULL: it is not the meta group, or the node feeds no consumers. */
 static struct ac_consumers *serve_consumers(const struct sh_group *group)
 {
@@ -138,6 +145,7 @@ static void serve_stage(struct sh_group *group)
 	struct sh_region *region = group->region;
 	struct sh_serve *serve = &group->serve;
 	struct ac_processes *processes = serve->state == SH_SERVING ? serve_processes(group) : NULL;
+	struct ac_runs *runs = serve->state == SH_SERVING ? serve_runs(group) : NULL;
 	while (!serve->catching && serve->staged < serve->committed) {
 		struct rt_bytes bytes;
 		struct ps_record record;
@@ -160,6 +168,9 @@ static void serve_stage(struct sh_group *group)
 		serve_keep_for_feeds(group, serve->staged);
 		if (processes != NULL) {
 			ac_processes_record(processes, group->shard.index, serve->staged, &record);
+		}
+		if (runs != NULL) {
+			ac_runs_record(runs, group->shard.index, serve->staged, &record);
 		}
 	}
 	sh_serve_set_behind(group);
@@ -191,6 +202,9 @@ static void serve_begin(struct sh_group *group)
 	} else {
 		ac_together_lead(region->together, &group->shard);
 		ac_timers_lead(group->shard.timers);
+	}
+	if (serve_runs(group) != NULL) {
+		ac_runs_lead(serve_runs(group), &group->shard, &sh_runs_port);
 	}
 	if (serve_processes(group) != NULL) {
 		ac_processes_lead(serve_processes(group), group->shard.index, group->serve.staged);
@@ -238,6 +252,9 @@ static void serve_drop_shard(struct sh_group *group, const char *why, uint64_t k
 {
 	struct ac_shard *shard = &group->shard;
 	ac_sweeps_leave(group->region->sweeps, shard);
+	if (serve_runs(group) != NULL) {
+		ac_runs_leave(serve_runs(group), shard);
+	}
 	if (shard->timers != NULL) {
 		ac_timers_leave(shard->timers);
 		ac_together_leave(group->region->together, shard);
@@ -321,6 +338,9 @@ void sh_serve_committed(struct sh_group *group, uint64_t upto)
 			ac_timers_committed(group->shard.timers, upto);
 		}
 		ac_shard_commit(&group->shard, upto);
+		if (serve_runs(group) != NULL) {
+			ac_runs_committed(serve_runs(group), group->shard.index);
+		}
 	} else {
 		ac_shard_committed(&group->shard, group->serve.staged);
 		sh_serve_prepare(group);

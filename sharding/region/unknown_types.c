@@ -32,7 +32,8 @@ static bool unknown_types_is_known(const struct sh_region *region, const struct 
 		       NULL ||
 	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
 	       ac_timers_is_call(&call->in) || ac_consumers_is_call(&call->in) ||
-	       ac_sweeps_is_call(&call->in) || ac_locks_is_call(&call->in);
+	       ac_sweeps_is_call(&call->in) || ac_locks_is_call(&call->in) ||
+	       ac_runs_is_call(&call->in);
 }
 
 /* A step goes on even if its type is not known, because only its shard can give a verdict. */

@@ -93,12 +93,14 @@ static bool admit_asks_who_calls(const struct pr_call *in)
 }
 
 /* The rate counts before the permission, whose check may parse the payload, so forbidden calls count
- * too. Returns false, having failed the call, if the token is over its rate. */
+ * too. A Poll for runs is free, or a worker whose commands use up the rate would lose its lease.
+ * Returns false, having failed the call, if the token is over its rate. */
 static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 {
 	struct td_principal *principal = caller->principal;
 	if (principal == NULL || principal->rate == 0 || caller->prepaid ||
 		call->in.kind == TROUPE__KIND__KIND_PING || admit_asks_who_calls(&call->in) ||
+		td_runs_is_query(&call->in, "Poll") ||
 		atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID ||
 		(call->out.retry_after_ms = admit_pace(principal)) == 0) {
 		return true;
@@ -118,7 +120,8 @@ static bool admit_is_consumers(const struct pr_call *in, const char *query)
 /* Reads of events have a limit of their own: those that wait must not keep commands out. */
 static bool admit_reads_events(const struct pr_call *in)
 {
-	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS || admit_is_consumers(in, "Poll");
+	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS ||
+	       admit_is_consumers(in, "Poll") || td_runs_is_query(in, "Poll");
 }
 
 static uint32_t admit_limit(const struct td_principal *principal, const struct pr_call *in)
@@ -315,6 +318,7 @@ void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct a
 static bool admit_may_wait(const struct pr_call *in)
 {
 	return admit_reads_events(in) || admit_is_consumers(in, "Wait") ||
+	       td_runs_is_query(in, "Result") ||
 	       (in->kind == TROUPE__KIND__KIND_VIEW && in->position.size > 0) ||
 	       (in->kind == TROUPE__KIND__KIND_QUERY && ac_timers_is_call(in) &&
 		       rt_bytes_is(in->name, "Take"));
@@ -346,6 +350,18 @@ static void admit_mark_sender(const struct td_principal *principal, struct pr_ca
 	}
 }
 
+/* Returns a wrapper that lists the forbidden commands of a Send, or NULL if it has none. */
+static struct ac_call *admit_deny_commands(const struct td_caller *caller, struct ac_call *call)
+{
+	struct pr_buffer denials = {0};
+	td_runs_check_send(caller, &call->in, &denials);
+	call->in.position = rt_bytes_of(denials.data, denials.size);
+	struct ac_call *wrapper = denials.size > 0 ? wrapper_reader(caller, call) : NULL;
+	call->in.position = (struct rt_bytes){0};
+	pr_buffer_clear(&denials);
+	return wrapper;
+}
+
 struct ac_call *td_auth_admit(
 	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
 {
@@ -355,6 +371,8 @@ struct ac_call *td_auth_admit(
 									: (struct rt_bytes){0};
 	if (ac_consumers_is_call(in)) {
 		admit_name_session_owner(principal, &call->in);
+	} else if (ac_runs_is_call(in)) {
+		td_runs_name_caller(principal, &call->in);
 	}
 	call->auth.limited = false;
 	if (!admit_rate(caller, call)) {
@@ -373,6 +391,11 @@ struct ac_call *td_auth_admit(
 		return call;
 	} else if (admit_enter(principal, call)) {
 		admit_mark_sender(principal, &call->in);
+		struct ac_call *denying =
+			td_runs_is_query(in, "Send") ? admit_deny_commands(caller, call) : NULL;
+		if (denying != NULL) {
+			return denying;
+		}
 		if (td_authorize_is_audited(in)) {
 			return &wrapper_new(caller, call, 0)->call;
 		}

@@ -14,6 +14,7 @@
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
+#include "proto/runs.pb-c.h"
 #include "proto/timers.pb-c.h"
 #include "proto/utf8.h"
 #include "proto/validate.h"
@@ -112,6 +113,7 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 	}
 	return ac_delete_is_command(in->name) ? &troupe__sweeps__delete__descriptor
 	       : ac_timers_is_call(in)        ? &troupe__timers__ask__descriptor
+	       : td_runs_is_ask(in)           ? &troupe__runs__ask__descriptor
 	       : ac_consumers_is_call(in)     ? &troupe__consumers__ask__descriptor
 					      : NULL;
 }
@@ -193,7 +195,8 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	} else if (message != NULL && !in->json && said.size > 0) {
 		bool printed = pr_json_print(adds ? &troupe__access__token__descriptor : message,
 				       said, &text, &info) == RT_OK;
-		if (printed && (ac_timers_is_call(in) || ac_consumers_is_call(in))) {
+		if (printed && (ac_timers_is_call(in) || ac_consumers_is_call(in) ||
+				       ac_runs_is_call(in))) {
 			audit_drop_defaults(&text);
 		}
 		said = rt_bytes_of(text.data, printed ? text.size : 0);

@@ -7,6 +7,7 @@
  *   authenticate.c        turns a token into a caller, and delays clients that guess tokens
  *   authorize.c           which permission each call needs
  *   admit_call.c          rate and concurrency limits, and ending the reads of revoked tokens
+ *   admit_runs.c          tells the engine of runs what a token may do
  *   fair_share.c          keeps one token from taking all connections, streams or buffers
  *   feed_filter.c         removes the events that a feed's reader may not see
  *   redact_status.c       removes the user data that a status's reader may not see
@@ -24,6 +25,7 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/permissions.h"
+#include "actors/contract/run_rows.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/auth/fair_share.h"
 #include "proto/troupe.pb-c.h"
@@ -49,6 +51,7 @@ struct td_principal {
 	uint32_t right_count;
 	/* The feed permissions as text, one a line; owned; empty if they cover every event. */
 	struct rt_bytes feed_rights;
+	struct rt_bytes entity_rights; /* likewise, those for commands and events */
 	/* Bit sets by verb: `some` if the token has any permission with that verb, `all` if one
 	 * covers everything. */
 	uint32_t some, all;
@@ -193,6 +196,10 @@ bool td_authorize_call(const struct td_principal *principal, const struct pr_cal
 	char missing[AC_PERMISSION_TEXT]);
 bool td_authorize_is_public(const struct pr_call *in); /* true if the call needs no token at all */
 bool td_authorize_is_audited(const struct pr_call *in);
+/* Returns true if the principal may see or change any run of the process manager that the call's Ask
+ * names. `missing` is as above. */
+bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
+	char missing[AC_PERMISSION_TEXT]);
 /* Returns true if the principal has a permission with this verb that covers the first `count` of
  * `parts`. */
 bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb,
@@ -202,6 +209,17 @@ bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb
 /* Fails the waiting reads of tokens that have expired or were revoked. The caller holds the lock,
  * which is released briefly. */
 void td_readers_end(struct td_auth *auth);
+
+/* ---- admit_runs.c ---- */
+bool td_runs_is_query(const struct pr_call *in, const char *name);
+/* Returns true for the calls with which clients and operators read and change runs. */
+bool td_runs_is_ask(const struct pr_call *in);
+/* Sets `by` and `position` as actors/runs/runs.h describes. `principal` may be NULL. */
+void td_runs_name_caller(const struct td_principal *principal, struct pr_call *in);
+/* Checks the commands in a Send, and counts them against the token's rate. Adds a line to `denials`
+ * for each that the token may not send. */
+void td_runs_check_send(
+	const struct td_caller *caller, const struct pr_call *in, struct pr_buffer *denials);
 
 /* ---- feed_filter.c ---- */
 #define TD_FEED_FILTER_BYTES (16u * (2u + PR_TYPE_MAX))

@@ -18,6 +18,7 @@
 #include "proto/call_kinds.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/field.h"
+#include "proto/runs.pb-c.h"
 #include "proto/timers.pb-c.h"
 #include "proto/validate.h"
 #include "proto/work.pb-c.h"
@@ -321,10 +322,13 @@ static bool authorize_timers(const struct check *check)
 
 /* Some feed right for each type; the session then gets only the events that these rights cover. A
  * payload that cannot be read here is rejected by the node too. */
-static bool authorize_join(const struct check *check)
+static bool authorize_join(const struct check *check, bool is_process)
 {
 	Troupe__Consumers__Join *join =
 		authorize_parse(check->in, &troupe__consumers__join__descriptor);
+	if (join != NULL && is_process) {
+		join->kind = TROUPE__CONSUMERS__KIND__KIND_PROCESS;
+	}
 	if (join != NULL && join->kind == TROUPE__CONSUMERS__KIND__KIND_OUTLET) {
 		troupe__consumers__join__free_unpacked(join, NULL);
 		return authorize_verb(check, AC_MAY_EFFECTS);
@@ -366,7 +370,7 @@ static bool authorize_consumers(const struct check *check)
 						: authorize_consumer_command(check);
 	}
 	if (rt_bytes_is(name, "Join")) {
-		return authorize_join(check);
+		return authorize_join(check, false);
 	}
 	/* These reach only a session that the same token has opened. */
 	if (rt_bytes_is(name, "Poll") || rt_bytes_is(name, "Report")) {
@@ -385,6 +389,70 @@ static bool authorize_consumers(const struct check *check)
 		       authorize_verb(check, AC_MAY_STATUS);
 	}
 	return authorize_admin(check);
+}
+
+/* ---- runs ---- */
+
+/* An Open needs what its Join needs. Only nodes relay for workers. */
+static bool authorize_open(const struct check *check)
+{
+	Troupe__Runs__Open *open = authorize_parse(check->in, &troupe__runs__open__descriptor);
+	if (open == NULL || open->relayed) {
+		troupe__runs__open__free_unpacked(open, NULL);
+		return authorize_admin(check);
+	}
+	const struct pr_call join = {.kind = TROUPE__KIND__KIND_QUERY,
+		.id = rt_bytes_str(open->process),
+		.name = rt_bytes_str("Join"),
+		.payload = rt_bytes_of(open->join.data, open->join.len)};
+	const bool met =
+		authorize_join(&(struct check){check->principal, &join, check->missing}, true);
+	troupe__runs__open__free_unpacked(open, NULL);
+	return met;
+}
+
+bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
+	char missing[AC_PERMISSION_TEXT])
+{
+	Troupe__Runs__Ask *ask = authorize_parse(in, &troupe__runs__ask__descriptor);
+	const struct rt_bytes name =
+		rt_bytes_str(ask != NULL && ask->process[0] != '\0' ? ask->process : "*");
+	const bool met = authorize_permission(
+		&(struct check){principal, in, missing}, AC_MAY_PROCESS, &name, 1);
+	troupe__runs__ask__free_unpacked(ask, NULL);
+	return met;
+}
+
+/* The shard checks a call about the runs of one entity, because only it knows that entity. */
+static bool authorize_runs_of_entity(const struct check *check)
+{
+	const struct pr_call *in = check->in;
+	if (in->kind == TROUPE__KIND__KIND_COMMAND) {
+		return rt_bytes_is(in->name, "Cancel") &&
+		       td_principal_has(check->principal->some, AC_MAY_COMMAND);
+	}
+	Troupe__Runs__Ask *ask = authorize_parse(in, &troupe__runs__ask__descriptor);
+	const bool met = ask != NULL &&
+			 (ask->offset != 0 || (ask->type[0] != '\0' && ask->id[0] != '\0')) &&
+			 td_principal_has(check->principal->some, AC_MAY_EVENTS);
+	troupe__runs__ask__free_unpacked(ask, NULL);
+	return met;
+}
+
+static bool authorize_runs(const struct check *check)
+{
+	const struct pr_call *in = check->in;
+	if (td_runs_is_ask(in)) {
+		return authorize_runs_of_entity(check) ||
+		       td_authorize_all_runs(check->principal, in, check->missing);
+	}
+	if (td_runs_is_query(in, "Open")) {
+		return authorize_open(check);
+	}
+	/* These reach only a session that the same token has opened. admit_runs.c checks the commands. */
+	return td_runs_is_query(in, "Poll") || td_runs_is_query(in, "Send")
+		       ? authorize_verb(check, AC_MAY_FEED)
+		       : authorize_admin(check);
 }
 
 /* ---- any entity ---- */
@@ -430,6 +498,9 @@ static bool authorize_own_entity(const struct check *check)
 	}
 	if (ac_consumers_is_call(in)) {
 		return authorize_consumers(check);
+	}
+	if (ac_runs_is_call(in)) {
+		return authorize_runs(check);
 	}
 	if (ac_sweeps_is_call(in)) {
 		return authorize_sweeps(check);
@@ -629,8 +700,8 @@ bool td_authorize_is_audited(const struct pr_call *in)
 		return rt_bytes_is(in->type, SH_CLUSTER_TYPE) ||
 		       rt_bytes_is(in->type, AC_CATALOG_TYPE) || ac_consumers_is_call(in) ||
 		       (ac_timers_is_call(in) && !rt_bytes_is(in->name, "Report")) ||
-		       ac_sweeps_is_call(in) || ac_delete_is_command(in->name) ||
-		       authorize_begins_copy(in) ||
+		       ac_sweeps_is_call(in) || ac_runs_is_call(in) ||
+		       ac_delete_is_command(in->name) || authorize_begins_copy(in) ||
 		       (rt_bytes_is(in->type, AC_PROGRESS_TYPE) && rt_bytes_is(in->name, "Skip")) ||
 		       (rt_bytes_is(in->type, AC_TOKENS_TYPE) && !rt_bytes_is(in->name, "Use"));
 	case TROUPE__KIND__KIND_QUERY: /* a backup begins with it */

@@ -14,18 +14,18 @@
 #define NOTICE_MAX_MS (UINT64_C(14) * 86400000)
 #define NOTICES_MAX   4u
 
-static void principal_print_feed_rights(struct td_principal *principal)
+static struct rt_bytes principal_print_rights(const struct td_principal *principal, uint32_t verbs)
 {
 	struct pr_buffer text = {0};
 	for (uint32_t i = 0; i < principal->right_count; i++) {
 		char right[AC_PERMISSION_TEXT];
-		if (principal->rights[i].verb == AC_MAY_FEED) {
+		if (td_principal_has(verbs, principal->rights[i].verb)) {
 			ac_permission_print(&principal->rights[i], right);
 			pr_buffer_printf(&text, "%s\n", right);
 		}
 	}
 	RT_ASSERT(!text.failed);
-	principal->feed_rights = rt_bytes_of(text.data, text.size);
+	return rt_bytes_of(text.data, text.size);
 }
 
 /* Roles are spelled out, so `read` and its four rights have the same hash. Records store
@@ -68,8 +68,10 @@ struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access
 	}
 	principal->permissions = principal_hash_permissions(principal);
 	if (!td_principal_has(principal->all, AC_MAY_FEED)) {
-		principal_print_feed_rights(principal);
+		principal->feed_rights = principal_print_rights(principal, 1u << AC_MAY_FEED);
 	}
+	principal->entity_rights =
+		principal_print_rights(principal, 1u << AC_MAY_COMMAND | 1u << AC_MAY_EVENTS);
 	if (token->limits != NULL) {
 		principal->rate = token->limits->rate;
 		principal->calls_max = token->limits->calls;
@@ -87,6 +89,7 @@ void td_principals_free(struct td_auth *auth)
 		older = principal->older;
 		troupe__access__token__free_unpacked(principal->token, NULL);
 		rt_bytes_free(principal->feed_rights);
+		rt_bytes_free(principal->entity_rights);
 		free(principal->rights);
 		free(principal);
 	}

@@ -1,0 +1,59 @@
+/*
+ * readers.h - keeps an event from a release of a consumer that would misread it, for example one that
+ * lacks a field.
+ *
+ * Another team's program may ignore new fields on purpose, and must keep running. So an event is
+ * held back only if a release of the consumer that reads it is known to exist. That is so if the
+ * worker also runs the aggregate, because both are then released together, or if the consumer was
+ * rolled back from other declarations. Otherwise the worker gets the event, and a warning.
+ *
+ * Threads: that of the worker's session.
+ */
+#ifndef ACTORS_PROCESS_READERS_H
+#define ACTORS_PROCESS_READERS_H
+
+#include "actors/contract/call.h"
+#include "actors/contract/consumer_table.pb-c.h"
+#include "actors/contract/releases.h"
+#include "proto/consumers.pb-c.h"
+#include "proto/event_page.h"
+
+#define AC_EVENT_LABEL 320u
+
+/* The declarations with which one worker reads events. */
+struct ac_readers {
+	const struct ac_registry *registry;
+	const Troupe__Consumers__Join *join;
+	struct ac_event_reader
+		*all; /* one for each of join->reads; without a type it checks nothing */
+	uint64_t hash;
+	char **warning;         /* the session's warning for its next Work; malloc'd, or NULL */
+	bool warned, held_back; /* whether each kind of warning has been given */
+};
+
+/* Describes an event for messages, such as "order/17 event 3 (Placed)". Returns `out`. */
+char *ac_event_label(const struct pr_event *event, char out[AC_EVENT_LABEL]);
+/* Returns the release with the highest version that joined last, or NULL if there is none. */
+const Troupe__Consumer__Release *ac_newest_release(const Troupe__Consumer__Registration *entry);
+/* Sorts the Join's types, and drops repeats. */
+void ac_join_sort_types(Troupe__Consumers__Join *join);
+
+/* Returns false, with the call failed, if a declaration cannot be parsed. */
+bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
+/* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
+void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__Release *release);
+/* The Join must have passed ac_readers_check, and must outlive the readers. */
+void ac_readers_init(struct ac_readers *readers, const struct ac_registry *registry,
+	const Troupe__Consumers__Join *join, struct rt_bytes by, char **warning);
+void ac_readers_done(struct ac_readers *readers);
+/* Returns false if the worker must not get the event. The reason then replaces *error, which is
+ * malloc'd or NULL. */
+bool ac_readers_admit(struct ac_readers *readers, const Troupe__Consumer__Registration *entry,
+	const struct pr_event *event, char **error);
+/* Returns true if the worker has said that it has no function for the event. */
+bool ac_readers_have_no_handler(const struct ac_readers *readers, const struct pr_event *event);
+/* Returns the name of a type whose events the worker may misread after a rollback, or NULL. */
+const char *ac_readers_outdated_type(
+	struct ac_readers *readers, const Troupe__Consumer__Registration *entry);
+
+#endif

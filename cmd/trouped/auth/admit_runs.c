@@ -1,0 +1,93 @@
+/* admit_runs.c - tells the engine of runs what a token may do. A node sends the commands of runs later,
+ * and for any worker, so they are checked here, before they get into a journal. */
+#include <stdio.h>
+
+#include "cmd/trouped/auth/auth_core.h"
+#include "proto/field.h"
+#include "proto/runs.pb-c.h"
+#include "runtime/base/assert.h"
+
+#define DENIALS_BYTES (64u * 1024u)
+#define SEND_MESSAGE  3u /* fields of runs.proto */
+
+enum {
+	TO_NODE_KIND = 1,
+	TO_NODE_TYPE = 5,
+	TO_NODE_ID,
+	TO_NODE_NAME,
+	TO_NODE_PAYLOAD
+};
+
+bool td_runs_is_query(const struct pr_call *in, const char *name)
+{
+	return in->kind == TROUPE__KIND__KIND_QUERY && ac_runs_is_call(in) &&
+	       rt_bytes_is(in->name, name);
+}
+
+bool td_runs_is_ask(const struct pr_call *in)
+{
+	return td_runs_is_query(in, "Result") || td_runs_is_query(in, "Runs") ||
+	       (in->kind == TROUPE__KIND__KIND_COMMAND && ac_runs_is_call(in) &&
+		       (rt_bytes_is(in->name, "Cancel") || rt_bytes_is(in->name, "Skip") ||
+			       rt_bytes_is(in->name, "Continue")));
+}
+
+void td_runs_name_caller(const struct td_principal *principal, struct pr_call *in)
+{
+	in->by = principal != NULL ? principal->name : (struct rt_bytes){0};
+	in->position = (struct rt_bytes){0};
+	if (principal != NULL && (td_runs_is_query(in, "Open") || td_runs_is_query(in, "Poll"))) {
+		in->position = principal->feed_rights;
+	} else if (principal != NULL && td_runs_is_ask(in) &&
+		   !td_authorize_all_runs(principal, in, NULL)) {
+		in->position = principal->entity_rights;
+	}
+}
+
+/* Returns false if the message is no command. The last of repeated fields counts, as it does in the
+ * engine, which also rejects a Send that is malformed. */
+static bool runs_read_command(struct rt_bytes message, struct pr_call *out)
+{
+	struct rt_bytes *const views[] = {&out->type, &out->id, &out->name, &out->payload};
+	uint32_t kind = TROUPE__RUNS__TO_NODE_KIND__TO_NODE_COMMAND;
+	struct pr_field field;
+	while (pr_field_next(&message, &field) > 0) {
+		if (field.number == TO_NODE_KIND) {
+			kind = (uint32_t)field.value;
+		} else if (field.number >= TO_NODE_TYPE && field.number <= TO_NODE_PAYLOAD) {
+			*views[field.number - TO_NODE_TYPE] = field.bytes;
+		}
+	}
+	return kind == TROUPE__RUNS__TO_NODE_KIND__TO_NODE_COMMAND;
+}
+
+void td_runs_check_send(
+	const struct td_caller *caller, const struct pr_call *in, struct pr_buffer *denials)
+{
+	struct rt_bytes rest = in->payload, message;
+	for (size_t i = 0; pr_item_next(&rest, SEND_MESSAGE, &message) == 1; i++) {
+		struct pr_call command = {.kind = TROUPE__KIND__KIND_COMMAND};
+		char missing[AC_PERMISSION_TEXT], text[AC_PERMISSION_TEXT];
+		if (!runs_read_command(message, &command)) {
+			continue;
+		}
+		td_auth_charge(caller);
+		if (td_authorize_call(caller->principal, &command, NULL)) {
+			continue;
+		}
+		(void)td_authorize_call(caller->principal, &command, missing);
+		td_audit_sanitize(rt_bytes_str(missing), text, sizeof(text));
+		const bool is_full = denials->size >= DENIALS_BYTES;
+		pr_buffer_printf(denials, "%zu%s %s\n", i, is_full ? "+" : "", text);
+		RT_ASSERT(!denials->failed);
+		char why[AC_PERMISSION_TEXT + 128];
+		(void)snprintf(why, sizeof(why), "the token %.64s lacks the permission \"%s\"",
+			caller->principal->token->name, text);
+		td_auth_audit_denied_call(caller->principal->auth, caller, &command,
+			&(struct pr_answer){
+				.code = TROUPE__CODE__CODE_FORBIDDEN, .error = rt_bytes_str(why)});
+		if (is_full) {
+			return;
+		}
+	}
+}
