@@ -250,6 +250,9 @@ static void listing_continue(struct listing *listing)
 				.by = listing->call->in.by,
 				.position = listing->call->in.position,
 				.payload = listing->payload,
+				/* The shard checks these permissions against the entity. */
+				.by = listing->call->in.by,
+				.position = listing->call->in.position,
 				.trace.maker = PR_TRACE_NODE},
 			.deadline_ms = now_ms + PATIENCE_MS,
 			.done = listing_part_answered};
