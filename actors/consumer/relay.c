@@ -37,7 +37,9 @@ static void relay_call(const struct ac_relay *relay, struct ac_request **slot, u
 	port.timeout_ms = in.timeout_ms;
 	in.kind = TROUPE__KIND__KIND_QUERY;
 	in.by = relay->session->by;
-	in.position = relay->session->selection.permissions;
+	if (!rt_bytes_is(in.name, "Send")) { /* There it would list denied operations. */
+		in.position = relay->session->selection.permissions;
+	}
 	ac_engine_call(&port, slot, shard, in, done, owner);
 	rt_bytes_free(in.payload);
 }
