@@ -149,7 +149,7 @@ void ac_op_clean_up(struct ac_op *op)
 	}
 }
 
-/* The worker's log is where the function's author looks. */
+/* The worker's log is where the function's author looks. A Work has room for one warning. */
 static void op_warn(struct ac_op *op)
 {
 	const struct ac_run *run = op->run;
@@ -162,6 +162,7 @@ static void op_warn(struct ac_op *op)
 		(unsigned long long)run->head.seq, run->head.event, what, op->note);
 	ac_run_note_error(op->run, rt_bytes_str(strstr(text, what)));
 	if (run->session != NULL && run->session->warning == NULL) {
+		op->has_warned = true;
 		run->session->warning =
 			(char *)(uintptr_t)rt_bytes_dup(ac_runs_text(rt_bytes_str(text))).data;
 	}
@@ -176,8 +177,7 @@ void ac_op_failed(struct ac_op *op, const struct ac_call *call)
 		now_ms + (wait_ms > call->out.retry_after_ms ? wait_ms : call->out.retry_after_ms);
 	op->failing_ms = op->failing_ms != 0 ? op->failing_ms : op->sent_ms;
 	ac_runs_keep_text(&op->note, call->out.error);
-	if (op->failures <= WARN_FAILURES &&
-		(op->failures == WARN_FAILURES || now_ms >= op->sent_ms + WARN_MS)) {
+	if (!op->has_warned && (op->failures >= WARN_FAILURES || now_ms >= op->sent_ms + WARN_MS)) {
 		op_warn(op);
 	}
 	ac_run_wake(op->run);

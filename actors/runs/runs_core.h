@@ -97,6 +97,7 @@ struct ac_op {
 	struct ac_request *request;
 	uint32_t failures; /* of `request`, in a row */
 	uint64_t sent_ms, retry_ms, failing_ms;
+	bool has_warned;
 
 	/* These belong to the execution in the worker. */
 	bool claimed, delivered, attempted;
