@@ -247,8 +247,6 @@ static void listing_continue(struct listing *listing)
 				.type = listing->call->in.type,
 				.id = rt_bytes_str(part->id),
 				.name = listing->call->in.name,
-				.by = listing->call->in.by,
-				.position = listing->call->in.position,
 				.payload = listing->payload,
 				/* The shard checks these permissions against the entity. */
 				.by = listing->call->in.by,
