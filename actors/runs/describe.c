@@ -48,8 +48,7 @@ static bool describe_lacks_worker(const struct ac_run *run)
 bool ac_run_is_stuck(const struct ac_run *run)
 {
 	return !ac_run_has_ended(run) &&
-	       (run->head.failures > 0 || ac_run_failing_op(run) != NULL ||
-		       describe_lacks_worker(run));
+	       (run->head.failures > 0 || ac_run_is_retrying(run) || describe_lacks_worker(run));
 }
 
 /* ---- the reason ---- */
@@ -126,7 +125,8 @@ static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_co
 				 : (op->row.flags & AC_FLAG_SHIELDED) != 0 ? 0
 				 : op->row.kind == AC_OP(SLEEP)            ? 1
 									   : 2;
-		if (ac_op_is_pending(op)) {
+		/* A relayed worker does not say which of its commands have their responses. */
+		if (ac_op_is_pending(op) && !(op->row.by_worker && run->session != NULL)) {
 			*out_count += rank > 0;
 			best = rank > best_rank ? op : best;
 			best_rank = rank > best_rank ? rank : best_rank;
@@ -184,6 +184,8 @@ static void describe_reason(const struct ac_run *run, struct pr_buffer *text)
 	} else if (obstacle != NULL &&
 		   (op == NULL || op->row.kind != AC_OP(COMMAND) || op->failing_ms == 0)) {
 		pr_buffer_str(text, obstacle);
+	} else if (run->retrying != NULL) {
+		pr_buffer_str(text, run->retrying);
 	} else if (run->held > 0 || run->grace_ms != 0) {
 		pr_buffer_str(text,
 			"its replay waits for the function to repeat an earlier command or step");

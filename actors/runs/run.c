@@ -183,6 +183,8 @@ void ac_run_detach(struct ac_run *run)
 	session->run_count--;
 	ac_table_remove(&ac_run_engine(run)->by_ticket, &run->by_ticket);
 	run->session = NULL;
+	free(run->retrying);
+	run->retrying = NULL;
 	ac_replay_reset(run);
 	ac_run_wake(run);
 }
@@ -547,17 +549,20 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 }
 
 /* A step with a limit of tries or time ends by itself, so its failures need no operator. */
-const struct ac_op *ac_run_failing_op(const struct ac_run *run)
+bool ac_run_is_retrying(const struct ac_run *run)
 {
+	if (run->retrying != NULL) {
+		return ac_runs_now_ms(ac_run_engine(run)) >= run->retrying_ms + AC_RUN_STALL_MS;
+	}
 	for (uint32_t i = 0; run->partition != NULL && i < run->op_count; i++) {
 		const struct ac_op *op = run->ops[i];
 		if (ac_op_is_pending(op) && op->failing_ms != 0 &&
 			ac_runs_now_ms(ac_run_engine(run)) >= op->failing_ms + AC_RUN_STALL_MS &&
 			(op->row.kind != AC_OP(STEP) || !ac_step_is_bounded(op))) {
-			return op;
+			return true;
 		}
 	}
-	return NULL;
+	return false;
 }
 
 /* ---- the end ---- */
@@ -682,7 +687,7 @@ static bool run_is_to_be_skipped(const struct ac_run *run)
 {
 	const Troupe__Process__Progress *progress = run->partition->manager->progress;
 	return progress != NULL && progress->n_skipped > 0 &&
-	       (run->head.failures > 0 || ac_run_failing_op(run) != NULL) &&
+	       (run->head.failures > 0 || ac_run_is_retrying(run)) &&
 	       ac_progress_skips(progress, run->partition->shard->index, run->offset);
 }
 

@@ -199,7 +199,9 @@ struct ac_run {
 	uint32_t claim_count, claim_cap;
 	uint32_t unclaimed, held, sent;
 	bool is_idle, is_strict; /* the function has seen all `sent` outcomes, and waits */
-	uint64_t grace_ms; /* since when the replay has waited for a foreign operation; or 0 */
+	uint64_t grace_ms;    /* since when the replay has waited for a foreign operation; or 0 */
+	char *retrying;       /* what a relayed worker says that it retries, or NULL */
+	uint64_t retrying_ms; /* since when */
 };
 
 /* Orders the runs of a shard. */
@@ -607,8 +609,8 @@ void ac_run_end(struct ac_run *run, Troupe__Runs__Ending ending);
 void ac_run_skip(struct ac_run *run);
 /* Returns the queue that the run's row belongs in, and its due time there. */
 enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms);
-/* Returns an operation that has been failing for AC_RUN_STALL_MS, or NULL. */
-const struct ac_op *ac_run_failing_op(const struct ac_run *run);
+/* Returns true if an operation has been failing for AC_RUN_STALL_MS. */
+bool ac_run_is_retrying(const struct ac_run *run);
 
 /* ---- ops.c ---- */
 struct ac_op *ac_op_new(const Troupe__Rows__Op *row);

@@ -398,19 +398,31 @@ static struct rt_bytes session_denial(struct rt_bytes *denials, size_t message)
 	return rt_bytes_of(at, (size_t)(end - at));
 }
 
+/* A relayed worker retries by itself, and its text says what. The note may precede all operations. */
+static void session_take_retrying(struct ac_run *run, const char *text)
+{
+	if (run->retrying == NULL) {
+		run->retrying_ms = ac_runs_now_ms(ac_run_engine(run));
+	}
+	free(run->retrying);
+	run->retrying = NULL;
+	if (text[0] != '\0') {
+		run->retrying = RT_MUST(strndup(text, ac_runs_text(rt_bytes_str(text)).size));
+		ac_run_note_error(run, rt_bytes_str(text));
+	}
+}
+
 static void session_take_report(struct ac_run *run, const Troupe__Runs__ToNode *message)
 {
 	struct ac_op *op = ac_replay_op(run, message->op);
+	if (message->kind == AC_OP(NOTE) && run->session->is_relayed) {
+		session_take_retrying(run, message->error);
+	}
 	if (op == NULL || !ac_op_is_pending(op)) {
 		return;
 	}
 	if (message->kind == AC_OP(ATTEMPTED)) {
 		ac_step_attempted(op, message);
-	} else if (run->session->is_relayed) { /* It retries by itself. */
-		ac_runs_keep_text(&op->row.error, rt_bytes_str(message->error));
-		ac_run_note_error(run, rt_bytes_str(message->error));
-		op->failing_ms =
-			op->failing_ms != 0 ? op->failing_ms : ac_runs_now_ms(ac_run_engine(run));
 	} else {
 		ac_runs_keep_text(&op->note, rt_bytes_str(message->error));
 	}

@@ -68,7 +68,7 @@ static void sum_add_run(struct sum *sum, const struct ac_run *run, Troupe__Runs_
 	if (is_running && run->head.failures > 0) {
 		status->halted++;
 		sum->halted = sum_older(sum->halted, run);
-	} else if (is_running && ac_run_failing_op(run) != NULL) {
+	} else if (is_running && ac_run_is_retrying(run)) {
 		status->retrying++;
 		sum->retrying = sum_older(sum->retrying, run);
 	}
