@@ -180,6 +180,15 @@ class OneNode(Calls, unittest.TestCase):
         return [next(id for id in candidates if self.client.command("account", id, "Deposit", {}).shard == shard)
                 for shard in shards]
 
+    def unfinished(self, name, answer, reason=""):
+        """The error of a Wait that times out, once it has the reason. A client that retries would take its time."""
+        def look():
+            with wire.TroupeClient(self.node.host, self.node.port) as client:
+                waited = client.query(TYPE, name, "Wait", {"position": place(answer), "wait_ms": 10})
+            self.assertEqual(waited.code, TIMEOUT, waited)
+            return reason in waited.error and waited.error
+        return until(self, look)
+
     def restart(self):
         self.node.kill9()
         self.node.restart()
@@ -224,17 +233,23 @@ class Processes(OneNode):
         worker.report(first[ann + "/1"], status="FAILED", error="no stock")
         worker.report(first[bob + "/1"])
         self.assertEqual(self.wait("ship", done).code, OK)
-        waited = self.wait("ship", failing, 10)
-        self.assertEqual(waited.code, TIMEOUT)
-        self.assertIn("account/%s event 1 (AccountOpened): no stock" % ann, waited.error)
+        self.unfinished("ship", failing, "account/%s event 1 (AccountOpened): no stock" % ann)
         state = self.wait_state("ship", "stopped")
         self.assertEqual((state["stopped_at"], state["error"], state["lag_events"]), (place(failing), "no stock", 2))
         self.assertEqual(list(worker.by_name(1)), [ann + "/1"])
-        until(self, lambda: self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
+        until(self, lambda: self.saved("ship", done) or
+              self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
         self.restart()
         worker = self.worker()
         worker.report(worker.by_name(1)[ann + "/1"])
         self.assertEqual(list(worker.by_name(1)), [ann + "/2"])
+
+    def test_wait_names_only_the_cause_of_its_own_event(self):
+        failing, slow = self.open("ann"), self.open("bob")
+        worker = self.worker()
+        worker.report(worker.by_name(2)["ann/1"], status="FAILED", error="card of ann declined")
+        self.unfinished("ship", failing, "card of ann declined")
+        self.assertNotIn("ann", self.unfinished("ship", slow, "account/bob event 1"))
 
     def test_skip_leaves_out_a_failing_event_whichever_way_it_is_sent(self):
         worker = self.worker()
@@ -272,7 +287,7 @@ class Processes(OneNode):
         opened = self.open("ann")
         new.report(*new.take(), status="FAILED", error="the bank is away")
         old.report(*old.take())
-        self.assertEqual(self.wait("ship", opened, 10).code, TIMEOUT)
+        self.unfinished("ship", opened)
         new.report(*new.take())
         self.assertEqual(self.wait("ship", opened).code, OK)
 
@@ -295,9 +310,9 @@ class Processes(OneNode):
 
     def test_workers_share_the_shards_and_one_that_stops_polling_loses_its_events(self):
         ids = self.ids_in(0, 1)
+        staying, silent = self.worker(), self.worker(lease_ms=2000)
         for id in ids:
             self.open(id)
-        staying, silent = self.worker(), self.worker(lease_ms=2000)
         self.assertEqual(list(silent.by_name(1)), [ids[1] + "/1"])
         self.assertEqual(set(staying.by_name(2)), {id + "/1" for id in ids})
         self.assertEqual(silent.call("Poll", session=silent.session).code, NOT_FOUND)
@@ -379,7 +394,7 @@ class Processes(OneNode):
         sent = self.client.command("account", "ann", "Transfer", {"to": "bob", "amount": 1})
         self.assertEqual(self.wait("transfers", sent).code, OK)
         self.assertEqual(self.client.query("account", "bob", "Balance").payload, {"balance": 1})
-        self.assertEqual(self.wait("transfers", sent._replace(offset=10**6), 100).code, TIMEOUT)
+        self.unfinished("transfers", sent._replace(offset=10**6))
         self.assertEqual(self.wait("transfer", sent, 1000).code, NOT_FOUND)
 
     def test_events_after_a_recovery_get_other_command_ids(self):
@@ -399,18 +414,16 @@ class Processes(OneNode):
         self.deposit("ann")
         self.assertEqual(history_in_next_id(self.worker()), 1)
 
-    def test_read_ahead_behind_a_stuck_event_is_bounded(self):
-        self.open("ann")
+    def test_a_long_backlog_behind_a_stuck_event_holds_up_no_other_entity(self):
+        ann, other = self.ids_in(1, 1)
+        self.open(ann)
         for _ in range(12):
-            self.client.send_batch([wire.command("account", "ann", "Deposit", {"amount": 1}) for _ in range(1000)])
+            self.client.send_batch([wire.command("account", ann, "Deposit", {"amount": 1}) for _ in range(1000)])
         worker = self.worker()
         worker.take()
-        last = self.deposit("ann")
-        self.assertIn("not read yet", self.wait("ship", last, 1000).error)
-        other, = self.ids_in((last.shard + 1) % SHARDS)
+        self.unfinished("ship", self.deposit(ann), "queued behind")
         self.open(other)
         self.assertEqual(list(worker.by_name(1)), [other + "/1"])
-        self.assertLess(self.listed("ship")[0]["lag_events"], 10000)
 
 
 class Claims(OneNode):
