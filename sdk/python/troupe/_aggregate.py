@@ -226,11 +226,14 @@ class _Marked:
         self.exists = exists
         self.alone = alone
         self.function = function
+        self._makers: dict[type, Callable[..., _Message]] = {}  # by owner
 
     def __get__(self, instance: object, owner: type) -> Any:
         if instance is not None:
             return self.function.__get__(instance, owner)
+        return self._makers.get(owner) or self._makers.setdefault(owner, self._maker(owner))
 
+    def _maker(self, owner: type) -> Callable[..., _Message]:
         @functools.wraps(self.function)
         def message(*args: Any, **kwargs: Any) -> _Message:
             return self._message(owner, Signature.bind, args, kwargs)
@@ -243,7 +246,11 @@ class _Marked:
     def _message(self, owner: type, bind: Any, args: Any, kwargs: Any) -> _Message:
         model = model_of(owner)
         handler = model.by_function[self.function]
-        payload = handler.arguments.write(bind(handler.signature, *args, **kwargs).arguments).encode()
+        if not kwargs and len(args) == len(handler.positional) == len(handler.signature.parameters):
+            arguments = dict(zip(handler.positional, args))  # Signature.bind is slow.
+        else:
+            arguments = bind(handler.signature, *args, **kwargs).arguments
+        payload = handler.arguments.write(arguments).encode()
         return (Query if self.troupe_kind else Command)(model.name, handler.name, payload, handler)
 
 

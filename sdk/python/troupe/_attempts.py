@@ -261,9 +261,6 @@ class Attempts:
             attempt.changed_at = monotonic()
             claimant.attempted(attempt)
 
-    def __contains__(self, key: bytes) -> bool:
-        return key in self._by_key
-
     def unconfirmed(self) -> list[Attempt]:
         """Returns the attempts with a result that the node has not confirmed yet."""
         return [attempt for attempt in self._by_key.values()

@@ -322,7 +322,7 @@ class StrictExecution(Execution):
         self._flush()
 
     def start_timer(self, seconds: float, shielded: bool) -> Operation:
-        return self.start(SleepRequest("asyncio timeout" if shielded else "asyncio.sleep", seconds, shielded))
+        return self.start(SleepRequest("", seconds, shielded))
 
     def fail(self, defect: Exception) -> None:
         if not self.over and not self._defect:
@@ -336,7 +336,7 @@ class StrictExecution(Execution):
 
     def drop(self) -> None:
         self.over = True
-        for _ in range(3):  # A `finally` block may create tasks.
+        for _ in range(3 if self._loop.tasks or not self._returned else 0):  # A `finally` block may create tasks.
             tasks = [task for task in (self._root, *self._loop.tasks) if task and not task.done()]
             if not tasks:
                 break

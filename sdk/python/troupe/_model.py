@@ -52,6 +52,11 @@ class Handler:
     copied_defaults: dict[str, Any] = dataclasses.field(default_factory=dict)  # mutable ones, of parameters
     forgotten: str = ""  # says where it makes something that it does not return
 
+    @functools.cached_property
+    def positional(self) -> list[str]:
+        """The names of the parameters that can be given by position."""
+        return [one.name for one in self.signature.parameters.values() if one.kind is one.POSITIONAL_OR_KEYWORD]
+
 
 def checked_name(name: str, pattern: str, what: str) -> str:
     if not re.fullmatch(pattern, name):

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import math
 import re
 from collections.abc import Sequence
@@ -17,6 +18,7 @@ from ._feed import Interest, Source, name_of, read_page
 from ._model import model_of
 from ._timers import milliseconds, unix_ms
 from ._together import TOGETHER, Transaction
+from ._wire import varint
 
 Duration = Union[float, timedelta]
 """Seconds, or a timedelta."""
@@ -62,8 +64,9 @@ def checked_label(what: str, name: str) -> str:
     return name
 
 
-def _entity_fields(type: str, id: str) -> bytes:
-    return wire.text(5, type) + wire.blob(6, id.encode()[:_ID_CUT])
+@functools.lru_cache(1024)
+def _command_fields(type: str, name: str) -> bytes:
+    return wire.text(5, type) + wire.text(7, name)
 
 
 class Request:
@@ -104,7 +107,9 @@ class CommandRequest(Request):
         return str(self.transaction or f"{self.name} to {self.command.type}/{self.id:.200}")
 
     def fields(self) -> bytes:
-        fields = _entity_fields(self.command.type, self.id) + wire.text(7, self.name) + wire.blob(8, self.payload)
+        id = self.id.encode()[:_ID_CUT]
+        fields = b"%b\x32%b%b\x42%b%b" % (_command_fields(self.command.type, self.name), varint(len(id)), id,
+                                          varint(len(self.payload)), self.payload)
         return fields + wire.blob(15, self.metadata) if self.metadata else fields
 
     def decode(self, outcome: runs.Message) -> Any:
@@ -129,10 +134,12 @@ class CommandRequest(Request):
 
 
 class SleepRequest(Request):
+    """A sleep. Those of asyncio have no name, and are `shielded` from a cancellation if they only bound a wait."""
+
     kind = runs.SLEEP
 
     def __init__(self, name: str, length: Duration | datetime, shielded: bool = False) -> None:
-        self.name = checked_label("sleep", name)
+        self.name = name
         self.until_ms = self.duration_ms = 0
         if isinstance(length, datetime):
             self.until_ms = max(1, unix_ms(str(self), length))
@@ -141,7 +148,7 @@ class SleepRequest(Request):
         self.flags = runs.SHIELDED if shielded else 0
 
     def __str__(self) -> str:
-        return f"sleep {self.name!r}"
+        return f"sleep {self.name!r}" if self.name else "a sleep"
 
     def fields(self) -> bytes:
         return wire.text(7, self.name) + wire.number(10, self.duration_ms) + wire.number(17, self.until_ms)
@@ -184,7 +191,7 @@ class WaitRequest(Request):
         return f"the wait for {' or '.join(self.names)} of {self.type}/{self.id:.200}"
 
     def fields(self) -> bytes:
-        return (_entity_fields(self.type, self.id) + wire.text(7, ",".join(self.names))
+        return (wire.text(5, self.type) + wire.blob(6, self.id.encode()[:_ID_CUT]) + wire.text(7, ",".join(self.names))
                 + wire.number(10, self.timeout_ms) + wire.number(18, self.after or 0))
 
     def decode(self, outcome: runs.Message) -> Any:

@@ -74,8 +74,6 @@ class PacedExecution(Execution):
         self.branches = []
         self._pacer = _pacers.get(loop) or _pacers.setdefault(loop, _Pacer(loop))
         self._inbox: deque[runs.Message] = deque()
-        self._commands: deque[int] = deque()  # Those whose outcomes the function has not got, in the order of calls.
-        self._held: dict[int, runs.Message] = {}  # The outcomes that wait for those of earlier commands.
         self._awaited: set[asyncio.Task[Any]] = set()
         self._root = asyncio.Task(self._main(), loop=loop)
         self._begin_delivery()
@@ -94,8 +92,8 @@ class PacedExecution(Execution):
             return
         if self._inbox:
             self._begin_delivery()
-            self._take(self._inbox.popleft())
-            return
+            self.seen += 1
+            return self._resolve(self._inbox.popleft())
         self._end_if_done()
         if not self.over:
             self.port.idle()
@@ -119,15 +117,6 @@ class PacedExecution(Execution):
         self._is_delivering = True
         self._pacer.add(self)
 
-    def _take(self, outcome: runs.Message) -> None:
-        """Completes an operation. This form gets the results of its commands in the order of the calls."""
-        self.seen += 1
-        if self.ops[outcome.op].request.kind != runs.COMMAND:
-            return self._resolve(outcome)
-        self._held[outcome.op] = outcome
-        while self._commands and self._commands[0] in self._held and not self.over:
-            self._resolve(self._held.pop(self._commands.popleft()))
-
     async def _main(self) -> None:
         _CURRENT.set(weakref.ref(self))
         await super()._main()
@@ -135,8 +124,6 @@ class PacedExecution(Execution):
 
     def _started(self, op: Operation) -> None:
         op.serial = op.index
-        if op.request.kind == runs.COMMAND:
-            self._commands.append(op.index)
         if not self._is_delivering:
             op.flags |= runs.FOREIGN
         self.port.start(op)

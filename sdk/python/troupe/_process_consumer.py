@@ -48,6 +48,7 @@ class _DeliveryPort:
         self._head = wire.number(1, consumer.session) + wire.number(2, delivery.ticket)
         self._numbers = itertools.count(), itertools.count()  # Commands and steps are numbered apart.
         self._tasks: list[asyncio.Task[None]] = []
+        self._last_command: asyncio.Task[None] | None = None
         self._done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._execution = self._host.process._execution(self._host.process, self._event, self)
 
@@ -62,7 +63,9 @@ class _DeliveryPort:
             await cancel(*self._tasks)
 
     def start(self, op: Operation) -> None:
-        self._tasks.append(asyncio.Task(self._carry_out(op, next(self._numbers[op.request.kind]))))
+        self._tasks.append(asyncio.Task(self._carry_out(op, next(self._numbers[op.request.kind]), self._last_command)))
+        if op.request.kind == runs.COMMAND:
+            self._last_command = self._tasks[-1]
 
     def cancel(self, op: Operation, foreign: bool) -> None:
         self._execution.fail(_needs_upgrade(f"cancelling {op.request}, as a timeout or a TaskGroup does,"))
@@ -81,7 +84,7 @@ class _DeliveryPort:
     def send_from_step(self, request: CommandRequest, command_id: bytes) -> Awaitable[Any]:
         return self._host.send(request, command_id, self._event)
 
-    async def _carry_out(self, op: Operation, number: int) -> None:
+    async def _carry_out(self, op: Operation, number: int, last_command: asyncio.Task[None] | None) -> None:
         try:
             if self._execution.over:
                 return
@@ -90,6 +93,8 @@ class _DeliveryPort:
             else:
                 assert isinstance(op.request, CommandRequest)
                 outcome = (await self._send(op.request, number))._replace(op=op.index)
+                if last_command and not last_command.done():  # Results arrive in the order of the calls.
+                    await asyncio.wait([last_command])
             self._execution.deliver(outcome)
         except Exception as error:
             self._execution.fail(error)

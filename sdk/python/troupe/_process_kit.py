@@ -178,7 +178,7 @@ class Simulation:
     def _advance(self) -> None:
         """Does what is due next. A real function takes no time on the test's clock, so the clock waits for it."""
         execution = self._execution
-        while self._is_idle and not execution.over:
+        while self._is_idle and not execution.over and not execution._defect:
             if not self._agenda:
                 if execution.strict and not self._calling:
                     execution.drop()

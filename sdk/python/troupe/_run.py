@@ -11,7 +11,7 @@ from ._attempts import RUNNING
 from ._execution import Execution
 from ._feed import Source
 from ._nested import start_nested
-from ._operations import CommandRequest, Duration, PatchRequest, Request, SleepRequest, WaitRequest
+from ._operations import CommandRequest, Duration, PatchRequest, Request, SleepRequest, WaitRequest, checked_label
 from ._results import Sent, Stored
 from ._steps import NO_OPTIONS, StepRequest, checked_options
 from ._together import Transaction
@@ -52,6 +52,10 @@ def _together(parts: tuple[tuple[Id, Command[Any]], ...], metadata: Mapping[str,
                           None if metadata is None else _metadata.encode(metadata), transaction)
 
 
+def _sleep(name: str, length: Duration | datetime) -> Request:
+    return SleepRequest(checked_label("sleep", name), length)
+
+
 class Send:
     """The type of `run.send`, and of a process manager's `send` parameter. It sends commands and requests effects.
 
@@ -65,7 +69,8 @@ class Send:
         """Sends a command to the entity `id`, which is retried until it is accepted or raises `Refused`.
 
         The command takes effect only once, and cannot be cancelled. Several commands may be in flight
-        (`asyncio.gather`). The command gets the event's metadata, unless `metadata` replaces it.
+        (`asyncio.gather`); their results are delivered in the order of the calls. The command gets the event's
+        metadata, unless `metadata` replaces it.
         """
         pending: Pending[Sent[T]] = _start(self._execution, _command, id, command, metadata)
         return pending
@@ -138,7 +143,7 @@ class Run:
 
     def sleep(self, name: str, length: Duration | datetime) -> Pending[None]:
         """Waits for some seconds, for a timedelta, or until a datetime. A long sleep needs no worker and no memory."""
-        pending: Pending[None] = _start(self._execution, SleepRequest, name, length)
+        pending: Pending[None] = _start(self._execution, _sleep, name, length)
         return pending
 
     @overload

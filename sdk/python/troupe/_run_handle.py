@@ -63,7 +63,7 @@ class RunStatus:
 def _status_of(run: dict[str, Any]) -> RunStatus:
     operations = [RunOperation(op["kind"], op["name"], op["state"], f"{op['type']}/{op['id']}" if op["type"] else "",
                                op["attempts"], op["error"]) for op in run["operations"]]
-    due = EPOCH + timedelta(milliseconds=int(run["dueMs"])) if int(run["dueMs"]) else None
+    due = EPOCH + timedelta(milliseconds=int(run["due_ms"])) if int(run["due_ms"]) else None
     return RunStatus(run["state"], run["reason"], run["stuck"], due, operations)
 
 
@@ -135,7 +135,7 @@ class AsyncRunHandle:
         return [run for run in json.loads(_checked(answer).payload)["runs"] if self._index in (None, run["index"])]
 
     async def _call(self, kind: int, name: str, wait: float = 0) -> wire.Answer:
-        ask = {"process": self._name, "offset": self.position.offset, "waitMs": math.ceil(wait * 1000)}
+        ask = {"process": self._name, "offset": self.position.offset, "wait_ms": math.ceil(wait * 1000)}
         body = _call(runs.SERVICE, self.position.shard, name, dumps(ask).encode())
         body += wire.blob(6, os.urandom(16)) if kind == wire.COMMAND else b""
         return await self._client._calls.call(kind, body, .5 if wait else self._client._timeout, wait=wait)

@@ -26,7 +26,6 @@ class Host:
     def __init__(self, process: Process, member: Member) -> None:
         self.process, self.member, self.name = process, member, process.name
         self.attempts = Attempts(process.name, process._threads)
-        self.starts_attempts = True
         self._logged: dict[tuple[object, int, str], None] = {}
         function, interest = inspect.unwrap(process._function), process._interest
         self.join_fields = (b"".join(wire.text(2, name) for name in interest.models) + wire.text(3, interest.tag)

@@ -116,7 +116,8 @@ class Session:
 
     def post(self, message: bytes) -> None:
         self._outbox.append(b"\x1a%b%b" % (varint(len(message)), message))
-        self._has_mail.set()
+        if len(self._outbox) == 1:
+            self._has_mail.set()
 
     def remove(self, id: int) -> _RunPort | None:
         port = self.runs.pop(id, None)
@@ -194,12 +195,13 @@ class Session:
                 if count and size > _SEND_BYTES:
                     break
                 count += 1
-            else:
-                self._has_mail.clear()
+            self._has_mail.clear()
             self._number += 1
             await self._insist("Send", wire.number(1, self.id) + wire.number(2, self._number)
                                + b"".join(self._outbox[:count]) + wire.number(4, self._leaving))
             del self._outbox[:count]
+            if self._outbox:
+                self._has_mail.set()
 
     def _handle(self, messages: list[bytes], handled: asyncio.Future[None]) -> None:
         if self._is_over or handled.done():
@@ -228,8 +230,7 @@ class Session:
             port.execution.deliver(message)
             return port
         elif kind == runs.ATTEMPT:
-            if self.host.starts_attempts or message.key in self.host.attempts:
-                port.attempt(message)
+            port.attempt(message)
         elif kind == runs.EVICT:
             if message.error:
                 self.host.log_halt(port.event, message.why, None)

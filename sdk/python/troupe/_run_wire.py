@@ -41,7 +41,7 @@ _parse = wire.parser(list(Message(kind=0, outcome=0)))
 
 
 def read_message(packed: bytes) -> Message:
-    return Message._make(_parse(packed))
+    return tuple.__new__(Message, _parse(packed))
 
 
 def error_field(text: str) -> bytes:

@@ -4,6 +4,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import math
 import random
 import secrets
 from collections import deque
@@ -23,9 +24,9 @@ from ._run_session import Session, call
 
 log = logging.getLogger("troupe")
 STEP_GRACE_SECONDS = 30.0
-_CONFIRM_SECONDS = 3.0
+_AFTER_STEP_SECONDS = 3.0  # for a stopping worker to record a step's result, and to send what follows
 _OPENS_AT_ONCE = 8
-_ENDED_MAX = 64
+_ENDED_MAX = 1024  # More than a cluster has threads that lead shards.
 _LASTING = NotFound, BadRequest, Unauthenticated, Forbidden
 _JOINED = [0, 0, b"", 0, b"", 0, 0, 0, b""]
 
@@ -132,25 +133,23 @@ class RunWorker(Consumer):
         attempts, grace, now = self._host.attempts, self._host.member.grace, asyncio.get_running_loop().time
         runs_end = now() + (_consumer.DRAIN_SECONDS if grace is None else grace)
         steps_end = now() + (STEP_GRACE_SECONDS if grace is None else grace)
-        confirmed_by, is_overdue = now() + _CONFIRM_SECONDS, False
+        last_running, is_overdue = -math.inf, False
         while not serving.done():
-            if attempts.running:
-                confirmed_by = now() + _CONFIRM_SECONDS
-            elif not (now() < runs_end and any(session.is_busy for session in self._sessions)
-                      or now() < confirmed_by and attempts.unconfirmed()):
-                break
-            if now() >= steps_end and attempts.running:
-                threads = [attempt for attempt in attempts.running if not attempt.task]
-                if not threads:
+            threads = [attempt for attempt in attempts.running if not attempt.task]
+            if threads or attempts.running and now() < steps_end:
+                last_running = now()
+            else:
+                is_busy = attempts.unconfirmed() or any(session.is_busy for session in self._sessions)
+                is_given_up = attempts.running or now() >= max(runs_end, last_running + _AFTER_STEP_SECONDS)
+                if not is_busy or is_given_up:
                     break
+            if threads and now() >= steps_end:
                 if not is_overdue:
                     log.warning("%s is stopping, and waits for the threads of %s, so that no other worker starts a "
                                 "second copy", self.name, _listed(threads))
                 is_overdue = True
                 for attempt in threads:
                     attempt.abort()
-            # A step that is not started here runs at another worker as soon as this one has left.
-            self._host.starts_attempts = now() < runs_end or now() < steps_end and bool(attempts.running)
             await asyncio.sleep(.02)
         if abandoned := [*attempts.running, *attempts.unconfirmed()]:
             log.warning("%s stops, and gives up %s; another worker will call that again", self.name, _listed(abandoned))

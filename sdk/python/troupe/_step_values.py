@@ -7,7 +7,7 @@ import functools
 import hashlib
 import sys
 from collections.abc import Callable, Mapping
-from pathlib import PurePath
+from pathlib import Path, PurePath
 from typing import Any
 
 from . import _hints as hints
@@ -77,7 +77,7 @@ def write_tagged(value: Any, classes: list[str], is_key: bool = False) -> str:
     def each(items: Any, is_key: bool) -> str:
         return "[%s]" % ",".join(write_tagged(item, classes, is_key) for item in items)
 
-    cls = type(value)
+    cls: Any = Path if isinstance(value, Path) else type(value)
     if cls in _SCALARS.values():
         return '{"%s":%s}' % (cls.__name__, SCALARS[cls][2](value))
     if cls in (set, frozenset) or is_key and isinstance(value, tuple):
@@ -87,10 +87,11 @@ def write_tagged(value: Any, classes: list[str], is_key: bool = False) -> str:
     if isinstance(value, dict):
         return '{"dict":[%s,%s]}' % (each(value, True), each(value.values(), False))
     if isinstance(value, (enum.Enum, PurePath)) or hints.is_record(cls) or cls in REGISTERED:
-        name = f"{cls.__module__}:{cls.__qualname__}"
+        name = f"{'pathlib' if isinstance(value, PurePath) else cls.__module__}:{cls.__qualname__}"
         if _class_named(name) is not cls:
             raise expected("a JSON value, or an instance of a class at the top of a module", value)
-        classes.append(cls.__name__)
+        if not isinstance(value, PurePath):
+            classes.append(cls.__name__)
         return "{%s:%s}" % (dumps(name), codec_of(cls).write(value))
     return dumps(value)
 
