@@ -20,4 +20,4 @@ sdk-typescript:
 lint-python:
 	$(Q)flake8
 	$(Q)mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary \
-	  sdk/python/troupe sdk/python/troupe_launcher.py cmd/troupe/dev/templates/python sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python docs/together/example.py
+	  sdk/python/troupe sdk/python/troupe_launcher.py cmd/troupe/dev/templates/python sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python docs/recipes/python docs/together/example.py

@@ -53,6 +53,13 @@ class Installed(unittest.TestCase):
                        for name in ("test_orms", "test_projections") for kind in ("WithSqlite", "WithPostgres"))):
             self.reader.do(Command(None, text))
 
+    def test_steps_with_opentelemetry(self) -> None:
+        paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
+        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && cd sdk/python/tests",
+                     "pip install opentelemetry-sdk",
+                     f"PYTHONPATH={quote(paths)} python -m unittest test_runs -k trace"):
+            self.reader.do(Command(None, text))
+
     def test_django_under_gunicorn_with_gevent(self) -> None:
         paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
         for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && pip install django 'gunicorn[gevent]'",

@@ -2,9 +2,11 @@
 
 It is never run.
 """
+import asyncio
+
 from account import Account
 from order import Line, Order, Placed
-from troupe import Aggregate, AsyncClient, Client, Effect, Send, Stored, Timer, command, process
+from troupe import Aggregate, AsyncClient, Client, Effect, Run, Send, Step, Stored, Timer, command, process
 from troupe.testing import given
 
 
@@ -23,6 +25,37 @@ class Cart(Aggregate):
 async def manager(event: Stored[Placed], send: Send) -> None:
     print(event.data.custmer)  # type: ignore[attr-defined]
     print((await send("a", Account.deposit(1))).reply.balanse)  # type: ignore[attr-defined]
+
+
+def charge(amount: int, currency: str) -> Line:
+    raise NotImplementedError
+
+
+async def refund(amount: int) -> Line:
+    raise NotImplementedError
+
+
+@process(Order)
+async def steps(event: Stored[Placed], send: Send, step: Step) -> None:
+    print((await step("a", lambda key: key.upper())).lower(), (await step("b", lambda: refund(1))).quantity)
+    await step("c", charge)  # type: ignore[arg-type]
+    await step("d", refund)  # type: ignore[arg-type]
+
+
+@process(Order)
+async def checkout(event: Stored[Placed], run: Run) -> None:
+    await asyncio.wait([run.sleep("nap", 1), asyncio.create_task(run.step("a", refund, 1, timeout=5))])
+    print((await run.step("b", charge, 5, "EUR", tries=3)).quantty)  # type: ignore[attr-defined]
+    print((await run.step("c", refund, 5)).quantty)  # type: ignore[attr-defined]
+    await run.step("d", charge, 5)  # type: ignore[arg-type]
+    await run.step("e", charge, "EUR", 5)  # type: ignore[arg-type]
+    await run.step("f", refund, 5, trys=3)  # type: ignore[call-overload]
+    print((await run.wait_for(Order, "o", Placed)).data.custmer)  # type: ignore[attr-defined]
+
+
+@process(Order)  # type: ignore[arg-type]
+async def swapped(send: Send, event: Stored[Placed]) -> None:
+    pass
 
 
 async def calls(client: Client, other: AsyncClient) -> None:

@@ -1,0 +1,298 @@
+"""Functions with a Run, their handles and limits, with a real node."""
+import asyncio
+import contextlib
+import importlib.util
+import random
+import sys
+import tempfile
+import unittest
+from datetime import timedelta
+from decimal import Decimal
+from unittest import mock
+
+import troupe
+from cluster import Member
+from tally import Added, Noted, Tally
+from test_process import Receipt
+from test_step_faults import SECONDS, Steps
+from troupe import AsyncClient, Limit, Refused, Run, RunCancelled, RunFailed, StepFailed, Stored, current_step, process
+from troupe._run_session import Session
+
+
+class Runs(Steps):
+    async def manager(self, body, **options):
+        """Starts a process manager that runs `body(event, run)`, and returns a function that starts a run."""
+        self.source = source = await self.new_source()
+
+        @process(source, name=f"manager{next(self.names)}", start="now", **options)
+        async def manager(event: Stored[Added], run: Run):
+            return await body(event, run)
+
+        async def start(id="a", n=1):
+            return self.client.run_of(manager, await self.client.send(id, source.add(n)))
+
+        self.process, self.worker = manager, await self.work(manager)
+        return start
+
+    async def status(self, handle, test):
+        for _ in range(SECONDS * 20):
+            if test(status := await handle.status()):
+                return status
+            await asyncio.sleep(.05)
+        self.fail(f"the run stays at {status}")
+
+
+class Handles(Runs):
+    async def test_a_result_has_the_type_of_its_hint(self) -> None:
+        source = await self.new_source()
+
+        @process(source, start="now")
+        async def priced(event: Stored[Added], run: Run) -> Receipt:
+            sent, _ = await run.send.together(("x", Tally.add(event.data.n)), ("y", Tally.add(1)))
+            return Receipt(Decimal(sent.reply))
+
+        await self.work(priced)
+        sent = await self.client.send("a", source.add(5))
+        self.assertEqual(await self.client.run_of(priced, sent).result(), Receipt(Decimal(5)))
+        self.assertEqual(await self.client.run_of("priced", str(sent.position)).result(), {"amount": "5"})
+
+    async def test_a_run_without_a_result_is_done_and_a_refused_one_has_failed(self) -> None:
+        async def body(event, run):
+            await run.send("handles", Tally.add(event.data.n - 5))
+
+        start = await self.manager(body)
+        failed = await start(n=1)
+        with self.assertRaisesRegex(RunFailed, "too little"):
+            await failed.result()
+        self.assertEqual([(op.name, op.state) for op in (await failed.status()).operations], [("Add", "refused")])
+        done = await start(n=6)
+        self.assertEqual((await done.result(), (await done.status()).state), (None, "done"))
+
+    async def test_a_cancelled_run_aborts_its_step_and_compensates(self) -> None:
+        seen = []
+
+        def export() -> None:
+            seen.append("began")
+            seen.append(current_step().wait(60))
+
+        async def body(event, run):
+            try:
+                await asyncio.gather(run.step("export", export), asyncio.sleep(3600))
+            except RunCancelled:
+                await run.send("undone", Tally.add(await run.step("undo", int, "4")))
+                raise
+
+        handle = await (await self.manager(body))()
+        await self.until(lambda: seen)
+        with self.assertRaisesRegex(troupe.Timeout, "export"):
+            await handle.result(.2)
+        await handle.cancel()
+        with self.assertRaises(RunCancelled):
+            await handle.result()
+        await self.until(lambda: seen == ["began", True])
+        self.assertEqual(await self.added("undone"), [4])
+
+    async def test_a_waiting_run_lets_later_events_pass_and_misses_none(self) -> None:
+        async def body(event, run):
+            await run.sleep("nap", .05)
+            with contextlib.suppress(TimeoutError):
+                await run.wait_for(Tally, "silent", Noted, timeout=.05)
+            early = await run.wait_for(Tally, "early", Noted)
+            own = await run.wait_for(self.source, event.id, Noted, timeout=timedelta(days=30))
+            return [early.data.text, own.data.text, run.now >= own.time > event.time]
+
+        await self.client.send("early", Tally.take_notes("early"))
+        start = await self.manager(body)
+        first, second = await start(), await start()
+        await self.client.wait_for(self.process, second.position)
+        await self.status(first, lambda status: len(status.operations) == 4 and status.state == "waiting")
+        await self.client.send("a", self.source.take_notes("own"))
+        self.assertEqual([await first.result(), await second.result()], [["early", "own", True]] * 2)
+
+    async def test_a_patch_is_false_only_for_a_run_that_has_passed_it(self) -> None:
+        deployed = []
+
+        async def body(event, run):
+            is_new = bool(deployed) and run.patched("fee")
+            await run.send("patch", Tally.add(2 if is_new else 1))
+            await run.wait_for(Tally, "go-on", Added)
+            return is_new
+
+        start = await self.manager(body)
+        old = await start("old")
+        await self.client.wait_for(self.process, old.position)
+        for deploy in (lambda: start("new"), lambda: self.client.send("go-on", Tally.add())):
+            await self.worker.aclose()
+            deployed.append(await deploy())
+            self.worker = await self.work(self.process)
+            await self.client.wait_for(self.process, deployed[0].position)
+        self.assertEqual([await old.result(), await deployed[0].result(), await self.added("patch")],
+                         [False, True, [1, 2]])
+
+
+class Options(Runs):
+    async def test_a_step_fails_after_its_tries_or_its_timeout(self) -> None:
+        seen = []
+
+        def charge(amount: int) -> None:
+            seen.append((amount, current_step().attempt, current_step().key))
+            raise OSError("no answer") from KeyError("the cause")
+
+        async def hang() -> None:
+            try:
+                await asyncio.Event().wait()
+            finally:
+                seen.append("aborted")
+
+        async def body(event, run):
+            failures = await asyncio.gather(run.step("charge", charge, 5, tries=3, backoff=.01),
+                                            run.step("hang", hang, timeout=1), return_exceptions=True)
+            return [[isinstance(one, StepFailed), isinstance(one, TimeoutError), one.error] for one in failures]
+
+        self.assertEqual(await (await (await self.manager(body))()).result(),
+                         [[True, False, "OSError: no answer (caused by KeyError: 'the cause')"], [True, True, ""]])
+        await self.until(lambda: "aborted" in seen)
+        seen.remove("aborted")
+        self.assertEqual(seen, [(5, number, seen[0][2]) for number in (1, 2, 3)])
+
+    async def test_changed_arguments_halt_the_run(self) -> None:
+        amounts, charged = iter(range(99)), []
+
+        async def body(event, run):
+            await run.step("charge", charged.append, next(amounts))
+            raise OSError("the worker is lost")
+
+        handle = await (await self.manager(body))()
+        await self.status(handle, lambda status: status.state == "halted" and "differs" in status.reason)
+        self.assertEqual(charged, [0])
+
+    async def test_a_limit_holds_across_workers_for_each_key(self) -> None:
+        running, go, limit = [], asyncio.Event(), Limit("one_by_one", concurrent=1)
+
+        async def work(tenant: int) -> int:
+            running.append(tenant)
+            await go.wait()
+            await asyncio.sleep(.01)
+            count = running.count(tenant)
+            running.remove(tenant)
+            return count
+
+        start = await self.manager(lambda event, run: run.step("work", work, event.data.n, limit=limit(event.data.n)))
+        await self.work(self.process)
+        handles = [await start(id, id % 2) for id in range(8)]
+        await self.until(lambda: len(running) >= 2)
+        self.assertEqual(sorted(running), [0, 1])
+        go.set()
+        self.assertEqual([await one.result() for one in handles], [1] * 8)
+
+    async def test_a_step_that_waits_for_a_thread_says_so(self) -> None:
+        gate = self.gate()
+        start = await self.manager(lambda event, run: run.step("export", gate.wait, 60), threads=1)
+        await self.status(await start("a"), lambda status: status.operations and status.operations[0].attempts)
+        handle = await start("b")
+        await self.status(handle, lambda status: "waiting for a thread" in str(status))
+        gate.set()
+        self.assertTrue(await handle.result())
+
+    async def test_a_stopping_worker_gives_up_an_async_step_after_its_grace(self) -> None:
+        attempts = []
+
+        async def export() -> int:
+            attempts.append(current_step().attempt)
+            if len(attempts) == 1:
+                await asyncio.Event().wait()
+            return len(attempts)
+
+        with mock.patch.dict("os.environ", TROUPE_GRACE="0.1"):
+            handle = await (await self.manager(lambda event, run: run.step("export", export)))()
+        await self.until(lambda: attempts)
+        await self.worker.aclose()
+        await self.logged("gives up step 'export'")
+        await self.work(self.process)
+        self.assertEqual(await handle.result(), 2)
+
+    @unittest.skipUnless(importlib.util.find_spec("opentelemetry"), "needs opentelemetry-sdk")
+    async def test_a_step_runs_in_the_trace_of_the_command(self) -> None:
+        from opentelemetry import trace
+        from opentelemetry.sdk.trace import TracerProvider
+
+        def ids() -> list[str]:
+            span = trace.get_current_span()
+            return [span.name, hex(span.get_span_context().trace_id)]
+
+        def send() -> troupe.Sent:
+            with troupe.Client(self.node.url) as client:
+                return client.send("b", self.source.add())
+
+        trace.set_tracer_provider(TracerProvider())
+        start = await self.manager(lambda event, run: run.step("look", ids))
+        with trace.get_tracer("test").start_as_current_span("request"):
+            expected = ["step look", ids()[1]]
+            handles = [await start(), self.client.run_of(self.process, await asyncio.to_thread(send))]
+        self.assertEqual([await one.result() for one in handles], [expected] * 2)
+
+
+class Replays(Runs):
+    async def test_dropping_the_sessions_after_every_outcome_changes_no_command(self) -> None:
+        seed = random.randrange(1 << 32)
+        print("seed", seed, file=sys.stderr)
+        chance, calls = random.Random(seed), []
+
+        async def fetch(id: str, n: int) -> int:
+            calls.append((id, n))
+            await asyncio.sleep(chance.random() / 20)
+            return n
+
+        async def body(event, run):
+            order = []
+            for one in asyncio.as_completed([run.step(f"fetch-{n}", fetch, event.id, n) for n in (1, 2, 3)]):
+                order.append(await one)
+                await run.send(event.id + "-order", Tally.add(order[-1]))
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(run.wait_for(Tally, "silent", Added), .02)
+            try:
+                await run.send(event.id, Tally.add(-1))
+            except Refused:
+                await run.sleep("pause", .01)
+            await run.send.together((event.id, Tally.add(sum(order))), (event.id + "-twin", Tally.add(1)))
+            return order
+
+        insist, outcomes, drops = Session._insist, {}, []
+
+        async def drop_after_news(session, *call) -> bytes:
+            """Ends the session once a run has got further than before: at once, or after its next operations."""
+            for port in session.runs.values():
+                if port.event.id != "calm" and port.execution.seen > outcomes.get(port.event.id, 0):
+                    outcomes[port.event.id] = port.execution.seen
+                    drops.append(session.id)
+                    await asyncio.sleep(chance.choice([0, .02]))
+                    raise troupe.NotFound("the session has ended")
+            return await insist(session, *call)
+
+        start = await self.manager(body)
+        with mock.patch.object(Session, "_insist", drop_after_news):
+            for id in ("calm", "dropped"):
+                order = await (await start(id)).result(60)
+                self.assertEqual([await self.added(id + end) for end in ("-order", "", "-twin")], [order, [6], [1]])
+        self.assertEqual(sorted(calls), [(id, n) for id in ("calm", "dropped") for n in (1, 2, 3)])
+        self.assertGreaterEqual(len(set(drops)), 5)
+
+    async def test_a_worker_reaches_all_leaders_through_one_address_or_directly(self) -> None:
+        folder = self.stack.enter_context(tempfile.TemporaryDirectory())
+        first = await asyncio.to_thread(Member, folder, "n1", args=["--shards", "4"])
+        self.stack.callback(first.close)
+        second = await asyncio.to_thread(Member, folder, "n2", first.url)
+        self.stack.callback(second.close)
+        await self.work(Tally, nodes=first.url)
+        client = await self.stack.enter_async_context(AsyncClient(first.url))
+
+        @process(Tally, start="now")
+        async def doubling(event: Stored[Added], run: Run) -> int:
+            return await run.step("double", lambda: 2 * event.data.n)
+
+        for routing in ("off", "on"):
+            with mock.patch.dict("os.environ", TROUPE_ROUTING=routing):
+                async with await self.work(doubling, nodes=second.url):
+                    for n in range(40):
+                        self.assertEqual(await client.run_of(doubling, await client.send(n, Tally.add(n))).result(),
+                                         2 * n)
