@@ -138,8 +138,23 @@ static void rows_mark(struct ac_run *run)
 	}
 }
 
+/* A new leader starts the first run of an entity that it finds in the rows, before it has read the log
+ * again. So a queued run gets a row only after the runs ahead of it. */
+static void rows_mark_ahead(const struct ac_run *run)
+{
+	for (struct ac_run *ahead = TAILQ_FIRST(&run->entity->holders); ahead != run;
+		ahead = TAILQ_NEXT(ahead, in_entity)) {
+		if (ahead->stored == AC_RUN_QUEUE_NONE) {
+			rows_mark(ahead);
+		}
+	}
+}
+
 void ac_run_changed(struct ac_run *run, bool is_urgent)
 {
+	if (run->is_holder && run->is_in_window) {
+		rows_mark_ahead(run);
+	}
 	rows_mark(run);
 	ac_partition_flush_in(run->partition, is_urgent ? 0 : SOON_MS);
 }
