@@ -56,6 +56,9 @@ static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes byte
 	if (cs->transacts) {
 		cs_together_record(node, group, &head);
 	}
+	if (cs->runs != NULL) {
+		cs_runs_record(node, group, &head);
+	}
 }
 
 static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uint64_t offset)

@@ -101,7 +101,12 @@
 	X(transactions) \
 	X(discarded)    \
 	X(inherited)    \
-	X(cut_locks)
+	X(cut_locks)    \
+	X(runs)         \
+	X(replays)      \
+	X(attempts)     \
+	X(matches)      \
+	X(cancelled)
 struct cs_stats {
 #define X(name) uint64_t name;
 	CS_STATS(X)
@@ -203,6 +208,8 @@ struct cs_node {
 	struct ps_indexer *indexer;
 	struct ps_reader *reader;
 	struct sh_region *regions[CS_WORKERS];
+	struct ac_runs *runs[CS_WORKERS]; /* these two are NULL unless the world has runs */
+	struct ac_positional *positional;
 	uint32_t thread_count;
 	/* By group, since the checks ask for each of them after every turn. */
 	const struct sh_region *region_of[CS_GROUPS];
@@ -365,7 +372,7 @@ struct cs {
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
 	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
-	bool night, swept, transacts;
+	bool night, swept, transacts, has_runs;
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;
@@ -373,6 +380,7 @@ struct cs {
 	struct cs_timed *timed;
 	struct cs_sweeps *sweeps;     /* NULL unless `swept` */
 	struct cs_together *together; /* NULL unless `transacts` */
+	struct cs_runs *runs;         /* NULL unless `has_runs` */
 	struct ac_registry *registry;
 	bool faults, healed, quiet;
 	bool stores_failed;                       /* of any node, ever */
@@ -484,6 +492,16 @@ void cs_together_echo(struct cs *cs, const struct pr_call *in);
 /* Returns what has not ended yet in a converged cluster, or NULL. */
 const char *cs_together_finish(struct cs *cs);
 void cs_together_end(struct cs *cs);
+
+/* ---- runs.c and its companions (runs.h) ---- */
+void cs_runs_start(struct cs *cs); /* changes the shape */
+/* The record has become the last of the group's truth. */
+void cs_runs_record(struct cs_node *node, uint32_t group, const struct ps_record *record);
+/* Sees each call that a node submits. */
+void cs_runs_submitted(struct cs_node *node, const struct pr_call *in);
+/* Drives the last runs of a converged cluster. Returns what has not ended yet, or NULL. */
+const char *cs_runs_finish(struct cs *cs);
+void cs_runs_end(struct cs *cs);
 
 /* ---- node.c ---- */
 void cs_node_make(struct cs *cs, uint32_t id, const char *key);

@@ -1,7 +1,7 @@
 /* clustersim: its command line is that of tests/support/seeds.h. With `day MINUTES` in front, each
  * seed is one long life (day.c); with `nights`, one night of the table of nights.c, by turns; with
  * `sweeps`, a world in which data is removed (sweeps.h); with `together`, one with transactions
- * (together.h). */
+ * (together.h); with `runs`, one with a process manager in workers (runs.h). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +16,7 @@
 #define FILTER_BYTES (32u * 1024u)
 
 static uint32_t minutes;
-static bool nights, sweeps, together;
+static bool nights, sweeps, together, runs;
 
 static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_trace *trace)
 {
@@ -28,6 +28,7 @@ static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_t
 	cs->night = nights;
 	cs->swept = sweeps;
 	cs->transacts = together;
+	cs->has_runs = runs;
 	cs->stats = (struct cs_stats *)(void *)stats;
 	cs->trace = trace;
 	rt_log_set_level(trace->on ? RT_LOG_INFO : RT_LOG_OFF);
@@ -57,7 +58,8 @@ int main(int argc, char **argv)
 	nights = argc > 1 && strcmp(argv[1], "nights") == 0;
 	sweeps = argc > 1 && strcmp(argv[1], "sweeps") == 0;
 	together = argc > 1 && strcmp(argv[1], "together") == 0;
-	if (nights || sweeps || together) {
+	runs = argc > 1 && strcmp(argv[1], "runs") == 0;
+	if (nights || sweeps || together || runs) {
 		argv[1] = argv[0];
 		return seeds_main(argc - 1, argv + 1, &program);
 	}

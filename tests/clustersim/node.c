@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/process/positional.h"
+#include "actors/runs/runs.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -274,9 +276,49 @@ static void give_start(struct box *box, struct sh_region *region)
 	sh_region_start(region, started, box->node);
 }
 
+static void submit_checked(void *arg, struct ac_call *call)
+{
+	struct cs_node *node = arg;
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		call->done(call);
+		return;
+	}
+	if (node->cs->runs != NULL) {
+		cs_runs_submitted(node, &call->in);
+	}
+	submit(node, call);
+}
+
+/* As in a real node, the commands of adopted runs are checked against "$journal" first. */
+static void submit_chain(void *arg, struct ac_call *chain)
+{
+	struct cs_node *node = arg;
+	for (struct ac_call *call = chain, *next; call != NULL; call = next) {
+		next = call->next;
+		call->next = NULL;
+		call->heap = NULL;
+		call->out = (struct pr_answer){0};
+		if (!call->in.settled || !ac_positional_take(node->positional, call)) {
+			submit_checked(node, call);
+		}
+	}
+}
+
+static struct ac_runs *open_runs(struct cs_node *node, uint32_t i)
+{
+	struct cs *cs = node->cs;
+	return ac_runs_new(&(struct ac_runs_options){.registry = cs->registry,
+		.thread = rt_system_thread(rt_sim_system(node->sim), i),
+		.shard_count = cs->shape.shards,
+		.seed = rt_random_next(&cs->random),
+		.submit = submit_chain,
+		.arg = node});
+}
+
 static void open_region(struct cs_node *node, uint32_t i)
 {
 	struct cs *cs = node->cs;
+	node->runs[i] = cs->has_runs ? open_runs(node, i) : NULL;
 	struct sh_region_options options = {
 		.host = {.thread = rt_system_thread(rt_sim_system(node->sim), i),
 			.codec = {.registry = cs->registry},
@@ -306,6 +348,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.instance = node->instance,
 		.wire = &node->wire,
 		.coordinator = &node->coordinator,
+		.runs = node->runs[i],
 		.addresses = addresses,
 		.failed = failed,
 		.progressed = progressed,
@@ -436,6 +479,10 @@ void cs_node_start(struct cs_node *node)
 	CS_TRACE(cs, "n%u starts, its clock is %" PRIu64, node->id, cs_node_clock_ns(node));
 	cs_clock_node = node;
 	open_parts(node);
+	if (cs->has_runs) {
+		node->positional = ac_positional_new(&(struct ac_positional_options){
+			rt_sim_system(node->sim), submit_chain, submit_checked, node});
+	}
 	for (uint32_t i = 0; i < node->thread_count; i++) {
 		open_region(node, i);
 	}
@@ -531,9 +578,11 @@ static void take_apart(struct cs_node *node)
 	for (uint32_t i = 0; i < node->thread_count; i++) {
 		sh_region_free(node->regions[i]);
 		node->regions[i] = NULL;
+		ac_runs_free(node->runs[i]);
 	}
 	memset(node->region_of, 0, sizeof(node->region_of));
 	memset(node->replicas, 0, sizeof(node->replicas));
+	ac_positional_free(node->positional);
 	sh_feed_free(node->feed);
 	node->feed = NULL;
 	rt_sim_free(node->sim);

@@ -9,7 +9,7 @@
 
 #define FAULTS_AT    CS_MS(1500)
 #define HEAL_AFTER   CS_S(14) /* the start, or the end of a day */
-#define HEAL_SOONER  CS_S(7)  /* in a world with transactions */
+#define HEAL_SOONER  CS_S(7)  /* in a world with transactions or runs */
 #define QUIET_AFTER  CS_S(2)  /* healing */
 #define BOUND        CS_S(60) /* from quiet to all agree */
 #define LEFT_RUNS_ON CS_S(20) /* of BOUND, before a refused node that has left is stopped */
@@ -154,7 +154,7 @@ static void fill_disk(struct cs *cs, struct cs_node *node)
 /* ---- phases ---- */
 static uint64_t heal_at(const struct cs *cs)
 {
-	return cs->lasts + (cs->transacts ? HEAL_SOONER : HEAL_AFTER);
+	return cs->lasts + (cs->transacts || cs->has_runs ? HEAL_SOONER : HEAL_AFTER);
 }
 
 static void heal(struct cs *cs)
@@ -220,6 +220,7 @@ static bool poll(struct cs *cs)
 	const bool ended = why == NULL && !cs_timed_pass_days(cs);
 	why = ended && cs->swept ? cs_sweeps_finish(cs) : why;
 	why = why == NULL && cs->transacts ? cs_together_finish(cs) : why;
+	why = why == NULL && cs->has_runs ? cs_runs_finish(cs) : why;
 	if (ended && why == NULL) {
 		return true;
 	}
@@ -401,6 +402,9 @@ static void begin(struct cs *cs)
 	if (cs->transacts) {
 		cs_together_start(cs);
 	}
+	if (cs->has_runs) {
+		cs_runs_start(cs);
+	}
 	CS_TRACE(cs, "seed %" PRIu64 " is %s: %u nodes, %u replicas, %u shards, %u workers",
 		cs->seed, cs->shape.name, cs->shape.nodes, cs->shape.replication, cs->shape.shards,
 		cs->shape.workers);
@@ -431,7 +435,7 @@ static void end(struct cs *cs)
 {
 	cs_check_done(cs);
 	cs_reader_check(cs);
-	if (!cs->transacts) { /* Such a world has no accounts. */
+	if (!cs->transacts && !cs->has_runs) { /* Such worlds have no accounts. */
 		cs_history_check(cs);
 	}
 	cs_timed_check(cs);
@@ -440,6 +444,9 @@ static void end(struct cs *cs)
 	}
 	if (cs->transacts) {
 		cs_together_end(cs);
+	}
+	if (cs->has_runs) {
+		cs_runs_end(cs);
 	}
 	if (cs->day.minutes > 0) {
 		cs_day_check(cs);

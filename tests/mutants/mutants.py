@@ -116,7 +116,7 @@ class Lane:
     def kill(self, objects, directory, jobs, leaning=None, only=None, one=False):
         """only: the name of the one test to run. one: the first program that fails is enough; those named
         after a broken file go first."""
-        words = self.words + (["-l", str(leaning)] if leaning and self.name in ("clusters", "together") else [])
+        words = self.words + (["-l", str(leaning)] if leaning and self.name in ("clusters", "together", "runs") else [])
         stems = [os.path.basename(path)[:-2] for path in objects]
         rooms = [os.path.dirname(path) for path in objects]
         programs = sorted((p for p in self.programs if not only or only in p.text), key=lambda p: (
@@ -143,7 +143,7 @@ CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
 # Rules that only one kind of world exercises.
-OWN_LANES = {"S": "sweeps", "X": "together"}
+OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs"}
 NOT_REPLICA = "test_(raft_|node|message|members|transport(?!_intake)|handshake|cluster|coordinator|allocate|reports)"
 
 
@@ -176,6 +176,10 @@ def lanes(args):
                                               "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         together.programs = clusters.programs
         found.append(together)
+        runs = Lane("runs", [], 600, ["runs", "-f", "tests/clustersim/run_seeds.txt",
+                                      "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        runs.programs = clusters.programs
+        found.append(runs)
     return [lane for lane in found if lane.programs and lane.name not in args.without.split(",")]
 
 

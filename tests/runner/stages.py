@@ -159,6 +159,7 @@ def stage_compat(driver):
 SIMULATORS = {"groups": ("tests/sim/sim", 1000, 600), "clusters": ("tests/clustersim/clustersim", 500, 1200)}
 SWEPT_SEEDS = 300
 TOGETHER_SEEDS = 300
+RUN_SEEDS = 500
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
@@ -188,6 +189,9 @@ def simulate(driver, what, program, seeds, seconds):
         together += ["-f", "tests/clustersim/together_seeds.txt"]
         name = "sim of clusters: %d seeds with transactions" % TOGETHER_SEEDS
         runs[name] = driver.execute(together, log + "together", 600)
+        sagas = [binary, "runs", jobs, "-s", str(driver.args.first_seed), "-n", str(RUN_SEEDS)]
+        sagas += ["-f", "tests/clustersim/run_seeds.txt"]
+        runs["sim of clusters: %d seeds with runs" % RUN_SEEDS] = driver.execute(sagas, log + "runs", 600)
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
     if not same:
         driver.say("  FAILED sim of %s: two runs of 20 seeds differ: %sdigest-1.log, -2.log" % (what, log))
