@@ -11,6 +11,7 @@
 #include "actors/contract/run_rows.h"
 #include "proto/runs.pb-c.h"
 #include "proto/together.h"
+#include "runtime/base/hash.h"
 
 struct ac_stored_row {
 	struct ac_run_name name;
@@ -36,6 +37,20 @@ struct ac_op_targets {
 };
 /* A wait or a command has one target, a transaction several, and other operations have none. */
 void ac_op_find_targets(const Troupe__Rows__Op *op, struct ac_op_targets *out);
+
+/* Writes one item of Head.unjournaled: the number in a command's id, and a hash of its entity. */
+#define AC_UNJOURNALED_BYTES 10u
+static inline void ac_unjournaled_put(
+	uint8_t at[AC_UNJOURNALED_BYTES], uint32_t slot, struct rt_bytes pid)
+{
+	rt_put_le(at, slot, 2);
+	rt_put_le(at + 2, rt_hash(pid.data, pid.size), 8);
+}
+
+static inline bool ac_op_lacks_outcome(const Troupe__Rows__Op *op)
+{
+	return op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_NONE;
+}
 
 static inline bool ac_op_is_command(const Troupe__Rows__Op *op)
 {

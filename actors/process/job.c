@@ -123,6 +123,28 @@ uint32_t ac_job_command_number(struct rt_bytes command_id)
 	return command_id.data[14] | (command_id.data[15] & 3u) << 8;
 }
 
+struct ac_process_step ac_job_command_trigger(struct rt_bytes command_id)
+{
+	const uint8_t *id = command_id.data;
+	return (struct ac_process_step){.offset = ps_get_u64(id + 4) & ((UINT64_C(1) << 48) - 1),
+		.shard = ps_get_u16(id + 4),
+		.index = ps_get_u16(id + 12),
+		.key = ps_get_u32(id)};
+}
+
+struct ac_process_step ac_stored_row_trigger(const struct ac_stored_row *row, uint32_t shard)
+{
+	return (struct ac_process_step){.offset = row->name.offset,
+		.shard = shard,
+		.index = row->name.index,
+		.key = ac_process_key_of(row->name.process)};
+}
+
+uint32_t ac_job_command_history(struct rt_bytes command_id)
+{
+	return command_id.data[15] >> 2;
+}
+
 bool ac_job_command_has_bad_target(const struct pr_call *cmd)
 {
 	struct pr_parts parts;
@@ -150,15 +172,11 @@ static void job_make_id(const struct ac_jobs *jobs, const struct ac_job *job, ui
 bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out)
 {
-	const uint8_t *id = command_id.data;
 	char cause[AC_JOB_CAUSE_CHARS];
 	if (command_id.size != AC_JOB_COMMAND_ID_BYTES || depends_on.size == 0) {
 		return false;
 	}
-	*out = (struct ac_process_step){.offset = ps_get_u64(id + 4) & ((UINT64_C(1) << 48) - 1),
-		.shard = ps_get_u16(id + 4),
-		.index = ps_get_u16(id + 12),
-		.key = ps_get_u32(id)};
+	*out = ac_job_command_trigger(command_id);
 	snprintf(cause, sizeof(cause), "%" PRIu32 ":%" PRIu64, out->shard, out->offset);
 	return rt_bytes_is(depends_on, cause);
 }

@@ -20,12 +20,14 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/stored_run.h"
 #include "actors/process/processes.h"
 #include "actors/projection/event.h"
 
 /* Most commands for one event; equal to the limit on the events of one command. */
 #define AC_JOB_COMMANDS_MAX     1000u
 #define AC_JOB_COMMAND_ID_BYTES 16u
+#define AC_JOB_HISTORIES        64u
 #define AC_JOB_CAUSE_CHARS      28u /* buffer size for the "SHARD:OFFSET" of the causing event */
 
 struct ac_job_command {
@@ -102,6 +104,11 @@ bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
 /* Returns the command's number within its job. */
 uint32_t ac_job_command_number(struct rt_bytes command_id);
+/* Returns the trigger of the run that has this row in this shard. */
+struct ac_process_step ac_stored_row_trigger(const struct ac_stored_row *row, uint32_t shard);
+/* Return the event and the number of forks, modulo AC_JOB_HISTORIES, that such an id contains. */
+struct ac_process_step ac_job_command_trigger(struct rt_bytes command_id);
+uint32_t ac_job_command_history(struct rt_bytes command_id);
 /* Returns true if no release accepts the entities that the command names: an id is invalid, or the
  * parts of a "$Together" are not 2 to 8 different entities. */
 bool ac_job_command_has_bad_target(const struct pr_call *cmd);

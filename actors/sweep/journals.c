@@ -179,16 +179,21 @@ static bool journals_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op
 	return false;
 }
 
-static bool journals_row_holds(
-	const struct ac_plan *plan, const struct ps_timer *timer, struct ac_stored_row *row)
+static bool journals_row_holds(const struct ac_plan *plan, const struct ac_stored_row *row)
 {
 	const Troupe__Sweeps__Changed *own = journals_find_change(plan, row->entity);
-	bool holds = (own != NULL && row->name.offset <= own->offset) ||
-		     !ac_stored_row_unpack(timer, row);
+	bool holds = own != NULL && row->name.offset <= own->offset;
 	for (size_t i = 0; !holds && i < row->op_count; i++) {
 		holds = journals_op_holds(plan, row->ops[i]);
 	}
 	return holds;
+}
+
+/* Returns true if the run has ended, and nothing but that is kept, as after a skip. */
+static bool journals_head_is_bare(const Troupe__Rows__Head *head)
+{
+	return head != NULL && head->state == TROUPE__ROWS__STATE__STATE_ENDED &&
+	       head->op_count == 0 && head->result.len == 0 && head->error[0] == '\0';
 }
 
 static void journals_take_row(
@@ -197,29 +202,32 @@ static void journals_take_row(
 	struct ac_journals *journals = &plan->journals;
 	struct journals_run *run = ps_pid_table_find(&journals->runs, row->run);
 	const bool is_head = row->name.op == AC_RUN_NO_OP;
-	if (timer->due_ms == 0) {
+	const bool is_readable = ac_stored_row_unpack(timer, row);
+	if (timer->due_ms == 0 || journals_head_is_bare(row->head)) {
 		if (is_head) {
 			ps_pid_table_remove(&journals->runs, row->run);
 		}
 		return;
 	}
-	if (run == NULL && journals_row_holds(plan, timer, row)) {
+	if (run == NULL && (!is_readable || journals_row_holds(plan, row))) {
 		journals->has_copies = true;
 		plan->is_partial = plan->is_partial || journals->runs.bytes > AC_PLAN_BYTES;
 		run = plan->is_partial ? NULL : ps_pid_table_put(&journals->runs, row->run);
 	}
-	if (run != NULL && is_head) {
-		run->has_ended = ac_run_queue_parse(timer->queue) == AC_RUN_QUEUE_ENDED;
+	if (run != NULL && row->head != NULL) {
+		run->has_ended = row->head->state == TROUPE__ROWS__STATE__STATE_ENDED;
 	}
 }
 
+/* In a record that a sweep has changed, an old version of a row looks like one that clears it. */
 void ac_journals_take(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
 	struct ac_stored_row row;
 	struct ps_timer timer;
 	while (ps_timers_next(&rest, &packed, &timer)) {
-		if (ac_stored_row_peek(&timer, &row)) {
+		if ((timer.due_ms != 0 || record->needs_sweep == 0) &&
+			ac_stored_row_peek(&timer, &row)) {
 			journals_take_row(plan, &timer, &row);
 			ac_stored_row_done(&row);
 		}

@@ -1,6 +1,7 @@
 /* cut.c - extends a restore point until it includes the causes of all its records. */
 #include "cmd/troupe/backup/cut.h"
 
+#include "actors/process/job.h"
 #include "cmd/troupe/backup/run_entries.h"
 #include "persistence/together.h"
 #include "proto/shard_offsets.h"
@@ -143,6 +144,7 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 	struct tr_order order;
 	const bool is_order = tr_order_of(stored, &order) && order.event.shard < cut_shards(cut) &&
 			      order.event.offset <= cut->ends[order.event.shard];
+	tr_orders_add_runs(&cut->orders, stored);
 	if (is_order) {
 		tr_orders_add(&cut->orders, &order);
 	}
@@ -153,26 +155,59 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 	return true;
 }
 
-/* A record that was committed during the backup's last round of requests may lack its own causes,
- * unless it is older than a record of the cut. */
+/* Wants an order that came before a record of the cut with this time. One that was committed during the
+ * backup's last round of requests may lack its own causes, unless it is older than that record. */
+static void walk_want_order(struct walk *walk, const struct tr_order *order, uint64_t before_ms)
+{
+	const struct ps_backup_part *last = &walk->cut->backup->parts[cut_last_part(walk->cut)];
+	const bool sure = order->offset <= last->ends[order->shard].second_asked;
+	if (order->time_ms <= before_ms + (sure ? CLOCKS_DIFFER_MS : 0)) {
+		walk_want(walk, order->shard, order->offset);
+	}
+}
+
+/* The end of a run brings its commands along. Its depends_on names them too, except for the
+ * transactions and effects that an older worker has sent. */
+static void walk_want_orders_of_ended(struct walk *walk, const struct tr_stored *stored)
+{
+	const struct tr_orders *orders = &walk->cut->orders;
+	struct rt_bytes rest = stored->record.timers, packed;
+	struct ac_stored_row row;
+	struct ps_timer timer;
+	while (ps_timers_next(&rest, &packed, &timer)) {
+		if (!ac_stored_row_peek(&timer, &row) || row.name.op != AC_RUN_NO_OP) {
+			continue;
+		}
+		const struct tr_order end = {
+			.event = ac_stored_row_trigger(&row, stored->shard), .number = UINT32_MAX};
+		const struct tr_order *order = tr_orders_first(orders, &end);
+		const bool has_ended =
+			tr_orders_precedes(orders, order, &end) &&
+			ac_stored_row_unpack(&timer, &row) &&
+			(row.head != NULL ? row.head->state == TROUPE__ROWS__STATE__STATE_ENDED
+					  : stored->record.needs_sweep == 0);
+		for (; has_ended && tr_orders_precedes(orders, order, &end); order++) {
+			walk_want_order(walk, order, stored->record.time_ms);
+		}
+		ac_stored_row_done(&row);
+	}
+}
+
 static bool walk_see_sibling(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_cut *cut = walk->cut;
-	const struct ps_backup_part *last = &cut->backup->parts[cut_last_part(cut)];
 	struct tr_order order;
 	if (stored->offset > cut->ends[stored->shard]) {
 		return false;
 	}
+	walk_want_orders_of_ended(walk, stored);
 	tr_entries_see_command(&walk->entries, stored);
 	if (!tr_order_of(stored, &order) || order.number == 0) {
 		return true;
 	}
 	for (const struct tr_order *other = tr_orders_first(&cut->orders, &order);
 		tr_orders_precedes(&cut->orders, other, &order); other++) {
-		bool sure = other->offset <= last->ends[other->shard].second_asked;
-		if (other->time_ms <= order.time_ms + (sure ? CLOCKS_DIFFER_MS : 0)) {
-			walk_want(walk, other->shard, other->offset);
-		}
+		walk_want_order(walk, other, order.time_ms);
 	}
 	return true;
 }

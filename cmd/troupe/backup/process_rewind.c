@@ -4,6 +4,7 @@
 #include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
+#include "actors/contract/stored_run.h"
 #include "actors/process/job.h"
 #include "persistence/events.h"
 #include "proto/validate.h"
@@ -24,6 +25,23 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 	out->number = 2 * ac_job_command_number(stored->record.command_id) +
 		      !rt_bytes_is(type, AC_JOURNAL_TYPE);
 	return true;
+}
+
+void tr_orders_add_runs(struct tr_orders *orders, const struct tr_stored *stored)
+{
+	struct rt_bytes rest = stored->record.timers, packed;
+	struct ac_stored_row row;
+	struct ps_timer timer;
+	while (ps_timers_next(&rest, &packed, &timer)) {
+		if (timer.is_new && ac_stored_row_peek(&timer, &row) &&
+			row.name.offset <= orders->ends[stored->shard]) {
+			tr_orders_add(orders, &(struct tr_order){.event = ac_stored_row_trigger(
+									 &row, stored->shard),
+						      .number = UINT32_MAX,
+						      .shard = stored->shard,
+						      .offset = stored->offset});
+		}
+	}
 }
 
 void tr_orders_add(struct tr_orders *orders, const struct tr_order *order)

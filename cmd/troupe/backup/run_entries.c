@@ -19,19 +19,17 @@ struct entries_walk {
 	bool adds;
 };
 
-static void entries_see_op(
-	const struct entries_walk *walk, const struct ac_run_name *name, const Troupe__Rows__Op *op)
+static void entries_see_op(const struct entries_walk *walk, const struct ac_stored_row *row,
+	const Troupe__Rows__Op *op)
 {
-	const struct ac_process_step event = {.offset = name->offset,
-		.shard = walk->stored->shard,
-		.index = name->index,
-		.key = ac_process_key_of(name->process)};
+	const struct ac_process_step event = ac_stored_row_trigger(row, walk->stored->shard);
 	uint8_t text[AC_JOB_COMMAND_ID_BYTES];
 	const struct rt_bytes id = rt_bytes_of(text, sizeof(text));
 	ac_job_command_id(&event, op->slot, 0, text);
 	if (!walk->adds) {
 		ps_pid_table_remove(&walk->entries->table, id);
-	} else if (op->order == 0 && ps_pid_table_find(&walk->entries->table, id) == NULL) {
+	} else if (ac_op_lacks_outcome(op) &&
+		   ps_pid_table_find(&walk->entries->table, id) == NULL) {
 		struct entry *entry = ps_pid_table_put(&walk->entries->table, id);
 		entry->shard = event.shard;
 		entry->trigger = event.offset;
@@ -51,7 +49,7 @@ static void entries_see_rows(const struct entries_walk *walk)
 		}
 		for (size_t i = 0; i < row.op_count; i++) {
 			if (ac_op_is_command(row.ops[i])) {
-				entries_see_op(walk, &row.name, row.ops[i]);
+				entries_see_op(walk, &row, row.ops[i]);
 			}
 		}
 		ac_stored_row_done(&row);
