@@ -454,6 +454,10 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
+		if (run->head.held) {
+			run->head.held = false;
+			ac_run_recover(run);
+		}
 		run->head.continued = run->head.continued || rt_bytes_is(name, "Continue");
 		if (rt_bytes_is(name, "Cancel")) {
 			ask_cancel(run);

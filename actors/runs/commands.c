@@ -16,6 +16,20 @@ void ac_command_id(const struct ac_run *run, uint32_t slot, uint8_t out[AC_RUN_C
 	ac_job_command_id(&trigger, slot, run->head.history, out);
 }
 
+void ac_command_take_response(struct ac_op *op, const struct pr_answer *out)
+{
+	op->row.code = out->code;
+	op->row.shard = out->shard;
+	op->row.offset = out->offset;
+	op->row.seq = out->seq;
+	op->row.events = out->events;
+	op->row.attempts = op->failures + 1;
+	ac_runs_keep_bytes(&op->row.result, out->payload);
+	ac_runs_keep_string(&op->row.error, ac_runs_valid_text(out->error, PS_REFUSAL_MAX));
+	ac_runs_keep_text(&op->note, (struct rt_bytes){0});
+	ac_partition_add_cause(op->run->partition, out->shard, out->offset);
+}
+
 static void command_answered(void *owner, const struct ac_call *call)
 {
 	struct ac_op *op = owner;
@@ -30,27 +44,20 @@ static void command_answered(void *owner, const struct ac_call *call)
 		}
 		return;
 	}
-	op->row.code = out->code;
-	op->row.shard = out->shard;
-	op->row.offset = out->offset;
-	op->row.seq = out->seq;
-	op->row.events = out->events;
-	op->row.attempts = op->failures + 1;
-	ac_runs_keep_bytes(&op->row.result, out->payload);
-	ac_runs_keep_string(&op->row.error, ac_runs_valid_text(out->error, PS_REFUSAL_MAX));
-	ac_runs_keep_text(&op->note, (struct rt_bytes){0});
-	ac_partition_add_cause(partition, out->shard, out->offset);
+	ac_command_take_response(op, out);
 	partition->manager->commands++;
 	ac_op_settle(op, out->code == TROUPE__CODE__CODE_OK ? AC_OUTCOME(OK) : AC_OUTCOME(REFUSED));
 }
 
 /* A relayed worker has sent its commands itself. They are looked up by their ids only to learn their
  * positions, without which a restore could keep the run's end and lose a command. An entity is never at
- * the expected sequence number, so the lookup has no effect of its own. */
-static void command_send(struct ac_op *op)
+ * the expected sequence number, so the lookup has no effect of its own. A lost command has been
+ * found like that before, and is sent in earnest. */
+void ac_command_send(struct ac_op *op, ac_request_done *done)
 {
 	const struct ac_run *run = op->run;
 	const Troupe__Rows__Op *row = &op->row;
+	const bool looks_up = row->by_worker && !row->lost;
 	struct ac_runs *runs = ac_run_engine(run);
 	uint8_t id[AC_RUN_COMMAND_ID];
 	char cause[AC_JOB_CAUSE_CHARS], *end = rt_put_decimal(cause, run->partition->shard->index);
@@ -68,7 +75,7 @@ static void command_send(struct ac_op *op)
 		.by = rt_bytes_str(row->by),
 		.metadata = (row->flags & AC_FLAG_METADATA) != 0 ? rt_bytes_str(row->metadata)
 								 : run->trigger.metadata,
-		.expected = row->by_worker ? PS_SEQ_MAX : 0,
+		.expected = looks_up ? PS_SEQ_MAX : 0,
 		.settled = true,
 		.content = AC_CONTENT_GIVEN};
 	const struct rt_bytes traceparent = row->traceparent[0] != '\0'
@@ -78,7 +85,7 @@ static void command_send(struct ac_op *op)
 		(void)pr_trace_read(traceparent, &in.trace);
 	}
 	in.trace.maker = PR_TRACE_PROCESS;
-	if (row->by_worker && (row->name[0] == '$' || !ac_type_name_is_good(in.type))) {
+	if (looks_up && (row->name[0] == '$' || !ac_type_name_is_good(in.type))) {
 		op->run->partition->manager->commands++;
 		ac_op_settle(op,
 			AC_OUTCOME(
@@ -88,7 +95,7 @@ static void command_send(struct ac_op *op)
 	if (!run->head.adopted || row->by_worker) {
 		ac_positional_exempt(id); /* Those of an adopted run pass "$journal" too. */
 	}
-	ac_request_send(&runs->requests, &op->request, &in, command_answered, op);
+	ac_request_send(&runs->requests, &op->request, &in, done, op);
 }
 
 void ac_command_run(struct ac_op *op)
@@ -112,6 +119,6 @@ void ac_command_run(struct ac_op *op)
 		(!op->row.by_worker || run->is_finishing) && run->page.size > 0 &&
 		ac_run_is_after(run, op->retry_ms)) {
 		op->sent_ms = ac_runs_now_ms(ac_run_engine(run));
-		command_send(op);
+		ac_command_send(op, command_answered);
 	}
 }

@@ -172,6 +172,16 @@ static const char *describe_obstacle(const struct ac_run *run)
 				     : "waits for a free worker";
 }
 
+static void describe_redo(const struct ac_run *run, struct pr_buffer *text)
+{
+	pr_buffer_str(text, "repeats what a recovery has lost, after its entity's earlier runs");
+	for (uint32_t i = 0; i < run->op_count; i++) {
+		if (run->ops[i]->row.lost && run->ops[i]->note[0] != '\0') {
+			pr_buffer_printf(text, ": %s", run->ops[i]->note);
+		}
+	}
+}
+
 static void describe_reason(const struct ac_run *run, struct pr_buffer *text)
 {
 	const char *obstacle = describe_obstacle(run);
@@ -181,6 +191,8 @@ static void describe_reason(const struct ac_run *run, struct pr_buffer *text)
 		pr_buffer_str(text, run->head.error);
 	} else if (run->head.state == AC_STATE(QUEUED)) {
 		describe_queued(run, text);
+	} else if (run->head.redo) {
+		describe_redo(run, text);
 	} else if (obstacle != NULL &&
 		   (op == NULL || op->row.kind != AC_OP(COMMAND) || op->failing_ms == 0)) {
 		pr_buffer_str(text, obstacle);

@@ -155,7 +155,8 @@ static void partition_insert(
 		manager->window_count++;
 		INSERT_SORTED(&partition->window, run, in_window);
 	}
-	if (!run->head.released && !ac_run_has_ended(run)) {
+	run->entity->has_redo = run->entity->has_redo || run->head.redo;
+	if ((!run->head.released || run->head.redo) && !ac_run_has_ended(run)) {
 		run->is_holder = true;
 		INSERT_SORTED(&run->entity->holders, run, in_entity);
 		entity_go_on(run->entity);
@@ -300,20 +301,29 @@ uint64_t ac_partition_reached(const struct ac_partition *partition)
 
 /* ---- events ---- */
 
+/* The checkpoint passes no run before the log is read up to it. So the runs that a new leader has loaded
+ * cannot make room in the window by themselves. */
+static bool partition_has_room(const struct ac_partition *partition, uint32_t runs)
+{
+	return partition->window_count == 0 ||
+	       TAILQ_FIRST(&partition->window)->offset > partition->read ||
+	       (partition->window_count + runs <= WINDOW_RUNS &&
+		       partition->manager->window_count < ALL_WINDOW_RUNS);
+}
+
 static bool partition_may_read(const struct ac_partition *partition)
 {
 	const struct ac_manager *manager = partition->manager;
 	return partition->state == AC_PARTITION_RUNNING && manager->progress != NULL &&
 	       manager->registration != NULL && manager->selection.join != NULL &&
-	       partition->window_count < WINDOW_RUNS && !ac_manager_is_full(manager) &&
-	       (partition->window_count == 0 || manager->window_count < ALL_WINDOW_RUNS);
+	       !ac_manager_is_full(manager) && partition_has_room(partition, 1);
 }
 
 /* A nearly full window waits, so that it is filled by few reads. */
 bool ac_partition_is_reading(const struct ac_partition *partition, uint64_t offset)
 {
 	return partition->read < offset && offset <= partition->shard->shard->committed &&
-	       partition_may_read(partition) && partition->window_count <= WINDOW_RUNS - PAGE_RUNS;
+	       partition_may_read(partition) && partition_has_room(partition, PAGE_RUNS);
 }
 
 uint64_t ac_partition_keep_ms(const struct ac_partition *partition)

@@ -306,6 +306,9 @@ static void replay_add(struct ac_run *run, struct ac_claim *claim)
 			COMMANDS_MAX, COMMANDS_MAX, OPS_MAX);
 		return;
 	}
+	if (!ac_redo_admits(run, op)) {
+		return;
+	}
 	row->time_ms = time->wall_ms;
 	row->slot = row->kind == AC_OP(COMMAND) ? run->next_slot : 0;
 	if (row->kind == AC_OP(SLEEP) ? row->deadline_ms == 0

@@ -78,7 +78,8 @@ struct ac_run *ac_run_restore(const struct ac_found *found)
 	head->base.n_unknown_fields = 0;
 	head->n_ops = 0;
 	head->event = head->error = NULL;
-	head->result = (ProtobufCBinaryData){0};
+	head->result = head->unjournaled = (ProtobufCBinaryData){0};
+	ac_runs_keep_bytes(&head->unjournaled, ac_bytes(stored->unjournaled));
 	ac_runs_keep_text(&head->event, rt_bytes_str(stored->event));
 	ac_runs_keep_text(&head->error, rt_bytes_str(stored->error));
 	ac_runs_keep_bytes(&head->result, ac_bytes(stored->result));
@@ -116,6 +117,7 @@ void ac_run_free(struct ac_run *run)
 	ac_runs_keep_text(&run->head.event, (struct rt_bytes){0});
 	ac_runs_keep_text(&run->head.error, (struct rt_bytes){0});
 	free(run->head.result.data);
+	free(run->head.unjournaled.data);
 	free(run->claims);
 	free(run->ops);
 	free(run);
@@ -528,7 +530,7 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		*out_due_ms = run->offset;
 		return AC_RUN_QUEUE_QUEUED;
 	}
-	if (run->is_in_window || !run->head.released || run->session != NULL ||
+	if (run->is_in_window || !run->head.released || run->head.redo || run->session != NULL ||
 		run->head.failures > 0 || run->is_finishing) {
 		return AC_RUN_QUEUE_OPEN;
 	}
@@ -556,7 +558,7 @@ bool ac_run_is_retrying(const struct ac_run *run)
 	}
 	for (uint32_t i = 0; run->partition != NULL && i < run->op_count; i++) {
 		const struct ac_op *op = run->ops[i];
-		if (ac_op_is_pending(op) && op->failing_ms != 0 &&
+		if ((ac_op_is_pending(op) || op->row.lost) && op->failing_ms != 0 &&
 			ac_runs_now_ms(ac_run_engine(run)) >= op->failing_ms + AC_RUN_STALL_MS &&
 			(op->row.kind != AC_OP(STEP) || !ac_step_is_bounded(op))) {
 			return true;
@@ -591,7 +593,7 @@ static bool run_was_ignored(const struct ac_run *run)
 void ac_run_finish(struct ac_run *run, const Troupe__Runs__ToNode *message)
 {
 	ac_replay_admit(run);
-	if (run->session == NULL || !ac_replay_may_end(run)) {
+	if (run->session == NULL || !ac_replay_may_end(run) || !ac_redo_may_end(run)) {
 		return;
 	}
 	if (run_was_ignored(run)) {
@@ -649,6 +651,7 @@ void ac_run_end(struct ac_run *run, Troupe__Runs__Ending ending)
 		ac_run_recover(run);
 	}
 	run->head.state = AC_STATE(ENDED);
+	run->head.redo = run->head.held = run->head.had_ended = false;
 	run->head.ending = ending;
 	run->head.ended_ms = time_ms;
 	const uint64_t keep_ms = run_keep_ms(run, time_ms);
@@ -695,6 +698,9 @@ static void run_go_on(struct ac_run *run)
 {
 	if (run_is_to_be_skipped(run)) {
 		ac_run_skip(run);
+		return;
+	}
+	if (run->entity->has_redo && !ac_redo_is_done(run)) {
 		return;
 	}
 	if (run->session != NULL) {

@@ -14,6 +14,7 @@
  *   rows.c        writes runs and checkpoints to the log
  *   loads.c       reads rows and records, one job at a time for each shard
  *   adoption.c    copies the journal of an event that was begun before the feature `runs`
+ *   redo.c        sends commands again that a recovery has lost
  *   asks.c, lists.c, status.c, describe.c   the calls of clients and operators
  *
  * Nothing here chains callbacks. An input changes state and wakes a run or the loop, which then does
@@ -136,6 +137,7 @@ struct ac_run_entity {
 	bool backlog;
 	uint64_t loaded;
 	bool has_row, is_changed, is_hungry;
+	bool has_redo; /* one of its runs came into memory with Head.redo */
 	struct rt_bytes pid;
 	uint8_t bytes[];
 };
@@ -652,6 +654,9 @@ void ac_replay_reset(struct ac_run *run);
 #define AC_RUN_STEP_KEY   32u
 void ac_command_id(const struct ac_run *run, uint32_t slot, uint8_t out[AC_RUN_COMMAND_ID]);
 void ac_command_run(struct ac_op *op);
+void ac_command_send(struct ac_op *op, ac_request_done *done);
+/* Copies a final response into the row, apart from its outcome. */
+void ac_command_take_response(struct ac_op *op, const struct pr_answer *out);
 void ac_step_run(struct ac_op *op);
 /* Takes the worker's ATTEMPTED. */
 void ac_step_attempted(struct ac_op *op, const Troupe__Runs__ToNode *message);
@@ -747,6 +752,13 @@ void ac_adoption_drop(struct ac_run *run);
 /* Takes the table of the events that the old engine has finished beyond its checkpoint. */
 void ac_adoption_take_finished(struct ac_manager *manager, const Troupe__Consumer__Table *table);
 bool ac_adoption_has_finished(const struct ac_manager *manager, uint32_t shard, uint64_t offset);
+
+/* ---- redo.c ---- */
+/* Does what a recovery has left for a run of an entity with `has_redo`. Returns true if it may go on. */
+bool ac_redo_is_done(struct ac_run *run);
+/* Halt the run, and return false, if a new operation or its end contradicts Head.unjournaled. */
+bool ac_redo_admits(struct ac_run *run, struct ac_op *op);
+bool ac_redo_may_end(struct ac_run *run);
 
 /* ---- asks.c, lists.c, status.c ---- */
 /* Takes the call and its message, and runs `handle` until that returns true. */

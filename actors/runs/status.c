@@ -47,7 +47,7 @@ static void sum_add_run(struct sum *sum, const struct ac_run *run, Troupe__Runs_
 	Troupe__Runs__Status *status = &sum->status;
 	const bool is_running = run->head.state == AC_STATE(RUNNING);
 	bool is_busy = is_running && (run->needs_function || run->is_finishing);
-	bool has_commands = run->is_dirty || run->is_committing;
+	bool has_commands = run->head.redo || run->is_dirty || run->is_committing;
 	for (uint32_t i = 0; i < run->op_count; i++) {
 		const struct ac_op *op = run->ops[i];
 		if (ac_op_is_pending(op)) {

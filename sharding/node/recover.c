@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "actors/contract/features.h"
+#include "actors/contract/run_rows.h"
 #include "persistence/record.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
@@ -43,7 +44,9 @@ struct recovery {
 	uint32_t group_count, row_count, meta_count;
 	uint64_t *last; /* of each shard's log as it is kept */
 	struct sh_positions positions;
-	struct sh_meta_log kept; /* the meta group's new log */
+	struct sh_runs_recovery runs;
+	struct rt_byte_list appended; /* the records of `runs` */
+	struct sh_meta_log kept;      /* the meta group's new log */
 };
 
 /* ---- what is there ---- */
@@ -188,6 +191,27 @@ static void recover_begin_anew(struct recovery *recovery, struct group *group)
 	}
 }
 
+/* These records follow the floor. The first leader commits them. */
+static void recover_put_runs(struct recovery *recovery, const struct group *group)
+{
+	const struct rt_byte_list *rows = &recovery->runs.rows[group->number];
+	for (uint32_t i = 0; i < rows->count; i++) {
+		const struct ps_record record = {.term = group->term,
+			.kind = PS_KIND_COMMAND,
+			.time_ms = rt_clock_wall_ms(),
+			.pid = rt_bytes_str(AC_RUNS_PID),
+			.first_seq = 1,
+			.timers = rows->at[i]};
+		const size_t size = ps_record_size(&record, NULL);
+		uint8_t *bytes = RT_MUST(malloc(size));
+		(void)ps_record_encode(bytes, &record, NULL);
+		rt_byte_list_add(&recovery->appended, rt_bytes_of(bytes, size));
+		recover_put_row(recovery, &(struct ps_log_row){.shard = group->number,
+						  .offset = group->last + 2 + i,
+						  .record = rt_bytes_of(bytes, size)});
+	}
+}
+
 /* Appends an entry that makes this node the only member, and is committed: the floor. An empty log
  * stays empty, as if it were new. */
 static rt_err recover_take_over(struct recovery *recovery, struct group *group, bool anew)
@@ -207,6 +231,9 @@ static rt_err recover_take_over(struct recovery *recovery, struct group *group, 
 		mark.floor = mark.mark = mark.base.index = group->last + 1;
 		mark.floor_term = group->term;
 	}
+	if (!anew) {
+		recover_put_runs(recovery, group);
+	}
 	sh_mark_hard_encode(group->term, 0, group->hard);
 	recover_put_meta(recovery, sh_mark_hard_key(group->number, group->hard_key),
 		rt_bytes_of(group->hard, sizeof(group->hard)));
@@ -225,16 +252,20 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;
 	}
 	RT_TRY(sh_positions_read(recovery->store, positions, info));
+	recovery->runs.store = recovery->store;
+	recovery->runs.positions = positions;
+	RT_TRY(sh_runs_recover(&recovery->runs, info));
 	struct sh_meta_log *kept = &recovery->kept;
 	kept->term = recovery->groups[shards].term;
 	RT_TRY(sh_catalog_rows_records(recovery->store, kept, info));
 	RT_TRY(sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, kept, info));
-	RT_TRY(sh_subscriptions_records(recovery->store, kept, info));
+	RT_TRY(sh_subscriptions_records(recovery->store, positions, kept, info));
 	for (uint32_t i = 0; i < positions->count; i++) {
 		sh_positions_record(positions, i, kept);
 	}
-	/* One row for each log, the meta group's kept records, and its new membership. */
-	size_t rows = (size_t)recovery->group_count + kept->records.count + 1;
+	/* One row for each log, the meta group's kept records, its new membership, and the runs. */
+	size_t rows = (size_t)recovery->group_count + kept->records.count + 1 +
+		      recovery->runs.record_count;
 	recovery->rows = RT_MUST(calloc(rows, sizeof(*recovery->rows)));
 	return RT_OK;
 }
@@ -264,6 +295,8 @@ static void recover_done(struct recovery *recovery)
 		rt_bytes_free(recovery->groups[i].mark);
 	}
 	rt_byte_list_done(&recovery->kept.records);
+	rt_byte_list_done(&recovery->appended);
+	sh_runs_recovery_done(&recovery->runs);
 	sh_positions_done(&recovery->positions);
 	free(recovery->last);
 	free(recovery->groups);
@@ -271,10 +304,11 @@ static void recover_done(struct recovery *recovery)
 	free(recovery->meta);
 }
 
-rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recovered *out,
+static rt_err recover_run(struct recovery recovery, bool accept_missing, struct sh_recovered *out,
 	struct rt_errinfo *info)
 {
-	struct recovery recovery = {.store = store, .group_count = ps_store_log_count(store)};
+	struct ps_store *store = recovery.store;
+	recovery.group_count = ps_store_log_count(store);
 	*out = (struct sh_recovered){.shard_count = ps_store_shard_count(store)};
 	out->missing = RT_MUST(calloc(recovery.group_count, sizeof(*out->missing)));
 	recovery.groups = RT_MUST(calloc(recovery.group_count, sizeof(*recovery.groups)));
@@ -290,7 +324,8 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 	if (err == RT_OK && recovery.groups[out->shard_count].last == 0 && out->records > 0) {
 		rt_log(RT_LOG_WARN, "recover",
 			"this node's data lacks the cluster's own log: tokens are lost, and "
-			"process managers restart at the first event");
+			"process managers that keep their position there restart at the first "
+			"event");
 	}
 	err = err == RT_OK ? recover_find_torn(&recovery, &out->torn, info) : err;
 	if (err == RT_OK) {
@@ -300,7 +335,23 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 	}
 	if (err == RT_OK) {
 		memcpy(out->cluster, recovery.self.cluster, sizeof(out->cluster));
+		out->runs = recovery.runs.counts;
 	}
 	recover_done(&recovery);
 	return err;
+}
+
+rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recovered *out,
+	struct rt_errinfo *info)
+{
+	return recover_run((struct recovery){.store = store}, accept_missing, out, info);
+}
+
+rt_err sh_recover_restored(struct ps_store *store,
+	bool (*is_erased)(void *arg, struct rt_bytes pid), void *arg, struct sh_recovered *out,
+	struct rt_errinfo *info)
+{
+	return recover_run(
+		(struct recovery){.store = store, .runs = {.is_erased = is_erased, .arg = arg}},
+		true, out, info);
 }

@@ -9,7 +9,8 @@
  * directory. The workers' declarations are kept. If the node has the meta group's log, then tokens,
  * the audit trail and the positions of process managers (recover_positions.h) are kept too.
  *
- * Commands that other nodes acknowledged, but that had not reached this node, are lost.
+ * Commands that other nodes acknowledged, but that had not reached this node, are lost. Those
+ * that runs have sent are sent again (recover_runs.h).
  *
  * Threads: no other thread or process may use the store.
  * Source:  etcd's --force-new-cluster.
@@ -17,6 +18,7 @@
 #ifndef SHARDING_NODE_RECOVER_H
 #define SHARDING_NODE_RECOVER_H
 
+#include "sharding/node/recover_runs.h"
 #include "sharding/node/recover_together.h"
 #include "sharding/node/self.h"
 
@@ -28,6 +30,7 @@ struct sh_recovered {
 	uint32_t *missing;
 	uint32_t missing_count;
 	struct sh_torn torn; /* the caller clears its buffer */
+	struct sh_recovered_runs runs;
 };
 
 /* Recovers the store in one synced batch, so that either everything changes or nothing does. If
@@ -35,5 +38,9 @@ struct sh_recovered {
  * RT_E_NOTFOUND. Returns RT_E_CORRUPT, with the shard in info, if a replica is damaged. */
 RT_NODISCARD rt_err sh_recover(struct ps_store *store, bool accept_missing,
 	struct sh_recovered *out, struct rt_errinfo *info);
+/* Like sh_recover with accept_missing, for a restored backup. recover_runs.h explains is_erased. */
+RT_NODISCARD rt_err sh_recover_restored(struct ps_store *store,
+	bool (*is_erased)(void *arg, struct rt_bytes pid), void *arg, struct sh_recovered *out,
+	struct rt_errinfo *info);
 
 #endif

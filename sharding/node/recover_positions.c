@@ -2,9 +2,11 @@
  * rewinds them, and encodes them for its new log. */
 #include "sharding/node/recover_positions.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
 #include "persistence/record.h"
@@ -15,17 +17,11 @@
 #include "runtime/base/clock.h"
 #include "sharding/node/recover_ages.h"
 
-#define PREFIX  AC_PROGRESS_TYPE "|"
-#define REACHED "Reached"
-#define SKIPPED "Skipped"
-#define PARTED  "Parted"
-
-struct sh_manager_position {
-	struct rt_bytes pid;
-	uint64_t *offsets; /* of each shard */
-	uint64_t *sure;    /* likewise, before the time of doubt */
-	struct rt_byte_list skips, fork_points;
-};
+#define PREFIX   AC_PROGRESS_TYPE "|"
+#define REGISTRY AC_CONSUMER_TABLE_TYPE "|" AC_CONSUMER_REGISTRY_ID
+#define REACHED  "Reached"
+#define SKIPPED  "Skipped"
+#define PARTED   "Parted"
 
 /* One pass over the log. */
 struct reading {
@@ -45,9 +41,58 @@ static struct sh_manager_position *positions_find(
 	}
 	RT_ARRAY_GROW(positions->at, positions->cap, positions->count + 1);
 	positions->at[positions->count] = (struct sh_manager_position){.pid = rt_bytes_dup(pid),
+		.key = ac_process_key_of(
+			rt_bytes_of(pid.data + strlen(PREFIX), pid.size - strlen(PREFIX))),
 		.offsets = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t))),
 		.sure = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t)))};
 	return &positions->at[positions->count++];
+}
+
+static struct sh_manager_position *positions_find_name(
+	struct sh_positions *positions, const char *name)
+{
+	char pid[PS_PID_MAX + 1];
+	snprintf(pid, sizeof(pid), PREFIX "%s", name);
+	return positions_find(positions, rt_bytes_str(pid));
+}
+
+static void take_fork_point(struct sh_manager_position *position, struct rt_bytes payload)
+{
+	Troupe__Process__Parted *parted =
+		pr_validate_unpack(&troupe__process__parted__descriptor, NULL, payload);
+	if (parted != NULL) {
+		/* NOLINTNEXTLINE(bugprone-sizeof-expression): an array of pointers */
+		RT_ARRAY_GROW(position->forks, position->fork_cap, position->fork_count + 1);
+		position->forks[position->fork_count++] = parted;
+	}
+}
+
+/* A process manager with runs may have no entity, and even no rows, yet its commands may survive. */
+static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct sh_positions *positions = arg;
+	struct ps_record record;
+	struct ps_event event;
+	(void)offset;
+	positions->has_log = true;
+	if (ps_record_decode(bytes, &record) != RT_OK || !rt_bytes_is(record.pid, REGISTRY)) {
+		return true;
+	}
+	while (ps_record_next_event(&record.events, &event)) {
+		Troupe__Consumer__Row *row = pr_validate_unpack_large(
+			&troupe__consumer__row__descriptor, NULL, event.payload);
+		Troupe__Consumer__Registration *entry =
+			row == NULL ? NULL
+				    : pr_validate_unpack_large(
+					      &troupe__consumer__registration__descriptor, NULL,
+					      rt_bytes_of(row->value.data, row->value.len));
+		if (entry != NULL && !entry->projection && entry->name[0] != '\0') {
+			positions_find_name(positions, entry->name)->is_fresh = entry->fresh;
+		}
+		troupe__consumer__registration__free_unpacked(entry, NULL);
+		troupe__consumer__row__free_unpacked(row, NULL);
+	}
+	return true;
 }
 
 static void take_reached(uint64_t *offsets, uint32_t shard_count, struct rt_bytes payload)
@@ -84,12 +129,13 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	reading->newest_ms = record.time_ms;
 	while (ps_record_next_event(&record.events, &event)) {
 		if (rt_bytes_is(event.manifest, REACHED)) {
+			position->has_progress = position->has_progress || event.payload.size > 0;
 			take_reached(first_pass ? position->offsets : position->sure,
 				reading->positions->shard_count, event.payload);
 		} else if (first_pass && rt_bytes_is(event.manifest, SKIPPED)) {
 			rt_byte_list_add(&position->skips, rt_bytes_dup(event.payload));
 		} else if (first_pass && rt_bytes_is(event.manifest, PARTED)) {
-			rt_byte_list_add(&position->fork_points, rt_bytes_dup(event.payload));
+			take_fork_point(position, event.payload);
 		}
 	}
 	return true;
@@ -136,6 +182,7 @@ rt_err sh_positions_read(
 	struct reading reading = {.positions = positions};
 	positions->shard_count = ps_store_shard_count(store);
 	RT_TRY(sh_meta_log_read(store, positions_take_record, &reading, info));
+	RT_TRY(sh_meta_log_read(store, positions_take_registry, positions, info));
 	uint64_t whole_ms = reading.newest_ms;
 	RT_TRY(positions_end_at_logs(store, positions, &whole_ms, info));
 	if (!positions->replicated || positions->count == 0) {
@@ -148,7 +195,9 @@ rt_err sh_positions_read(
 	rt_err err =
 		sh_ages_remembered(store, positions->last, positions->window, remembered, info);
 	for (uint32_t i = 0; err == RT_OK && i < positions->count; i++) {
-		positions_go_back(&positions->at[i], positions->shard_count, remembered);
+		if (!positions->at[i].is_fresh) {
+			positions_go_back(&positions->at[i], positions->shard_count, remembered);
+		}
 	}
 	free(remembered);
 	return err;
@@ -161,10 +210,78 @@ void sh_positions_done(struct sh_positions *positions)
 		free(positions->at[i].offsets);
 		free(positions->at[i].sure);
 		rt_byte_list_done(&positions->at[i].skips);
-		rt_byte_list_done(&positions->at[i].fork_points);
+		for (uint32_t k = 0; k < positions->at[i].fork_count; k++) {
+			troupe__process__parted__free_unpacked(positions->at[i].forks[k], NULL);
+		}
+		free(positions->at[i].forks);
 	}
 	free(positions->at);
 	*positions = (struct sh_positions){0};
+}
+
+/* ---- for the recovery of runs ---- */
+
+struct sh_manager_position *sh_positions_of_key(const struct sh_positions *positions, uint32_t key)
+{
+	for (uint32_t i = 0; i < positions->count; i++) {
+		if (positions->at[i].key == key) {
+			return &positions->at[i];
+		}
+	}
+	return NULL;
+}
+
+struct rt_bytes sh_positions_name(const struct sh_manager_position *position)
+{
+	return rt_bytes_of(
+		position->pid.data + strlen(PREFIX), position->pid.size - strlen(PREFIX));
+}
+
+void sh_positions_raise(
+	struct sh_positions *positions, const char *name, uint32_t shard, uint64_t offset)
+{
+	struct sh_manager_position *position = positions_find_name(positions, name);
+	position->has_progress = true;
+	if (offset > position->offsets[shard] && offset <= positions->last[shard]) {
+		position->offsets[shard] = offset;
+	}
+}
+
+void sh_positions_assume_forks(struct sh_positions *positions, uint32_t key, uint32_t count)
+{
+	struct sh_manager_position *position = sh_positions_of_key(positions, key);
+	while (position != NULL && position->fork_count < count) {
+		take_fork_point(position, rt_bytes_str(""));
+	}
+}
+
+uint32_t sh_positions_forks_before(
+	const struct sh_manager_position *position, uint32_t shard, uint64_t offset)
+{
+	Troupe__Process__Progress progress = TROUPE__PROCESS__PROGRESS__INIT;
+	progress.parted = position->forks;
+	progress.n_parted = position->fork_count;
+	return ac_progress_forks_before(&progress, shard, offset);
+}
+
+uint64_t sh_positions_last_fork(const struct sh_positions *positions, uint32_t shard)
+{
+	uint64_t last = 0;
+	for (uint32_t i = 0; i < positions->count; i++) {
+		const struct sh_manager_position *position = &positions->at[i];
+		const Troupe__Process__Parted *parted =
+			position->fork_count > 0 ? position->forks[position->fork_count - 1] : NULL;
+		if (parted != NULL && shard < parted->n_offsets && parted->offsets[shard] > last) {
+			last = parted->offsets[shard];
+		}
+	}
+	return last;
+}
+
+bool sh_positions_have_lost(const struct sh_positions *positions, uint32_t shard, uint64_t offset)
+{
+	return shard < positions->shard_count && positions->last[shard] > 0 &&
+	       offset > positions->last[shard];
 }
 
 /* ---- the new record ---- */
@@ -215,12 +332,12 @@ void sh_positions_record(
 	parted.n_offsets = positions->shard_count;
 	struct rt_bytes now = pr_pack(&parted.base);
 	struct rt_bytes reached = pack_reached(positions, position);
-	struct ps_event_out *events = RT_MUST(
-		calloc(2u + position->fork_points.count + position->skips.count, sizeof(*events)));
+	struct ps_event_out *events =
+		RT_MUST(calloc(2u + position->fork_count + position->skips.count, sizeof(*events)));
 	uint32_t count = 0;
 	events[count++] = positions_event(REACHED, reached);
-	for (uint32_t i = 0; i < position->fork_points.count; i++) {
-		events[count++] = positions_event(PARTED, position->fork_points.at[i]);
+	for (uint32_t i = 0; i < position->fork_count; i++) {
+		events[count++] = positions_event(PARTED, pr_pack(&position->forks[i]->base));
 	}
 	events[count++] = positions_event(PARTED, now);
 	/* If a skip does not fit into the record, the manager stops at that event again. */
@@ -235,6 +352,9 @@ void sh_positions_record(
 		.first_seq = 1,
 		.event_count = count};
 	sh_meta_log_add(log, record, events);
+	for (uint32_t i = 0; i < position->fork_count; i++) {
+		rt_bytes_free(events[1 + i].payload);
+	}
 	free(events);
 	rt_bytes_free(reached);
 	rt_bytes_free(now);

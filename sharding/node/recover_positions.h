@@ -12,18 +12,33 @@
  * A sole voter lacks nothing. Neither does a restored backup, since the restore lowers positions to
  * the commands that it contains. In these cases a position is only clamped to the end of its log.
  *
+ * A process manager with runs has its checkpoints in the shards, and needs no rewinding
+ * (recover_runs.h). It still gets its fork point here.
+ *
  * Memory: the results are malloc'd, and sh_positions_done frees them.
  */
 #ifndef SHARDING_NODE_RECOVER_POSITIONS_H
 #define SHARDING_NODE_RECOVER_POSITIONS_H
 
+#include "actors/contract/progress.h"
 #include "persistence/store.h"
 #include "sharding/node/meta_log.h"
 
 /* The margin by which managers are rewound, to cover unnoticed replica lag and clock skew. */
 #define SH_POSITIONS_MARGIN_MS 5000u
 
-struct sh_manager_position;
+struct sh_manager_position {
+	struct rt_bytes pid;
+	uint32_t key;      /* see ac_process_key */
+	uint64_t *offsets; /* of each shard */
+	uint64_t *sure;    /* likewise, before the time of doubt */
+	struct rt_byte_list skips;
+	Troupe__Process__Parted **forks;
+	uint32_t fork_count, fork_cap;
+	bool is_fresh;     /* it is registered, and has only ever had runs */
+	bool has_progress; /* it has a checkpoint in its entity or in a shard */
+};
+
 struct sh_positions {
 	/* In: the last offset of each shard's log; 0 if the log starts empty. */
 	const uint64_t *last;
@@ -32,12 +47,29 @@ struct sh_positions {
 	uint64_t window;
 	struct sh_manager_position *at; /* out: one position for each process manager */
 	uint32_t count, cap, shard_count;
+	bool has_log; /* out: the node has the meta group's log */
 };
 
 /* Reads the meta group's log, and computes the position at which each process manager resumes. */
 RT_NODISCARD rt_err sh_positions_read(
 	struct ps_store *store, struct sh_positions *positions, struct rt_errinfo *info);
 void sh_positions_done(struct sh_positions *positions);
+
+/* Returns the process manager with this key, or NULL. */
+struct sh_manager_position *sh_positions_of_key(const struct sh_positions *positions, uint32_t key);
+struct rt_bytes sh_positions_name(const struct sh_manager_position *position);
+/* Raises a position to a shard's own checkpoint, and adds the process manager if it is not known. */
+void sh_positions_raise(
+	struct sh_positions *positions, const char *name, uint32_t shard, uint64_t offset);
+/* Gives a known process manager at least this many fork points, before all offsets. */
+void sh_positions_assume_forks(struct sh_positions *positions, uint32_t key, uint32_t count);
+uint32_t sh_positions_forks_before(
+	const struct sh_manager_position *position, uint32_t shard, uint64_t offset);
+/* Returns the offset at which the previous recovery forked the shard's log, or 0. */
+uint64_t sh_positions_last_fork(const struct sh_positions *positions, uint32_t shard);
+/* Returns true if the record lies past the end of a log that does not start empty. */
+bool sh_positions_have_lost(const struct sh_positions *positions, uint32_t shard, uint64_t offset);
+
 /* Appends a record to the meta group's new log. It holds the position of the process manager at
  * this index, and the events that the manager must still skip. */
 void sh_positions_record(

@@ -1,5 +1,5 @@
-/* recover_subscriptions.c - finds the last row of each outlet and subscription in the registry of
- * consumers, and writes it to the meta group's new log. */
+/* recover_subscriptions.c - finds the last row of each outlet, subscription and process manager in the
+ * registry of consumers, and writes it to the meta group's new log. */
 #include "sharding/node/recover_subscriptions.h"
 
 #include <string.h>
@@ -14,14 +14,26 @@
 struct rows {
 	Troupe__Consumer__Row **at;
 	uint32_t count, cap;
+	const struct sh_positions *positions;
 };
 
-static bool subscriptions_has_position(const Troupe__Consumer__Row *row)
+/* A process manager without a checkpoint may have lost its first position, which its worker sets again
+ * when it registers. A pause ends with the recovery. */
+static bool subscriptions_keep(const struct rows *rows, Troupe__Consumer__Row *row)
 {
 	Troupe__Consumer__Registration *entry =
 		pr_validate_unpack_large(&troupe__consumer__registration__descriptor, NULL,
 			rt_bytes_of(row->value.data, row->value.len));
-	const bool has = entry != NULL && entry->subscription != NULL;
+	const struct sh_manager_position *position =
+		entry != NULL && !entry->projection
+			? sh_positions_of_key(rows->positions, ac_process_key(entry->name))
+			: NULL;
+	const bool has = position != NULL ? position->has_progress || entry->copy_of[0] != '\0'
+					  : entry != NULL && entry->subscription != NULL;
+	if (position != NULL && entry->paused) {
+		entry->paused = false;
+		row->value.len = troupe__consumer__registration__pack(entry, row->value.data);
+	}
 	troupe__consumer__registration__free_unpacked(entry, NULL);
 	return has;
 }
@@ -36,7 +48,7 @@ static void subscriptions_put(struct rows *rows, Troupe__Consumer__Row *row)
 			break;
 		}
 	}
-	if (!subscriptions_has_position(row)) {
+	if (!subscriptions_keep(rows, row)) {
 		troupe__consumer__row__free_unpacked(row, NULL);
 		return;
 	}
@@ -63,10 +75,10 @@ static bool subscriptions_take(void *arg, uint64_t offset, struct rt_bytes bytes
 	return true;
 }
 
-rt_err sh_subscriptions_records(
-	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info)
+rt_err sh_subscriptions_records(struct ps_store *store, const struct sh_positions *positions,
+	struct sh_meta_log *log, struct rt_errinfo *info)
 {
-	struct rows rows = {0};
+	struct rows rows = {.positions = positions};
 	rt_err err = sh_meta_log_read(store, subscriptions_take, &rows, info);
 	for (uint32_t i = 0; i < rows.count; i++) {
 		const struct ps_event_out event = {.manifest = rt_bytes_str("Stored"),

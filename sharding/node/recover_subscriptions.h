@@ -5,14 +5,16 @@
  * register other consumers again, but the settings of outlets and the positions of subscriptions exist
  * nowhere else. The entries keep the old cluster's id, so they deliver nothing until an operator has
  * decided how they go on (actors/consumer/subscription.c).
+ *
+ * Process managers stay registered too, so that sweeps wait for them before their workers are back.
  */
 #ifndef SHARDING_NODE_RECOVER_SUBSCRIPTIONS_H
 #define SHARDING_NODE_RECOVER_SUBSCRIPTIONS_H
 
-#include "sharding/node/meta_log.h"
+#include "sharding/node/recover_positions.h"
 
 /* Appends a record for each outlet and subscription to the meta group's new log. */
-RT_NODISCARD rt_err sh_subscriptions_records(
-	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info);
+RT_NODISCARD rt_err sh_subscriptions_records(struct ps_store *store,
+	const struct sh_positions *positions, struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

@@ -154,6 +154,13 @@ rt_err tr_erasures_apply(
 	return tr_stored_decode(stored, info);
 }
 
+bool tr_erasures_come_later(
+	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends)
+{
+	const struct erasures_entity *entity = ps_pid_table_find(&erasures->entities, pid);
+	return entity != NULL && entity->patched > ends[entity->shard];
+}
+
 static void erasures_name_deleted(
 	const struct erasures_entity *entity, bool json, struct pr_buffer *out)
 {

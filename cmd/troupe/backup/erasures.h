@@ -32,5 +32,8 @@ RT_NODISCARD rt_err tr_erasures_apply(
  * `ends` has the last restored offset of each shard. */
 void tr_erasures_report(
 	const struct tr_erasures *erasures, const uint64_t *ends, bool json, struct pr_buffer *out);
+/* Returns true if the entity has a patch after the cut, whose shards end at these offsets. */
+bool tr_erasures_come_later(
+	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends);
 
 #endif

@@ -133,6 +133,12 @@ static rt_err restoring_check_sweeps(const struct restoring *restoring)
 	return RT_OK;
 }
 
+static bool restoring_is_erased(void *arg, struct rt_bytes pid)
+{
+	const struct restoring *restoring = arg;
+	return tr_erasures_come_later(restoring->erasures, pid, restoring->cut.ends);
+}
+
 static rt_err restoring_fill(struct restoring *restoring)
 {
 	struct ps_backup *backup = restoring->cut.backup;
@@ -147,7 +153,8 @@ static rt_err restoring_fill(struct restoring *restoring)
 	for (uint32_t log = 0; log < backup->log_count; log++) {
 		RT_TRY(restoring_mark(restoring, log));
 	}
-	return sh_recover(restoring->store, true, &restoring->recovered, info);
+	return sh_recover_restored(
+		restoring->store, restoring_is_erased, restoring, &restoring->recovered, info);
 }
 
 static rt_err restoring_make(struct restoring *restoring)
@@ -221,6 +228,7 @@ static void restoring_print(const struct tr_options *options, const struct resto
 			cut->backup->parts[cut->part].number, restoring->records, cut->causes);
 		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
 		tr_erasures_report(restoring->erasures, cut->ends, true, &line);
+		pr_json_uint(&line, "heldRuns", restoring->recovered.runs.held);
 		pr_buffer_str(&line, "}");
 	} else {
 		pr_buffer_printf(&line, "%s has %" PRIu64 " records, as they were at %s",
@@ -233,6 +241,13 @@ static void restoring_print(const struct tr_options *options, const struct resto
 				cut->causes);
 		}
 		tr_erasures_report(restoring->erasures, cut->ends, false, &line);
+		if (restoring->recovered.runs.held > 0) {
+			pr_buffer_printf(&line,
+				"\n%" PRIu64
+				" runs are halted, because their journals may hold the erased "
+				"values; `troupe process runs NAME --state halted` lists them.",
+				restoring->recovered.runs.held);
+		}
 		pr_buffer_printf(&line,
 			"\nIt is node 1 of the new cluster %s. Start trouped with this --data; "
 			"further nodes join with empty directories.",

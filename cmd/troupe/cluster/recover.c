@@ -30,7 +30,16 @@ static void cli_recover_print(const struct sh_recovered *done)
 				  "check the entities under \"torn\"",
 			done->torn.count);
 	}
-	printf("]}\n");
+	printf("],\"reopenedRuns\":%" PRIu64 ",\"unjournaledRuns\":%" PRIu64 "}\n",
+		done->runs.reopened, done->runs.unjournaled);
+	if (done->runs.reopened + done->runs.unjournaled > 0) {
+		tr_terminal_error("%" PRIu64
+				  " runs have lost commands or awaited events, and %" PRIu64
+				  " a part of their journals. They go on when their workers are "
+				  "back, and halt if "
+				  "anything turns out differently; see `troupe process list` then",
+			done->runs.reopened, done->runs.unjournaled);
+	}
 }
 
 enum tr_exit tr_cluster_recover(const struct tr_options *options)
