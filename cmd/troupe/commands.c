@@ -350,8 +350,7 @@ const struct tr_command tr_commands[] = {
 		0, 2, TR_FLAG_CLIENT | TR_FLAG_RUNS | TR_FLAG_JSON, tr_process_runs},
 	{"process result", "NAME EVENT", "wait for the end of a run, and show its result",
 		"EVENT is SHARD:OFFSET, as send printed it. Exits with 1 if the run has failed,\n"
-		"or was cancelled or skipped, and with 3 if it has not ended within --timeout\n"
-		"or a minute.\n"
+		"or was cancelled or skipped, and with 3 if it has not ended within --timeout.\n"
 		"  troupe process result checkout 12:345\n",
 		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_process_result},
 	{"process cancel", "NAME EVENT", "cancel a run, which may then compensate",

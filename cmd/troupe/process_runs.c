@@ -17,7 +17,7 @@
 #include "runtime/base/clock.h"
 
 #define PAGE_RUNS   500u
-#define WAIT_MAX_MS 60000u /* of runs.proto */
+#define WAIT_MS     5000
 #define SHARD_CHARS 24u
 
 /* ---- a run as text ---- */
@@ -113,6 +113,7 @@ struct runs_call {
 	char shard[SHARD_CHARS]; /* the call's id */
 	json_t *ask;
 	bool quiet; /* a failure is not reported */
+	bool timed_out;
 };
 
 /* A name that is not UTF-8 cannot be sent as JSON, and no process manager has it. */
@@ -144,7 +145,7 @@ static bool runs_call_select(struct runs_call *call, const char *word)
 }
 
 /* Sets *out to the listing (run_json.h), which the caller releases, or to NULL if the call fails. */
-static enum tr_exit runs_call_make(const struct runs_call *call, json_t **out)
+static enum tr_exit runs_call_make(struct runs_call *call, json_t **out)
 {
 	struct troupe_client *client = tr_client_open(call->options);
 	struct troupe_answer answer;
@@ -156,6 +157,7 @@ static enum tr_exit runs_call_make(const struct runs_call *call, json_t **out)
 	const struct troupe_call made =
 		tr_json_call(call->kind, AC_RUNS_TYPE, call->shard, call->name, rt_bytes_str(json));
 	enum tr_exit code = tr_exit_of(troupe_client_call(client, &made, &answer));
+	call->timed_out = answer.code == TROUPE_TIMEOUT;
 	if (code == TR_DONE) {
 		*out = cmd_runs_parse(answer.payload, answer.payload_size);
 		code = *out != NULL ? TR_DONE : tr_client_malformed();
@@ -343,15 +345,34 @@ enum tr_exit tr_process_cancel(const struct tr_options *options)
 	return code;
 }
 
+static void runs_say_unfinished(const struct tr_options *options)
+{
+	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
+	json_t *listing = NULL, *run;
+	size_t i;
+	call.quiet = true;
+	if (runs_call_select(&call, options->words[1])) {
+		(void)runs_call_make(&call, &listing);
+	}
+	json_array_foreach(json_object_get(listing, "runs"), i, run)
+	{
+		tr_terminal_error(
+			"the run is %s: %s", cmd_text_of(run, "state"), cmd_text_of(run, "reason"));
+	}
+	json_decref(listing);
+	json_decref(call.ask);
+}
+
 enum tr_exit tr_process_result(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Result", options->words[0]);
-	/* The node's timeout comes first, because its error says what the run waits for. */
-	const uint64_t wait_ms = options->timeout_ms - options->timeout_ms / 5;
 	json_t *listing;
-	(void)json_object_set_new(call.ask, "wait_ms",
-		json_integer((json_int_t)(wait_ms < WAIT_MAX_MS ? wait_ms : WAIT_MAX_MS)));
+	/* The client repeats the call until --timeout. */
+	(void)json_object_set_new(call.ask, "wait_ms", json_integer(WAIT_MS));
 	enum tr_exit code = runs_call_at_event(&call, &listing);
+	if (call.timed_out) {
+		runs_say_unfinished(options);
+	}
 	const json_t *runs = json_object_get(listing, "runs");
 	for (size_t i = 0; i < json_array_size(runs); i++) {
 		code = cmd_text_is(json_array_get(runs, i), "state", "done") ? code : TR_REFUSED;

@@ -155,9 +155,8 @@ static void worker_rules_count_runs(const json_t *one, struct wording *out)
 	out->runs[0] = '\0';
 	if (halted + retrying > 0) {
 		snprintf(out->runs, sizeof(out->runs),
-			"; %s%s, and other entities are not held back (troupe process runs %.300s "
-			"--state stuck)",
-			first, second, out->name.text);
+			"; %s%s (troupe process runs %.300s --state stuck shows why)", first,
+			second, out->name.text);
 	}
 }
 
