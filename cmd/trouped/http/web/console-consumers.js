@@ -2,6 +2,7 @@
 // workers.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
+import {hasRuns, maySeeRuns} from "/console-runs.js";
 import {button, cancelled, cardTitle, facts, lasting, link, pathOf, plural, post, redraw} from "/console-shared.js";
 
 export const inWorkers = (one) => one.runsIn === "worker";
@@ -30,7 +31,8 @@ export const details = (one) => [
 		worker, el("span", {class: "quiet"}, `${label ? ` · ${label}` : ""} · ${shards > 0 ? plural(shards, "shard") : "standby"}`))))];
 
 const title = (one) => cardTitle(
-	one.kind === "projection" ? el("a", {href: link("projection", {name: one.name, database: one.database})}, one.name) : one.name,
+	one.kind === "projection" ? el("a", {href: link("projection", {name: one.name, database: one.database})}, one.name)
+		: hasRuns(one) && maySeeRuns(one.name) ? el("a", {href: link("runs", {process: one.name})}, one.name) : one.name,
 	one.state, isRunning(one));
 
 const standing = (one) => [
@@ -40,11 +42,17 @@ const standing = (one) => [
 		one.types.length > 0 && `of ${one.types.join(", ")}`, one.tag && `tagged ${one.tag}`,
 		one.kind === "outlet" ? "" : inWorkers(one) ? `· version ${one.version}` : "· in the node"].filter(Boolean).join(" ")),
 	facts([["Behind", one.lagEvents !== null && plural(one.lagEvents, "event")], ["Oldest", one.lagMs > 0 && lasting(one.lagMs)],
-		["Done", count(one.done)], ["Parked", one.parked > 0 && count(one.parked), true]])];
+		["Done", count(one.done)], ["Parked", one.parked > 0 && count(one.parked), true],
+		["Halted", one.halted > 0 && plural(one.halted, "run"), true], ["Retrying", one.retrying > 0 && plural(one.retrying, "run"), true],
+		["Waiting", one.waiting > 0 && plural(one.waiting, "run")]])];
 
 // `asks`: what a person is told before it is done.
 const ACTIONS = [
 	{verb: "resume", label: "Resume", when: (one) => one.state === "paused", done: "continues"},
+	{verb: "start-after", path: "start", label: "Take over…", when: (one) => one.state === "needs start", done: "has started",
+		given: (one) => ({after: one.copyOf}), asks: (one) => `It goes on where ${one.copyOf} has stopped. Choose this after a rename.`},
+	{verb: "start", label: "Start now…", when: (one) => one.state === "needs start", done: "has started",
+		given: () => ({from: "now"}), asks: () => "It handles new events only, and none of those that are stored."},
 	{verb: "continue", label: "Continue…", when: (one) => one.kind === "process" && one.differs, done: "continues", atEvent: true,
 		asks: () => "The commands of the earlier run stay, and the new ones are sent as well. Make sure that no new command repeats an earlier one."},
 	{verb: "skip", label: "Skip…", done: "is told to skip the event", atEvent: true,
@@ -57,14 +65,14 @@ const ACTIONS = [
 		asks: () => "The cluster forgets it until a worker registers it again. Its progress and its tables stay."},
 ];
 
-async function act({verb, label, asks, done, atEvent}, one) {
+async function act({verb, path = verb, label, asks, given, done, atEvent}, one) {
 	const at = atEvent ? ` at ${one.stoppedEvent || one.stoppedAt}` : "";
 	if (await cancelled(one.name, label, asks?.(one), at)) {
 		return "";
 	}
 	const process = one.kind === "process";
-	const path = (process ? "/processes" : "/v1/projections") + pathOf(one.name, verb);
-	await post(path, {event: process && atEvent ? one.stoppedAt : undefined, database: one.database});
+	await post((process ? "/processes" : "/v1/projections") + pathOf(one.name, path),
+		{event: process && atEvent ? one.stoppedAt : undefined, database: one.database, ...given?.(one)});
 	return `${one.name} ${done}.`;
 }
 

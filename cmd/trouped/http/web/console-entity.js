@@ -2,7 +2,9 @@
 // In the URL: of=TYPE/ID, at=EVENT or time=INSTANT, with=TYPE/ID, withAt=EVENT, upto=EVENT (of the history).
 import {count, el} from "/common.js";
 import {may} from "/session.js";
+import {causesAndConsequences} from "/console-causes.js";
 import {stateTable} from "/console-compare.js";
+import {runsOf} from "/console-runs.js";
 import {EXACT, code, entityOf, every, field, form, get, go, link, moment, pathOf, plural} from "/console-shared.js";
 import {timersOf} from "/console-timers.js";
 
@@ -47,7 +49,7 @@ function eventNumber(text, name) {
 // A link that looks like a button, and stays in its place when it leads nowhere.
 const step = (id, label, href) => href ? el("a", {id, class: "step", href}, label) : el("span", {id, class: "step", tabindex: -1}, label);
 
-function eventRow(event, chosen, href) {
+function eventRow(event, chosen, href, runs) {
 	const data = JSON.stringify(event.data);
 	const metadata = Object.entries(event.metadata ?? {}).map(([key, value]) => `${key}=${JSON.stringify(value.slice(0, 64))}${value.length > 64 ? "…" : ""}`);
 	const about = [event.by && `by ${event.by}`, event.version > 1 && `version ${event.version}`, ...metadata].filter(Boolean);
@@ -55,10 +57,11 @@ function eventRow(event, chosen, href) {
 		el("a", {href}, el("span", {class: "name"}, el("span", {class: "quiet"}, `#${event.seq} `), event.event),
 			el("span", {class: "when"}, moment(event.timeMs), ...about.map((one) => ` · ${one}`))),
 		data === "{}" ? null : el("code", null, data.length > SHORT_DATA ? `${data.slice(0, SHORT_DATA)}…` : data),
+		chosen ? causesAndConsequences(event, runs) : null,
 		chosen ? el("details", null, el("summary", null, "Full event"), code(event)) : null);
 }
 
-function timeline(events, {at, last}, to) {
+function timeline(events, {at, last}, to, runs) {
 	const upto = events[0].seq;
 	return el("section", null, el("h2", null, "History"),
 		last <= PAGE ? null : el("div", {class: "steps"},
@@ -67,7 +70,7 @@ function timeline(events, {at, last}, to) {
 			step("older", "Older", upto > PAGE && to({upto: upto - PAGE})),
 			step("oldest", "Oldest", upto > PAGE && to({upto: PAGE}))),
 		el("ol", {id: "timeline", class: "hits timeline"}, ...events.map((event) =>
-			eventRow(event, event.seq === at, to({at: event.seq, time: undefined, upto})))));
+			eventRow(event, event.seq === at, to({at: event.seq, time: undefined, upto}), runs))));
 }
 
 function choices(parameters, {at}, to) {
@@ -144,6 +147,7 @@ export async function showEntity(place, parameters, signal) {
 		throw new Error("This entity has no events.");
 	}
 	const asked = eventNumber(parameters.at, "Event");
+	const runs = runsOf(entity, signal);
 	const now = stateOf(entity);
 	const own = asked ? stateOf(entity, {at: asked}) : parameters.time ? stateOf(entity, {time: parameters.time}) : now;
 	const seq = asked ?? (parameters.time ? (await own).seq : undefined);
@@ -154,9 +158,9 @@ export async function showEntity(place, parameters, signal) {
 	const filled = Promise.all([own, parameters.with ? otherSide(parameters, point.at) : null])
 		.then((both) => table.replaceChildren(...states(entity, ...both)),
 			(error) => table.replaceChildren(el("p", {role: "alert"}, error.message)));
-	const [events] = await Promise.all([pageOf(entity, upto), briefly(filled)]);
+	const [events] = await Promise.all([pageOf(entity, upto), briefly(filled), briefly(runs.first)]);
 	place.append(el("p", {class: "quiet"}, `${plural(last, "event")}, in shard ${count(events[0].shard)}. `,
 		watchForMore(entity, last, signal)),
-	timersOf(entity, signal),
-	el("div", {class: "two"}, stateSection(table, parameters, point, to), timeline(events, point, to)));
+	runs.section, timersOf(entity, signal),
+	el("div", {class: "two"}, stateSection(table, parameters, point, to), timeline(events, point, to, runs.first)));
 }

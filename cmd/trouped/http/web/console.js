@@ -1,13 +1,15 @@
 // The console's router: maps a URL to a view, and shows the active alerts above it.
 import {at, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
-import {every, getPrintable, link, mayLook, node, plural} from "/console-shared.js";
+import {every, getPrintable, link, mayLook, node, plural, redraw} from "/console-shared.js";
 import {hasApplication, learnOwnTypes, showApplication} from "/console-app.js";
+import {showEvent} from "/console-causes.js";
 import {showEntity} from "/console-entity.js";
 import {showFind} from "/console-find.js";
 import {showNow} from "/console-overview.js";
 import {showProcesses} from "/console-processes.js";
 import {showProjection, showProjections} from "/console-projections.js";
+import {hasRuns, maySeeRuns, runsSummary, showRuns} from "/console-runs.js";
 import {showSend} from "/console-send.js";
 import {showTimers} from "/console-timers.js";
 import {showUsage} from "/console-usage.js";
@@ -19,12 +21,14 @@ const VIEWS = [
 	{name: "now", title: "Now", show: showNow, group: "operations", rights: ["status"], alerts: true},
 	{name: "find", title: "Find", show: showFind, group: "v1", rights: ["events ?/?"]},
 	{name: "entity", tab: "find", show: showEntity, group: "v1", rights: ["events ?/?"]},
+	{name: "event", tab: "find", show: showEvent, group: "v1", rights: ["feed ?/?"]},
 	{name: "send", title: "Send", show: showSend, group: "v1", rights: ["command ?/? ?", "query ?/? ?"]},
 	{name: "projections", title: "Projections", show: showProjections, group: "operations",
 		rights: ["status", "projection ?"]},
 	{name: "projection", tab: "projections", show: showProjection, group: "operations",
 		rights: ["status", "projection ?"]},
 	{name: "processes", title: "Processes", show: showProcesses, group: "operations", rights: ["status"]},
+	{name: "runs", tab: "processes", show: showRuns, group: "operations", rights: ["process ?"]},
 	{name: "timers", title: "Timers", show: showTimers, group: "operations", rights: ["timers"]},
 	{name: "usage", tab: "now", show: showUsage, group: "operations", rights: ["status"]},
 ];
@@ -32,6 +36,8 @@ const isOffered = ({group, rights}) => serves(group) && rights.some(may);
 const hasTab = (view) => view.title && isOffered(view) && (view.when?.() ?? true);
 
 // ---- attention ----
+const ALIKE = 3; // alerts of one kind that are shown unfolded
+
 // Where the console has the buttons for a command. A view may ail on another node only.
 function helpFor(command) {
 	const [, process, event] = /^troupe process skip (\S+) (\d+:\d+)/.exec(command) ?? [];
@@ -56,21 +62,44 @@ function helpFor(command) {
 			? el("a", {href: link("projection", {name})}, `Open ${name}`) : null;
 }
 
+function runsFor(text) {
+	const [, process] = /\(troupe process runs (\S+)/.exec(text) ?? [];
+	return node.status.consumers?.some((one) => one.name === process && hasRuns(one)) && maySeeRuns(process)
+		? el("a", {href: link("runs", {process})}, `Show the runs of ${process}`) : null;
+}
+
 // A sentence ends with the command that helps.
 function trouble(text) {
 	const [, said, command] = /^(.*: )((?:troupe|systemctl) .*)$/s.exec(text) ?? [null, text];
-	return el("p", {class: "trouble"}, said, ...command ? [el("code", null, command), helpFor(command)] : []);
+	return el("p", {class: "trouble"}, said, ...command ? [el("code", null, command), runsFor(text) ?? helpFor(command)] : []);
 }
 
 let here;
 let heardMs = 0;
 let silence = "";
 
+// The node lists the most severe alerts first. Many of one kind, as for types that are no longer used, are folded away.
+function alertItems({attention = [], troubles = []}) {
+	const kindOf = (i) => troubles[i]?.kind;
+	return attention.flatMap((text, i) => {
+		const alike = attention.filter((other, k) => kindOf(k) === kindOf(i));
+		const rank = alike.indexOf(text);
+		return alike.length <= ALIKE + 1 || rank < ALIKE ? [{text, helped: trouble(text).children.length}]
+			: rank === ALIKE ? [{folded: kindOf(i) ?? "", texts: alike.slice(ALIKE)}] : [];
+	});
+}
+
+// An alert's text may change with each status, so a fold remembers whether it is open.
+const unfolded = new Set();
+const fold = ({folded, texts}) => el("details", {class: "alike", open: unfolded.has(folded),
+	toggle: ({target}) => target.open ? unfolded.add(folded) : unfolded.delete(folded)},
+el("summary", null, `${plural(texts.length, "more alert")} of this kind`), ...texts.map(trouble));
+
 function showAttention() {
 	const sentences = node.status?.attention ?? [];
 	const items = silence ? [{silence}] : [];
 	if (here?.alerts) {
-		items.push(...sentences.map((text) => ({text, helped: trouble(text).children.length})));
+		items.push(...alertItems(node.status ?? {}));
 	} else if (sentences.length > 0) {
 		items.push({brief: sentences.length});
 	}
@@ -79,10 +108,13 @@ function showAttention() {
 	}
 	showList(at("attention"), items, (item) =>
 		item.silence ? el("p", {class: "trouble"}, item.silence)
-			: item.text ? trouble(item.text)
+			: item.text ? trouble(item.text) : item.texts ? fold(item)
 				: item.brief ? el("a", {class: "trouble", href: link("now")},
 					`${plural(item.brief, "thing")} ${item.brief === 1 ? "needs" : "need"} attention`)
 					: el("p", {class: "calm"}, "Nothing needs attention."));
+	const runs = here?.alerts || here?.name === "processes" ? runsSummary() : "";
+	at("to-runs").hidden = !runs;
+	redraw(at("to-runs"), runs);
 }
 
 function showTabs() {
