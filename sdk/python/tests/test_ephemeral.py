@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import sqlite3
 import tempfile
@@ -11,7 +12,7 @@ from datetime import timedelta
 from unittest import mock
 
 from node import trouped
-from troupe import Aggregate, Send, Stored, Timer, Unavailable, command, process, projection
+from troupe import Aggregate, Run, Send, Stored, Timer, Unavailable, command, current_step, process, projection
 from troupe.testing import TestNode
 
 
@@ -83,6 +84,33 @@ class Ephemeral(unittest.TestCase):
             self.assertRaisesRegex(TypeError, "days=3", node.advance, 3)
         self.assertEqual([name for name in os.listdir(self.directory) if "days.db" not in name], [])
         self.assertRaisesRegex(Unavailable, "closed", node.wait_until_idle)
+
+    def test_the_clock_stops_at_each_sleep_timeout_and_backoff(self):
+        def strike(fails: int) -> int:
+            if current_step().attempt <= fails:
+                raise OSError("jammed")
+            return current_step().attempt
+
+        @process(Account)
+        async def chime(event: Stored[Noted], run: Run) -> None:
+            if event.id == "start":
+                await run.send("log", Account.note(await run.step("soon", strike, 1)))
+                await run.sleep("rest", timedelta(days=1))
+                await run.send("log", Account.note(await run.step("late", strike, 2, backoff=(86400, 86400))))
+                with contextlib.suppress(TimeoutError):
+                    await run.wait_for(Bell, "never", Rung, timeout=timedelta(days=2))
+                await run.send("log", Account.note(0))
+
+        with TestNode(Bell, Account, chime, timeout=120) as node, self.assertLogs("troupe"):
+            node.client.send("start", Account.note(0))
+            node.wait_until_idle()
+            self.assertEqual([event.data.day for event in node.client.events(Account, "log")], [2])
+            node.advance(days=2, hours=1)
+            self.assertEqual(len(list(node.client.events(Account, "log"))), 1)
+            node.advance(days=30)
+            events = list(node.client.events(Account, "log"))
+            self.assertEqual([(event.data.day, (event.time - events[0].time).days) for event in events],
+                             [(2, 0), (3, 3), (0, 5)])
 
     def test_what_is_stuck_is_named(self):
         with TestNode(Bell, Account, listen, timeout=.1) as node, self.assertLogs("troupe"):
