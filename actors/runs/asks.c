@@ -333,7 +333,10 @@ static bool ask_time_out(struct ac_ask *ask, struct ac_run *run)
 		return false;
 	}
 	if (run == NULL) {
-		ac_call_fail(ask->call, TROUPE__CODE__CODE_TIMEOUT, "which it has not read yet");
+		ac_call_fail(ask->call, TROUPE__CODE__CODE_TIMEOUT, "%s",
+			rt_bytes_is(ask->call->in.name, "Result")
+				? "the process manager has not read this event yet"
+				: "which it has not read yet");
 		return true;
 	}
 	rt_arena_reset(&runs->arena);

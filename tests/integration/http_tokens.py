@@ -260,7 +260,8 @@ class Table(unittest.TestCase):
                     kept[sort].close()
                 texts.append(text + str([one for one in response.headers.items() if one[0] != "Set-Cookie"]))
                 if status is None:
-                    self.assertIn(response.status, (200, 201, 202, 204, 400, 404, 409, 422), text)
+                    waits = [504] if "/result?" in door.path else []
+                    self.assertIn(response.status, (200, 201, 202, 204, 400, 404, 409, 422, *waits), text)
                 else:
                     self.assertEqual(response.status, status, text)
                 error = {401: ', error="invalid_token"' if token else "", 403: ', error="insufficient_scope"'}

@@ -74,7 +74,6 @@ class Runs(unittest.TestCase):
             self.click('.runs a[href*="order/%s"]' % id_, "#entity")
             self.browser.until_text("#runs .reason", reason)
             self.assertRegex(self.texts("#runs .operations > li")[0], r"ok\s+command Reserve to stock/tea")
-            self.assertEqual(self.texts("main b"), [])  # An error's markup stays text.
             self.shoot("order-" + id_)
 
     def test_stuck_runs_come_first_and_a_phone_reaches_all(self) -> None:
@@ -105,12 +104,14 @@ class Runs(unittest.TestCase):
             until(self, lambda: run_of(self.web, verb)["state"] in (ends, "done"))
             self.browser.until("return document.querySelector('#runs').children.length === 0")
 
-    def test_a_failed_run_is_listed(self) -> None:
+    def test_a_failed_run_is_listed_and_its_error_stays_text(self) -> None:
         place(self.web, "failed", "expired")
         self.open("#runs")
         self.click("#show-failed", "failed")
-        self.browser.until_text("#stuck", "refuses")
+        self.browser.until_text("#stuck", "the card has <b>expired</b>")
         self.assertEqual(self.texts("#stuck strong a"), ["order/failed"])
+        self.click("#stuck strong a", "#entity")
+        self.browser.until_text("#runs .operations", "the card has <b>expired</b>")
 
     def test_an_event_links_to_its_cause_and_its_consequences(self) -> None:
         self.open("#entity?of=order/1005")

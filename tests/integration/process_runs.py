@@ -25,7 +25,7 @@ from web import Web  # noqa: E402
 
 # For each order: its item, and the state of its run with a part of its reason.
 STUCK = {
-    "1001": ("declined", "running", "the bank <b>refuses</b> connections"),
+    "1001": ("declined", "running", "the bank refuses connections"),
     "1002": ("bug", "halted", "KeyError: 'vat_rate'"),
     "1003": ("changed", "halted", "differs"),
     "1004": ("bulky", "running", "no worker"),
