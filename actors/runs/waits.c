@@ -30,7 +30,9 @@ bool ac_wait_names_have(const char *names, struct rt_bytes name)
 static void wait_take_event(struct ac_op *op, const struct pr_event *event, struct rt_bytes page)
 {
 	ac_partition_add_cause(op->run->partition, event->shard, event->offset);
-	if (op->row.deadline_ms != 0 && pr_event_logged_ms(event) > op->row.deadline_ms) {
+	/* Before the deadline every event is in time, even one that a wrong clock has stamped. */
+	if (op->row.deadline_ms != 0 && pr_event_logged_ms(event) > op->row.deadline_ms &&
+		ac_runs_time(ac_run_engine(op->run))->earliest_ms >= op->row.deadline_ms) {
 		ac_op_settle(op, AC_OUTCOME(TIMEOUT));
 		return;
 	}
