@@ -124,7 +124,7 @@ static void runs_think(struct cs *cs, struct cs_event *event)
 	if (cs->healed) {
 		return;
 	}
-	cs_at(cs, cs->now + cs_below(cs, runs->think_max), *event);
+	cs_at(cs, cs->now + cs_below(cs, cs_chance(cs, 25) ? CS_MS(10) : runs->think_max), *event);
 	runs_command(cs, cs_below(cs, runs->order_count),
 		what < 55   ? CS_PLACED
 		: what < 80 ? CS_APPROVED
@@ -138,6 +138,36 @@ static void runs_think(struct cs *cs, struct cs_event *event)
 		} else if (cs_chance(cs, 30)) {
 			runs_ask(cs, run, queries[cs_below(cs, 4)]);
 		}
+	}
+}
+
+/* The last of the names is the least likely to have a program. */
+static void runs_send_match(struct cs *cs, uint32_t order, uint32_t names)
+{
+	runs_command(cs, order, 31 - (uint32_t)__builtin_clz(names));
+}
+
+/* Chance alone seldom puts an event beside the storing of its watch, or a crash beside a Wake. */
+void cs_runs_submitted(struct cs_node *node, const struct pr_call *in)
+{
+	struct cs *cs = node->cs;
+	if (in->depends_on.size > 0 &&
+		(rt_bytes_is(in->type, CS_WALLET) || rt_bytes_is(in->type, CS_ORDER))) {
+		cs_effects_command_sent(node, in);
+	} else if (rt_bytes_is(in->name, "Watch") && !cs->healed &&
+		   cs_chance(cs, cs->runs->races)) {
+		Troupe__Runs__Watch *watch =
+			cs_timed_unpack(cs, &troupe__runs__watch__descriptor, in->payload);
+		if (watch->until_ms != 0) {
+			runs_send_match(cs, (uint32_t)strtoul(watch->id, NULL, 10),
+				cs_order_events_parse(watch->names));
+		}
+		CS_FREE(watch);
+	} else if (rt_bytes_is(in->name, "Wake") && cs->runs->crash_ppm > 0) {
+		const struct cs_node *leader =
+			cs_check_leader(cs, (uint32_t)(in->id.data[0] - '0'));
+		cs_kill_by(cs, leader != NULL && cs_chance(cs, 70) ? &cs->nodes[leader->id] : node,
+			30, cs->shape.delay_max + cs->shape.disk.sync_max);
 	}
 }
 
@@ -204,8 +234,8 @@ static void runs_shrink(struct cs *cs, struct cs_shape *shape)
 	shape->clients = shape->alarms = shape->readers = 0;
 	shape->entities = CS_ENTITIES;
 	shape->shards = 1 + cs_below(cs, 3);
-	shape->election_ms = 300;
-	shape->heartbeat_ms = 75;
+	shape->election_ms = 400;
+	shape->heartbeat_ms = 125;
 }
 
 void cs_runs_start(struct cs *cs)
@@ -217,16 +247,17 @@ void cs_runs_start(struct cs *cs)
 	RT_ASSERT(err == RT_OK);
 	ac_features_raise(cs->registry, AC_FEATURE_LEVEL);
 	runs->order_count = 2u << cs_below(cs, 4);
-	runs->think_max = (uint32_t)CS_MS(150u << cs_below(cs, 3));
+	runs->think_max = (uint32_t)CS_MS(300u << cs_below(cs, 3));
 	runs->lease_ms = 1000u << cs_below(cs, 3);
 	runs->cancels = 15 * cs_below(cs, 3);
+	runs->races = 40 * cs_below(cs, 3);
 	runs->poisons = cs_chance(cs, 25) ? 5 : 0;
 	runs->crash_ppm = cs->shape.calm || cs_chance(cs, 50) ? 0 : 3000u << cs_below(cs, 3);
 	runs->worker_count = 1 + cs_below(cs, CS_RUN_WORKERS);
 	runs->worker_fault_every = cs_chance(cs, 30) ? 0 : (uint32_t)CS_MS(700u << cs_below(cs, 3));
 	runs->is_fresh = cs_chance(cs, 70);
 	for (uint32_t i = 0; i < CS_LIMITS; i++) {
-		runs->concurrent[i] = cs_chance(cs, 30) ? 1 + cs_below(cs, 3) : 0;
+		runs->concurrent[i] = cs_chance(cs, 20) ? 1 + cs_below(cs, 2) : 0;
 	}
 	cs_runs_truth_start(cs);
 	cs_runs_effects_start(cs);
@@ -292,8 +323,8 @@ static void runs_unblock(struct cs *cs, const struct cs_run *run)
 		}
 		if (cs_chance(cs, 30)) {
 			runs_ask(cs, run, "Cancel");
-		} else { /* The last of the names is the least likely to have a program. */
-			runs_command(cs, at->target, 31 - (uint32_t)__builtin_clz(at->names));
+		} else {
+			runs_send_match(cs, at->target, at->names);
 		}
 	}
 }

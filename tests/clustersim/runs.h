@@ -102,7 +102,7 @@ struct cs_entry { /* An operation as the truth has it. */
 
 struct cs_run {
 	uint32_t number, order, shard, index;
-	uint64_t seq, offset;
+	uint64_t seq, offset, time_ms;
 	enum cs_order_event event;
 	uint64_t
 		shown_ms; /* the true time at which a client or worker first knew of the trigger, or 0 */
@@ -190,7 +190,7 @@ struct cs_worker {
 
 /* ---- the world ---- */
 struct cs_runs {
-	uint32_t order_count, think_max, lease_ms, cancels, poisons, crash_ppm;
+	uint32_t order_count, think_max, lease_ms, cancels, poisons, crash_ppm, races;
 	uint32_t worker_count, worker_fault_every;
 	uint32_t concurrent[CS_LIMITS];
 	bool is_fresh;
@@ -212,6 +212,7 @@ struct cs_runs {
 
 /* ---- runs_aggregates.c ---- */
 extern const char *const cs_order_events[CS_ORDER_EVENTS];
+uint32_t cs_order_events_parse(const char *names); /* returns a bit for each */
 void cs_runs_register(struct ac_registry *registry);
 
 /* ---- runs_program.c ---- */
@@ -250,6 +251,7 @@ void cs_effects_start_seen(const struct cs_execution *execution);
 void cs_effects_outcome_seen(struct cs_execution *execution, const Troupe__Runs__ToWorker *outcome);
 void cs_effects_attempt_begins(
 	const struct cs_execution *execution, const struct cs_attempt *attempt);
+void cs_effects_command_sent(struct cs_node *node, const struct pr_call *in);
 void cs_effects_command_committed(struct cs *cs, const struct ps_record *record);
 void cs_effects_worker_heard(struct cs_worker *worker, uint32_t shards);
 

@@ -7,6 +7,15 @@
 
 const char *const cs_order_events[CS_ORDER_EVENTS] = {"Placed", "Approved", "Rejected"};
 
+uint32_t cs_order_events_parse(const char *names)
+{
+	uint32_t bits = 0;
+	for (uint32_t i = 0; i < CS_ORDER_EVENTS; i++) {
+		bits |= strstr(names, cs_order_events[i]) != NULL ? 1u << i : 0;
+	}
+	return bits;
+}
+
 /* The first three commands have the numbers of their events. The amount is how many events there are. */
 static bool order_decide(
 	const void *state, const struct troupe_command *command, struct troupe_out *out)

@@ -93,13 +93,9 @@ static void command_check(struct cs *cs, struct cs_event *event)
 }
 
 /* The truth grows at the end of a node's turn, so the journal is checked after that. */
-void cs_runs_submitted(struct cs_node *node, const struct pr_call *in)
+void cs_effects_command_sent(struct cs_node *node, const struct pr_call *in)
 {
 	struct cs *cs = node->cs;
-	if (in->depends_on.size == 0 ||
-		(!rt_bytes_is(in->type, CS_WALLET) && !rt_bytes_is(in->type, CS_ORDER))) {
-		return;
-	}
 	const uint64_t words[] = {rt_hash(in->id.data, in->id.size),
 		rt_hash(in->name.data, in->name.size), rt_hash(in->payload.data, in->payload.size)};
 	struct command *command = ps_pid_table_put(&cs->runs->commands, in->command_id);
@@ -191,7 +187,7 @@ static void attempt_check_others(const struct cs_worker *worker, const struct cs
 				   !attempt_may_be_aborted(other);
 		}
 	}
-	CS_CHECK(cs, limit == 0 || !cs->shape.calm || permits <= cs->runs->concurrent[limit - 1],
+	CS_CHECK(cs, limit == 0 || permits <= cs->runs->concurrent[limit - 1],
 		"%u ATTEMPTS ARE OVER LIMIT %u", permits, limit);
 }
 
@@ -283,10 +279,10 @@ static void outcome_check_wait(
 		cs->stats->matches++;
 		CS_FREE(page);
 	} else if (outcome->outcome == CS_OUTCOME(TIMEOUT)) {
-		CS_CHECK(cs,
-			match == NULL || match->shown_ms == 0 || is_deleted || cs->wall.doubted ||
-				match->shown_ms + cs_wall_late_ms(cs) + outcome_slack_ms(cs) >=
-					due_ms,
+		const bool was_in_time = match != NULL && match->shown_ms != 0 &&
+					 match->shown_ms + outcome_slack_ms(cs) < due_ms &&
+					 match->time_ms + outcome_slack_ms(cs) < due_ms;
+		CS_CHECK(cs, !was_in_time || is_deleted || cs->wall.doubted,
 			"slot %u of run %u TIMES OUT AFTER ITS EVENT", op->slot, run->number);
 	} else {
 		CS_CHECK(cs, outcome->outcome == CS_OUTCOME(DELETED) && is_deleted,

@@ -89,6 +89,7 @@ static void truth_take_events(struct cs *cs, uint32_t shard, const struct ps_rec
 					.offset = cs->truth[shard].count,
 					.index = index,
 					.seq = record->first_seq + index,
+					.time_ms = record->time_ms,
 					.fixed = 1},
 				event.manifest);
 		}
@@ -121,9 +122,7 @@ static void truth_take_start(struct cs *cs, struct cs_run *run, const Troupe__Ro
 	} else if (op->kind == CS_TO_NODE(WAIT)) {
 		entry->target = truth_number(rt_bytes_of(op->id.data, op->id.len));
 		entry->after = op->after;
-		for (uint32_t i = 0; i < CS_ORDER_EVENTS; i++) {
-			entry->names |= strstr(op->name, cs_order_events[i]) != NULL ? 1u << i : 0;
-		}
+		entry->names = cs_order_events_parse(op->name);
 	}
 	if (origin.run != NULL) {
 		struct cs_slot *slot = &run->slots[origin.slot];
