@@ -14,8 +14,6 @@
 
 #define POLL_MS   2u
 #define ITEMS_MAX 1000u
-/* Where the clock stops, a step's retry is waited for if it is due within this time. */
-#define RETRY_MS  2000u
 
 uint64_t td_idle_time_ms(void)
 {
@@ -100,11 +98,9 @@ static rt_err idle_check_items(struct td_idle *idle, const char *query, const ch
 
 /* Returns true if only the clock holds back a process manager's position. A run whose step waits for
  * its next attempt has not finished, but has nothing to do until then. */
-static bool idle_is_in_backoff(
-	const struct td_idle *idle, const Troupe__Consumers__Consumer *consumer)
+static bool idle_is_in_backoff(const Troupe__Consumers__Consumer *consumer)
 {
-	return consumer->lag_events > 0 &&
-	       consumer->next_due_ms > td_idle_time_ms() + (idle->advancing ? 0 : RETRY_MS);
+	return consumer->lag_events > 0 && consumer->next_due_ms != 0;
 }
 
 /* Returns RT_E_AGAIN if the consumer is at work or has halted, or if the feed has an event for it
@@ -128,7 +124,7 @@ static rt_err idle_check_consumer(struct td_idle *idle, const Troupe__Consumers_
 		    (process ? consumer->busy : consumer->in_flight) > 0 ||
 		    due_ms <= td_idle_time_ms();
 	Troupe__EventPage *last = NULL;
-	for (bool more = !busy && !idle_is_in_backoff(idle, consumer); more;) {
+	for (bool more = !busy && !idle_is_in_backoff(consumer); more;) {
 		Troupe__EventPage *page = idle_read_feed(idle, &read, info);
 		troupe__event_page__free_unpacked(last, NULL);
 		if (page == NULL) {
@@ -230,7 +226,6 @@ rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *inf
 		return RT_E_IO;
 	}
 	uint64_t next_ms = UINT64_MAX;
-	idle->advancing = ms > 0;
 	RT_TRY(idle_wait(idle, &next_ms, info));
 	while (ms > 0 && !td_shutdown_requested(NULL)) {
 		const uint64_t now_ms = td_idle_time_ms();
@@ -238,7 +233,6 @@ rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *inf
 		const uint64_t step_ms = until_due_ms < ms ? until_due_ms : ms;
 		rt_clock_skip(step_ms);
 		ms -= step_ms;
-		idle->advancing = ms > 0;
 		RT_TRY(idle_wait(idle, &next_ms, info));
 	}
 	return RT_OK;

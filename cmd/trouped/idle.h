@@ -23,7 +23,6 @@ struct td_idle {
 	uint64_t consumers;  /* how many process managers and projections must have a worker */
 	uint64_t timeout_ms; /* of each wait until the node is idle */
 	struct troupe_client *client; /* NULL until the first call */
-	bool advancing;               /* the clock will move on after the current wait */
 };
 
 /* Moves the clock forward by `ms`, which may be 0. Waits until the node is idle before that, at each

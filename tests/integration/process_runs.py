@@ -126,7 +126,7 @@ class Shop(unittest.TestCase):
                          r"ok +command Reserve to stock/tea.*pending +step +charge, \d+ attempts.*refuses")
 
         alert, = self.alerts()
-        self.assertIn("2 runs have halted and 2 runs keep retrying", alert)
+        self.assertIn("2 runs have halted and 2 runs are stalled", alert)
         self.assertIn("troupe process runs checkout --state stuck", alert)
         self.assertIn("runs: 2 halted, 2 retrying, 1 waiting", self.process("list").out)
         self.assertEqual([scrape(self.node).one("troupe_process_manager_runs_" + state, process="checkout")

@@ -149,8 +149,8 @@ static void worker_rules_count_runs(const json_t *one, struct wording *out)
 			halted == 1 ? "run has" : "runs have", retrying > 0 ? " and " : "");
 	}
 	if (retrying > 0) {
-		snprintf(second, sizeof(second), "%llu %s retrying", retrying,
-			retrying == 1 ? "run keeps" : "runs keep");
+		snprintf(second, sizeof(second), "%llu %s stalled", retrying,
+			retrying == 1 ? "run is" : "runs are");
 	}
 	out->runs[0] = '\0';
 	if (halted + retrying > 0) {
