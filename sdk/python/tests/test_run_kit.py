@@ -10,12 +10,13 @@ from dataclasses import dataclass, make_dataclass
 from datetime import date, timedelta
 from decimal import Decimal
 from pathlib import Path
+from unittest import mock
 from uuid import UUID
 
 import troupe
 from tally import Added, Tally
 from troupe import (Client, Delete, Limit, NotFound, Refused, Run, RunCancelled, Send, Step, StepFailed, Stored,
-                    current_step, process)
+                    _paced_execution, current_step, process)
 from troupe._digest import digest
 from troupe._scalars import loads
 from troupe._step_values import digest_of, read_tagged, write_tagged
@@ -184,7 +185,18 @@ class Concurrency(unittest.TestCase):
             self.task = asyncio.create_task(refresh_tokens())
             await send("a", Tally.add(1))
 
-        self.assertEqual(amounts(with_step(body)), [1])
+        self.assertEqual(with_step(body).state, "done")
+
+    def test_an_older_form_gives_up_a_branch_that_never_ends(self) -> None:
+        async def body(send, step):
+            async def watchdog():
+                await asyncio.Event().wait()
+                await send("a", Tally.add(2))
+
+            self.task = asyncio.create_task(watchdog())
+
+        with mock.patch.object(_paced_execution, "BRANCH_SECONDS", .05), self.assertLogs("troupe"):
+            self.assertIn("the branch watchdog() has neither ended", with_step(body).error)
 
     def test_a_cancelled_command_still_counts(self) -> None:
         async def body(run):

@@ -240,8 +240,8 @@ class Execution:
         except Exception as error:
             self.fail(error)
 
-    def _finish(self) -> None:
-        """Ends the run, whose function has returned and which has nothing left to wait for."""
+    def _finish(self, lapse: str = "") -> None:
+        """Ends the run, whose function has returned. With `lapse`, some of its work was not done, so it has failed."""
         self._review_unobserved()
         ending, error, result = runs.ENDING_DONE, "", b""
         if self._failure is not None:
@@ -254,14 +254,14 @@ class Execution:
                 self.warn("ends with a refusal that is not caught: %r", str(self._failure))
             else:
                 self.warn("ends with a failure that is not caught: %s", error)
-        elif self._forgotten:
-            ending, error = runs.ENDING_FAILED, unawaited.complaint(self._forgotten)
-            self.warn("has failed: %s", error)
         elif self.strict and self._result is not None:
             try:
                 result = self.process._encode_result(self._result)
             except (TypeError, ValueError) as defect:
                 self.fail(defect)
+        if lapse := unawaited.complaint(self._forgotten) if self._forgotten else lapse:
+            ending, error = ending or runs.ENDING_FAILED, error or lapse
+            self.warn("has failed: %s", lapse)
         if not self._defect:
             self.over = self._ended = True
             self.port.end(ending, error, result)

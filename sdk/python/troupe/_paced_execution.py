@@ -17,6 +17,7 @@ from . import _run_wire as runs
 from ._attempts import RUNNING
 from ._execution import Execution, Operation, name_of_branch
 
+BRANCH_SECONDS = 10.0
 _ITERATIONS = 32
 _OBJECTS_MAX = 2000
 _OPAQUE = (type, ModuleType, CodeType, asyncio.Future, asyncio.AbstractEventLoop, Execution)
@@ -94,9 +95,7 @@ class PacedExecution(Execution):
             self._begin_delivery()
             self.seen += 1
             return self._resolve(self._inbox.popleft())
-        self._end_if_done()
-        if not self.over:
-            self.port.idle()
+        self._check()
 
     def fail(self, defect: Exception) -> None:
         if not self.over:
@@ -126,6 +125,7 @@ class PacedExecution(Execution):
         op.serial = op.index
         if not self._is_delivering:
             op.flags |= runs.FOREIGN
+            self._check_soon()
         self.port.start(op)
 
     def _cancelled(self, op: Operation) -> None:
@@ -139,19 +139,32 @@ class PacedExecution(Execution):
                 "whose timeouts are recorded"))
 
     def _check_soon(self, _: object = None) -> None:
+        """Follows up on something that has happened outside a delivery."""
         if not self._is_delivering:
-            self.loop.call_soon(self._end_if_done)
+            self.loop.call_soon(self._check)
 
-    def _end_if_done(self) -> None:
-        if self.over or self._is_delivering or not self._returned or self.owed:
-            return
+    def _check(self) -> None:
+        if not self.over and not self._is_delivering:
+            if self._returned and not self.owed:
+                self._end_after_branches()
+            if not self.over:
+                self.port.idle()
+
+    def _end_after_branches(self) -> None:
         unfinished = self._unfinished()
+        if not unfinished:
+            return self._finish()
         for task in set(unfinished) - self._awaited:
             self.process._warn_of_branch(name_of_branch(task))
             self._awaited.add(task)
             task.add_done_callback(self._check_soon)
-        if not unfinished:
-            self._finish()
+        self.loop.call_later(BRANCH_SECONDS, self._give_up_branches, len(self.ops))
+
+    def _give_up_branches(self, op_count: int) -> None:
+        """Ends the run without a task that may never end, such as a loop that only happens to hold `send`."""
+        if not self.over and len(self.ops) == op_count and (unfinished := self._unfinished()):
+            self._finish(f"the branch {name_of_branch(unfinished[0])} has neither ended nor started an operation "
+                         f"within {BRANCH_SECONDS:g} s after the function; await it, or cancel it")
 
     def _unfinished(self) -> list[asyncio.Task[Any]]:
         """Leaves out the tasks that cannot start an operation, such as those of a library's connection pool."""

@@ -81,8 +81,9 @@ def _rank(coroutine: Any) -> tuple[int, str] | None:
     frame: FrameType | None = sys._getframe(2)
     while frame and frame.f_globals is vars(asyncio.tasks):
         if frame.f_code.co_name in ("as_completed", "wait"):
-            given = frame.f_locals.get("fs")
-            return (given.index(coroutine), "") if isinstance(given, (list, tuple)) else (0, _content(coroutine))
+            given: Any = frame.f_locals.get("fs")
+            is_listed = isinstance(given, (list, tuple)) and coroutine in given
+            return (given.index(coroutine), "") if is_listed else (0, _content(coroutine))
         frame = frame.f_back
     return None
 

@@ -2,9 +2,11 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
 import contextlib
 import sys
 import threading
+import weakref
 from collections import Counter, deque
 from collections.abc import Callable
 from typing import NamedTuple
@@ -38,6 +40,7 @@ class StepThreads:
         self._queues: dict[object, deque[Job]] = {}
         self._running: Counter[object] = Counter()
         self._total = 0
+        self._threads: weakref.WeakSet[threading.Thread] = weakref.WeakSet()
         self._idle: list[threading.Lock] = []  # An idle thread waits for its own lock.
         self._waking = self._closed = False
         self._finished: list[Job] = []
@@ -48,8 +51,10 @@ class StepThreads:
             self._wake()
 
     def close(self) -> None:
-        """Drops the queued jobs. Each thread ends after its current job."""
+        """Drops the queued jobs. Each thread ends after its current job, and the program's exit waits for that."""
         with self._lock:
+            for thread in self._threads if self._total else ():
+                atexit.register(thread.join)
             self._closed = True
             self._queues.clear()
             while self._idle:
@@ -62,15 +67,18 @@ class StepThreads:
         return None
 
     def _wake(self) -> None:
-        if not self._waking and self._next_queue():
-            if self._idle:
-                self._idle.pop().release()
-            else:
-                with contextlib.suppress(RuntimeError):  # The system has no more threads, so the job waits.
-                    threading.Thread(target=self._serve, name=self._name, daemon=True).start()
-                    self._waking = True
+        if self._waking or not self._next_queue():
+            return
+        if self._idle:
+            self._idle.pop().release()
+        else:
+            thread = threading.Thread(target=self._serve, name=self._name, daemon=True)
+            try:
+                thread.start()
+            except RuntimeError:  # The system has no more threads, so the job waits for one of this pool.
                 return
-            self._waking = True
+            self._threads.add(thread)
+        self._waking = True
 
     def _take(self) -> Job | None:
         queue = self._next_queue()

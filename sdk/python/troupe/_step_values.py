@@ -6,7 +6,7 @@ import enum
 import functools
 import hashlib
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path, PurePath
 from typing import Any
 
@@ -29,25 +29,25 @@ def make_codec(hint: Any) -> Codec:
 codec_of: Callable[[Any], Codec] = functools.lru_cache(256)(make_codec)
 
 
-def describe(value: Any, depth: int = 0) -> str:
+def describe(value: Any, outer: tuple[int, ...] = ()) -> str:
     """Returns a text that is the same in every process for the same data.
 
     An object that is not data, such as a client, has no text. A field with its default value is left out, so that a
-    class can gain a field while runs are open.
+    class can gain a field while runs are open. `outer` has the ids of the objects that contain the value.
     """
     cls = type(value)
     if cls in _PLAIN:
         return repr(value)
-    if depth == _DEPTH_MAX:
+    if id(value) in outer or len(outer) == _DEPTH_MAX:
         return ""
-    inner = functools.partial(describe, depth=depth + 1)
+    inner = functools.partial(describe, outer=(*outer, id(value)))
     if isinstance(value, enum.Enum):
         return str(value.name)
     if isinstance(value, (list, tuple)):
         return "[%s]" % ",".join(map(inner, value))
     if isinstance(value, (set, frozenset)):
         return "{%s}" % ",".join(sorted(map(inner, value)))
-    if isinstance(value, Mapping):
+    if isinstance(value, dict):
         return "{%s}" % ",".join(sorted(f"{inner(key)}:{inner(item)}" for key, item in value.items()))
     if cls in REGISTERED:
         return inner(REGISTERED[cls].encode(value))
