@@ -478,8 +478,9 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 	if (pending->has_attempt || pending->has_unclaimed_step) {
 		return false;
 	}
+	/* A function that is not strict may be doing work of its own, which a move would repeat. */
 	if (session->is_leaving && session->manager->owner_count > 0) {
-		return true;
+		return run->is_strict || pending->steps + pending->waits > 0;
 	}
 	return pending->working == 0 &&
 	       (session->run_count >= AC_SESSION_RUNS / 2 ||
