@@ -65,7 +65,7 @@ static void repair_put(
 	rt_bytes_free(row.what);
 }
 
-static void journal_put(struct repair *repair, const struct journal *journal, uint32_t op,
+static void journal_put_row(struct repair *repair, const struct journal *journal, uint32_t op,
 	const ProtobufCMessage *message)
 {
 	const struct ac_run_name name = {
@@ -89,9 +89,9 @@ static void journal_write(struct repair *repair, const struct journal *journal)
 	struct sh_census_partition *partition =
 		sh_census_partition(&repair->census, journal->trigger.key, journal->trigger.shard);
 	for (uint32_t i = 0; i < journal->head->op_count - journal->head->n_ops; i++) {
-		journal_put(repair, journal, i, clears ? NULL : &journal->ops[i]->base);
+		journal_put_row(repair, journal, i, clears ? NULL : &journal->ops[i]->base);
 	}
-	journal_put(repair, journal, AC_RUN_NO_OP, clears ? NULL : &journal->head->base);
+	journal_put_row(repair, journal, AC_RUN_NO_OP, clears ? NULL : &journal->head->base);
 	if (journal->stored == AC_RUN_QUEUE_WAITING && journal->queue != journal->stored &&
 		partition != NULL) {
 		partition->checkpoint->waiting -= partition->checkpoint->waiting > 0;
