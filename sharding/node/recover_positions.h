@@ -58,7 +58,7 @@ void sh_positions_done(struct sh_positions *positions);
 /* Returns the process manager with this key, or NULL. */
 struct sh_manager_position *sh_positions_of_key(const struct sh_positions *positions, uint32_t key);
 struct rt_bytes sh_positions_name(const struct sh_manager_position *position);
-/* Raises a position to a shard's own checkpoint, and adds the process manager if it is not known. */
+/* Raises a position to what a shard's rows say, and adds the process manager if it is not known. */
 void sh_positions_raise(
 	struct sh_positions *positions, const char *name, uint32_t shard, uint64_t offset);
 /* Gives a known process manager at least this many fork points, before all offsets. */

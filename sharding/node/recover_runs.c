@@ -224,6 +224,7 @@ static void journal_done(struct journal *journal)
 
 static void journal_reopen(struct journal *journal)
 {
+	journal->run->has_ended = journal->run->is_cleared = false;
 	journal->head->redo = true;
 	journal->head->state = TROUPE__ROWS__STATE__STATE_RUNNING;
 	journal->queue = AC_RUN_QUEUE_OPEN;
@@ -386,7 +387,8 @@ static bool repair_needs_entry(
 		return false;
 	}
 	if (run == NULL || run->head == 0) {
-		return trigger->offset > position->offsets[trigger->shard];
+		return trigger->offset > position->offsets[trigger->shard] &&
+		       (partition == NULL || trigger->offset > partition->checkpoint->offset);
 	}
 	return !run->has_ended && !run->is_cleared && !run->is_swept &&
 	       ac_job_command_number(id) >= run->slots;
@@ -464,17 +466,29 @@ static void repair_match_watch(struct repair *repair, const struct sh_census_wat
 		NULL);
 }
 
+/* A position in process/NAME says that all earlier events are handled, which a checkpoint does not. */
+static void repair_note_unfinished(const struct repair *repair, const struct sh_census_run *run)
+{
+	const struct ac_process_step trigger = sh_census_trigger(run);
+	struct sh_census_partition *partition =
+		sh_census_partition(&repair->census, trigger.key, trigger.shard);
+	if (partition != NULL && !run->has_ended && !run->is_cleared && !run->is_swept &&
+		trigger.offset <= partition->finished) {
+		partition->finished = trigger.offset - 1;
+	}
+}
+
 static rt_err repair_run(struct repair *repair)
 {
 	struct sh_positions *positions = repair->recovery->positions;
 	struct sh_census *census = &repair->census;
-	const struct sh_census_partition *partition;
+	struct sh_census_partition *partition;
 	const struct sh_census_watch *watch;
 	struct sh_census_run *run;
 	RT_TRY(sh_census_take(census, repair->info));
 	for (size_t at = 0; (partition = ps_pid_table_next(&census->partitions, &at)) != NULL;) {
-		sh_positions_raise(positions, partition->name, partition->shard,
-			partition->checkpoint->offset);
+		sh_positions_raise(positions, partition->name, partition->shard, 0);
+		partition->finished = partition->checkpoint->offset;
 	}
 	for (size_t at = 0; (run = ps_pid_table_next(&census->runs, &at)) != NULL;) {
 		run->is_swept |= run->head != 0 && sh_census_is_swept(census,
@@ -491,8 +505,11 @@ static rt_err repair_run(struct repair *repair)
 	}
 	for (size_t at = 0; (run = ps_pid_table_next(&census->runs, &at)) != NULL;) {
 		RT_TRY(repair_one_run(repair, run));
+		repair_note_unfinished(repair, run);
 	}
 	for (size_t at = 0; (partition = ps_pid_table_next(&census->partitions, &at)) != NULL;) {
+		sh_positions_raise(
+			positions, partition->name, partition->shard, partition->finished);
 		if (partition->is_changed) {
 			repair_put(repair, partition->shard,
 				(struct ps_timer){.name = rt_bytes_str(partition->name),

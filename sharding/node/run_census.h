@@ -48,7 +48,10 @@ struct sh_census_partition {
 	char name[AC_PROCESS_NAME_MAX + 1];
 	uint32_t shard;
 	Troupe__Rows__Checkpoint *checkpoint; /* NULL until a row has been read */
-	bool is_changed;                      /* the caller's */
+
+	/* The caller's. */
+	uint64_t finished; /* all runs up to this offset have ended */
+	bool is_changed;
 };
 
 struct sh_census_watch {

@@ -16,7 +16,7 @@ from cli import DONE, REFUSED, Result, run_troupe
 from node import Node, until
 from wallets import Credited, Debited, Wallet, credits, start_worker
 
-from troupe import Client, Position, Sent
+from troupe import Client, Position, Sent, Timeout
 
 SHARDS = 4
 
@@ -110,6 +110,9 @@ class Restores(unittest.TestCase):
 
     def test_a_waiting_run_pins_its_event_before_its_worker_is_back_and_then_goes_on(self) -> None:
         asked = self.ask("Elm Street")
+        routed = self.client.send(self.wallets[3], Wallet.route(os.path.join(self.directory, "never")))
+        until(self, lambda: self.call("query", "process/routing", "Offsets").answer["reply"]["offsets"][3:]
+              >= [routed.position.offset])
         self.call("process", "pause", "parking")
         parked = self.client.send(self.wallets[2], Wallet.park("Oak Street", 0))
         for id in self.wallets[0], self.wallets[2]:
@@ -118,6 +121,7 @@ class Restores(unittest.TestCase):
 
         self.restore(processes=False)
         self.call("sweep", "--now", code=REFUSED)
+        self.assertRaises(Timeout, self.client.wait_for, "routing", routed.position, timeout=.2)
         start_worker(self, self.node.url)
         self.client.send(self.wallets[1], Wallet.approve())
         self.assertEqual(self.client.run_of("asking", asked).result(), "approved for Elm Street")

@@ -33,7 +33,7 @@ void tr_orders_add_runs(struct tr_orders *orders, const struct tr_stored *stored
 	struct ac_stored_row row;
 	struct ps_timer timer;
 	while (ps_timers_next(&rest, &packed, &timer)) {
-		if (timer.is_new && ac_stored_row_peek(&timer, &row) &&
+		if (ac_stored_row_peek(&timer, &row) &&
 			row.name.offset <= orders->ends[stored->shard]) {
 			tr_orders_add(orders, &(struct tr_order){.event = ac_stored_row_trigger(
 									 &row, stored->shard),

@@ -31,8 +31,8 @@ struct tr_orders {
 /* Fills *out from a record. Returns false if the record is not an order of a process manager. */
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out);
 void tr_orders_add(struct tr_orders *orders, const struct tr_order *order);
-/* Adds the runs that get their first row in this record after the cut, although their triggers are in
- * the cut. Such a run counts as its event's last order, because a stored position may have passed it. */
+/* Adds the runs whose triggers are in the cut, and whose rows this record changes after the cut. Such a
+ * run counts as its event's last order, because a stored position may have passed it since. */
 void tr_orders_add_runs(struct tr_orders *orders, const struct tr_stored *stored);
 /* Sorts the orders. Call it before any of the lookups below. */
 void tr_orders_sort(struct tr_orders *orders);
