@@ -15,6 +15,7 @@ from typing import Any
 
 import cold
 import join
+import saga
 import scale
 import size
 import sustained
@@ -24,15 +25,17 @@ from cluster import QUICK, Cluster, call, split
 from machine import Quota, Watch, thread_seconds
 from node import BUILD, Absent, Node, json_lines
 from overhttp import OverHttp
+from peers.durable import Dbos, Temporal
 from peers.pekko import Pekko
 from peers.postgres import Postgres, missing as postgres_missing
 from peers.redis import Redis, missing as redis_missing
-from restate import Restate
+from restate import Restate, RestateSagas
 from secured import Pair
 
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
 QUOTA = 0.4  # of a core: three nodes and a client fit on two
+SAGA_PEERS = {"restate": RestateSagas, "dbos": Dbos, "temporal": Temporal}
 
 
 class Probes:
@@ -43,6 +46,7 @@ class Probes:
         os.chmod(self.folder, 0o755)  # PostgreSQL runs as somebody else when we are root.
         self._servers = {}
         self._rates = {}
+        self._saga_rates: dict[str, float] = {}
         self._ahead: dict[str, list[dict[str, float]]] = {}
         self._store_lines = None
 
@@ -53,6 +57,7 @@ class Probes:
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def new_round(self):
+        self._saga_rates.clear()
         self._store_lines = None
 
     def run(self, probe):
@@ -158,6 +163,21 @@ class Probes:
         http = rest == "http"
         return scale.efficiency(os.path.join(self.folder, "scale"), self.build, 12 if http else int(rest),
                                 max(1, round(4 * self.seconds)), http)
+
+    def _saga(self, rest: str) -> dict[str, float]:
+        """1, 12: so many nodes. Or the name of a peer, or "fastest" for the best of the peers in this round."""
+        data = os.path.join(self.folder, "saga-" + rest)
+        if rest == "1":
+            return self._server("saga", lambda: saga.Shop(data, self.build, 1)).round(saga.ORDERS)
+        if rest.isdigit():
+            return self._next_of("saga." + rest, lambda: saga.rounds(data, self.build, int(rest), ROUNDS))
+        if rest == "fastest":
+            if missing := set(SAGA_PEERS) - set(self._saga_rates):
+                raise Absent(f"the fastest peer is unknown without {', '.join(sorted(missing))}")
+            return {"value": max(self._saga_rates.values())}
+        result = self._server("saga." + rest, lambda: SAGA_PEERS[rest](data)).run(3 * self.seconds)
+        self._saga_rates[rest] = result["value"]
+        return result
 
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""

@@ -1,4 +1,5 @@
 """The account of the rows `rpc` in Restate: its server and one Node.js service (peers/restate), under load from wrk.
+Also the saga of the rows `saga`.
 
     python3 bench/restate.py     256 callers and one, with idempotency keys and without
 
@@ -16,12 +17,14 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from itertools import repeat
 from typing import Any
 
 from node import Absent
+from peers import closed_loop
 from peers.wrk import ENTITIES, Deposits, Figures, need
 
 SOURCE = "bench/peers/restate"
@@ -56,18 +59,26 @@ def post(port: int, path: str, body: object) -> Any:
 class Inside:
     """Server, service and load, within their network. Started with all accounts open."""
 
+    SERVICE = "account.js"
+
     def __init__(self, server: str, folder: str) -> None:
         self.processes: list[subprocess.Popen[bytes]] = []
         self.log = os.path.join(folder, "restate.log")
         try:
             self._register(self._start(server, os.path.join(folder, "restate")))
-            with ThreadPoolExecutor(64) as pool:
-                list(pool.map(post, repeat(INGRESS), (f"/account/a{i}/Open" for i in range(ENTITIES)), repeat({})))
-            self.deposits = Deposits("restate", f"http://127.0.0.1:{INGRESS}/account", self._total,
-                                     server_us=self.processes[0].pid, worker_us=self.processes[1].pid)
+            self._prepare()
         except BaseException:
             self.close()
             raise
+
+    def _prepare(self) -> None:
+        with ThreadPoolExecutor(64) as pool:
+            list(pool.map(post, repeat(INGRESS), (f"/account/a{i}/Open" for i in range(ENTITIES)), repeat({})))
+        self.deposits = Deposits("restate", f"http://127.0.0.1:{INGRESS}/account", self._total,
+                                 server_us=self.processes[0].pid, worker_us=self.processes[1].pid)
+
+    def run(self, *arguments: Any) -> Figures:
+        return self.deposits.run(*arguments)
 
     def _start(self, server: str, data: str) -> int:
         """The port of the service."""
@@ -76,7 +87,7 @@ class Inside:
         with open(self.log, "w") as log:
             self.processes.append(subprocess.Popen([server, "-c", f"{SOURCE}/restate.toml", "--base-dir", data],
                                                    env=environment, stdout=log, stderr=log))
-            service = subprocess.Popen(["node", "--max-semi-space-size=64", f"{INSTALLED}/account.js"],
+            service = subprocess.Popen(["node", "--max-semi-space-size=64", f"{INSTALLED}/{self.SERVICE}"],
                                        env=environment, stdout=subprocess.PIPE, stderr=log)
             self.processes.append(service)
         return int(service.stdout and service.stdout.readline() or 0)
@@ -104,34 +115,57 @@ class Inside:
             process.communicate()
 
 
+class InsideSagas(Inside):
+    """The same for the saga. Its only state is the wallets' totals and a 1 for each confirmed order."""
+
+    SERVICE = "checkout.js"
+
+    def _prepare(self) -> None:
+        self.done, self.local = 0, threading.local()
+
+    def _checkout(self, order: str, wallet: str) -> None:
+        if not hasattr(self.local, "connection"):
+            self.local.connection = http.client.HTTPConnection("127.0.0.1", INGRESS, timeout=120)
+        self.local.connection.request("POST", "/checkout/Run", json.dumps({"order": order, "wallet": wallet}).encode(),
+                                      {"Content-Type": "application/json", "Idempotency-Key": order})
+        answer = self.local.connection.getresponse()
+        body = answer.read()
+        if answer.status != 200:
+            raise RuntimeError(f"restate: {answer.status} {body.decode()}")
+
+    def run(self, *arguments: Any) -> Figures:
+        result = closed_loop.run(self._checkout, closed_loop.CALLERS, *arguments)
+        self.done += int(result["count"])
+        if self._total() != 2 * self.done:
+            raise RuntimeError(f"restate: {self.done} sagas have ended, and {self._total()} commands took effect")
+        return result
+
+
 class Restate:
-    """Has an Inside in a child process, which answers each line of arguments with a line of figures."""
+    """Has an Inside in a child process."""
 
     def __init__(self, folder: str) -> None:
-        apart = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-        tried = subprocess.run([*apart, "true"], capture_output=True, text=True)
-        if tried.returncode != 0:
-            raise Absent(f"Restate: no network of its own: {tried.stderr.strip()}")
-        self.child = subprocess.Popen([*apart, sys.executable, __file__, "--inside", install(), folder],
-                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.child = closed_loop.Child("Restate", [sys.executable, __file__, "--inside", install(), folder], apart=True)
 
     def run(self, callers: int, seconds: float, keys: bool = True) -> Figures:
         """{"value": commands/s, "p50_us", ...}. Idempotency keys do the work of our command ids."""
-        print(json.dumps([callers, seconds, keys]), file=self.child.stdin, flush=True)
-        line = self.child.stdout and self.child.stdout.readline()
-        if not line:
-            raise RuntimeError(f"restate: ended with {self.child.wait()}")
-        return dict(json.loads(line))
+        self.child.ask(callers, seconds, keys)
+        return self.child.answer()
 
     def close(self) -> None:
-        self.child.communicate()
+        self.child.close()
+
+
+class RestateSagas(closed_loop.Peer):
+    def __init__(self, folder: str) -> None:
+        os.makedirs(folder)
+        super().__init__("Restate", [[sys.executable, __file__, "--sagas", install(), folder]], apart=True)
 
 
 def main(words: list[str]) -> None:
-    if words[:1] == ["--inside"]:
-        with contextlib.closing(Inside(*words[1:])) as inside:
-            for line in sys.stdin:
-                print(json.dumps(inside.deposits.run(*json.loads(line))), flush=True)
+    if words:
+        with contextlib.closing({"--inside": Inside, "--sagas": InsideSagas}[words[0]](*words[1:])) as inside:
+            closed_loop.serve(inside.run)
         return
     with tempfile.TemporaryDirectory(prefix="troupe-bench.", dir=os.environ.get("BENCH_DIR", "/var/tmp")) as folder:
         with contextlib.closing(Restate(folder)) as restate:

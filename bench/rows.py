@@ -277,8 +277,25 @@ def _workers() -> list[Row]:
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 
-ROWS = _idle() + _commands() + _together() + _http() + _workers() + _size() + _storage() + _replication() + \
-    _clusters() + _scale() + _membership() + _safety() + _schedules()
+def _sagas() -> list[Row]:
+    """Two commands and one step, in Python workers."""
+    one = "saga.1"
+    return [
+        *(Row("saga.rate", "2 commands and a step, in Python", (one, "value"), ("saga." + peer, "value"), least=least,
+              unit="sagas/s", peer_name=name)
+          for peer, name, least in (("restate", "restate", None), ("dbos", "dbos", None),
+                                    ("temporal", "temporal", None), ("fastest", "the fastest of them", 10))),
+        Row("saga.backlog", "the same, without placing the orders", (one, "backlog"), unit="sagas/s"),
+        Row("saga.cpu.node", "node CPU per saga", (one, "nodes_us"), (one, "plain_nodes_us"), most=4, unit="us",
+            peer_name="a plain command"),
+        Row("saga.cpu.workers", "workers' CPU per saga", (one, "workers_us"), (one, "plain_workers_us"), most=10,
+            unit="us", peer_name="a plain command"),
+        Row("saga.busiest", "CPU of the busiest of 12 nodes", ("saga.12", "busiest_us"), (one, "busiest_us"),
+            most=0.33, unit="us", peer_name="1 node")]
+
+
+ROWS = _idle() + _commands() + _together() + _http() + _workers() + _sagas() + _size() + _storage() + \
+    _replication() + _clusters() + _scale() + _membership() + _safety() + _schedules()
 
 
 def chosen(words, before=False):

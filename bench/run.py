@@ -6,6 +6,7 @@ the rounds, its ratio is the median of the rounds' own ratios. BENCH_ROUNDS=3 BE
 BENCH_SECONDS=2 (of each run) BENCH_LIMIT=14400 (of everything, seconds) BENCH_DIR=/var/tmp
 BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth of the machine).
 BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=600 (seconds of warming up, at most).
+SAGA_ORDERS=30000 (in each round of the rows `saga`).
 BENCH_BEFORE=a commit or a built tree: rows of nodes are measured on that build too, right after ours.
 Only a run that has measured all rows at their usual size writes into docs/benchmarks.md and the README.
 """
@@ -147,7 +148,8 @@ def score(lines: list[page.Line]) -> str:
 
 def method(lines: list[page.Line], runs: Runs) -> str:
     """Returns the command that repeats this run, and a description of the machine."""
-    given = {name: os.environ.get(name) for name in ("BENCH_ONLY", "BENCH_ROUNDS", "BENCH_SECONDS", "PEKKO_WARM")}
+    given = {name: os.environ.get(name)
+             for name in ("BENCH_ONLY", "BENCH_ROUNDS", "BENCH_SECONDS", "PEKKO_WARM", "SAGA_ORDERS")}
     command = "make bench" + "".join(f" {name}={shlex.quote(value)}" for name, value in given.items() if value)
     rounds = max(map(len, runs.results.values()), default=0)
     cold = any(result.get("cold") for results in runs.results.values() for result in results.values())
@@ -235,7 +237,8 @@ def main():
     if other:
         print(f"before: {other.name}")
     warn(lines, runs)
-    changed = [name for name in os.environ if name in ("BENCH_ENTITIES", "BENCH_EVENTS") or name.startswith("JOIN_")]
+    changed = [name for name in os.environ
+               if name in ("BENCH_ENTITIES", "BENCH_EVENTS") or name.startswith(("JOIN_", "SAGA_"))]
     run = {"machine": {"cores": CORES, "kernel": platform.release()}, "rounds": ROUNDS,
            "seconds": time.monotonic() - start, "rows": lines, "runs": runs.results, "problems": runs.problems,
            "partial": bool(words or runs.skipped or changed), "notes": [method(lines, runs), *machine_text(runs)]}
