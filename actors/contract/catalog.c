@@ -276,6 +276,11 @@ bool ac_catalog_is_behind(const struct ac_registry *registry)
 	return registry->catalog->served < registry->catalog->issued;
 }
 
+struct ac_catalog_need ac_catalog_needs_so_far(const struct ac_registry *registry)
+{
+	return (struct ac_catalog_need){UINT64_MAX, registry->catalog->issued};
+}
+
 bool ac_catalog_meets(const struct ac_registry *registry, struct ac_catalog_need need)
 {
 	return need.entries <= registry->catalog->published ||

@@ -69,6 +69,8 @@ struct ac_catalog_need {
  * that begins later has fetched all entries from the coordinator. */
 struct ac_catalog_need ac_catalog_need(const struct ac_registry *registry, uint64_t entries);
 bool ac_catalog_is_behind(const struct ac_registry *registry);
+/* Returns a need that stands for all those registered so far. */
+struct ac_catalog_need ac_catalog_needs_so_far(const struct ac_registry *registry);
 /* Returns true if the local copy has the needed entries, or if the coordinator has turned out to
  * lack them too, as it may after a recovery. Takes no lock. */
 bool ac_catalog_meets(const struct ac_registry *registry, struct ac_catalog_need need);

@@ -320,6 +320,7 @@ void sh_parts_answered(struct sh_feed *feed, uint64_t from, struct rt_bytes answ
 			part = part->next;
 		}
 		if (part != NULL && part->node == from && !part->answered) {
+			(void)ac_catalog_need(feed->options.host->codec.registry, got.seq);
 			feed_parts_came(feed, part, &got);
 		}
 	}

@@ -43,6 +43,10 @@ static void feed_serve_answer(struct sh_feed *feed, uint64_t to, const struct pr
 static void served_done(struct ac_call *call)
 {
 	struct served *served = (struct served *)call;
+	const struct ac_registry *registry = served->feed->options.host->codec.registry;
+	/* The other node sees no catalog marks of these shards (actors/entity/catalog_mark.h), so the
+	 * response says how many entries of the catalog cover the page's events. */
+	call->out.seq = ac_catalog_is_behind(registry) ? UINT64_MAX : ac_catalog_count(registry);
 	feed_serve_answer(served->feed, served->from, &call->out);
 	ac_call_clear(call);
 	free(served);
