@@ -5,116 +5,14 @@
 
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/fair_share.h"
-#include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
-#include "runtime/base/log.h"
 
 #define RELEASES_MAX  16u /* of a consumer, beside those that workers run */
-#define KEY_MAX       320u
-#define RETRY_MS      100u
 #define DESCRIPTION   1200u
 /* What the table has beyond this is left for new releases of known consumers. */
 #define NEW_BYTES_MAX (AC_CONSUMER_TABLE_BYTES / 2)
 #define REMOVE_ADVICE "remove unused ones with troupe process remove or troupe projection remove"
-
-/* ---- loading and saving ---- */
-
-static void claims_loaded(void *owner, const struct ac_call *call)
-{
-	struct ac_consumers *host = owner;
-	Troupe__Consumer__Table *table =
-		ac_request_state(call, &troupe__consumer__table__descriptor);
-	if (table == NULL) {
-		host->retry_ms = ac_consumers_now_ms(host) + RETRY_MS;
-		return;
-	}
-	for (size_t i = 0; i < table->n_rows; i++) {
-		const ProtobufCBinaryData *value = &table->rows[i]->value;
-		Troupe__Consumer__Registration *entry =
-			pr_validate_unpack_large(&troupe__consumer__registration__descriptor, NULL,
-				rt_bytes_of(value->data, value->len));
-		if (entry != NULL && entry->n_releases > 0 && entry->n_releases <= UINT8_MAX &&
-			ac_id_is_good(rt_bytes_str(entry->name))) {
-			struct ac_consumer *consumer = ac_consumer_new(host, entry);
-			if (entry->subscription != NULL) {
-				ac_subscription_resume(consumer);
-			}
-		} else {
-			troupe__consumer__registration__free_unpacked(entry, NULL);
-		}
-	}
-	troupe__consumer__table__free_unpacked(table, NULL);
-	host->loaded = true;
-	ac_consumers_wake(host);
-}
-
-static void claims_saved(void *owner, const struct ac_call *call)
-{
-	struct ac_consumers *host = owner;
-	struct ac_consumer *consumer = host->saving;
-	host->saving = NULL;
-	if (call->out.code == TROUPE__CODE__CODE_REFUSED) {
-		rt_log(RT_LOG_ERROR, "consumer",
-			"cannot register %s: the registry of consumers is full; remove unused ones",
-			consumer->entry->name);
-	} else if (call->out.code != TROUPE__CODE__CODE_OK) {
-		consumer->dirty = true;
-		host->retry_ms = ac_consumers_now_ms(host) + RETRY_MS;
-	}
-	if (consumer->removed && !consumer->dirty) {
-		ac_consumer_free(consumer);
-	}
-	ac_consumers_wake(host);
-}
-
-static void claims_save(struct ac_consumer *consumer)
-{
-	struct ac_consumers *host = consumer->host;
-	const Troupe__Consumer__Registration *entry = consumer->entry;
-	char key[KEY_MAX];
-	(void)snprintf(key, sizeof(key), "%s %s %u %s", ac_consumer_kind_name(consumer),
-		entry->name, entry->generation, entry->database);
-	struct rt_bytes value = pr_pack(&entry->base);
-	Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
-	row.key = key;
-	row.value = (ProtobufCBinaryData){
-		consumer->removed ? 0 : value.size, (uint8_t *)(uintptr_t)value.data};
-	consumer->dirty = false;
-	host->saving = consumer;
-	ac_request_table(&host->port, &host->request, AC_CONSUMER_REGISTRY_ID, &row.base,
-		claims_saved, host);
-	rt_bytes_free(value);
-}
-
-/* The oldest comes first, so a removal is saved before a new consumer with the same key. */
-static struct ac_consumer *claims_first_dirty(const struct ac_consumers *host)
-{
-	struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers);
-	while (consumer != NULL && !consumer->dirty) {
-		consumer = TAILQ_NEXT(consumer, in_host);
-	}
-	return consumer;
-}
-
-void ac_claims_run(struct ac_consumers *host)
-{
-	if (host->request != NULL || ac_consumers_now_ms(host) < host->retry_ms) {
-		return;
-	}
-	struct ac_consumer *dirty = claims_first_dirty(host);
-	if (dirty != NULL) {
-		claims_save(dirty);
-	} else if (!host->loaded && host->waiter_count > 0) {
-		ac_request_table(&host->port, &host->request, AC_CONSUMER_REGISTRY_ID, NULL,
-			claims_loaded, host);
-	}
-}
-
-bool ac_claims_are_saved(const struct ac_consumers *host)
-{
-	return host->saving == NULL && claims_first_dirty(host) == NULL;
-}
 
 void ac_claims_remove(struct ac_consumer *consumer)
 {
@@ -275,28 +173,68 @@ static void claims_inherit(struct ac_consumer *consumer)
 /* Of the registry, and of one token in it. */
 struct usage {
 	uint64_t bytes, own_bytes, own_count;
+	uint32_t count, outlets;
 };
 
-static struct usage claims_usage(const struct ac_consumers *host, const char *by)
+static void claims_count(
+	struct usage *usage, const Troupe__Consumer__Registration *entry, const char *by)
+{
+	size_t bytes = troupe__consumer__registration__get_packed_size(entry);
+	usage->count++;
+	usage->bytes += bytes;
+	usage->outlets += ac_registration_is_outlet(entry);
+	if (by[0] != '\0' && strcmp(entry->by, by) == 0) {
+		usage->own_bytes += bytes;
+		usage->own_count++;
+	}
+}
+
+/* `except` may be NULL. */
+static struct usage claims_usage(
+	const struct ac_consumers *host, const char *by, const struct ac_consumer *except)
 {
 	const struct ac_consumer *consumer;
 	struct usage usage = {0};
 	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
-		size_t bytes = troupe__consumer__registration__get_packed_size(consumer->entry);
-		usage.bytes += bytes;
-		if (by[0] != '\0' && strcmp(consumer->entry->by, by) == 0) {
-			usage.own_bytes += bytes;
-			usage.own_count++;
+		if (consumer != except && !consumer->removed) {
+			claims_count(&usage, consumer->entry, by);
 		}
 	}
+	for (size_t i = 0; i < host->registry.other_count; i++) {
+		claims_count(&usage, host->registry.others[i], by);
+	}
 	return usage;
+}
+
+static bool claims_are_full(const struct usage *usage)
+{
+	return usage->count >= AC_CONSUMERS_MAX || usage->bytes >= NEW_BYTES_MAX;
+}
+
+static bool claims_fill_share(const struct usage *usage)
+{
+	return usage->own_count >=
+		       ac_fair_share(usage->own_count, usage->count, AC_CONSUMERS_MAX) ||
+	       usage->own_bytes >= ac_fair_share(usage->own_bytes, usage->bytes, NEW_BYTES_MAX);
+}
+
+bool ac_claims_fits(const struct ac_consumer *consumer)
+{
+	const struct usage usage = claims_usage(consumer->host, consumer->entry->by, consumer);
+	return !claims_are_full(&usage) && !claims_fill_share(&usage) &&
+	       (!ac_consumer_is_outlet(consumer) || usage.outlets < AC_OUTLETS_MAX);
+}
+
+uint32_t ac_claims_count_outlets(const struct ac_consumers *host)
+{
+	return claims_usage(host, "", NULL).outlets;
 }
 
 /* A token beyond its share of the registry keeps fewer old releases, so that others can
  * register. */
 static bool claims_is_over_share(const struct ac_consumer *consumer)
 {
-	struct usage usage = claims_usage(consumer->host, consumer->entry->by);
+	struct usage usage = claims_usage(consumer->host, consumer->entry->by, NULL);
 	return usage.own_bytes > 0 &&
 	       usage.own_bytes >= ac_fair_share(usage.own_bytes, usage.bytes, NEW_BYTES_MAX);
 }
@@ -371,15 +309,13 @@ static void claims_reject(const struct ac_consumer *consumer,
 static bool claims_admit_new(const struct ac_consumers *host,
 	const Troupe__Consumer__Registration *key, struct ac_call *call)
 {
-	struct usage usage = claims_usage(host, key->by);
-	if (host->consumer_count >= AC_CONSUMERS_MAX || usage.bytes >= NEW_BYTES_MAX) {
+	struct usage usage = claims_usage(host, key->by, NULL);
+	if (claims_are_full(&usage)) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"cannot add \"%s\": the registry is full with %u consumers; " REMOVE_ADVICE,
-			key->name, host->consumer_count);
+			key->name, usage.count);
 	}
-	if (usage.own_count >=
-			ac_fair_share(usage.own_count, host->consumer_count, AC_CONSUMERS_MAX) ||
-		usage.own_bytes >= ac_fair_share(usage.own_bytes, usage.bytes, NEW_BYTES_MAX)) {
+	if (claims_fill_share(&usage)) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"cannot add \"%s\": the token %s has registered %llu consumers, which is "
 			"its share of the registry; " REMOVE_ADVICE,

@@ -4,8 +4,10 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
+#include "actors/contract/features.h"
 #include "actors/entity/reply.h"
 #include "runtime/base/container.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
 #define TICK_MS      50u
@@ -48,7 +50,21 @@ static const struct ac_consumer_verb verbs[] = {
 
 void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call)
 {
-	host->options.answered(host->options.arg, call);
+	if (ac_consumers_is_home(host)) {
+		call->out.shard = host->options.shard->index;
+	}
+	ac_answer(host->options.shard->host, call);
+}
+
+static void consumers_steps_submit(void *arg, struct ac_call *chain)
+{
+	const struct ac_consumers *host = arg;
+	host->options.submit(host->options.arg, chain);
+}
+
+static void consumers_steps_answered(void *host, struct ac_call *call)
+{
+	ac_consumers_answer(host, call);
 }
 
 void ac_consumers_keep_text(char **text, struct rt_bytes value)
@@ -114,6 +130,8 @@ void ac_consumer_free(struct ac_consumer *consumer)
 		troupe__consumer__finished__free_unpacked(consumer->shards[i].finished, NULL);
 	}
 	troupe__consumers__outlet__free_unpacked(consumer->subscription.outlet, NULL);
+	free(consumer->subscription.saved);
+	free(consumer->subscription.written);
 	free(consumer->stream.gone);
 	free(consumer->error);
 	free(consumer->shards);
@@ -133,6 +151,27 @@ struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const c
 }
 
 /* ---- calls ---- */
+
+/* The home is the shard that an entity of that type and id would have, so clients that call leaders
+ * directly find it. */
+uint32_t ac_consumers_home_of(struct rt_bytes name, uint32_t shard_count)
+{
+	const struct ac_call call = {.in = {.type = rt_bytes_str(AC_CONSUMERS_TYPE), .id = name}};
+	uint8_t at[PS_PID_MAX];
+	const struct rt_bytes pid = ac_call_pid(&call, at);
+	return (uint32_t)(rt_hash(pid.data, pid.size) % shard_count);
+}
+
+void ac_consumers_address(
+	const struct ac_registry *registry, uint32_t shard_count, struct pr_call *in)
+{
+	const bool lists_all =
+		rt_bytes_is(in->name, "List") && rt_bytes_is(in->id, AC_CONSUMERS_ALL);
+	if (in->after < AC_CONSUMERS_GROUP_0 && !lists_all &&
+		ac_feature_is_on(registry, AC_FEATURE_RUNS)) {
+		in->after = AC_CONSUMERS_GROUP_0 + ac_consumers_home_of(in->id, shard_count);
+	}
+}
 
 static void waiter_finish(struct ac_consumer_waiter *waiter)
 {
@@ -158,11 +197,37 @@ static void waiter_give_up(struct ac_consumer_waiter *waiter, const char *why)
 		waiter->verb->name, waiter->name, why);
 }
 
-/* Returns false while the call has to wait. */
+static void waiter_unlink(struct ac_consumer_waiter *waiter)
+{
+	TAILQ_REMOVE(&waiter->host->waiters, waiter, in_host);
+	waiter->host->waiter_count--;
+	waiter->host->options.load->waiters--;
+}
+
+void ac_consumers_give_up(struct ac_consumers *host)
+{
+	struct ac_consumer_waiter *waiter, *next;
+	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next) {
+		if (!waiter->finished) {
+			waiter_give_up(waiter, "this node no longer runs the service that delivers "
+					       "events to workers");
+		}
+		waiter_unlink(waiter);
+		waiter_finish(waiter);
+	}
+}
+
+/* Returns false while the call has to wait. A call that may change the registry is decided on the
+ * present entries of all homes. */
 static bool waiter_try(struct ac_consumer_waiter *waiter)
 {
-	if (waiter->finished || (waiter->host->loaded && waiter->verb->handle(waiter))) {
+	const struct ac_consumer_verb *verb = waiter->verb;
+	const bool fresh = verb->kind == COMMAND || verb->handle == ac_consumer_join;
+	if (waiter->finished || (ac_claims_are_current(waiter, fresh) && verb->handle(waiter))) {
 		return true;
+	}
+	if (verb->handle == ac_consumer_report) {
+		ac_handover_relay(waiter);
 	}
 	if (ac_consumers_now_ms(waiter->host) < waiter->deadline_ms) {
 		return false;
@@ -187,9 +252,10 @@ static const struct ac_consumer_verb *consumers_verb_of(struct ac_call *call)
 
 void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 {
-	if (!host->leading) {
-		(void)ac_consumers_fail(
-			call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+	if (!host->leading || !ac_handover_admits(host, call)) {
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+			host->leading ? "the consumers are moving to their home shards; retry"
+				      : "the node is shutting down");
 		ac_consumers_answer(host, call);
 		return;
 	}
@@ -205,20 +271,21 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 		.verb = verb,
 		.message = message,
 		.host = host,
+		.number = ++host->calls,
 		.began_ms = now,
 		.deadline_ms = call->deadline_ms != 0 ? call->deadline_ms : now + CALL_MS};
-	host->calls++;
 	RT_ASSERT(call->in.id.size <= PR_ID_MAX);
 	memcpy(waiter->name, call->in.id.data, call->in.id.size);
 	if (waiter_try(waiter)) {
 		waiter_finish(waiter);
-	} else if (host->waiter_count >= WAITERS_MAX && verb->handle == ac_consumer_wait) {
+	} else if (host->options.load->waiters >= WAITERS_MAX && verb->handle == ac_consumer_wait) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY,
 			"%u calls are already waiting for process managers", WAITERS_MAX);
 		waiter_finish(waiter);
 	} else {
 		TAILQ_INSERT_TAIL(&host->waiters, waiter, in_host);
 		host->waiter_count++;
+		host->options.load->waiters++;
 		ac_consumers_wake(host);
 	}
 }
@@ -245,16 +312,19 @@ static void consumers_loop(struct rt_thread *thread, struct rt_post *post)
 	if (!host->leading) {
 		return;
 	}
-	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
-		if (consumer->awake) {
-			consumers_run_one(consumer);
+	if (ac_handover_has_begun(host)) {
+		ac_handover_run(host);
+	} else {
+		TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+			if (consumer->awake) {
+				consumers_run_one(consumer);
+			}
 		}
 	}
 	struct ac_consumer_waiter *waiter, *next;
 	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next) {
 		if (waiter_try(waiter)) {
-			TAILQ_REMOVE(&host->waiters, waiter, in_host);
-			host->waiter_count--;
+			waiter_unlink(waiter);
 			waiter_finish(waiter);
 		}
 	}
@@ -305,9 +375,9 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
 	struct ac_consumers *host = RT_MUST(calloc(1, sizeof(*host)));
 	host->options = *options;
 	host->steps_port = (struct ac_steps_port){.thread = options->thread,
-		.submit = options->submit,
-		.answered = options->answered,
-		.arg = options->arg};
+		.submit = consumers_steps_submit,
+		.answered = consumers_steps_answered,
+		.arg = host};
 	host->port = (struct ac_request_port){
 		options->thread, options->submit, options->arg, REQUEST_MS};
 	rt_random_seed(&host->random, options->seed);
@@ -320,6 +390,10 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
 void ac_consumers_free(struct ac_consumers *host)
 {
 	RT_ASSERT(host == NULL || !host->leading);
+	if (host != NULL) {
+		host->rows.busy = false; /* The threads have ended. */
+		ac_position_rows_unload(host);
+	}
 	free(host);
 }
 
@@ -329,27 +403,29 @@ void ac_consumers_lead(struct ac_consumers *host)
 	host->led_ms = ac_consumers_now_ms(host);
 }
 
+void ac_consumers_save_positions(struct ac_consumers *host)
+{
+	struct ac_consumer *consumer;
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		if (ac_consumers_is_home(host)) {
+			ac_subscription_run(consumer, true);
+		}
+	}
+}
+
 void ac_consumers_leave(struct ac_consumers *host)
 {
 	host->leading = false;
-	struct ac_consumer_waiter *waiter, *next_waiter;
-	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next_waiter) {
-		if (!waiter->finished) {
-			waiter_give_up(waiter, "this node no longer runs the service that delivers "
-					       "events to workers");
-		}
-		waiter_finish(waiter);
-	}
-	TAILQ_INIT(&host->waiters);
-	host->waiter_count = 0;
+	ac_consumers_give_up(host);
+	ac_list_jobs_end(host);
 	struct ac_consumer *consumer, *next;
 	TAILQ_FOREACH_SAFE (consumer, &host->consumers, in_host, next) {
 		ac_consumer_free(consumer);
 	}
-	ac_request_cancel(&host->request);
+	ac_claims_unload(host);
+	ac_position_rows_unload(host);
 	ac_request_cancel(&host->catalog.request);
-	host->saving = NULL;
-	host->loaded = false;
+	host->handover_ms = 0;
 	if (host->ticking) {
 		host->ticking = false;
 		rt_timer_stop(host->options.thread, &host->timer);

@@ -2,38 +2,49 @@
  * consumers.h - the consumer service, which feeds events to the process managers and projections
  * that run in workers, and to outlets (proto/consumers.proto).
  *
- * The service runs on the leader of the meta group. It reads the feed, decides which worker gets
- * which event and when, retries failures, and keeps the consumers' positions. Sessions and queued
- * events live in memory, and end with the leadership. Two nodes that both believe that they lead do
- * no harm: command ids make a process manager's commands take effect once, and the position stored
- * in a projection's database fences the projection.
+ * Every group has an instance, which runs on the group's leader. With the feature `runs`, that of a
+ * shard serves the names whose *home* the shard is. Without it, that of the meta group serves all.
  *
- * Threads: call ac_consumers_new and ac_consumers_free while the service's thread is not running,
- *          and everything else on that thread.
+ * The service reads the feed, decides which worker gets which event and when, retries failures, and
+ * keeps the consumers' positions. Sessions and queued events live in memory, and end with the
+ * leadership. Two nodes that both believe that they lead do no harm: command ids make a process
+ * manager's commands take effect once, the position stored in a projection's database fences the
+ * projection, and the registry is written with optimistic concurrency.
+ *
+ * Threads: call ac_consumers_new and ac_consumers_free while the group's thread is not running, and
+ *          everything else on that thread, unless a function says otherwise.
  * Cost:    none before the first call, and no timer runs while there is no consumer.
  */
 #ifndef ACTORS_CONSUMER_CONSUMERS_H
 #define ACTORS_CONSUMER_CONSUMERS_H
+
+#include <stdatomic.h>
 
 #include "actors/contract/call.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/registry.h"
 
 struct ac_consumers;
+struct ac_shard;
+
+/* What the instances of one node hold together, and have one limit for. It starts as zero. */
+struct ac_consumers_load {
+	_Atomic uint64_t queued_bytes;
+	_Atomic uint32_t waiters;
+};
 
 struct ac_consumers_options {
 	const struct ac_registry *registry;
-	struct rt_thread *thread; /* the shard thread that owns the meta group */
+	struct rt_thread *thread; /* the shard thread that owns the group */
+	struct ac_shard *shard;   /* the group */
 	uint32_t shard_count;
 	const char *cluster; /* the cluster's id; borrowed */
 	uint64_t seed;       /* seed for the random session ids */
+	struct ac_consumers_load *load;
+	/* Returns false while leadership moves, so that no record may be added to the shard. */
+	bool (*is_open)(const struct ac_shard *shard);
 	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
-	/* Returns a call that was passed to ac_consumers_call, with its response set. Runs on the
-	 * service's thread. */
-	void (*answered)(void *arg, struct ac_call *call);
-	/* Returns the offset up to which the meta group's log is committed on this node. */
-	uint64_t (*meta_offset)(void *arg);
 	void *arg;
 };
 
@@ -42,8 +53,11 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
  * if `host` is NULL. */
 void ac_consumers_free(struct ac_consumers *host);
 
-/* Starts the service, because this node now leads the meta group. */
+/* Starts the service, because this node now leads the group. */
 void ac_consumers_lead(struct ac_consumers *host);
+/* Writes the positions that have moved, so that the next leader repeats no finished delivery. Call
+ * it before leadership is given up. */
+void ac_consumers_save_positions(struct ac_consumers *host);
 /* Ends all sessions, and responds to all waiting calls. Until the next ac_consumers_lead, calls
  * fail with UNAVAILABLE. */
 void ac_consumers_leave(struct ac_consumers *host);
@@ -52,6 +66,13 @@ void ac_consumers_leave(struct ac_consumers *host);
  * checkpoints that the shards keep. Such a call must go to the service instead of the entity
  * process/NAME. Any thread may call this. */
 bool ac_consumers_merge_progress(const struct ac_registry *registry, const struct pr_call *in);
+/* Chooses the group for a call that this node has received from a client or has made itself; see
+ * ac_consumers_group_of. Any thread may call this. */
+void ac_consumers_address(
+	const struct ac_registry *registry, uint32_t shard_count, struct pr_call *in);
+/* Takes the call and returns true if it lists the consumers of all homes. The meta group's instance
+ * does that on every node, whether it leads or not. */
+bool ac_consumers_list_all(struct ac_consumers *host, struct ac_call *call);
 
 /* Handles a call to the service. The call always gets a response, either later or before this
  * returns. Access control must have set `by` to the name of the caller's token. For Join and Poll

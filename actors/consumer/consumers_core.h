@@ -2,7 +2,9 @@
  * consumers_core.h - private declarations of the consumer service (consumers.h).
  *
  *   consumers.c       life cycle, the dispatch of calls, and the loop that runs consumers
- *   claims.c          the registry: who owns a name, the order of releases, loading and saving
+ *   claims.c          who owns a name, the order of releases, and the registry's limits
+ *   registry.c        loads and saves the entries of the registry, which all homes share
+ *   handover.c        moves the consumers from the meta group to their homes, at an upgrade
  *   session.c         Join, Poll and Report; leases; which worker gets which shard
  *   stream.c          reads the feed ahead into a queue for each shard
  *   event_readers.c   keeps an event from a release that would misread it
@@ -12,11 +14,13 @@
  *   finished.c        the events that a process manager has finished after a stuck one
  *   projection.c      delivers transactions to projections
  *   subscription.c    keeps the position of a projection that has no database
+ *   position_rows.c   stores these positions in the home shard
  *   outlet.c          the call Add, and what a node that runs an outlet is told
  *   rebuild.c         decides when a projection's new tables may replace the live ones
  *   causes.c          holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
+ *   list_all.c        merges the lists of all homes
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
  *   front.h           lists the files for process managers that the engines of runs drive
  *
@@ -33,6 +37,7 @@
 #include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/releases.h"
+#include "actors/entity/shard.h"
 #include "actors/process/readers.h"
 #include "actors/process/request.h"
 #include "actors/process/steps.h"
@@ -46,7 +51,10 @@
 #include "runtime/base/random.h"
 
 #define AC_CONSUMERS_MAX           256u
-#define AC_CONSUMER_SESSIONS_MAX   128u /* most sessions of one consumer */
+/* Each outlet has threads and connections in the node that runs it. */
+#define AC_OUTLETS_MAX             32u
+#define AC_CONSUMERS_ALL           "all" /* the id with which List lists every consumer */
+#define AC_CONSUMER_SESSIONS_MAX   128u  /* most sessions of one consumer */
 /* Most sessions of one consumer with the same token, or without a token. */
 #define AC_CONSUMER_TOKEN_SESSIONS 64u
 #define AC_CONSUMER_STALL_MS       5000u /* a delivery that takes longer is stalled */
@@ -59,6 +67,7 @@
 
 struct ac_consumer;
 struct ac_consumer_session;
+struct ac_position_row;
 struct ac_start;
 
 /* An event that has been read from the feed and is not finished yet. */
@@ -154,7 +163,10 @@ struct ac_stream {
 	uint64_t retry_ms;     /* no read starts before this time */
 	uint64_t failing_ms;   /* since when reads have failed; 0 if the last one succeeded */
 	uint64_t count, bytes; /* number and size of the queued events */
-	uint64_t meta_offset;  /* the meta group's offset when the last queued event was read */
+	/* The values of ac_consumers_meta_offset and ac_catalog_needs_so_far when the last queued
+	 * event was read. */
+	uint64_t meta_offset;
+	struct ac_catalog_need catalog_need;
 	char *gone; /* why the position belongs to another history; NULL if it does not */
 };
 
@@ -232,6 +244,8 @@ struct ac_consumer {
 	Troupe__Consumer__Registration *entry;
 	bool dirty;   /* `entry` differs from what the registry has stored */
 	bool removed; /* the consumer is freed once the registry has deleted its entry */
+	/* Hashes of the entry as the registry has it, and as it was last sent there; 0 for no row. */
+	uint64_t stored_hash, sent_hash;
 	bool awake;
 	/* A worker has joined since the last pass, so failed events are retried at once. */
 	bool joined;
@@ -294,6 +308,11 @@ struct ac_consumer {
 		bool unsaved;   /* the entry's position has moved since it was saved */
 		bool delivered; /* some events were delivered since then */
 		uint64_t saved_ms;
+		uint64_t saved_sum; /* the sum of the position's offsets at that time */
+		/* The last two positions that were saved, or NULL. `written` is in the row at
+		 * `written_offset`, which may not be committed yet. */
+		char *saved, *written;
+		uint64_t written_offset;
 		bool connected;                    /* the last delivery has succeeded */
 		Troupe__Consumers__Outlet *outlet; /* the entry's outlet, unpacked; or NULL */
 	} subscription;
@@ -307,9 +326,11 @@ struct ac_consumer_waiter {
 	void *message; /* the unpacked payload; NULL once the handler has taken it */
 	char name[PR_ID_MAX + 1];
 	uint64_t began_ms, deadline_ms;
-	uint32_t stage; /* the handler's own state; starts at 0 */
-	bool probe;     /* for wait.c: the checkpoint was read since the last read of the feed */
-	bool finished;  /* the call's response is set */
+	uint64_t number; /* the value of host->calls when the call came */
+	bool relayed;    /* for handover.c: the meta group has been asked */
+	uint32_t stage;  /* the handler's own state; starts at 0 */
+	bool probe;      /* for wait.c: the checkpoint was read since the last read of the feed */
+	bool finished;   /* the call's response is set */
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
@@ -340,14 +361,41 @@ struct ac_consumers {
 	uint32_t consumer_count;
 	TAILQ_HEAD(, ac_consumer_waiter) waiters;
 	uint32_t waiter_count;
-	uint64_t queued_bytes;   /* bytes of the queued events of all consumers */
 	uint64_t tickets, calls; /* numbers of tickets issued and calls received so far */
 
-	/* Used by claims.c. */
+	/* Used by registry.c. */
 	bool loaded;
-	struct ac_request *request;
 	struct ac_consumer *saving;
-	uint64_t retry_ms;
+	struct {
+		struct ac_request *request;
+		uint64_t retry_ms;
+		uint64_t seq; /* the table's sequence number when it was last read or written */
+		/* The values of `calls` at the start of the read in flight, and of the last one that
+		 * has succeeded. */
+		uint64_t reading, read;
+		bool wanted;   /* the table is to be read */
+		bool has_read; /* the last request was a read, so a save comes next */
+		/* The entries of other homes. */
+		Troupe__Consumer__Registration **others;
+		size_t other_count;
+	} registry;
+
+	struct ac_position_rows {
+		struct ps_job job; /* must be first */
+		struct ps_barrier barrier;
+		/* `busy` while the barrier or the job is in flight. `outdated` if leadership has
+		 * ended since. */
+		bool busy, outdated, are_read;
+		uint32_t shard;
+		rt_err err;
+		struct rt_errinfo info;
+		uint64_t retry_ms;
+		struct ac_position_row *list; /* the rows that were read */
+		uint64_t offset;              /* of the last record that was written */
+	} rows;                               /* used by position_rows.c */
+
+	uint64_t handover_ms; /* when this instance began to take part in a handover, or 0 */
+	LIST_HEAD(, ac_list_job) list_jobs;
 
 	struct {
 		struct ac_request *request;
@@ -362,6 +410,20 @@ struct ac_consumers {
 static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
 {
 	return rt_thread_now_ms(host->options.thread);
+}
+
+/* Returns false for the instance of the meta group. */
+static inline bool ac_consumers_is_home(const struct ac_consumers *host)
+{
+	return host->options.shard->index < host->options.shard_count;
+}
+
+/* Returns a number that grows whenever the catalog may have grown unnoticed. A home relies on catalog
+ * marks, which older nodes do not pass on with the pages of the feed, and so reads the catalog only
+ * once without such a reason. */
+static inline uint64_t ac_consumers_meta_offset(const struct ac_consumers *host)
+{
+	return ac_consumers_is_home(host) ? 1 : host->options.shard->committed;
 }
 
 static inline uint32_t ac_consumer_shard_count(const struct ac_consumer *consumer)
@@ -387,9 +449,16 @@ static inline bool ac_consumer_is_outlet(const struct ac_consumer *consumer)
 }
 
 /* Returns the kind as the field `kind` of Ask and Consumer has it. */
+static inline const char *ac_registration_kind_name(const Troupe__Consumer__Registration *entry)
+{
+	return ac_registration_is_outlet(entry) ? "outlet"
+	       : entry->projection              ? "projection"
+						: "process";
+}
+
 static inline const char *ac_consumer_kind_name(const struct ac_consumer *consumer)
 {
-	return ac_consumer_is_outlet(consumer) ? "outlet" : consumer->kind->name;
+	return ac_registration_kind_name(consumer->entry);
 }
 
 /* Returns the offset up to which every event of the shard is finished. */
@@ -426,16 +495,50 @@ struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const c
 void ac_consumers_wake(struct ac_consumers *host);
 void ac_consumer_wake(struct ac_consumer *consumer);
 void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call);
+uint32_t ac_consumers_home_of(struct rt_bytes name, uint32_t shard_count);
+/* Fails all waiting calls, with an error that makes their callers retry. */
+void ac_consumers_give_up(struct ac_consumers *host);
 /* Fails the call. Returns true, so that a handler can `return ac_consumers_fail(...)`. */
 bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
 /* Replaces *text by a copy of at most 1,000 bytes of whole characters. */
 void ac_consumers_keep_text(char **text, struct rt_bytes value);
 
-/* ---- claims.c ---- */
-/* Loads the registry when it is needed, and saves what has changed. */
+/* ---- registry.c ---- */
+/* Reads the registry when that is wanted, and saves what has changed. */
 void ac_claims_run(struct ac_consumers *host);
+/* Returns true if all changed entries, and the positions that were to be saved at once, are
+ * durable. */
 bool ac_claims_are_saved(const struct ac_consumers *host);
+/* Returns true if the consumers are loaded and, with `fresh`, if the registry was read after the call
+ * came. Otherwise has it read. */
+bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh);
+/* Returns the entry of a process manager of any home, or NULL. Those of other homes are as they were
+ * last read. */
+const Troupe__Consumer__Registration *ac_claims_find_process(
+	struct ac_consumers *host, const char *name);
+/* Forgets what was read, because leadership has ended. */
+void ac_claims_unload(struct ac_consumers *host);
+/* Returns the entry in a row of the registry, which the caller frees, or NULL if it is malformed. */
+Troupe__Consumer__Registration *ac_claims_unpack(const Troupe__Consumer__Row *row);
+
+/* ---- handover.c ---- */
+/* Returns false if this instance must not serve the call, because of the feature `runs`. */
+bool ac_handover_admits(const struct ac_consumers *host, const struct ac_call *call);
+/* Returns true for the meta group's instance once the feature is on. It then only calls
+ * ac_handover_run, until it has no consumer left. */
+bool ac_handover_has_begun(const struct ac_consumers *host);
+void ac_handover_run(struct ac_consumers *host);
+/* Returns true if a home must not load yet, because the meta group is about to save this entry. */
+bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry);
+/* Passes a Report on to the meta group while the home awaits its consumers. */
+void ac_handover_relay(struct ac_consumer_waiter *waiter);
+
+/* ---- claims.c ---- */
+/* Returns true if the registry's limits allow a new consumer, beside all others. */
+bool ac_claims_fits(const struct ac_consumer *consumer);
+/* Returns the number of outlets of all homes. */
+uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
 /* Returns the consumer for a Join, and creates it if necessary. Returns NULL, with the call failed,
  * if the name is taken or the registry is full. */
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
@@ -582,6 +685,26 @@ void ac_subscription_run(struct ac_consumer *consumer, bool now);
 /* Executes an operator's Order. Returns false, with the call failed, if the verb does not apply. */
 bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struct ac_call *call);
 
+/* Takes over a subscription that was just loaded. */
+void ac_subscription_load(struct ac_consumer *consumer);
+/* Follows a save of the consumer's entry. */
+void ac_subscription_note_saved(struct ac_consumer *consumer);
+/* Returns the last position that is durable. */
+const char *ac_subscription_saved_position(const struct ac_consumer *consumer);
+
+/* ---- position_rows.c ---- */
+/* Returns true once the shard's rows are in memory, and starts to read them otherwise. */
+bool ac_position_rows_read(struct ac_consumers *host);
+/* Returns the position in the consumer's row, or NULL if it has none. It is valid until
+ * ac_position_rows_prune, which clears the rows that no consumer has taken. */
+const char *ac_position_rows_take(const struct ac_consumer *consumer);
+void ac_position_rows_prune(struct ac_consumers *host);
+/* Forgets the rows that were read. */
+void ac_position_rows_unload(struct ac_consumers *host);
+/* Appends a record that sets the consumer's row or, if `position` is NULL, clears it. Returns its
+ * offset, or 0 if the shard takes no record now. */
+uint64_t ac_position_rows_write(const struct ac_consumer *consumer, const char *position);
+
 /* ---- outlet.c ---- */
 bool ac_outlet_add(struct ac_consumer_waiter *waiter);
 /* Returns the outlet with the call's name, or NULL. */
@@ -621,6 +744,18 @@ struct ac_queued_event *ac_consumer_stopped_at(const struct ac_consumer *consume
 bool ac_consumer_list(struct ac_consumer_waiter *waiter);
 bool ac_consumer_is_asked(
 	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter);
+
+/* Returns true if the entry has the kind and the database that `ask` names. */
+bool ac_registration_is_asked(
+	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Ask *ask);
+/* Fills in the fields that need only the entry and one of its releases. `out` borrows their
+ * texts. */
+void ac_registration_describe(const Troupe__Consumer__Registration *entry,
+	const Troupe__Consumer__Release *release, Troupe__Consumers__Consumer *out);
+
+/* ---- list_all.c ---- */
+/* Fails the calls that wait for the lists of homes. */
+void ac_list_jobs_end(struct ac_consumers *host);
 
 /* ---- operator.c ---- */
 bool ac_consumer_pause(struct ac_consumer_waiter *waiter);

@@ -22,15 +22,17 @@ static void readers_catalog_answered(void *owner, const struct ac_call *call)
 }
 
 /* A release is in the meta group's log before it writes its first event, but the node's copy of the
- * catalog follows that log only once a second. */
+ * catalog follows that log only once a second. A node without that log learns of the release from the
+ * catalog marks of its own shards, and from the nodes at which it reads the others. */
 bool ac_readers_are_ready(struct ac_consumer *consumer)
 {
 	struct ac_consumers *host = consumer->host;
-	if (host->catalog.known >= consumer->stream.meta_offset) {
+	if (host->catalog.known >= consumer->stream.meta_offset &&
+		ac_catalog_meets(host->options.registry, consumer->stream.catalog_need)) {
 		return true;
 	}
 	if (host->catalog.request == NULL && ac_consumers_now_ms(host) >= host->catalog.retry_ms) {
-		host->catalog.reading = host->options.meta_offset(host->options.arg);
+		host->catalog.reading = ac_consumers_meta_offset(host);
 		host->catalog.read = ac_catalog_read_begin(host->options.registry);
 		const struct pr_call in = {.kind = TROUPE__KIND__KIND_EVENTS,
 			.type = rt_bytes_str(AC_CATALOG_TYPE),

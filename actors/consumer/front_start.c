@@ -123,6 +123,9 @@ static const char *start_next_original(
 	TAILQ_FOREACH (other, &host->consumers, in_host) {
 		best = other->removed ? best : start_prefer(best, other->entry, join, previous);
 	}
+	for (size_t i = 0; i < host->registry.other_count; i++) {
+		best = start_prefer(best, host->registry.others[i], join, previous);
+	}
 	return best;
 }
 
@@ -138,8 +141,9 @@ static void start_watch(struct ac_consumer *consumer, const char *original)
 /* A first position is a single event of process/NAME, and says nothing about handled events. */
 static bool start_has_handled(const struct ac_consumer *consumer, const struct ac_survey *original)
 {
-	const struct ac_consumer *other = ac_consumers_find_process(consumer->host, original->name);
-	bool handled = original->seq > (other != NULL && other->entry->fresh ? 1 : 0);
+	const Troupe__Consumer__Registration *other =
+		ac_claims_find_process(consumer->host, original->name);
+	bool handled = original->seq > (other != NULL && other->fresh ? 1 : 0);
 	for (uint32_t i = 0; !handled && i < original->shard_count; i++) {
 		handled = original->shards[i].handled;
 	}
@@ -291,7 +295,7 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	if (front->after == NULL) {
 		front->after = ac_survey_new(consumer, ask->arguments);
 	}
-	front->after->stored_only = ac_consumers_find_process(waiter->host, ask->arguments) == NULL;
+	front->after->stored_only = ac_claims_find_process(waiter->host, ask->arguments) == NULL;
 	if (!ac_survey_is_complete(front->after, ac_front_serial(waiter))) {
 		return false;
 	}

@@ -7,7 +7,6 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/clock.h"
 
-#define ALL        "all"
 #define PLACE_TEXT 32u
 
 static bool listing_stalls(
@@ -187,20 +186,29 @@ static void listing_add_notices(
 	}
 }
 
-static Troupe__Consumers__Consumer *listing_entry_of(
-	struct ac_consumer *consumer, struct rt_arena *arena)
+void ac_registration_describe(const Troupe__Consumer__Registration *entry,
+	const Troupe__Consumer__Release *release, Troupe__Consumers__Consumer *out)
 {
-	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
-	Troupe__Consumers__Consumer *out = listing_alloc(arena, sizeof(*out));
-	troupe__consumers__consumer__init(out);
-	ac_consumer_update_state(consumer);
-	out->name = consumer->entry->name;
-	out->kind = (char *)(uintptr_t)ac_consumer_kind_name(consumer);
+	out->name = entry->name;
+	out->kind = (char *)(uintptr_t)ac_registration_kind_name(entry);
 	out->n_types = release->n_types;
 	out->types = release->types;
 	out->tag = release->tag;
 	out->version = release->version;
 	out->source = release->source;
+	out->created_ms = entry->created_ms;
+	out->database = entry->database;
+	out->generation = entry->generation;
+	out->rebuilding = entry->rebuilding;
+}
+
+static Troupe__Consumers__Consumer *listing_entry_of(
+	struct ac_consumer *consumer, struct rt_arena *arena)
+{
+	Troupe__Consumers__Consumer *out = listing_alloc(arena, sizeof(*out));
+	troupe__consumers__consumer__init(out);
+	ac_consumer_update_state(consumer);
+	ac_registration_describe(consumer->entry, ac_claims_current(consumer), out);
 	out->state = (char *)(uintptr_t)consumer->state;
 	out->state_ms = ac_consumers_now_ms(consumer->host) - consumer->state_ms;
 	out->position = consumer->positioned ? listing_position(consumer, arena) : out->position;
@@ -210,10 +218,7 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	out->commands = consumer->commands;
 	out->parked = consumer->parked;
 	listing_add_notices(consumer, out);
-	out->created_ms = consumer->entry->created_ms;
-	out->database = consumer->entry->database;
-	out->generation = consumer->entry->generation;
-	out->rebuilding = consumer->entry->rebuilding;
+	out->saved_position = (char *)(uintptr_t)ac_subscription_saved_position(consumer);
 	out->shard_count = ac_consumer_shard_count(consumer);
 	const Troupe__Consumers__Outlet *outlet = consumer->subscription.outlet;
 	if (outlet != NULL) {
@@ -231,16 +236,21 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	return out;
 }
 
+bool ac_registration_is_asked(
+	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Ask *ask)
+{
+	return (ask->kind[0] == '\0' || strcmp(ask->kind, ac_registration_kind_name(entry)) == 0) &&
+	       (ask->database[0] == '\0' || strcmp(ask->database, entry->database) == 0);
+}
+
 bool ac_consumer_is_asked(
 	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
 {
-	const Troupe__Consumers__Ask *ask = waiter->message;
-	bool all =
-		waiter->call->in.kind == TROUPE__KIND__KIND_QUERY && strcmp(waiter->name, ALL) == 0;
+	bool all = waiter->call->in.kind == TROUPE__KIND__KIND_QUERY &&
+		   strcmp(waiter->name, AC_CONSUMERS_ALL) == 0;
 	return ac_consumer_is_listed(consumer) &&
 	       (all || strcmp(consumer->entry->name, waiter->name) == 0) &&
-	       (ask->kind[0] == '\0' || strcmp(ask->kind, ac_consumer_kind_name(consumer)) == 0) &&
-	       (ask->database[0] == '\0' || strcmp(ask->database, consumer->entry->database) == 0);
+	       ac_registration_is_asked(consumer->entry, waiter->message);
 }
 
 bool ac_consumer_list(struct ac_consumer_waiter *waiter)

@@ -5,7 +5,6 @@
 #include "proto/position.h"
 #include "runtime/base/instant.h"
 
-#define OUTLETS_MAX   32u /* each has threads and connections in the node that runs it */
 #define EVENTS_MAX    64u
 #define WEBHOOK_BATCH 100u
 
@@ -100,18 +99,15 @@ static bool outlet_check(const struct ac_consumer_waiter *waiter,
 static struct ac_consumer *outlet_new(struct ac_consumer_waiter *waiter,
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *join)
 {
-	struct ac_consumer *consumer;
-	uint32_t count = 0;
-	TAILQ_FOREACH (consumer, &waiter->host->consumers, in_host) {
-		count += ac_consumer_is_outlet(consumer) && !consumer->removed;
-	}
-	if (count >= OUTLETS_MAX) {
+	const uint32_t count = ac_claims_count_outlets(waiter->host);
+	if (count >= AC_OUTLETS_MAX) {
 		(void)ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TOO_LARGE,
 			"cannot add \"%s\": the cluster has %u outlets, which is the limit",
 			waiter->name, count);
 		return NULL;
 	}
-	consumer = ac_claims_admit(waiter->host, waiter->name, join, waiter->call);
+	struct ac_consumer *consumer =
+		ac_claims_admit(waiter->host, waiter->name, join, waiter->call);
 	if (consumer != NULL) {
 		const struct rt_bytes packed = pr_pack(&outlet->base);
 		ac_subscription_begin(consumer, join,

@@ -15,7 +15,7 @@
 
 #define SPAN_MAX          4096u /* most events of a shard after its oldest unfinished one */
 #define STREAM_BYTES      (8u << 20)
-#define HOST_BYTES        (64u << 20)
+#define NODE_BYTES        (64u << 20)
 #define PAGE_BYTES        (512u * 1024u)
 #define OUTLET_PAGE_BYTES (2u << 20)    /* fewer seeks, for a consumer that must catch up fast */
 #define SMALL_PAGE_BYTES  (16u * 1024u) /* while a budget is spent */
@@ -95,7 +95,7 @@ void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pend
 	TAILQ_REMOVE(&consumer->shards[pending->event.shard].queue, pending, in_shard);
 	consumer->stream.count--;
 	consumer->stream.bytes -= sizeof(*pending) + pending->size;
-	consumer->host->queued_bytes -= sizeof(*pending) + pending->size;
+	consumer->host->options.load->queued_bytes -= sizeof(*pending) + pending->size;
 	free(pending->error);
 	free(pending);
 }
@@ -139,9 +139,9 @@ static void stream_add(
 	TAILQ_INSERT_TAIL(&shard->queue, pending, in_shard);
 	consumer->stream.count++;
 	consumer->stream.bytes += sizeof(*pending) + item.size;
-	consumer->host->queued_bytes += sizeof(*pending) + item.size;
-	consumer->stream.meta_offset =
-		consumer->host->options.meta_offset(consumer->host->options.arg);
+	consumer->host->options.load->queued_bytes += sizeof(*pending) + item.size;
+	consumer->stream.meta_offset = ac_consumers_meta_offset(consumer->host);
+	consumer->stream.catalog_need = ac_catalog_needs_so_far(consumer->host->options.registry);
 	consumer->kind->added(consumer, pending);
 }
 
@@ -215,7 +215,8 @@ static void stream_answered(void *owner, const struct ac_call *call)
 
 static bool stream_is_within_budget(const struct ac_consumer *consumer)
 {
-	return consumer->stream.bytes < STREAM_BYTES && consumer->host->queued_bytes < HOST_BYTES;
+	return consumer->stream.bytes < STREAM_BYTES &&
+	       consumer->host->options.load->queued_bytes < NODE_BYTES;
 }
 
 static bool stream_has_capacity(const struct ac_consumer *consumer, uint32_t index)

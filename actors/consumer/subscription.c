@@ -2,8 +2,9 @@
  * subscription.c - keeps the position of a projection that has no database: a subscription in
  * workers, or an outlet.
  *
- * The position is part of the consumer's entry in the registry. Each save is a record in the meta
- * group's log, so saves are spaced out, and a new leader repeats the deliveries since the last one.
+ * The consumer's entry in memory has the present position. A home saves it as a row of its shard
+ * (position_rows.c), and the meta group's instance saves the whole entry. Either is a record, so saves
+ * are spaced out, and a new leader repeats the deliveries since the last one.
  */
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/features.h"
@@ -11,8 +12,12 @@
 #include "runtime/base/clock_skip.h"
 #include "runtime/base/text.h"
 
-#define SAVE_MS   5000u  /* between saves while events are delivered */
-#define PASSED_MS 60000u /* between saves while the position only passes other events */
+#define SAVE_MS     5000u  /* between saves while events are delivered */
+#define PASSED_MS   60000u /* between saves while the position only passes other events */
+/* A save is itself a record that all positions pass. So that an idle cluster's logs stay as they are,
+ * a home saves a position that has passed only a few records much more rarely. */
+#define FEW_RECORDS 1000u
+#define FEW_MS      3600000u
 
 static void subscription_set_text(char **field, const char *text)
 {
@@ -70,6 +75,7 @@ void ac_subscription_begin(
 	position = join->start_now ? subscription_earlier_origin(consumer) : position;
 	kept.position = kept.origin = (char *)(uintptr_t)position;
 	kept.cluster = (char *)(uintptr_t)consumer->host->options.cluster;
+	kept.at_home = ac_consumers_is_home(consumer->host);
 	consumer->entry->subscription = pr_copy(&kept.base, NULL);
 	ac_consumer_projection_set_position(consumer, join, position);
 }
@@ -85,6 +91,11 @@ void ac_subscription_set_origin(struct ac_consumer *consumer)
 		&consumer->entry->subscription->origin, consumer->entry->subscription->position);
 }
 
+static bool subscription_is_of_cluster(const struct ac_consumer *consumer)
+{
+	return strcmp(consumer->entry->subscription->cluster, consumer->host->options.cluster) == 0;
+}
+
 void ac_subscription_resume(struct ac_consumer *consumer)
 {
 	const Troupe__Consumer__Subscription *kept = consumer->entry->subscription;
@@ -93,7 +104,7 @@ void ac_subscription_resume(struct ac_consumer *consumer)
 		consumer->subscription.outlet = RT_MUST(troupe__consumers__outlet__unpack(
 			NULL, kept->outlet.len, kept->outlet.data));
 	}
-	if (strcmp(kept->cluster, consumer->host->options.cluster) == 0) {
+	if (subscription_is_of_cluster(consumer)) {
 		ac_consumer_projection_set_position(consumer, &join, kept->position);
 		return;
 	}
@@ -123,18 +134,120 @@ void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered)
 	free(position);
 }
 
+static uint64_t subscription_sum(const struct ac_consumer *consumer)
+{
+	uint64_t sum = 0;
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		sum += consumer->shards[i].stored;
+	}
+	return sum;
+}
+
+static bool subscription_is_due(const struct ac_consumer *consumer)
+{
+	const uint64_t saved_ms = consumer->subscription.saved_ms;
+	const uint64_t since_ms = ac_consumers_now_ms(consumer->host) - saved_ms;
+	if (saved_ms == 0 || consumer->subscription.delivered) {
+		return saved_ms == 0 || since_ms >= SAVE_MS;
+	}
+	return since_ms >= FEW_MS ||
+	       (since_ms >= PASSED_MS &&
+		       (!ac_consumers_is_home(consumer->host) ||
+			       subscription_sum(consumer) - consumer->subscription.saved_sum >
+				       FEW_RECORDS));
+}
+
+const char *ac_subscription_saved_position(const struct ac_consumer *consumer)
+{
+	const char *position =
+		consumer->subscription.written_offset <= consumer->host->options.shard->committed
+			? consumer->subscription.written
+			: consumer->subscription.saved;
+	return position != NULL ? position : "";
+}
+
+/* Notes that the entry's position is durable once the home's log is committed up to `offset`. */
+static void subscription_note_written(struct ac_consumer *consumer, uint64_t offset)
+{
+	char *saved = RT_MUST(strdup(ac_subscription_saved_position(consumer)));
+	free(consumer->subscription.saved);
+	free(consumer->subscription.written);
+	consumer->subscription.saved = saved;
+	consumer->subscription.written = RT_MUST(strdup(consumer->entry->subscription->position));
+	consumer->subscription.written_offset = offset;
+}
+
+/* A row is valid only for the entry with its `created_ms`, so it waits until that entry is durable.
+ * Otherwise a crash during a rebuild would leave the old entry without its row. */
+static bool subscription_write_row(struct ac_consumer *consumer)
+{
+	const uint64_t offset =
+		consumer->dirty || consumer->host->saving == consumer
+			? 0
+			: ac_position_rows_write(consumer, consumer->entry->subscription->position);
+	if (offset != 0) {
+		subscription_note_written(consumer, offset);
+	}
+	return offset != 0;
+}
+
 void ac_subscription_run(struct ac_consumer *consumer, bool now)
 {
-	const uint64_t now_ms = ac_consumers_now_ms(consumer->host);
-	const uint64_t pause_ms = consumer->subscription.delivered ? SAVE_MS : PASSED_MS;
-	if (consumer->subscription.unsaved && ac_consumer_is_listed(consumer) &&
-		(now || consumer->subscription.saved_ms == 0 ||
-			now_ms >= consumer->subscription.saved_ms + pause_ms)) {
-		consumer->subscription.unsaved = consumer->subscription.delivered = false;
-		consumer->subscription.saved_ms = now_ms;
+	const bool is_home = ac_consumers_is_home(consumer->host);
+	if (!consumer->subscription.unsaved || !ac_consumer_is_listed(consumer) ||
+		!(now || subscription_is_due(consumer)) ||
+		(is_home && !subscription_write_row(consumer))) {
+		return;
+	}
+	consumer->subscription.unsaved = consumer->subscription.delivered = false;
+	consumer->subscription.saved_ms = ac_consumers_now_ms(consumer->host);
+	consumer->subscription.saved_sum = subscription_sum(consumer);
+	if (!is_home) {
 		consumer->dirty = true;
 		ac_consumers_wake(consumer->host);
 	}
+}
+
+/* A row overrides the position in the entry, so it must not be older. */
+void ac_subscription_note_saved(struct ac_consumer *consumer)
+{
+	if (consumer->entry->subscription == NULL || !ac_consumers_is_home(consumer->host)) {
+		return;
+	}
+	if (consumer->removed) {
+		(void)ac_position_rows_write(consumer, NULL);
+	} else if (subscription_is_of_cluster(consumer)) {
+		consumer->subscription.unsaved = true;
+		consumer->subscription.saved_ms = 0;
+		ac_subscription_run(consumer, true);
+	}
+}
+
+void ac_subscription_load(struct ac_consumer *consumer)
+{
+	Troupe__Consumer__Subscription *kept = consumer->entry->subscription;
+	const bool is_home = ac_consumers_is_home(consumer->host);
+	const char *position = is_home ? ac_position_rows_take(consumer) : NULL;
+	if (position != NULL) {
+		subscription_set_text(&kept->position, position);
+	}
+	ac_subscription_resume(consumer);
+	if (!is_home) {
+		return;
+	}
+	subscription_note_written(consumer, 0);
+	if (subscription_is_of_cluster(consumer)) {
+		consumer->dirty = !kept->at_home;
+		consumer->subscription.unsaved = position == NULL;
+	} else if (position == NULL && kept->at_home) {
+		char *why =
+			rt_text_format("%s. Shard %u has no saved position for it, so a take-over "
+				       "goes back to an earlier one, and may repeat all events",
+				consumer->error, consumer->host->options.shard->index);
+		ac_consumers_keep_text(&consumer->error, rt_bytes_str(why));
+		free(why);
+	}
+	kept->at_home = true;
 }
 
 bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struct ac_call *call)

@@ -31,6 +31,18 @@ static inline bool ac_consumers_is_call(const struct pr_call *in)
 	return rt_bytes_is(in->type, AC_CONSUMERS_TYPE);
 }
 
+/* The node that receives a call to the service chooses the group that serves it. Other nodes must
+ * follow that choice, although they learn of an upgrade at other times. So it travels in the call's
+ * field `after`, as this number plus the group's, which is beyond all offsets. */
+#define AC_CONSUMERS_GROUP_0 (UINT64_C(1) << 62)
+
+/* Returns the shard that serves the call, or `shard_count` for the meta group. */
+static inline uint32_t ac_consumers_group_of(const struct pr_call *in, uint32_t shard_count)
+{
+	const uint64_t group = in->after - AC_CONSUMERS_GROUP_0;
+	return group < shard_count ? (uint32_t)group : shard_count;
+}
+
 static inline bool ac_registration_is_outlet(const Troupe__Consumer__Registration *entry)
 {
 	return entry->subscription != NULL && entry->subscription->outlet.len > 0;

@@ -60,10 +60,12 @@ static inline bool ac_runs_is_call(const struct pr_call *in)
 	return rt_bytes_is(in->type, AC_RUNS_TYPE);
 }
 
-/* Returns true for all rows of this file, which are no timers. */
+/* Returns true for all rows of this file, and for the positions of consumers. None of them is a
+ * timer. */
 static inline bool ac_runs_own_row(struct rt_bytes pid)
 {
-	return rt_bytes_has_prefix(pid, "$run") || rt_bytes_has_prefix(pid, AC_WATCH_PID_PREFIX);
+	return rt_bytes_has_prefix(pid, "$run") || rt_bytes_has_prefix(pid, AC_WATCH_PID_PREFIX) ||
+	       rt_bytes_has_prefix(pid, "$consumers|");
 }
 
 /* These write into `at`, and return what they have written. `entity` is "TYPE|ID". */

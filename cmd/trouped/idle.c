@@ -158,7 +158,10 @@ static rt_err idle_check_consumers(struct td_idle *idle, uint64_t *next_ms, stru
 	for (size_t i = 0; err == RT_OK && i < list->n_consumers; i++) {
 		const Troupe__Consumers__Consumer *consumer = list->consumers[i];
 		running += consumer->n_owners > 0;
-		if (consumer->n_owners > 0 && strcmp(consumer->state, "paused") != 0) {
+		if (strcmp(consumer->state, "unknown") == 0) {
+			err = rt_errinfo_set(info, RT_E_AGAIN, "the state of %s is not known: %s",
+				consumer->name, consumer->error);
+		} else if (consumer->n_owners > 0 && strcmp(consumer->state, "paused") != 0) {
 			err = idle_check_consumer(idle, consumer, next_ms, info);
 		}
 	}

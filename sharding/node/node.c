@@ -266,8 +266,13 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.tails = node->tails,
 			.processes = node->processes[i],
 			.runs = node->runs[i],
-			.consumers = i == node->shard_count % node->thread_count ? node->consumers
-										 : NULL,
+			.consumers = {.registry = node->registry,
+				.shard_count = node->shard_count,
+				.cluster = node->self.cluster,
+				.seed = sh_node_random(),
+				.load = &node->consumers_load,
+				.submit = node_submit,
+				.arg = node},
 			.node = node->self.node,
 			.founder = node->self.founder,
 			.election_ms = o->cluster.election_ms,
@@ -292,32 +297,6 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	}
 	open_feed(node);
 	return RT_OK;
-}
-
-static void consumers_answered(void *arg, struct ac_call *call)
-{
-	struct sh_node *node = arg;
-	ac_answer(sh_region_host(node->regions[node->shard_count % node->thread_count]), call);
-}
-
-static uint64_t consumers_meta_offset(void *arg)
-{
-	const struct sh_node *node = arg;
-	return node->committed[node->shard_count];
-}
-
-static void open_consumer_service(struct sh_node *node)
-{
-	const struct ac_consumers_options options = {.registry = node->registry,
-		.thread = rt_system_thread(node->system, node->shard_count % node->thread_count),
-		.shard_count = node->shard_count,
-		.cluster = node->self.cluster,
-		.meta_offset = consumers_meta_offset,
-		.seed = sh_node_random(),
-		.submit = node_submit,
-		.answered = consumers_answered,
-		.arg = node};
-	node->consumers = ac_consumers_new(&options);
 }
 
 static void open_processes(struct sh_node *node)
@@ -423,7 +402,6 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	node->usage = sh_usage_new(node);
 	node->sweeps = sh_sweeps_new(node);
 	open_processes(node);
-	open_consumer_service(node);
 	RT_TRY(open_regions(node, info));
 	RT_TRY(rt_system_start(node->system, info));
 	node->running = true;
@@ -530,7 +508,6 @@ void sh_node_close(struct sh_node *node)
 	}
 	free(node->processes);
 	free(node->runs);
-	ac_consumers_free(node->consumers);
 	ac_positional_free(node->positional);
 	ac_sessions_free(node->sessions);
 	sh_peers_free(node->membership.peers);

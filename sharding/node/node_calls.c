@@ -82,6 +82,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 	}
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
 		call->in.type = call->in.id = rt_bytes_str("cluster");
+	} else if (ac_consumers_is_call(&call->in)) {
+		ac_consumers_address(node->registry, node->shard_count, &call->in);
 	}
 	sh_region_address(call, node->shard_count);
 	/* Checked here too, because a shard whose two leaders crashed on the call may not elect a

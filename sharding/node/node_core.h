@@ -113,7 +113,7 @@ struct sh_node {
 	struct ac_processes **processes; /* one for each shard thread */
 	struct ac_runs **runs;           /* likewise */
 	struct ac_positional *positional;
-	struct ac_consumers *consumers;
+	struct ac_consumers_load consumers_load;
 	struct sh_feed *feed;
 	_Atomic uint64_t *committed, *since; /* indexed by group (struct sh_region_options) */
 	struct sh_tails *tails;

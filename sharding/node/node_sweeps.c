@@ -20,6 +20,7 @@
 #include "actors/entity/reply.h"
 #include "actors/process/request.h"
 #include "actors/sweep/requests.h"
+#include "proto/consumers.pb-c.h"
 #include "proto/pack.h"
 #include "proto/position.h"
 #include "proto/sweeps.pb-c.h"
@@ -326,6 +327,45 @@ static void sweep_job_add_registered(
 	}
 }
 
+/* An outlet whose home has not responded keeps the older position that its entry has. */
+static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
+{
+	struct sweep_job *job = owner;
+	const uint32_t count = job->sweeps->node->shard_count;
+	const Troupe__Consumers__Listing *listing =
+		sweep_job_state(job, call, &troupe__consumers__listing__descriptor);
+	if (listing == NULL) {
+		return;
+	}
+	for (size_t i = 0; i < job->start.n_processes; i++) {
+		Troupe__Sweeps__Process *process = job->start.processes[i];
+		for (size_t k = 0; process->outlet && k < listing->n_consumers; k++) {
+			const Troupe__Consumers__Consumer *outlet = listing->consumers[k];
+			if (strcmp(outlet->name, process->name) == 0 &&
+				outlet->saved_position[0] != '\0') {
+				const bool valid = pr_position_parse(
+					outlet->saved_position, process->offsets, count);
+				process->n_offsets = valid ? count : 0;
+			}
+		}
+	}
+	sweep_job_read_checkpoint(job);
+}
+
+static void sweep_job_read_outlets(struct sweep_job *job)
+{
+	char kind[] = "outlet";
+	Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
+	ask.kind = kind;
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.type = rt_bytes_str(AC_CONSUMERS_TYPE),
+		.id = rt_bytes_str("all"),
+		.name = rt_bytes_str("List"),
+		.payload = pr_pack(&ask.base)};
+	ac_request_send(&job->sweeps->port, &job->request, &in, sweep_job_take_outlets, job);
+	rt_bytes_free(in.payload);
+}
+
 static void sweep_job_take_registry(void *owner, const struct ac_call *call)
 {
 	struct sweep_job *job = owner;
@@ -345,7 +385,11 @@ static void sweep_job_take_registry(void *owner, const struct ac_call *call)
 		}
 	}
 	sweep_job_add_own_processes(job);
-	sweep_job_read_checkpoint(job);
+	if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS)) {
+		sweep_job_read_outlets(job);
+	} else {
+		sweep_job_read_checkpoint(job);
+	}
 }
 
 /* ---- rules ---- */

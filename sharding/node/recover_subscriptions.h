@@ -2,9 +2,10 @@
  * recover_subscriptions.h - carries outlets and subscriptions over into a recovered cluster.
  *
  * The registry of consumers is in the meta group's log, which a recovery starts afresh. Workers
- * register other consumers again, but the settings of outlets and the positions of subscriptions exist
- * nowhere else. The entries keep the old cluster's id, so they deliver nothing until an operator has
- * decided how they go on (actors/consumer/subscription.c).
+ * register other consumers again, but the settings of outlets and subscriptions exist nowhere else.
+ * Their positions are rows of their home shards, which count only for these entries; if a home is
+ * lost, its entries' older positions remain. The entries keep the old cluster's id, so they deliver
+ * nothing until an operator has decided how they go on (actors/consumer/subscription.c).
  *
  * Process managers stay registered too, so that sweeps wait for them before their workers are back.
  */

@@ -40,7 +40,9 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 	struct rt_bytes pid = ac_call_pid(call, at);
 	call->hash = rt_hash(pid.data, pid.size);
 	if (check_is_cluster(call)) {
-		call->shard = shard_count;
+		call->shard = ac_consumers_is_call(&call->in)
+				      ? ac_consumers_group_of(&call->in, shard_count)
+				      : shard_count;
 	} else if (check_names_shard(call)) {
 		uint32_t log = sh_log_of(call->in.id, shard_count);
 		call->shard = log < shard_count ? log : shard_count;

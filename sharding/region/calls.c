@@ -197,8 +197,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		calls_sweeps(group, call);
 	} else if (ac_together_is_call(&call->in)) {
 		calls_together(group, call);
-	} else if (ac_consumers_is_call(&call->in) && group->region->options.consumers != NULL) {
-		ac_consumers_call(group->region->options.consumers, call);
+	} else if (ac_consumers_is_call(&call->in) && group->consumers != NULL) {
+		ac_consumers_call(group->consumers, call);
 	} else {
 		ac_shard_call(&group->shard, call);
 	}
@@ -244,12 +244,22 @@ static void calls_not_here(struct sh_group *group, struct ac_call *call)
 	sh_calls_answer(group->region, call);
 }
 
+/* Takes the call and returns true if this node serves it, whichever node leads the group. */
+static bool calls_take_anywhere(struct sh_group *group, struct ac_call *call)
+{
+	if (ac_consumers_is_call(&call->in)) {
+		return group->consumers != NULL && group->region->life < SH_CLOSING &&
+		       ac_consumers_list_all(group->consumers, call);
+	}
+	return sh_log_is_call(&call->in) && sh_log_take(group, call);
+}
+
 void sh_calls_route(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (sh_region_is_dropped(region)) {
 		ac_shard_call(&group->shard, call); /* The shard says why it serves nothing. */
-	} else if (sh_log_is_call(&call->in) && sh_log_take(group, call)) {
+	} else if (calls_take_anywhere(group, call)) {
 		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&

@@ -81,6 +81,9 @@ static void transfer_begin(struct sh_group *group, uint64_t node, uint64_t now_m
 	struct sh_transfer *transfer = &group->transfer;
 	if (transfer->to == 0) {
 		group->region->transfers.count++;
+		if (group->consumers != NULL) {
+			ac_consumers_save_positions(group->consumers);
+		}
 	}
 	sh_upkeep_soon(group->region);
 	transfer->to = node;

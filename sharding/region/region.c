@@ -107,6 +107,14 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 		group->shard.timers =
 			ac_timers_open(&group->shard, options->shard_count, &sh_time_port);
 	}
+	if (options->consumers.load != NULL) {
+		struct ac_consumers_options consumers = options->consumers;
+		consumers.thread = region->host.thread;
+		consumers.shard = &group->shard;
+		consumers.is_open = sh_time_port.is_open;
+		consumers.seed += shard;
+		group->consumers = ac_consumers_new(&consumers);
+	}
 	sh_replica_set_behind(
 		group->replica, group->serve.staged < sh_replica_raft(group->replica)->last);
 	if (sh_replica_removed(group->replica)) {
@@ -176,6 +184,7 @@ void sh_region_free(struct sh_region *region)
 		sh_replica_close(region->groups[i].replica);
 		sh_snapshots_drop(&region->groups[i]);
 		ac_timers_free(region->groups[i].shard.timers);
+		ac_consumers_free(region->groups[i].consumers);
 	}
 	ac_sweeps_free(region->sweeps);
 	ac_together_free(region->together);
@@ -246,9 +255,10 @@ void sh_region_end_polls(struct sh_region *region)
 		if (region->groups[i].shard.timers != NULL) {
 			ac_timers_close(region->groups[i].shard.timers);
 		}
-	}
-	if (region->options.consumers != NULL) {
-		ac_consumers_leave(region->options.consumers);
+		if (region->groups[i].consumers != NULL) {
+			ac_consumers_save_positions(region->groups[i].consumers);
+			ac_consumers_leave(region->groups[i].consumers);
+		}
 	}
 	if (region->options.runs != NULL) {
 		ac_runs_stop(region->options.runs);

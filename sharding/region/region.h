@@ -56,8 +56,9 @@ struct sh_region_options {
 	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
 	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
 	struct ac_runs *runs;           /* the engine of this thread; may be NULL */
-	/* The consumer service if this thread owns the meta group; otherwise NULL. */
-	struct ac_consumers *consumers;
+	/* The region adds `thread`, `shard` and `is_open`, and makes an instance of the consumer
+	 * service for each group. It makes none if `load` is NULL. */
+	struct ac_consumers_options consumers;
 
 	/* ---- this node ---- */
 	uint64_t node;

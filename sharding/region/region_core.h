@@ -466,8 +466,9 @@ struct sh_group {
 	struct { /* report.c: two samples of the commit index, half a second apart */
 		uint64_t older, newer, at_ms;
 	} past_commit;
-	struct ac_calls held;          /* calls.c: calls that wait for a known leader */
-	struct sh_snapshot *snapshots; /* snapshots.c */
+	struct ac_calls held;           /* calls.c: calls that wait for a known leader */
+	struct sh_snapshot *snapshots;  /* snapshots.c */
+	struct ac_consumers *consumers; /* NULL if the node feeds no consumers */
 };
 
 /* The life cycle of a region. The state only ever moves forward. */

@@ -133,13 +133,6 @@ static struct ac_runs *serve_runs(const struct sh_group *group)
 	return sh_region_is_meta(region, group->shard.index) ? NULL : region->options.runs;
 }
 
-/* NULL: it is not the meta group, or the node feeds no consumers. */
-static struct ac_consumers *serve_consumers(const struct sh_group *group)
-{
-	const struct sh_region *region = group->region;
-	return sh_region_is_meta(region, group->shard.index) ? region->options.consumers : NULL;
-}
-
 static void serve_stage(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
@@ -209,8 +202,8 @@ static void serve_begin(struct sh_group *group)
 	if (serve_processes(group) != NULL) {
 		ac_processes_lead(serve_processes(group), group->shard.index, group->serve.staged);
 	}
-	if (serve_consumers(group) != NULL && region->life < SH_CLOSING) {
-		ac_consumers_lead(serve_consumers(group));
+	if (group->consumers != NULL && region->life < SH_CLOSING) {
+		ac_consumers_lead(group->consumers);
 	}
 	sh_calls_wake(group);
 	sh_region_led(group);
@@ -271,8 +264,8 @@ static void serve_stop(struct sh_group *group, const char *why)
 		if (sh_region_is_meta(group->region, shard->index)) {
 			sh_coord_follow(group);
 		}
-		if (serve_consumers(group) != NULL) {
-			ac_consumers_leave(serve_consumers(group));
+		if (group->consumers != NULL) {
+			ac_consumers_leave(group->consumers);
 		}
 		if (serve_processes(group) != NULL) {
 			ac_processes_leave(serve_processes(group), group->shard.index);
@@ -382,8 +375,8 @@ void sh_serve_installed(struct sh_group *group, uint64_t last)
 void sh_serve_drop(struct sh_group *group, const char *why)
 {
 	group->serve.catchup.stopped = true;
-	if (serve_consumers(group) != NULL) {
-		ac_consumers_leave(serve_consumers(group));
+	if (group->consumers != NULL) {
+		ac_consumers_leave(group->consumers);
 	}
 	serve_drop_shard(group, why, UINT64_MAX);
 	group->serve.state = SH_NOT_LEADING;

@@ -714,14 +714,15 @@ class Cluster(Calls, ClusterTest):
         until(self, lambda: self.saved("ship", done))
         self.open("bob")
         worker.take()
-        feeding = self.client.query(TYPE, "all", "List", {}).node
+        feeding = self.client.query(TYPE, "ship", "List", {}).node
         name, = [one["name"] for one in self.status()["nodes"] if one["node"] == feeding]
         next(node for node in self.nodes if node.name == name).kill9()
         self.assertEqual(worker.call("Poll", session=worker.session).code, NOT_FOUND)
         for node in filter(Node.running, self.nodes):
             with wire.RetryingClient(node.host, node.port) as client:
-                listed = client.query(TYPE, "all", "List", {}).payload["consumers"]
-            self.assertEqual({one["name"]: one["state"] for one in listed}, {"ship": "no worker", "idle": "no worker"})
+                until(self, lambda: {one["name"]: one["state"] for one in
+                                     client.query(TYPE, "all", "List", {}).payload["consumers"]} ==
+                      {"ship": "no worker", "idle": "no worker"})
         worker = Worker(self.client, "ship", source="shop.py:ship")
         self.assertEqual((list(worker.by_name(1)), worker.poll()["deliveries"]), (["bob/1"], []))
         for node in filter(Node.running, self.nodes):

@@ -5,8 +5,10 @@
 #include <troupe/client.h>
 
 #include "actors/contract/consumer_table.h"
+#include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
 #include "proto/client/monotonic.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -34,6 +36,15 @@ static void request_free(struct request *request)
 	free(request);
 }
 
+/* Returns true if the home of some consumer has not responded. Inside a text, the quotes would be
+ * escaped. */
+static bool cache_has_unknown(struct rt_bytes listing)
+{
+	static const char unknown[] = "\"state\":\"unknown\"";
+	return listing.size > 0 &&
+	       memmem(listing.data, listing.size, unknown, sizeof(unknown) - 1) != NULL;
+}
+
 /* With the lock. NOT_FOUND comes from a leader of an earlier release, which feeds no consumers. */
 static void request_keep_listing(const struct request *request)
 {
@@ -43,6 +54,14 @@ static void request_keep_listing(const struct request *request)
 		request->asked_ms < consumers->asked_ms ||
 		(out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_NOT_FOUND)) {
 		return;
+	}
+	if (!cache_has_unknown(out->payload)) {
+		rt_bytes_free(consumers->complete);
+		consumers->complete = (struct rt_bytes){0};
+	} else if (consumers->complete.size == 0 && !cache_has_unknown(consumers->listing)) {
+		rt_bytes_free(consumers->complete);
+		consumers->complete = rt_bytes_dup(consumers->listing);
+		consumers->complete_ms = consumers->asked_ms;
 	}
 	rt_bytes_free(consumers->listing);
 	consumers->listing = rt_bytes_dup(out->payload);
@@ -204,16 +223,48 @@ void td_consumers_refresh(struct td_consumers *consumers)
 	}
 }
 
+static bool cache_is_same_consumer(const json_t *a, const json_t *b)
+{
+	static const char *const key[] = {
+		PR_FIELD(name), PR_FIELD(kind), PR_FIELD(database), PR_FIELD(generation)};
+	bool same = true;
+	for (size_t i = 0; same && i < sizeof(key) / sizeof(key[0]); i++) {
+		same = json_equal(json_object_get(a, key[i]), json_object_get(b, key[i]));
+	}
+	return same;
+}
+
+/* While a home elects a leader, its consumers are shown as they were before. */
+static void cache_fill_unknown(json_t *list, const json_t *earlier)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		for (size_t k = 0; k < json_array_size(earlier) &&
+				   cmd_text_is(json_array_get(list, i), PR_FIELD(state), "unknown");
+			k++) {
+			if (cache_is_same_consumer(
+				    json_array_get(list, i), json_array_get(earlier, k))) {
+				(void)json_array_set(list, i, json_array_get(earlier, k));
+			}
+		}
+	}
+}
+
 json_t *td_consumers_of_workers(struct td_consumers *consumers)
 {
-	struct pr_buffer listing = {0};
 	pthread_mutex_lock(&consumers->lock);
-	pr_buffer_add(&listing, (const char *)consumers->listing.data, consumers->listing.size);
-	bool stale = rt_clock_now_ms() - consumers->asked_ms > STALE_MS;
-	uint64_t fed_by = consumers->fed_by;
+	const uint64_t now_ms = rt_clock_now_ms(), fed_by = consumers->fed_by;
+	const bool stale = now_ms - consumers->asked_ms > STALE_MS;
+	const struct rt_bytes listing = rt_bytes_dup(consumers->listing);
+	const struct rt_bytes complete =
+		rt_bytes_dup(now_ms - consumers->complete_ms > STALE_MS ? (struct rt_bytes){0}
+									: consumers->complete);
 	pthread_mutex_unlock(&consumers->lock);
-	json_t *list = td_consumers_read(rt_bytes_of(listing.data, listing.size), fed_by, stale);
-	pr_buffer_clear(&listing);
+	json_t *list = td_consumers_read(listing, fed_by, stale);
+	json_t *earlier = td_consumers_read(complete, fed_by, stale);
+	cache_fill_unknown(list, earlier);
+	json_decref(earlier);
+	rt_bytes_free(complete);
+	rt_bytes_free(listing);
 	return list;
 }
 
@@ -285,6 +336,7 @@ void td_consumers_free(struct td_consumers *consumers)
 	td_call_pool_close(consumers->pool);
 	troupe_client_close(consumers->client);
 	rt_bytes_free(consumers->listing);
+	rt_bytes_free(consumers->complete);
 	pthread_cond_destroy(&consumers->answered);
 	pthread_mutex_destroy(&consumers->lock);
 	free(consumers);

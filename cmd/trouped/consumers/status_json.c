@@ -47,8 +47,10 @@ static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 	if (size > 0 && strncmp(error, event, size) == 0 && strncmp(error + size, ": ", 2) == 0) {
 		listing_set(one, PR_FIELD(error), json_string(error + size + 2));
 	}
-	listing_set(one, PR_FIELD(fedBy), json_integer((json_int_t)fed_by));
-	if (stale) {
+	if (cmd_number_of(one, PR_FIELD(fedBy)) == 0) {
+		listing_set(one, PR_FIELD(fedBy), json_integer((json_int_t)fed_by));
+	}
+	if (stale || cmd_text_is(one, PR_FIELD(state), "unknown")) {
 		listing_set(one, PR_FIELD(state), json_string("unknown"));
 		listing_set(one, PR_FIELD(stateMs), json_null());
 		listing_set(one, PR_FIELD(lagEvents), json_null());

@@ -1,0 +1,145 @@
+/*
+ * handover.c - moves the consumers from the meta group to their homes when the feature `runs` is
+ * turned on.
+ *
+ * Nodes learn of the feature one after the other, so an instance rejects the calls that the other
+ * side of the upgrade has addressed to it, and their senders retry. Projections and process managers
+ * need no more than that, because their positions are stored elsewhere.
+ *
+ * For a subscription, the meta group's instance lets the deliveries in flight finish, and then saves
+ * the entry with `at_home`. The home waits for that entry, and meanwhile passes the workers' Reports
+ * on. So no finished delivery is repeated.
+ *
+ * Failure: both waits are bounded. After them the home starts from the last saved position, as after
+ *          a crash.
+ */
+#include "actors/consumer/consumers_core.h"
+#include "actors/contract/features.h"
+
+#define DRAIN_MS 2000u
+#define AWAIT_MS 3000u
+
+static bool handover_is_on(const struct ac_consumers *host)
+{
+	return ac_feature_is_on(host->options.registry, AC_FEATURE_RUNS);
+}
+
+static bool handover_has_sessions(const struct ac_consumers *host, struct rt_bytes name)
+{
+	const struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers);
+	while (consumer != NULL &&
+		(consumer->session_count == 0 || !rt_bytes_is(name, consumer->entry->name))) {
+		consumer = TAILQ_NEXT(consumer, in_host);
+	}
+	return consumer != NULL;
+}
+
+bool ac_handover_admits(const struct ac_consumers *host, const struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	if (ac_consumers_is_home(host)) {
+		return handover_is_on(host) &&
+		       (ac_consumers_home_of(in->id, host->options.shard_count) ==
+				       host->options.shard->index ||
+			       rt_bytes_is(in->name, "List"));
+	}
+	return !handover_is_on(host) ||
+	       (rt_bytes_is(in->name, "Report") && handover_has_sessions(host, in->id));
+}
+
+/* ---- in the meta group ---- */
+
+bool ac_handover_has_begun(const struct ac_consumers *host)
+{
+	return !ac_consumers_is_home(host) && handover_is_on(host);
+}
+
+static bool handover_is_delivering(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
+	while (session != NULL && session->ticket == 0) {
+		session = TAILQ_NEXT(session, in_consumer);
+	}
+	return session != NULL;
+}
+
+static void handover_end_sessions(struct ac_consumer *consumer)
+{
+	while (!TAILQ_EMPTY(&consumer->sessions)) {
+		ac_consumer_session_end(TAILQ_FIRST(&consumer->sessions), NULL);
+	}
+}
+
+/* Returns false while the consumer has something to finish. */
+static bool handover_release(struct ac_consumer *consumer)
+{
+	const struct ac_consumers *host = consumer->host;
+	Troupe__Consumer__Subscription *kept =
+		ac_consumer_is_listed(consumer) ? consumer->entry->subscription : NULL;
+	if (kept != NULL && !kept->at_home) {
+		if (handover_is_delivering(consumer) &&
+			ac_consumers_now_ms(host) < host->handover_ms + DRAIN_MS) {
+			return false;
+		}
+		kept->at_home = consumer->dirty = true;
+	}
+	handover_end_sessions(consumer);
+	return host->saving != consumer && (kept == NULL || !consumer->dirty);
+}
+
+void ac_handover_run(struct ac_consumers *host)
+{
+	if (host->handover_ms == 0) {
+		host->handover_ms = ac_consumers_now_ms(host);
+		ac_consumers_give_up(host);
+	}
+	struct ac_consumer *consumer, *next;
+	TAILQ_FOREACH_SAFE (consumer, &host->consumers, in_host, next) {
+		if (handover_release(consumer)) {
+			ac_consumer_progress_hand_over(consumer);
+			ac_consumer_free(consumer);
+		}
+	}
+}
+
+/* ---- in a home ---- */
+
+/* Nothing runs the entries that a restore or a recovery has brought from another cluster. */
+bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry)
+{
+	const uint64_t now_ms = ac_consumers_now_ms(host);
+	if (!ac_consumers_is_home(host) || entry->subscription == NULL ||
+		entry->subscription->at_home ||
+		strcmp(entry->subscription->cluster, host->options.cluster) != 0) {
+		return false;
+	}
+	host->handover_ms = host->handover_ms != 0 ? host->handover_ms : now_ms;
+	return now_ms < host->handover_ms + AWAIT_MS;
+}
+
+/* After an error the call goes on waiting, and the home then says that the session has ended. */
+static void handover_relayed(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	waiter->finished = call->out.code == TROUPE__CODE__CODE_OK;
+	ac_consumers_wake(waiter->host);
+}
+
+void ac_handover_relay(struct ac_consumer_waiter *waiter)
+{
+	struct ac_consumers *host = waiter->host;
+	if (host->loaded || host->handover_ms == 0 || waiter->relayed) {
+		return;
+	}
+	const struct pr_call *report = &waiter->call->in;
+	const struct pr_call in = {.kind = report->kind,
+		.type = report->type,
+		.id = report->id,
+		.name = report->name,
+		.payload = report->payload,
+		.json = report->json,
+		.by = report->by,
+		.after = AC_CONSUMERS_GROUP_0 + host->options.shard_count};
+	waiter->relayed = true;
+	ac_request_send(&host->port, &waiter->request, &in, handover_relayed, waiter);
+}
