@@ -85,6 +85,7 @@ declare module "node:assert/strict" {
 }
 declare module "node:async_hooks" {
   export class AsyncLocalStorage<T> {
+    disable(): void;
     getStore(): T | undefined;
     run<R>(store: T, run: () => R): R;
   }

@@ -46,7 +46,7 @@ class Attempt implements Invocation {
 /** @internal */
 export class Attempts {
   readonly #byKey = new Map<string, Attempt>();
-  /** Those whose function has not returned, including the aborted ones. */
+  /** Those whose function has not returned, and that are not forgotten. */
   readonly #running = new Set<Attempt>();
   #timer: ReturnType<typeof setInterval> | undefined;
   #tickedMs = 0;
@@ -54,9 +54,9 @@ export class Attempts {
 
   constructor(private readonly log: RunLog) {}
 
-  /** True while a step runs whose outcome is still wanted. */
+  /** True while the function of a step has not returned, even after `giveUp`. */
   get isRunning(): boolean {
-    return [...this.#running].some(({ report }) => report);
+    return this.#running.size > 0;
   }
 
   /** True while the cluster has not confirmed a result that is younger than `ms`. */
@@ -86,8 +86,11 @@ export class Attempts {
 
   /** Forgets a step that has its outcome, and aborts its attempt if that still runs. */
   forget(key: string): void {
-    this.#byKey.get(key)?.abort("it has timed out, or its run is cancelled or over");
+    const attempt = this.#byKey.get(key);
+    if (!attempt) return;
     this.#byKey.delete(key);
+    this.#running.delete(attempt);
+    attempt.abort("it has timed out, or its run is cancelled or over");
   }
 
   /** Aborts all attempts, and logs those that another worker will have to repeat. */
@@ -99,11 +102,6 @@ export class Attempts {
     }
     this.#byKey.clear();
     this.#stopTicking();
-  }
-
-  /** True when no function of a step is running any more. */
-  get isQuiet(): boolean {
-    return this.#running.size === 0;
   }
 
   #ended(attempt: Attempt, end: AttemptEnd): void {

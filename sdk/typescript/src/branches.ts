@@ -26,10 +26,12 @@ const storage = new AsyncLocalStorage<Scope | undefined>();
 const thrown = new WeakMap<object, Scope>();
 const claimed = new WeakMap<object, Scope>();
 let interceptor: unknown;
+let users = 0;
+let unwatch: (() => void) | undefined;
 
 /** @internal The promise of an operation. It notices whether the handler ever awaits it. */
 export class Awaitable<T> extends Promise<T> {
-  declare isAwaited?: boolean;
+  isAwaited = false;
 }
 // `await`, `then` and the combinators all read `constructor`. They then treat the object as a plain promise.
 void Object.defineProperty(Awaitable.prototype, "constructor", {
@@ -39,8 +41,9 @@ void Object.defineProperty(Awaitable.prototype, "constructor", {
   },
 });
 
-function watchPromises(): void {
-  (v8 as Partial<typeof v8>).promiseHooks?.createHook({
+/** Returns the function that removes the hooks. */
+function watchPromises(): unknown {
+  return (v8 as Partial<typeof v8>).promiseHooks?.createHook({
     init(promise: Promise<unknown> & Owned, parent?: Promise<unknown> & Owned) {
       parent?.[OWNER]?.promises?.set(parent, true);
       const scope = parent ? undefined : storage.getStore();
@@ -94,9 +97,22 @@ function listen(): void {
 
 const isNode = !("Bun" in globalThis || "Deno" in globalThis);
 
+/** @internal Scopes work while this call is pending. They cost time for every promise in the process, so not longer. */
+export async function withScopes<T>(use: () => Promise<T>): Promise<T> {
+  if (users++ === 0 && isNode) unwatch = watchPromises() as typeof unwatch;
+  try {
+    return await use();
+  } finally {
+    if (--users === 0) {
+      unwatch?.();
+      storage.disable();
+    }
+  }
+}
+
 /** @internal Runs a function, and all code that it starts, in a scope. */
 export function inScope<T>(scope: Scope, run: () => T): T {
-  if (!interceptor) (isNode ? watchPromises : listen)();
+  if (!interceptor && !isNode) listen();
   // Some libraries wrap `process.emit` too, and later put back what they found.
   if ((process as { emit?: unknown }).emit !== interceptor) intercept();
   return storage.run(scope, run);
@@ -114,7 +130,7 @@ export const toleratesRejections = (): boolean => process.listenerCount("unhandl
 /** @internal Rejects an operation's promise. Its run, not the process, deals with it if nobody awaits it. */
 export function rejectIn(scope: Scope, promise: Awaitable<unknown>, reject: (error: unknown) => void, error: unknown) {
   if (typeof error === "object" && error !== null) thrown.set(error, scope);
-  const { isAwaited = false } = promise;
+  const { isAwaited } = promise;
   promise.catch(() => undefined);
   promise.isAwaited = isAwaited;
   reject(error);

@@ -34,7 +34,6 @@ class DeliveryDriver implements Driver {
   readonly #cause: Envelope;
   #commands = 0;
   #steps = 0;
-  #attempts = 0;
   #isOver = false;
   /** Commands get their outcomes in the order of their numbers, so that branches number theirs alike in every run. */
   #told: Promise<unknown> = Promise.resolve();
@@ -124,8 +123,7 @@ class DeliveryDriver implements Driver {
         attempts.forget(key);
         return result;
       }
-      // This protocol does not count attempts, so their numbers only have to differ from the last one.
-      const attempt = this.ticket + ++this.#attempts / 2 ** 20;
+      const attempt = failures + 1;
       const end = await new Promise<AttemptEnd>((report) => attempts.call(this.run, operation, key, attempt, report));
       if ("defect" in end) throw end.defect;
       if ("result" in end) {
@@ -133,6 +131,7 @@ class DeliveryDriver implements Driver {
         attempts.forget(key);
         return recorded.result;
       }
+      attempts.forget(key);
       await this.#backOff(`step "${name}": ${causesOf(end.error)}`, backoffMs(failures + 3, STEP_RETRY_MAX_MS));
     }
   }

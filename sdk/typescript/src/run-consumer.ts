@@ -2,6 +2,7 @@
 // its stop it finishes what it can. A cluster whose feature "runs" is off delivers events instead (process-consumer.ts).
 import { randomBytes } from "node:crypto";
 import { Attempts } from "./attempts.js";
+import { withScopes } from "./branches.js";
 import type { Client } from "./client.js";
 import { Consumer, DRAIN_MS, type Delivery, type Member, type Session, writeStart } from "./consumer.js";
 import { NotFound } from "./errors.js";
@@ -149,7 +150,7 @@ class Sessions implements Host {
     await waitWhile((waitedMs) => {
       if (attempts.isRunning) untilMs = Math.max(untilMs, Math.min(waitedMs, drainMs ?? STEP_DRAIN_MS) + LAST_MS);
       if (attempts.isRunning) return waitedMs < (drainMs ?? STEP_DRAIN_MS);
-      return waitedMs < untilMs && (isSending() || attempts.hasResultWithin(DRAIN_MS) || busyRuns().length > 0);
+      return waitedMs < untilMs && (attempts.hasResultWithin(DRAIN_MS) || busyRuns().length > 0);
     });
     const left = busyRuns().map(({ run }) => showEvent(run.event.envelope));
     const others = left.length > 1 ? ` and ${left.length - 1} more` : "";
@@ -157,7 +158,7 @@ class Sessions implements Host {
     attempts.giveUp();
     const abortedMs = performance.now() - begunMs;
     for (const run of this.runs.values()) run.drop();
-    await waitWhile((waitedMs) => (!attempts.isQuiet || isSending()) && waitedMs < abortedMs + LAST_MS);
+    await waitWhile((waitedMs) => (attempts.isRunning || isSending()) && waitedMs < abortedMs + LAST_MS);
     this.#isCovering = true; // No session takes the place of those that end now.
     await atMost(Promise.all([...this.#open.values()].map((session) => session.leave())), LAST_MS);
   }
@@ -185,7 +186,7 @@ export class RunConsumer extends Consumer {
   }
 
   override async run(signal: AbortSignal): Promise<void> {
-    await super.run(signal).finally(() => this.#shared.attempts.giveUp());
+    await withScopes(() => super.run(signal)).finally(() => this.#shared.attempts.giveUp());
   }
 
   protected describe(): Writer {

@@ -1,5 +1,6 @@
 // Drives one run for the test kit, as a node would, on a clock that jumps to whatever is due next.
 import assert from "node:assert/strict";
+import { withScopes } from "./branches.js";
 import { Refused } from "./errors.js";
 import { type RawEvent, dataOf } from "./events.js";
 import { causesOf } from "./log.js";
@@ -87,7 +88,7 @@ export class Simulation implements Driver {
   ) {
     this.#isReplay = journal.size > 0;
     this.#cancelAtMs = world.cancelAfterMs;
-    this.ended = new Promise((resolve) => (this.end = resolve));
+    this.ended = withScopes(() => new Promise((resolve) => (this.end = resolve)));
     this.#run = new Run(world.manager, trigger, this, world.log, Math.max(1, trigger.envelope.timeMs));
   }
 
