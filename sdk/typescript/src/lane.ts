@@ -21,6 +21,8 @@ const TYPE_FLIGHTS_MAX = 16;
 const FLIGHTS_MAX = 250;
 const REPEATED = [Code.busy, Code.unavailable, Code.unknown, Code.timeout];
 
+const isResult = ({ type, name }: Call): boolean => type === RUNS && name === "Result";
+
 interface Pending {
   readonly call: Call;
   readonly serial: number;
@@ -286,7 +288,7 @@ export class Lane {
     const isFinal =
       !REPEATED.includes(answer.code) ||
       (answer.lasting && pending.tries >= this.nodes.length && !pending.unsure) ||
-      (answer.code === Code.timeout && pending.call.kind === Kind.view);
+      (answer.code === Code.timeout && (pending.call.kind === Kind.view || isResult(pending.call)));
     const isDenied = answer.code === Code.unauthenticated || answer.code === Code.forbidden;
     if (isDenied && pending.unsure && pending.call.kind === Kind.command) {
       const why = `an earlier attempt may have been written, and its retry was denied access: ${answer.error}`;

@@ -109,7 +109,8 @@ export class RunHandle<Result = unknown> {
     while (!listing) {
       const waitMs = Math.ceil(Math.min(Math.max(deadline - performance.now(), 1), POLL_MS));
       listing = await this.#ask("Result", { ...options, timeoutMs: waitMs + 500 }, waitMs).catch((error: unknown) => {
-        if (!(error instanceof Timeout) || performance.now() >= deadline) throw error;
+        if (!(error instanceof Timeout)) throw error;
+        if (performance.now() >= deadline) throw new Timeout(`${this.#show()} has not ended: ${error.message}`);
       });
     }
     const { runs, expired } = listing;

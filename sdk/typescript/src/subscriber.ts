@@ -82,6 +82,7 @@ export abstract class Subscriber<Tools> {
     if (!Object.hasOwn(source.handlers, envelope.name)) return undefined;
     if (typeof source.target === "string" && payload.startsWith('{"unreadable":"'))
       throw new Error(`the node cannot read the event: ${payload}`);
-    return source.handlers[envelope.name]?.(data, { ...envelope, ...tools });
+    // Two spreads in one literal take several times as long.
+    return source.handlers[envelope.name]?.(data, Object.assign({}, envelope, tools));
   }
 }

@@ -96,8 +96,9 @@ test("approval with a deadline, in 15 lines", async () => {
   const [answered, ignored] = [await ask("answered"), await ask("ignored")];
   await node.advance({ days: 2 });
   await client.send(request, "answered", "Answer", { verdict: "approved" });
+  assert.deepEqual([await answered.result(), (await ignored.status()).state], ["approved", "waiting"]);
   await node.advance({ days: 1, minutes: 1 });
-  assert.deepEqual([await answered.result(), await ignored.result()], ["approved", "expired"]);
+  assert.equal(await ignored.result(), "expired");
   const source = readFileSync(fileURLToPath(import.meta.url).replace(/test.recipes.*/, "recipes/approval.ts"), "utf8");
   assert.ok(source.trimEnd().split("\n").length <= 15);
 });

@@ -216,9 +216,10 @@ test("a wait for one event names its step, and not the error of another", async 
     await logged(/card of ann/);
     const sent = await start("bob");
     await until(() => isCharging);
-    const why = () => client.waitFor(manager, sent, { timeoutMs: 200 }).then(String, String);
-    await until(async () => /ann|charge/.test(await why()));
-    assert.match(await why().finally(charged.open), /^(?!.*card of ann).*step "charge"/);
+    let why = "";
+    const wait = () => client.waitFor(manager, sent, { timeoutMs: 200 }).then(String, String);
+    await until(async () => /card of ann|charge/.test((why = await wait()))).finally(charged.open);
+    assert.match(why, /^(?!.*card of ann).*step "charge"/);
   });
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BadRequest, Cancelled, Client, EntityNotFound, Refused, type RunHandle, RunFailed, StepFailed } from "troupe";
-import { Timeout, limit, part, processManager } from "troupe";
+import { limit, part, processManager } from "troupe";
 import { all, internal, range, until, working } from "./bed.js";
 import { type Tools, delay, flow, gate, jobOf } from "./jobs.js";
 
@@ -98,7 +98,7 @@ test("a run that waits lets later events pass, and gets early and late events in
     assert.equal(await client.runOf(manager, await start()).result(), "second");
     await until(async () => (await run.status()).operations.some(({ name }) => name === "month"));
     await reaches(run, "waiting");
-    await assert.rejects(run.result({ timeoutMs: 50 }), Timeout);
+    await assert.rejects(run.result({ timeoutMs: 50 }), { name: "Timeout", message: /has not ended/ });
     await client.send(job, "a", "Note", { text: "late" });
     assert.deepEqual(await client.runOf("waits", run.position).result(), [{ text: "early" }, "late", true, true]);
   });
@@ -228,7 +228,7 @@ test("a worker that stops finishes its step, and past its time aborts it and say
         if (calls.length === 2) await aborted(signal).then(() => signal.throwIfAborted());
         return id;
       },
-      { tries: 1 },
+      { tries: 2 },
     ),
   );
   await working([job], async () => {
