@@ -119,7 +119,7 @@ class TypeScript(cluster.ClusterTest):
         request = os.path.join(self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-")), "restart")
         with ThreadPoolExecutor() as pool:
             run = pool.submit(run_file, f"{BUILT}/test/run-restart.test.js", TROUPE_URL=node.url, RESTART=request)
-            until(lambda: run.done() or os.path.exists(request), "the step runs")
+            until(self, lambda: run.done() or os.path.exists(request))
             if not run.done():
                 node.restart()
                 os.remove(request)
