@@ -89,10 +89,17 @@ static void runs_asked(
 	runs_take_listing(cs, answer);
 }
 
-/* Cancel and Skip apply to all runs of a record. */
+/* Returns true if the trigger is the only event of its record. */
+static bool runs_is_alone(const struct cs *cs, const struct cs_run *run)
+{
+	return run->index == 0 && cs_runs_find(cs, run->shard, run->offset, 1) == NULL;
+}
+
+/* A call applies to all runs of a record. */
 static void runs_ask(struct cs *cs, const struct cs_run *run, const char *name)
 {
 	const bool cancels = strcmp(name, "Cancel") == 0, skips = strcmp(name, "Skip") == 0;
+	const bool is_query = !cancels && !skips && strcmp(name, "Continue") != 0;
 	Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;
 	ask.process = CS_TEXT(CS_PROCESS);
 	ask.offset = strcmp(name, "Runs") == 0 && cs_chance(cs, 50) ? 0 : run->offset;
@@ -109,8 +116,8 @@ static void runs_ask(struct cs *cs, const struct cs_run *run, const char *name)
 	runs_call(cs, AC_RUNS_TYPE, run->shard,
 		(struct cs_service_call){.name = name,
 			.message = &ask.base,
-			.query = !cancels && !skips,
-			.once = !cancels && !skips,
+			.query = is_query,
+			.once = is_query,
 			.wait_ms = ask.wait_ms,
 			.answered = runs_asked,
 			.what = run->number});
@@ -135,6 +142,10 @@ static void runs_think(struct cs *cs, struct cs_event *event)
 		const struct cs_run *run = runs->runs[runs->run_count - 1 - age % runs->run_count];
 		if (cs_chance(cs, runs->cancels)) {
 			runs_ask(cs, run, "Cancel");
+		} else if (runs_is_alone(cs, run) && !run->program.has_patch &&
+			   cs_chance(cs, runs->cancels)) {
+			runs_ask(cs, run,
+				"Continue"); /* It has nothing to accept, but writes the row. */
 		} else if (cs_chance(cs, 30)) {
 			runs_ask(cs, run, queries[cs_below(cs, 4)]);
 		}
@@ -147,7 +158,7 @@ static void runs_send_match(struct cs *cs, uint32_t order, uint32_t names)
 	runs_command(cs, order, 31 - (uint32_t)__builtin_clz(names));
 }
 
-/* Chance alone seldom puts an event beside the storing of its watch, or a crash beside a Wake. */
+/* Chance alone seldom puts an event beside a read or a watch of its entity, or a crash beside a Wake. */
 void cs_runs_submitted(struct cs_node *node, const struct pr_call *in)
 {
 	struct cs *cs = node->cs;
@@ -155,17 +166,20 @@ void cs_runs_submitted(struct cs_node *node, const struct pr_call *in)
 		(rt_bytes_is(in->type, CS_WALLET) || rt_bytes_is(in->type, CS_ORDER))) {
 		cs_effects_command_sent(node, in);
 	} else if (rt_bytes_is(in->name, "Watch") && !cs->healed &&
-		   cs_chance(cs, cs->runs->races)) {
+		   cs_chance(cs, cs->runs->races / 2)) {
 		Troupe__Runs__Watch *watch =
 			cs_timed_unpack(cs, &troupe__runs__watch__descriptor, in->payload);
 		if (watch->until_ms != 0) {
-			runs_send_match(cs, (uint32_t)strtoul(watch->id, NULL, 10),
+			runs_send_match(cs, cs_runs_number(rt_bytes_str(watch->id)),
 				cs_order_events_parse(watch->names));
 		}
 		CS_FREE(watch);
+	} else if (in->kind == TROUPE__KIND__KIND_EVENTS && !cs->healed &&
+		   cs_chance(cs, cs->runs->races / 4)) {
+		runs_command(
+			cs, cs_runs_number(in->id), cs_chance(cs, 50) ? CS_APPROVED : CS_REJECTED);
 	} else if (rt_bytes_is(in->name, "Wake") && cs->runs->crash_ppm > 0) {
-		const struct cs_node *leader =
-			cs_check_leader(cs, (uint32_t)(in->id.data[0] - '0'));
+		const struct cs_node *leader = cs_check_leader(cs, cs_runs_number(in->id));
 		cs_kill_by(cs, leader != NULL && cs_chance(cs, 70) ? &cs->nodes[leader->id] : node,
 			30, cs->shape.delay_max + cs->shape.disk.sync_max);
 	}
@@ -257,7 +271,7 @@ void cs_runs_start(struct cs *cs)
 	runs->worker_fault_every = cs_chance(cs, 30) ? 0 : (uint32_t)CS_MS(700u << cs_below(cs, 3));
 	runs->is_fresh = cs_chance(cs, 70);
 	for (uint32_t i = 0; i < CS_LIMITS; i++) {
-		runs->concurrent[i] = cs_chance(cs, 20) ? 1 + cs_below(cs, 2) : 0;
+		runs->concurrent[i] = cs_chance(cs, 15) ? 1 + cs_below(cs, 2) : 0;
 	}
 	cs_runs_truth_start(cs);
 	cs_runs_effects_start(cs);
@@ -309,9 +323,7 @@ static const char *runs_find_work(const struct cs *cs, const struct cs_run *run)
 /* Skip is only used for a record with one run, as another might be in the middle of a transfer. */
 static void runs_unblock(struct cs *cs, const struct cs_run *run)
 {
-	const bool is_alone =
-		run->index == 0 && cs_runs_find(cs, run->shard, run->offset, 1) == NULL;
-	if (runs_is_poisoned(cs, run) && is_alone && cs_chance(cs, 50)) {
+	if (runs_is_poisoned(cs, run) && runs_is_alone(cs, run) && cs_chance(cs, 50)) {
 		runs_ask(cs, run, "Skip");
 	} else if (runs_is_poisoned(cs, run)) {
 		cs->runs->fixing_release = cs->runs->release + 1;

@@ -67,6 +67,7 @@ struct cs_action {
 	uint32_t tries, failures, work_max_us;
 	uint32_t limit; /* from 1; 0 if the step has none */
 	bool raises;    /* the function does not catch the step's failure */
+	bool is_shielded;
 };
 
 struct cs_stage {
@@ -257,6 +258,7 @@ void cs_effects_worker_heard(struct cs_worker *worker, uint32_t shards);
 
 /* ---- runs_truth.c ---- */
 void cs_runs_truth_start(struct cs *cs);
+uint32_t cs_runs_number(struct rt_bytes digits); /* of an id or a name */
 struct cs_run *cs_runs_find(const struct cs *cs, uint32_t shard, uint64_t offset, uint32_t index);
 /* Returns the run of the order's first event after `after` that has one of the names, or NULL. */
 const struct cs_run *cs_runs_match(

@@ -39,10 +39,11 @@ static struct cs_action program_any_step(struct cs *cs)
 	step.tries = cs_chance(cs, 40) ? 1 + cs_below(cs, 3) : 0;
 	step.work_max_us = cs_chance(cs, 10) ? 4000000u : 1000u << cs_below(cs, 10);
 	step.duration_ms = cs_chance(cs, 20) ? 1 + cs_below(cs, 1000) : 0;
-	step.limit = cs_chance(cs, 30) ? 1 + cs_below(cs, CS_LIMITS) : 0;
+	step.limit = cs_chance(cs, 50) ? 1 + cs_below(cs, CS_LIMITS) : 0;
 	step.limit = step.limit != 0 && cs->runs->concurrent[step.limit - 1] != 0 ? step.limit : 0;
-	step.work_max_us = step.limit != 0 ? 1000u << cs_below(cs, 9) : step.work_max_us;
+	step.work_max_us = step.limit != 0 ? 100000u << cs_below(cs, 4) : step.work_max_us;
 	step.raises = cs_chance(cs, 30);
+	step.is_shielded = cs_chance(cs, 20);
 	return step;
 }
 
@@ -55,7 +56,8 @@ static struct cs_action program_any_action(struct cs *cs, const struct cs_run *r
 	if (may_wait && what < 40) {
 		action.kind = CS_WAIT;
 		action.names = 1 + cs_below(cs, (1u << CS_ORDER_EVENTS) - 1);
-		action.duration_ms = cs_chance(cs, 15) ? 0 : program_any_duration_ms(cs);
+		action.duration_ms =
+			cs_chance(cs, 10 + cs->runs->races / 2) ? 0 : program_any_duration_ms(cs);
 	} else if (what % 10 < 4) {
 		action = program_any_step(cs);
 	} else if (what % 10 < 6) {
@@ -242,8 +244,9 @@ static void execution_start_op(struct cs_execution *execution, uint32_t index)
 	message.name = name;
 	message.op = execution->branches[index].op = execution->op_count++;
 	message.duration_ms = action->duration_ms;
-	message.flags =
-		execution->stage == CANCEL_STAGE || slot % CS_PHASES != DEBIT ? SHIELDED : 0;
+	if (action->is_shielded || execution->stage == CANCEL_STAGE || slot % CS_PHASES != DEBIT) {
+		message.flags = SHIELDED;
+	}
 	execution->ops[message.op] = (struct cs_started){
 		.slot = slot, .history = execution->history, .is_shielded = message.flags != 0};
 	known->sent_ms = known->sent_ms != 0 ? known->sent_ms

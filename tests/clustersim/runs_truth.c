@@ -40,7 +40,7 @@ const struct cs_run *cs_runs_match(
 
 /* ---- events ---- */
 
-static uint32_t truth_number(struct rt_bytes digits)
+uint32_t cs_runs_number(struct rt_bytes digits)
 {
 	uint32_t number = 0;
 	for (size_t i = 0; i < digits.size; i++) {
@@ -80,11 +80,11 @@ static void truth_take_events(struct cs *cs, uint32_t shard, const struct ps_rec
 			CS_CHECK(cs, cs->runs->money <= 0, "MONEY ARRIVES BEFORE IT HAS LEFT");
 			CS_FREE(paid);
 		} else if (rt_bytes_is(event.manifest, PS_DELETED_EVENT)) {
-			cs->runs->deleted_ms[truth_number(id)] = cs_true_ms(cs);
+			cs->runs->deleted_ms[cs_runs_number(id)] = cs_true_ms(cs);
 			cs->stats->deleted++;
 		} else if (rt_bytes_is(type, CS_ORDER)) {
 			truth_add_run(cs,
-				&(struct cs_run){.order = truth_number(id),
+				&(struct cs_run){.order = cs_runs_number(id),
 					.shard = shard,
 					.offset = cs->truth[shard].count,
 					.index = index,
@@ -115,12 +115,12 @@ static void truth_take_start(struct cs *cs, struct cs_run *run, const Troupe__Ro
 	if (op->kind == CS_TO_NODE(COMMAND) && op->payload.len > 0) {
 		origin = cs_program_origin(cs, rt_bytes_of(op->payload.data, op->payload.len));
 	} else if (op->kind == CS_TO_NODE(STEP)) {
-		origin = (struct cs_origin){run, truth_number(rt_bytes_str(op->name)), 0};
+		origin = (struct cs_origin){run, cs_runs_number(rt_bytes_str(op->name)), 0};
 		CS_CHECK(cs, op->payload.len == sizeof(origin.history),
 			"a step has lost its digest");
 		memcpy(&origin.history, op->payload.data, sizeof(origin.history));
 	} else if (op->kind == CS_TO_NODE(WAIT)) {
-		entry->target = truth_number(rt_bytes_of(op->id.data, op->id.len));
+		entry->target = cs_runs_number(rt_bytes_of(op->id.data, op->id.len));
 		entry->after = op->after;
 		entry->names = cs_order_events_parse(op->name);
 	}
