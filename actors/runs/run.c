@@ -96,6 +96,7 @@ struct ac_run *ac_run_restore(const struct ac_found *found)
 		}
 		struct ac_op *op = ac_op_new(row);
 		op->gate = 0;
+		op->doubt_ms = row->time_ms;
 		ac_op_append(run, op);
 		run->last_order = row->order > run->last_order ? row->order : run->last_order;
 	}

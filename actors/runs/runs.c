@@ -96,7 +96,8 @@ void ac_runs_request(struct ac_runs *runs, struct ac_request **slot, uint32_t sh
 	const ProtobufCMessage *message, ac_request_done *done, void *owner)
 {
 	char id[20];
-	const bool reads = message->descriptor == &troupe__runs__borrow__descriptor;
+	const bool reads = message->descriptor == &troupe__runs__borrow__descriptor ||
+			   message->descriptor == &troupe__runs__remembers__descriptor;
 	const struct pr_call in = {
 		.kind = reads ? TROUPE__KIND__KIND_QUERY : TROUPE__KIND__KIND_COMMAND,
 		.type = rt_bytes_str(AC_RUNS_TYPE),
@@ -235,6 +236,7 @@ static const struct {
 	{"Borrow", QUERY, ac_lender_borrow, NULL, NULL},
 	{"Watch", COMMAND, NULL, &troupe__runs__watch__descriptor, ac_watches_store},
 	{"Wake", COMMAND, NULL, &troupe__runs__wake__descriptor, ac_wait_wake},
+	{"Remembers", QUERY, NULL, &troupe__runs__remembers__descriptor, ac_ask_remembers},
 	{"Open", QUERY, NULL, &troupe__runs__open__descriptor, ac_run_session_open},
 	{"Wait", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_wait},
 	{"Result", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_result},

@@ -99,6 +99,9 @@ struct ac_op {
 	uint32_t failures; /* of `request`, in a row */
 	uint64_t sent_ms, retry_ms, failing_ms;
 	bool has_warned;
+	/* Of a command: the cluster's time since which it may have taken effect unnoticed, or 0. */
+	uint64_t doubt_ms;
+	bool is_remembered; /* its target has just confirmed that it would recognize a repeat */
 
 	/* These belong to the execution in the worker. */
 	bool claimed, delivered, attempted;
@@ -657,6 +660,7 @@ void ac_command_run(struct ac_op *op);
 void ac_command_send(struct ac_op *op, ac_request_done *done);
 /* Copies a final response into the row, apart from its outcome. */
 void ac_command_take_response(struct ac_op *op, const struct pr_answer *out);
+bool ac_ask_remembers(struct ac_ask *ask);
 void ac_step_run(struct ac_op *op);
 /* Takes the worker's ATTEMPTED. */
 void ac_step_attempted(struct ac_op *op, const Troupe__Runs__ToNode *message);

@@ -1,0 +1,153 @@
+#!/usr/bin/env python3
+"""The commands that a node sends for runs: only what a token may send, and no repeat that would go unnoticed.
+
+    python3 tests/integration/run_commands.py        TROUPED and TROUPE name the programs, else build/release
+"""
+import asyncio
+import os
+import sys
+import unittest
+from dataclasses import dataclass
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [HERE, os.path.join(HERE, "..", "client"), os.path.join(HERE, "..", "..", "sdk", "python")]
+import troupe_client as tc  # noqa: E402
+from cli import run_troupe  # noqa: E402
+from node import Node  # noqa: E402
+from safe import SafeNode  # noqa: E402
+from troupe import (Aggregate, AsyncClient, Forbidden, NotFound, Run, RunCancelled, Stored, Worker, command,  # noqa: E402
+                    process)
+
+
+@dataclass
+class Asked:
+    of: str
+    waits: bool
+
+
+@dataclass
+class Paid:
+    pass
+
+
+class Wish(Aggregate):
+    @command
+    def ask(self, of: str, waits: bool = False) -> Asked:
+        return Asked(of, waits)
+
+
+class Purse(Aggregate):
+    @command
+    def pay(self) -> Paid:
+        return Paid()
+
+
+@process(Wish)
+async def granting(event: Stored[Asked], run: Run) -> str:
+    if event.data.waits:
+        await run.wait_for(Purse, event.data.of, Paid)
+    await run.send(event.data.of, Purse.pay())
+    return "paid"
+
+
+class Case(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        asyncio.get_running_loop().set_debug(False)
+
+    async def reason(self, handle, text):
+        async with asyncio.timeout(120):
+            while text not in (status := await handle.status()).reason:
+                await asyncio.sleep(.05)
+        return status
+
+    async def payments(self, client, id):
+        try:
+            return len([event async for event in client.events(Purse, id)])
+        except NotFound:
+            return 0
+
+
+class Tokens(Case):
+    async def asyncSetUp(self):
+        await super().asyncSetUp()
+        self.node = self.enterContext(SafeNode(tls=False))
+        self.admin = self.node.token("root", "admin")
+        self.client = await self.enterAsyncContext(AsyncClient(self.node.url, token=self.admin))
+        self.rights = "process granting", "feed wish/*", "feed purse/eu-*", "command purse/eu-*"
+        await self.enterAsyncContext(Worker(Wish, Purse, nodes=self.node.url, token=self.admin).running())
+        await self.enterAsyncContext(
+            Worker(granting, nodes=self.node.url, token=self.node.token("saga", *self.rights)).running())
+
+    async def test_a_run_does_only_what_its_workers_token_may_do(self):
+        allowed, sends, waits = [self.client.run_of(granting, await self.client.send(id, Wish.ask(*ask)))
+                                 for id, ask in (("a", ["eu-1"]), ("b", ["us-1"]), ("c", ["us-2", True]))]
+        self.assertEqual(await allowed.result(), "paid")
+        self.assertEqual([event.by async for event in self.client.events(Purse, "eu-1")], ["saga"])
+        for handle, text in ((sends, 'lacks the permission "command purse/us-1 Pay"'), (waits, "permission `feed`")):
+            status = await self.reason(handle, text)
+            self.assertEqual((status.state, list(status.operations)), ("halted", []))
+        self.assertEqual(await self.payments(self.client, "us-1"), 0)
+
+    async def test_a_token_for_an_entity_reaches_only_its_runs(self):
+        own, other = [await self.client.send(id, Wish.ask("eu-never", True)) for id in ("own", "other")]
+        for sent in (own, other):
+            await self.reason(self.client.run_of(granting, sent), "Paid")
+        tokens = self.node.token("reader", "events wish/own"), self.node.token("owner", "command wish/own")
+        reader, owner = [await self.enterAsyncContext(AsyncClient(self.node.url, token=token)) for token in tokens]
+        self.assertEqual((await reader.run_of(granting, own).status()).state, "waiting")
+        for call in (reader.run_of(granting, other).status, reader.run_of(granting, other).result,
+                     reader.run_of(granting, own).cancel, owner.run_of(granting, own).status,
+                     owner.run_of(granting, other).cancel):
+            with self.assertRaises(Forbidden):
+                await call()
+        raw = self.enterContext(self.node.client(tokens[0]))
+        for ask, code in (({"id": "own"}, tc.OK), ({"id": "other"}, tc.FORBIDDEN), ({"type": ""}, tc.FORBIDDEN)):
+            answer = await asyncio.to_thread(raw.query, "$runs", "all", "Runs", {"type": "wish", **ask})
+            self.assertEqual(answer.code, code, answer)
+        await owner.run_of(granting, own).cancel()
+        with self.assertRaises(RunCancelled):
+            await reader.run_of(granting, own).result()
+        self.assertEqual((await self.client.run_of(granting, other).status()).state, "waiting")
+
+    async def test_the_calls_between_nodes_need_the_role_admin(self):
+        raw = self.enterContext(self.node.client(self.node.token("second", *self.rights)))
+        for call, name, ask in ((raw.query, "Status", {}), (raw.query, "Borrow", {}), (raw.command, "Wake", {}),
+                                (raw.command, "Watch", {}), (raw.command, "Skip", {"process": "other"}),
+                                (raw.query, "Open", {"process": "granting", "relayed": True}),
+                                (raw.query, "Open", {"process": "other"})):
+            self.assertEqual((await asyncio.to_thread(call, "$runs", "0", name, ask)).code, tc.FORBIDDEN, name)
+
+
+class LongOutage(Case):
+    async def test_a_command_that_its_target_may_have_forgotten_waits_for_an_operator(self):
+        node = self.enterContext(Node(args=["--shards", "1", "--roles", "write"]))
+        client = await self.enterAsyncContext(AsyncClient(node.url))
+        async with Worker(Purse, nodes=node.url).running():
+            pass
+        await self.enterAsyncContext(Worker(Wish, granting, nodes=node.url).running())
+        old = client.run_of(granting, await client.send("old", Wish.ask("old")))
+        await self.reason(old, "Pay")
+        await client.send("barrier", Wish.ask("barrier", True))  # The journal's entry is committed before this.
+        node.kill9()
+        node.restart()  # Nobody knows now whether the command has taken effect.
+        while int(str((await client.send("clock", Wish.ask("clock", True))).position).split(":")[1]) < 1_100_000:
+            done = await asyncio.to_thread(run_troupe, "bench", "--seconds", "2", "--entities", "100", "--payload", "16",
+                                           "--callers", "2048", url=node.url)
+            self.assertEqual(done.code, 0, done.err)
+        self.assertTrue((await self.reason(old, "would not recognize a repeat")).stuck)
+
+        new = client.run_of(granting, await client.send("new", Wish.ask("new")))
+        await self.reason(new, "Pay")
+        await client.send("barrier", Wish.ask("barrier", True))
+        node.kill9()
+        node.restart()
+        await self.enterAsyncContext(Worker(Purse, nodes=node.url).running())
+        self.assertEqual(await new.result(), "paid")
+        self.assertEqual(await self.payments(client, "old"), 0)
+        done = await asyncio.to_thread(run_troupe, "process", "continue", "granting", old.position, url=node.url)
+        self.assertEqual(done.code, 0, done.err)
+        self.assertEqual((await old.result(), await self.payments(client, "old")), ("paid", 1))
+
+
+if __name__ == "__main__":
+    unittest.main()
