@@ -6,7 +6,8 @@
 Three nodes, and two workers of each package that share the accounts. In every round the storm of faults.py
 hits the nodes, and beside it one worker is killed, one paused and one cut off; the judgement is that of
 cluster.py. Meanwhile another application, with a process manager and a projection, is deployed and rolled
-back (deploys.py). In one more round a worker takes part that forgets events: the check must fail then.
+back (deploys.py), and sagas race, wait and are cancelled (sagas.py). In one more round a worker takes part
+that forgets events: the check must fail then.
 Each cluster lasts ten rounds, and `--jobs` of them run at a time.
 """
 import argparse
@@ -26,6 +27,7 @@ import deploys  # noqa: E402
 import net  # noqa: E402
 import nodes  # noqa: E402
 import rig  # noqa: E402
+import sagas  # noqa: E402
 import wire  # noqa: E402
 from worker_faults import SLOTS, Worker, WorkerFaults  # noqa: E402
 
@@ -36,18 +38,21 @@ ROUNDS_A_CLUSTER = 10
 
 class Storm(WorkerFaults):
     shop: deploys.Shop
+    sagas: sagas.Sagas
 
     def blow(self, seconds: float, pause: float = .6) -> None:
         killed, paused, cut = self.rnd.sample(self.workers, 3)
         self.add("kill of a worker", self.kill_worker(killed, seconds))
         self.add("pause of a worker", self.pause_worker(paused, seconds))
         self.add("deploy", self.shop.deploy(seconds, self.count))
+        self.add("sagas", self.sagas.storm(seconds, self.count))
         if self.cluster.network.can_cut:
             self.add("cut of a worker", self.cut_worker(cut, seconds))
         while not self.rnd.choice((self.try_kill_leader, self.try_pause, self.try_isolate))():
             pass
         super().blow(seconds, pause)
         self.shop.rest()
+        self.sagas.rest()
         for worker in self.workers:
             if not worker.running():
                 raise cluster.Found(f"a worker ended by itself:\n{worker.tail()}")
@@ -65,6 +70,7 @@ class Stage:
                         for i, program in enumerate((PYTHON, TYPESCRIPT) * 2, 1)]
         self.receiver = None if got.no_alarms else alarms.equip(self.cluster, rnd.getrandbits(32))
         self.shop = deploys.Shop(folder, language, rnd)
+        self.sagas = sagas.Sagas(folder, rnd)
         self.epochs: list[cluster.Epoch] = []
 
     def begin(self) -> None:
@@ -72,7 +78,9 @@ class Stage:
         for worker in self.workers:
             worker.start()
         self.cluster.wait_settled()
-        self.shop.begin(",".join(n.url for n in self.cluster.nodes))
+        urls = ",".join(n.url for n in self.cluster.nodes)
+        self.shop.begin(urls)
+        self.sagas.begin(urls)
 
     def await_workers(self) -> None:
         """Each has found its way (back) to each node."""
@@ -92,7 +100,7 @@ class Stage:
         epoch = self.new_epoch()
         epoch.storm = Storm(self.cluster, self.rnd, 1, epoch.runs, only=self.got.faults and self.got.faults.split(","),
                             alarms=epoch.alarms)
-        epoch.storm.workers, epoch.storm.shop = self.workers, self.shop
+        epoch.storm.workers, epoch.storm.shop, epoch.storm.sagas = self.workers, self.shop, self.sagas
         self.epochs.append(epoch)
         try:
             epoch.run(self.got.seconds, least=1500)
@@ -119,6 +127,7 @@ class Stage:
 
     def close(self) -> None:
         self.shop.close()
+        self.sagas.close()
         for worker in self.workers:
             if worker.running():
                 worker.kill9()
@@ -134,11 +143,12 @@ class Report(cluster.Total):
     def __init__(self) -> None:
         super().__init__()
         self.shop: collections.Counter[str] = collections.Counter()
+        self.sagas: collections.Counter[str] = collections.Counter()
         self.planted: list[str] = []  # the kinds of violation that the forgetful worker caused
         self.network = argparse.Namespace()
 
     def merge(self, other: "Report") -> None:
-        for name in ("verified", "unverified", "figures", "alarms", "shop"):
+        for name in ("verified", "unverified", "figures", "alarms", "shop", "sagas"):
             getattr(self, name).update(getattr(other, name))
         for name in ("gaps", "equal", "late_ms", "planted"):
             getattr(self, name).extend(getattr(other, name))
@@ -158,7 +168,8 @@ def play_cluster(got: argparse.Namespace, seed: int, first: int) -> Report:
             stage.begin()
             for _ in range(first, last):
                 stage.play()
-            report.shop = stage.shop.finish()
+            report.shop, report.sagas = stage.shop.finish(), stage.sagas.counts
+            stage.sagas.close()
             report.planted = sorted(stage.play_with_a_fault()) if last == got.rounds else []
             if bad := stage.cluster.stop():
                 raise cluster.Found(f"ended with {bad} after SIGTERM")
@@ -192,6 +203,7 @@ def main() -> int:
             total.merge(report)
     total.show(time.monotonic() - begin, total.network)
     rig.show("shop", total.shop)
+    rig.show("sagas", total.sagas)
     print("  a worker that forgets deposits:", ", ".join(total.planted) or "NOT FOUND")
     return 0 if total.planted else 1
 
