@@ -5,6 +5,7 @@ import importlib.util
 import random
 import sys
 import tempfile
+import time
 import unittest
 from datetime import timedelta
 from decimal import Decimal
@@ -233,6 +234,20 @@ class Options(Runs):
 
 
 class Replays(Runs):
+    async def test_a_backlog_that_takes_longer_than_the_lease_is_not_replayed(self) -> None:
+        source, started = await self.new_source(), []
+
+        @process(source, start="beginning")
+        async def slow(event: Stored[Added], run: Run) -> None:
+            started.append(event.id)
+            time.sleep(.01)  # This stands for a busy machine.
+
+        sent = await asyncio.gather(*(self.client.send(id, source.add(1)) for id in range(400)))
+        await self.work(slow, patience=2)
+        await self.until(lambda: len(started) >= len(sent))
+        await self.client.wait_for(slow, [one.position for one in sent], timeout=SECONDS)
+        self.assertEqual(len(started), len(sent))
+
     async def test_dropping_the_sessions_after_every_outcome_changes_no_command(self) -> None:
         seed = random.randrange(1 << 32)
         print("seed", seed, file=sys.stderr)

@@ -4,7 +4,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable
+import time
+from collections.abc import Awaitable, Iterator
 from typing import Any
 
 from . import _run_wire as runs
@@ -24,6 +25,7 @@ from ._wire import varint
 log = logging.getLogger("troupe")
 _POLL_MS = 1000
 _CALL_SECONDS = 2
+_SLICE_SECONDS = .05
 _SEND_BYTES = 300 << 10
 _WORK = [0, wire.MANY, wire.MANY, b""]
 _KINDS = [wire.number(1, kind) for kind in range(runs.NOTE + 1)]
@@ -184,7 +186,7 @@ class Session:
                 self._changed.set()
             if number > received:
                 received, handled = number, self._loop.create_future()
-                self._loop.call_soon(self._handle, messages, handled)  # A private loop cannot run inside a task.
+                self._loop.call_soon(self._handle, iter(messages), handled)  # A private loop cannot run in a task.
                 await handled
 
     async def _send(self) -> None:
@@ -204,18 +206,27 @@ class Session:
             if self._outbox:
                 self._has_mail.set()
 
-    def _handle(self, messages: list[bytes], handled: asyncio.Future[None]) -> None:
+    def _handle(self, messages: Iterator[bytes], handled: asyncio.Future[None]) -> None:
+        """Works in slices, so that the Sends between them renew the lease while a long Work is handled."""
         if self._is_over or handled.done():
             return
+        woken: dict[_RunPort | None, None] = {}
+        slice_end, is_cut = time.monotonic() + _SLICE_SECONDS, False
         try:
-            woken = dict.fromkeys(map(self._take, map(runs.read_message, messages)))
+            for message in messages:
+                woken[self._take(runs.read_message(message))] = None
+                if is_cut := time.monotonic() > slice_end:
+                    break
             for port in woken:
                 if port:
                     port.execution.settle()
         except Exception as error:
             handled.set_exception(error)
         else:
-            handled.set_result(None)
+            if is_cut:
+                self._loop.call_soon(self._handle, messages, handled)
+            else:
+                handled.set_result(None)
 
     def _take(self, message: runs.Message) -> _RunPort | None:
         """Returns the run whose function the message has woken."""
