@@ -493,6 +493,7 @@ static void replay_tell(struct ac_run *run, struct ac_op *op)
 	ac_run_session_tell(run->session, &message);
 	op->delivered = true;
 	run->sent++;
+	run->moved_ms = ac_runs_now_ms(ac_run_engine(run));
 	run->is_idle = false;
 }
 

@@ -357,6 +357,7 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	run->head.started_ms =
 		run->head.started_ms != 0 ? run->head.started_ms : ac_runs_time(runs)->wall_ms;
 	run->session = session;
+	run->moved_ms = ac_runs_now_ms(ac_run_engine(run));
 	run->ticket = ++runs->tickets;
 	run->unclaimed = run->op_count;
 	run->holder_ms = 0;
@@ -558,15 +559,20 @@ bool ac_run_is_retrying(const struct ac_run *run)
 	if (run->retrying != NULL) {
 		return ac_runs_now_ms(ac_run_engine(run)) >= run->retrying_ms + AC_RUN_STALL_MS;
 	}
+	bool hangs = run->session != NULL &&
+		     ac_runs_now_ms(ac_run_engine(run)) >= run->moved_ms + AC_RUN_STALL_MS;
 	for (uint32_t i = 0; run->partition != NULL && i < run->op_count; i++) {
 		const struct ac_op *op = run->ops[i];
+		hangs = hangs &&
+			(op->row.by_worker ||
+				(!ac_op_is_pending(op) && (op->delivered || ac_op_is_durable(op))));
 		if ((ac_op_is_pending(op) || op->row.lost) && op->failing_ms != 0 &&
 			ac_runs_now_ms(ac_run_engine(run)) >= op->failing_ms + AC_RUN_STALL_MS &&
 			(op->row.kind != AC_OP(STEP) || !ac_step_is_bounded(op))) {
 			return true;
 		}
 	}
-	return false;
+	return hangs;
 }
 
 /* ---- the end ---- */

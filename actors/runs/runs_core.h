@@ -205,6 +205,7 @@ struct ac_run {
 	uint32_t unclaimed, held, sent;
 	bool is_idle, is_strict; /* the function has seen all `sent` outcomes, and waits */
 	uint64_t grace_ms;    /* since when the replay has waited for a foreign operation; or 0 */
+	uint64_t moved_ms;    /* when the function last got an outcome, or sent a message */
 	char *retrying;       /* what a relayed worker says that it retries, or NULL */
 	uint64_t retrying_ms; /* since when */
 };
@@ -614,7 +615,8 @@ void ac_run_end(struct ac_run *run, Troupe__Runs__Ending ending);
 void ac_run_skip(struct ac_run *run);
 /* Returns the queue that the run's row belongs in, and its due time there. */
 enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms);
-/* Returns true if an operation has been failing for AC_RUN_STALL_MS. */
+/* Returns true if, for AC_RUN_STALL_MS, an operation has been failing, or the function has hung outside
+ * all operations. */
 bool ac_run_is_retrying(const struct ac_run *run);
 
 /* ---- ops.c ---- */

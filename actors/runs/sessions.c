@@ -430,6 +430,7 @@ static void session_take_report(struct ac_run *run, const Troupe__Runs__ToNode *
 
 static void session_take(struct ac_run *run, const Troupe__Runs__ToNode *message)
 {
+	run->moved_ms = ac_runs_now_ms(ac_run_engine(run));
 	switch (message->kind) {
 	case AC_OP(COMMAND):
 	case AC_OP(STEP):
