@@ -209,13 +209,29 @@ uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard)
 							 : stored;
 }
 
+/* An engine keeps a relayed worker for a lease after its session, or the node that relayed it, has
+ * gone. */
+static bool survey_is_orphan(
+	const struct ac_survey *survey, const Troupe__Runs__WorkerStatus *worker)
+{
+	const struct ac_consumer_session *session = TAILQ_FIRST(&survey->owner->sessions);
+	while (session != NULL && session->id != worker->worker) {
+		session = TAILQ_NEXT(session, in_consumer);
+	}
+	return worker->relayed && session == NULL &&
+	       strcmp(survey->name, survey->owner->entry->name) == 0;
+}
+
 const Troupe__Runs__WorkerStatus *ac_survey_next_worker(
 	const struct ac_survey *survey, struct ac_survey_cursor *cursor)
 {
 	for (; cursor->shard < survey->shard_count; cursor->shard++, cursor->index = 0) {
 		const Troupe__Runs__Status *status = survey->shards[cursor->shard].status;
-		if (status != NULL && cursor->index < status->n_workers) {
-			return status->workers[cursor->index++];
+		while (status != NULL && cursor->index < status->n_workers) {
+			const Troupe__Runs__WorkerStatus *worker = status->workers[cursor->index++];
+			if (!survey_is_orphan(survey, worker)) {
+				return worker;
+			}
 		}
 	}
 	return NULL;

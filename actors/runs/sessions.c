@@ -162,6 +162,11 @@ static struct ac_run_session *session_new(
 	if (join == NULL) {
 		return NULL;
 	}
+	/* The node that relayed the worker's earlier session may have died without ending it. */
+	struct ac_run_session *replaced = ac_manager_session(manager, join->replaces);
+	if (replaced != NULL && replaced->is_relayed && rt_bytes_equal(replaced->by, call->in.by)) {
+		ac_run_session_end(replaced, AC_SESSION_LEFT);
+	}
 	struct ac_run_session *session = RT_MUST(calloc(1, sizeof(*session)));
 	*session = (struct ac_run_session){.manager = manager,
 		.id = rt_random_next(&manager->runs->random) >> 11 | 1,

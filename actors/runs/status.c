@@ -122,6 +122,7 @@ static void sum_add_worker(struct sum *sum, const struct ac_run_session *session
 	worker->version = session->join->version;
 	worker->lease_ms = session->join->lease_ms;
 	worker->release = session->release;
+	worker->relayed = session->is_relayed;
 	TAILQ_FOREACH (shard, &sum->runs->led, in_led) {
 		worker->shards += ac_manager_owner(session->manager, shard) == session;
 	}
