@@ -309,12 +309,12 @@ class Processes(OneNode):
         self.assertEqual(self.wait("ship", opened).code, OK)
 
     def test_workers_share_the_shards_and_one_that_stops_polling_loses_its_events(self):
-        ids = self.ids_in(0, 1)
+        ids = self.ids_in(*range(SHARDS))
         staying, silent = self.worker(), self.worker(lease_ms=2000)
         for id in ids:
             self.open(id)
-        self.assertEqual(list(silent.by_name(1)), [ids[1] + "/1"])
-        self.assertEqual(set(staying.by_name(2)), {id + "/1" for id in ids})
+        silent.take(SHARDS // 2)
+        self.assertEqual(set(staying.by_name(SHARDS)), {id + "/1" for id in ids})
         self.assertEqual(silent.call("Poll", session=silent.session).code, NOT_FOUND)
 
     def test_a_worker_that_is_leaving_keeps_its_events_and_gets_no_new_ones(self):
