@@ -409,6 +409,7 @@ static void stream_page_read(struct ac_read *read)
 		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
 	} else if (read->deleted.time_ms != 0) {
 		ac_deletion_fail(waiter->call, &read->deleted);
+		waiter->call->out.offset = read->deleted.offset; /* A run that waits rests on it. */
 		stream_finish(waiter);
 	} else if (waiter->at_time_ms != 0) {
 		time_read(waiter);

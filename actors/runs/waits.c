@@ -66,6 +66,9 @@ static void wait_history_read(void *owner, const struct ac_call *call)
 	struct pr_event event;
 	if (call->out.code == TROUPE__CODE__CODE_NOT_FOUND &&
 		rt_bytes_has_prefix(call->out.error, DELETED)) {
+		op->row.shard = call->out.shard;
+		op->row.offset = call->out.offset;
+		ac_partition_add_cause(op->run->partition, call->out.shard, call->out.offset);
 		ac_op_settle(op, AC_OUTCOME(DELETED));
 		return;
 	}

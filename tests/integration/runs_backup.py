@@ -16,7 +16,7 @@ from cli import DONE, REFUSED, Result, run_troupe
 from node import Node, until
 from wallets import Credited, Debited, Wallet, credits, start_worker
 
-from troupe import Client, Position, Sent, Timeout
+from troupe import Client, NotFound, Position, Sent, Timeout
 
 SHARDS = 4
 
@@ -136,6 +136,28 @@ class Restores(unittest.TestCase):
         self.restore("--at", position({later.shard: later.offset, noted.shard: noted.offset}))
         self.client.send(self.wallets[1], Wallet.approve())
         self.assertEqual(self.client.run_of("asking", asked).result(), "approved for ")
+
+    def test_a_run_that_has_seen_a_deletion_brings_it_along(self) -> None:
+        self.client.send(self.wallets[1], Wallet.leave())
+        mourned = self.client.send(self.wallets[0], Wallet.mourn(self.wallets[1]))
+        self.client.run_of("mourning", mourned).result()
+        later = self.client.send(self.wallets[0], Wallet.open()).position
+        self.call("backup", self.backups)
+
+        self.restore("--at", position({later.shard: later.offset}))
+        self.assertRaisesRegex(NotFound, "deleted", self.client.send, self.wallets[1], Wallet.open())
+
+    def test_the_runs_of_a_removed_process_manager_can_be_skipped_for_an_erasure(self) -> None:
+        parked = self.client.send("ann", Wallet.park("Elm Street 1", 30))
+        until(self, lambda: self.state("parking", parked) == "waiting")
+        self.call("backup", self.backups)
+        self.restore(processes=False)
+        self.call("process", "remove", "parking")
+
+        erase = ["erase", "owner/ann", "--why", "test"]
+        self.assertIn(f"the run parking {parked.position}", self.call(*erase, code=REFUSED).err)
+        self.call("process", "skip", "parking", str(parked.position))
+        self.call(*erase)
 
     def test_a_run_whose_journal_has_values_that_were_erased_later_is_held(self) -> None:
         asked = self.ask("Elm Street 1")

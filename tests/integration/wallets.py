@@ -50,6 +50,11 @@ class Approved:
 
 
 @dataclass
+class Mourned:
+    of: str
+
+
+@dataclass
 class Routed:
     path: str
 
@@ -89,6 +94,10 @@ class Wallet(Aggregate):
         return Approved()
 
     @command
+    def mourn(self, of: str) -> Mourned:
+        return Mourned(of)
+
+    @command
     def route(self, path: str) -> Routed:
         return Routed(path)
 
@@ -104,7 +113,7 @@ class Wallet(Aggregate):
     def accepts(self) -> bool:
         return self.is_open
 
-    def evolve(self, event: Opened | Debited | Credited | Noted | Asked | Approved | Routed | Parked) -> None:
+    def evolve(self, event: Opened | Debited | Credited | Noted | Asked | Approved | Mourned | Routed | Parked) -> None:
         self.is_open = self.is_open or isinstance(event, Opened)
 
 
@@ -156,7 +165,14 @@ async def parking(event: Stored[Parked], run: Run) -> str:
     return event.data.address
 
 
-PROCESSES = [paying, asking, routing, parking]
+@process(Wallet)
+async def mourning(event: Stored[Mourned], run: Run) -> None:
+    with contextlib.suppress(NotFound):
+        await run.wait_for(Wallet, event.data.of, Approved)
+    await run.sleep("mourned", 0)
+
+
+PROCESSES = [paying, asking, routing, parking, mourning]
 
 
 def start_worker(test: unittest.TestCase, url: str, *, processes: bool = True) -> subprocess.Popen[bytes]:
