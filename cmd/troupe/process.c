@@ -425,7 +425,8 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 			: TR_USAGE;
 	/* A record's events are handled together. */
 	(void)json_object_del(event, "index");
-	if (code == TR_DONE) {
+	if (code == TR_DONE && (found.in_workers || strcmp(verb, "skip") != 0 ||
+				       !tr_runs_skip_removed(options, &code))) {
 		/* The cluster also compares the runs of process managers that it does not feed. */
 		code = found.in_workers || strcmp(verb, "continue") == 0
 			       ? cli_process_order_workers(options, verb, event)

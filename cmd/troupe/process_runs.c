@@ -345,6 +345,24 @@ enum tr_exit tr_process_cancel(const struct tr_options *options)
 	return code;
 }
 
+bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code)
+{
+	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
+	json_t *listing = NULL;
+	call.quiet = true;
+	const bool has = runs_call_select(&call, options->words[1]) &&
+			 runs_call_make(&call, &listing) == TR_DONE &&
+			 json_array_size(json_object_get(listing, "runs")) > 0;
+	json_decref(listing);
+	json_decref(call.ask);
+	if (has) {
+		call = runs_call_new(options, TROUPE_COMMAND, "Skip", options->words[0]);
+		*out_code = runs_call_at_event(&call, &listing);
+		json_decref(listing);
+	}
+	return has;
+}
+
 static void runs_say_unfinished(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);

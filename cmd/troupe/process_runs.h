@@ -12,5 +12,8 @@
  * that differ from their journals. Returns NULL, without printing an error, if the cluster does not
  * list all of its runs, as without the feature `runs`. The caller owns the result. */
 json_t *tr_runs_that_differ(const struct tr_options *options, const char *name);
+/* Skips the runs at NAME SHARD:OFFSET of a process manager that has been removed, which still keep their
+ * events from sweeps and erasures. Returns false, and does nothing, if there are none. */
+bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code);
 
 #endif

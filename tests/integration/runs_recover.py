@@ -141,7 +141,8 @@ class LaggingSurvivor(ClusterTest):
         self.client = self.enterContext(Client(self.survivor.url, timeout=60))
 
         with self.subTest("finished runs resend their commands in order"):
-            self.client.wait_for("paying", self.client.send(kept["payer"], Wallet.pay("after", [lost["payee"]])).position)
+            paid = self.client.send(kept["payer"], Wallet.pay("after", [lost["payee"]]))
+            self.client.wait_for("paying", paid.position)
             self.assertEqual(credits(self.client, lost["payee"]), ["before", "first", "second", "after"])
         with self.subTest("a command that later ones rest on is now refused"):
             self.assertIn("not open", self.wait_state("routing", routed, "halted").reason)

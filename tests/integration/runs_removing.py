@@ -129,13 +129,18 @@ class Erasures(Case):
         self.node.advance(days=30)
         self.assertEqual(self.client.run_of("parking", bystander).result(), "Oak Street 2")
 
-    def test_a_kept_result_is_named_until_it_has_expired(self) -> None:
+    def test_a_kept_result_is_named_until_it_has_expired_or_is_skipped(self) -> None:
         parked = self.client.send("ann", Wallet.park("Elm Street 1", 0))
         self.client.run_of("parking", parked).result()
         self.fails_with(f"the run parking {parked.position} is kept after its end",
                         "erase", "owner/ann", "--why", "test")
         self.node.advance(days=1, minutes=1)
         self.succeeds("erase", "owner/ann", "--why", "test")
+        parked = self.client.send("bob", Wallet.park("Elm Street 1", 0))
+        self.client.run_of("parking", parked).result()
+        self.fails_with("is kept after its end", "erase", "owner/bob", "--why", "test")
+        self.call("process", "skip", "parking", str(parked.position))
+        self.succeeds("erase", "owner/bob", "--why", "test")
         self.assertEqual(self.files_with("Elm Street 1"), {})
 
     def test_a_redaction_reaches_the_journals_in_other_shards(self) -> None:
