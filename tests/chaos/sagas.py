@@ -66,7 +66,7 @@ class Sagas:
         self._env = {**os.environ, "TROUPE_URL": urls, "OVERLAPS": str(self._overlaps)}
         self._workers = [self._start(slot) for slot in range(4)]
         self._client = troupe.Client(urls.split(","), timeout=DRAIN_SECONDS)
-        while not any(kind["name"] == "job" for kind in self._client.status()["types"]):
+        while not any(session["name"] == "shop-sagas" for session in self._client.status()["sessions"]):
             self._watch()
             self._stop.wait(.1)
 
@@ -118,10 +118,7 @@ class Sagas:
             result = ["cancelled"]
         except troupe.Timeout as error:
             raise cluster.Found(f"{job.id} ({job.plan}) does not end in {language}: {error}") from None
-        try:
-            marks = [event.data.what for event in self._client.events(Job, f"{job.id}-{language}")]
-        except troupe.NotFound:
-            marks = ["cancelled"]
+        marks = [event.data.what for event in self._client.events(Job, f"{job.id}-{language}")] or ["cancelled"]
         if fault := fault_of(job.plan, marks, result):
             raise cluster.Found(f"{job.id} ({job.plan}) in {language}: {fault}: {marks}, {result}")
         return marks

@@ -151,8 +151,8 @@ def balance_of(payload, field=1):
 Stored = collections.namedtuple("Stored", "entity seq shard offset command_id kind amount balance")
 
 
-# How the events begin that alarms.py and deploys.py look after.
-NOT_ACCOUNTS = tuple(chunk(1, name) for name in ("alarm", "order", "ledger", "depot"))
+# How the events begin that alarms.py, deploys.py and sagas.py look after.
+NOT_ACCOUNTS = tuple(chunk(1, name) for name in ("alarm", "order", "ledger", "depot", "job"))
 
 
 def event_page(data):

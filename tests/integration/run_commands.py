@@ -144,7 +144,8 @@ class LongOutage(Case):
         await self.enterAsyncContext(Worker(Purse, nodes=node.url).running())
         self.assertEqual(await new.result(), "paid")
         self.assertEqual(await self.payments(client, "old"), 0)
-        done = await asyncio.to_thread(run_troupe, "process", "continue", "granting", old.position, url=node.url)
+        done = await asyncio.to_thread(run_troupe, "process", "continue", "granting", str(old.position),
+                                       url=node.url)
         self.assertEqual(done.code, 0, done.err)
         self.assertEqual((await old.result(), await self.payments(client, "old")), ("paid", 1))
 
