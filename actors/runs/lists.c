@@ -239,7 +239,7 @@ struct cursor {
 	struct ps_due due;
 };
 
-struct process_read {
+struct queues_read {
 	struct cursor from;
 	bool reads[AC_RUN_QUEUE_ENDED + 1];
 	enum ac_run_queue last;
@@ -294,14 +294,14 @@ static bool process_add_memory(
 	return at == count;
 }
 
-static bool process_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
+static bool queues_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 {
 	struct ac_partition *partition = load->ask->manager->partitions[shard->index];
 	const Troupe__Runs__Ask *ask = load->ask->message;
 	if (partition->state != AC_PARTITION_RUNNING) {
 		return false;
 	}
-	struct process_read *read = load->request = ac_load_alloc(load, sizeof(*read));
+	struct queues_read *read = load->request = ac_load_alloc(load, sizeof(*read));
 	(void)cursor_parse(ask->after, &read->from);
 	ac_load_set_partition(load, partition);
 	load->wants_triggers = false;
@@ -313,9 +313,9 @@ static bool process_prepare(struct ac_run_shard *shard, struct ac_run_load *load
 	return true;
 }
 
-static rt_err process_work(struct ac_run_load *load)
+static rt_err queues_work(struct ac_run_load *load)
 {
-	struct process_read *read = load->request;
+	struct queues_read *read = load->request;
 	for (enum ac_run_queue queue = AC_RUN_QUEUE_WAITING;
 		queue <= AC_RUN_QUEUE_ENDED && !load->more; queue++) {
 		if (read->reads[queue]) {
@@ -345,11 +345,11 @@ static void process_reply(
 	}
 	if (!more && load != NULL && (found != NULL || load->more)) {
 		more = true;
-		cursor = found != NULL
-				 ? (struct cursor){found->queue, {found->due_ms, found->ticket}}
-				 : (struct cursor){
-					   ((const struct process_read *)load->request)->last,
-					   load->next};
+		cursor =
+			found != NULL
+				? (struct cursor){found->queue, {found->due_ms, found->ticket}}
+				: (struct cursor){((const struct queues_read *)load->request)->last,
+					  load->next};
 	}
 	if (more) {
 		snprintf(page.next, sizeof(page.next), "%x.%" PRIx64 ".%" PRIx64,
@@ -358,7 +358,7 @@ static void process_reply(
 	ac_reply_message(ask->call, &page.listing.base);
 }
 
-static void process_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void queues_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 {
 	(void)shard;
 	if (load->ask != NULL) {
@@ -368,7 +368,7 @@ static void process_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 	}
 }
 
-static const struct ac_load_kind process_load = {process_prepare, process_work, process_finish};
+static const struct ac_load_kind queues_load = {queues_prepare, queues_work, queues_finish};
 
 /* ---- the call ---- */
 
@@ -429,7 +429,7 @@ bool ac_ask_list(struct ac_ask *ask)
 	if (lists_queue_may_have(message->state, AC_RUN_QUEUE_WAITING) ||
 		lists_queue_may_have(message->state, AC_RUN_QUEUE_QUEUED) ||
 		lists_queue_may_have(message->state, AC_RUN_QUEUE_ENDED)) {
-		return ac_ask_is_loaded(ask, &process_load);
+		return ac_ask_is_loaded(ask, &queues_load);
 	}
 	process_reply(ask, partition, NULL);
 	return true;

@@ -250,7 +250,7 @@ rt_err ac_load_own_row(struct ac_run_load *load, struct rt_bytes name,
 	return load->err;
 }
 
-static void load_work(struct ps_job *job, struct ps_store *store)
+static void run_load_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_run_load *load = (struct ac_run_load *)job;
 	load->store = store;
@@ -260,14 +260,14 @@ static void load_work(struct ps_job *job, struct ps_store *store)
 
 /* ---- on the shard's thread ---- */
 
-static void load_free(struct ac_run_load *load)
+static void run_load_free(struct ac_run_load *load)
 {
 	ac_codec_done(&load->codec);
 	rt_arena_done(&load->arena);
 	free(load);
 }
 
-static void load_done(struct ps_job *job)
+static void run_load_done(struct ps_job *job)
 {
 	struct ac_run_load *load = (struct ac_run_load *)job;
 	struct ac_run_shard *shard = load->shard;
@@ -288,7 +288,7 @@ static void load_done(struct ps_job *job)
 		}
 		ac_run_shard_wake(shard);
 	}
-	load_free(load);
+	run_load_free(load);
 }
 
 static void loads_unbar(struct rt_thread *thread, struct rt_post *post)
@@ -339,8 +339,8 @@ void ac_loads_run(struct ac_run_shard *shard)
 		return;
 	}
 	if (load->indexed <= ps_store_index_watermark(host->store, shard->index)) {
-		load->job = (struct ps_job){.work = load_work,
-			.done = load_done,
+		load->job = (struct ps_job){.work = run_load_work,
+			.done = run_load_done,
 			.low_priority = load->kind == &ac_load_events};
 		load->is_running = ac_host_read(host, &load->job) == RT_OK;
 	} else if (!shard->is_barred) {
@@ -356,10 +356,10 @@ void ac_loads_leave(struct ac_run_shard *shard)
 	if (shard->load != NULL && shard->load->is_running) {
 		shard->load->shard = NULL;
 	} else if (shard->load != NULL) {
-		load_free(shard->load);
+		run_load_free(shard->load);
 	}
 	if (shard->runs->spare != NULL) {
-		load_free(shard->runs->spare);
+		run_load_free(shard->runs->spare);
 	}
 	free(shard->problem);
 	shard->load = shard->runs->spare = NULL;

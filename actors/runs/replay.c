@@ -119,7 +119,7 @@ static bool replay_has_same_target(const Troupe__Rows__Op *a, const Troupe__Rows
 	return strcmp(a->type, b->type) == 0 && rt_bytes_equal(ac_bytes(a->id), ac_bytes(b->id));
 }
 
-static enum ac_likeness replay_compare(struct ac_op *old, struct ac_op *now)
+static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 {
 	const Troupe__Rows__Op *a = &old->row, *b = &now->row;
 	const bool is_equal = rt_bytes_equal(ac_bytes(a->payload), ac_bytes(b->payload));
@@ -237,7 +237,7 @@ static bool replay_match(struct ac_run *run, struct ac_claim *claim, enum ac_lik
 	for (uint32_t i = 0; run->unclaimed > 0 && i < run->op_count; i++) {
 		struct ac_op *old = run->ops[i];
 		const enum ac_likeness likeness =
-			old->claimed ? AC_ENTRY_OTHER : replay_compare(old, now);
+			old->claimed ? AC_ENTRY_OTHER : replay_compare_ops(old, now);
 		if (likeness < least) {
 			continue;
 		}

@@ -160,7 +160,7 @@ void ac_run_changed(struct ac_run *run, bool is_urgent)
 }
 
 /* Sets a row of the run's entity, or clears it if `queue` is empty. */
-static void rows_put(
+static void rows_put_message(
 	const struct ac_run_entity *entity, const struct ac_run_name *name, struct ps_timer row)
 {
 	char pid[PS_PID_MAX], text[PS_TIMER_NAME_MAX];
@@ -185,7 +185,7 @@ static void rows_put_backlog(struct ac_run_entity *entity, bool has_row)
 		row.due_ms = 1;
 	}
 	entity->has_row = has_row;
-	rows_put(entity, &name, row);
+	rows_put_message(entity, &name, row);
 }
 
 /* Packs the operations that have changed, and writes those that have, or now need, rows of their own. */
@@ -203,7 +203,7 @@ static void rows_put_ops(struct ac_run *run)
 		struct ac_op *op = run->ops[i];
 		if (i >= had || op->is_changed) {
 			const struct ac_run_name name = rows_name(run, i);
-			rows_put(run->entity, &name,
+			rows_put_message(run->entity, &name,
 				(struct ps_timer){.queue = rt_bytes_str(AC_RUNS_TYPE),
 					.due_ms = 1,
 					.what = rows_pack(ac_run_engine(run), &op->row.base)});
@@ -226,7 +226,7 @@ static void rows_put_head(
 		pr_buffer_add(&runs->scratch, (const char *)run->ops[i]->packed.data,
 			run->ops[i]->packed.size);
 	}
-	rows_put(run->entity, &name,
+	rows_put_message(run->entity, &name,
 		(struct ps_timer){.queue = ac_run_queue_print(name.process, queue, text),
 			.due_ms = due_ms,
 			.what = rt_bytes_of(runs->scratch.data, runs->scratch.size),
@@ -237,7 +237,7 @@ static void rows_clear_ops(struct ac_run *run, uint32_t from)
 {
 	for (; run->apart > from; run->apart--) {
 		const struct ac_run_name name = rows_name(run, run->apart - 1);
-		rows_put(run->entity, &name, (struct ps_timer){0});
+		rows_put_message(run->entity, &name, (struct ps_timer){0});
 	}
 }
 
@@ -282,7 +282,7 @@ static void rows_put_run(struct ac_run *run)
 			rows_put_head(run, AC_RUN_QUEUE_ENDED, 1, 0);
 			rows_clear_ops(run, 0);
 		}
-		rows_put(run->entity, &name, (struct ps_timer){0});
+		rows_put_message(run->entity, &name, (struct ps_timer){0});
 	}
 	run->stored_due_ms = due_ms;
 	rows_count(run, queue);

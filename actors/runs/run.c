@@ -364,6 +364,7 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	run->goes_to_owner = false;
 	TAILQ_INSERT_TAIL(&session->runs, run, in_session);
 	session->run_count++;
+	session->starts++;
 	ac_table_add(&runs->by_ticket, &run->by_ticket, rt_hash_mix(run->ticket));
 	run_tell_start(run);
 }

@@ -298,6 +298,7 @@ struct ac_run_session {
 
 	struct ac_run_list runs;
 	uint32_t run_count;
+	uint32_t starts;      /* in the next Work */
 	struct pr_buffer out; /* messages for the next Work */
 	struct rt_bytes work; /* the last Work, kept until a Poll confirms it */
 	uint64_t number, received;

@@ -15,6 +15,7 @@
 #define POLL_MS      1000u
 #define POLL_MAX_MS  5000u
 #define WORK_BYTES   (384u * 1024u) /* one message may exceed it */
+#define WORK_STARTS  256u           /* so that a slow worker polls again within its lease */
 
 enum { /* fields of Work */
 	WORK_NUMBER = 1,
@@ -23,12 +24,12 @@ enum { /* fields of Work */
 	WORK_WARNING
 };
 
-static void session_fail_ended(struct ac_call *call)
+static void run_session_fail_ended(struct ac_call *call)
 {
 	ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "the session has ended; open another");
 }
 
-static void session_answer_poll(struct ac_run_session *session)
+static void run_session_answer_poll(struct ac_run_session *session)
 {
 	struct ac_call *poll = session->poll;
 	session->poll = NULL;
@@ -58,8 +59,8 @@ void ac_run_session_end(struct ac_run_session *session, enum ac_run_session_end 
 {
 	struct ac_manager *manager = session->manager;
 	if (session->poll != NULL) {
-		session_fail_ended(session->poll);
-		session_answer_poll(session);
+		run_session_fail_ended(session->poll);
+		run_session_answer_poll(session);
 	}
 	while (!TAILQ_EMPTY(&session->runs)) {
 		session_take_back(TAILQ_FIRST(&session->runs), how, session->join->worker);
@@ -96,7 +97,7 @@ static struct ac_run_session *session_find(struct ac_runs *runs, uint64_t id, st
 			}
 		}
 	}
-	session_fail_ended(call);
+	run_session_fail_ended(call);
 	return NULL;
 }
 
@@ -142,7 +143,7 @@ static Troupe__Consumers__Join *session_read_join(
 	return NULL;
 }
 
-static struct ac_run_session *session_new(
+static struct ac_run_session *run_session_new(
 	struct ac_manager *manager, const Troupe__Runs__Open *open, struct ac_call *call)
 {
 	const struct ac_run_session *other;
@@ -238,7 +239,7 @@ bool ac_run_session_open(struct ac_ask *ask)
 		ac_run_session_end(session, AC_SESSION_DROPPED);
 		session = NULL;
 	}
-	session = session != NULL ? session : session_new(manager, open, ask->call);
+	session = session != NULL ? session : run_session_new(manager, open, ask->call);
 	if (session != NULL) {
 		session_reply_opened(session, ask->call);
 	}
@@ -256,7 +257,8 @@ void ac_run_session_tell(struct ac_run_session *session, const Troupe__Runs__ToW
 
 bool ac_run_session_has_capacity(const struct ac_run_session *session)
 {
-	return session->run_count < AC_SESSION_RUNS && session->out.size < 2 * WORK_BYTES;
+	return session->run_count < AC_SESSION_RUNS && session->starts < WORK_STARTS &&
+	       session->out.size < 2 * WORK_BYTES;
 }
 
 /* Moves as many messages from session->out to `work` as fit. */
@@ -277,13 +279,13 @@ static void session_take_messages(struct ac_run_session *session, struct pr_buff
 	out->size = rest.size;
 }
 
-static void session_serve(struct ac_run_session *session)
+static void run_session_serve(struct ac_run_session *session)
 {
 	const struct ac_run_shard *shard;
 	struct pr_buffer work = {.limit = SIZE_MAX / 2};
 	if (session->out.size == 0 && !session->has_new_shards && session->warning == NULL) {
 		if (ac_runs_now_ms(session->manager->runs) >= session->poll_until_ms) {
-			session_answer_poll(session);
+			run_session_answer_poll(session);
 		}
 		return;
 	}
@@ -301,9 +303,10 @@ static void session_serve(struct ac_run_session *session)
 	free(session->warning);
 	session->warning = NULL;
 	session->has_new_shards = false;
+	session->starts = 0;
 	session->work = rt_bytes_of(work.data, work.size);
 	ac_call_payload(session->poll, session->work);
-	session_answer_poll(session);
+	run_session_answer_poll(session);
 }
 
 void ac_run_sessions_serve(struct ac_manager *manager)
@@ -314,7 +317,7 @@ void ac_run_sessions_serve(struct ac_manager *manager)
 		if (TAILQ_EMPTY(&manager->runs->led)) {
 			ac_run_session_end(session, AC_SESSION_DROPPED);
 		} else if (session->poll != NULL) {
-			session_serve(session);
+			run_session_serve(session);
 		} else if (now_ms >= session->heard_ms + session->join->lease_ms) {
 			rt_log(RT_LOG_INFO, "runs", "process %s: worker %.128s has lost its lease",
 				manager->name, session->join->worker);
@@ -342,7 +345,7 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 	struct ac_run_session *session =
 		poll != NULL ? session_find(runs, poll->session, call) : NULL;
 	if (session != NULL && !rt_bytes_equal(session->permissions, call->in.position)) {
-		session_fail_ended(call); /* Another token has the name now. */
+		run_session_fail_ended(call); /* Another token has the name now. */
 		session = NULL;
 	}
 	if (session == NULL) {
@@ -350,7 +353,7 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 		return;
 	}
 	if (session->poll != NULL) {
-		session_answer_poll(session); /* The worker has given it up. */
+		run_session_answer_poll(session); /* The worker has given it up. */
 	}
 	const uint32_t wait_ms = poll->wait_ms != 0 ? poll->wait_ms : POLL_MS;
 	const uint64_t until_ms =
@@ -361,7 +364,7 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 					 : until_ms;
 	if (poll->received < session->number) {
 		ac_call_payload(call, session->work);
-		session_answer_poll(session);
+		run_session_answer_poll(session);
 	} else {
 		rt_bytes_free(session->work);
 		session->work = (struct rt_bytes){0};
@@ -498,7 +501,7 @@ void ac_run_session_send(struct ac_run_shard *shard, struct ac_call *call)
 		send != NULL ? session_find(runs, send->session, call) : NULL;
 	if (session != NULL && send->n_messages > 0 && send->number > session->received + 1) {
 		ac_run_session_end(session, AC_SESSION_DROPPED); /* Messages are missing. */
-		session_fail_ended(call);
+		run_session_fail_ended(call);
 	} else if (session != NULL) {
 		struct ac_manager *manager = session->manager;
 		session->heard_ms = ac_runs_now_ms(runs);
