@@ -19,7 +19,7 @@ from consumers import TYPE, Calls, Worker, names  # noqa: E402
 from node import until  # noqa: E402
 from releases import FEE, N  # noqa: E402
 from safe import wire  # noqa: E402
-from troupe_worker import Counter, Worker as AggregateWorker  # noqa: E402
+from troupe_worker import Counter, Session, Worker as EntityWorker  # noqa: E402
 from upgrade import OLD_STORE  # noqa: E402
 
 Json = dict[str, Any]
@@ -38,6 +38,14 @@ class Subscriber(Worker):
             self.report(delivery)
             seen += names(delivery["events"])
         return seen
+
+
+class OneNodeWorker(EntityWorker):
+    """Stays away from the other nodes, which would read the catalog for its hello."""
+
+    def keep(self, node: int, session: Session | None = None) -> None:
+        if session is not None:
+            super().keep(node, session)
 
 
 class Homes(Calls, ClusterTest):
@@ -188,14 +196,15 @@ class WithoutReplicas(Homes):
             return counter
 
         old, new = release(N), release(N, FEE)
-        first = AggregateWorker(self.first.url, old, patience_ms=60000)
+        first = OneNodeWorker(self.first.url, old, patience_ms=60000)
         id = next(id for id in (f"a{i}" for i in range(99))
-                  if self.client.command("counter", id, "Add", {"n": 1}).shard in self.near_shards)
+                  if self.client.send_batch([wire._call(wire.EVENTS, "counter", id)])[0].shard in self.near_shards)
+        self.client.command("counter", id, "Add", {"n": 1})
         subscriber = Subscriber(self.client, self.far, types=["counter"],
                                 reads=[{"declaration": json.dumps(old.declaration), "serves": True}])
         subscriber.until(f"{id}/1")
         first.close()
-        self.addCleanup(AggregateWorker(self.first.url, new, patience_ms=60000).close)
+        self.addCleanup(OneNodeWorker(self.first.url, new, patience_ms=60000).close)
         self.client.command("counter", id, "Add", {"n": 1})
 
         def is_held_back() -> bool:
