@@ -1,0 +1,367 @@
+#!/usr/bin/env python3
+"""The consumer service as the front of the engines of runs: the upgrade to them, the progress that it merges, new
+names that have the code of old ones, and what it relays for older workers. consumers.py has the calls themselves.
+
+    python3 tests/integration/process_front.py        TROUPED and TROUPE name the programs, else build/release
+"""
+import base64
+import os
+import subprocess
+import sys
+import tarfile
+import tempfile
+import unittest
+from typing import Any
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+
+import consumers  # noqa: E402
+from cli import run_troupe  # noqa: E402
+from cluster import ClusterTest  # noqa: E402
+from consumers import PATIENCE, SHARDS, TYPE, Calls, OneNode, Worker, place  # noqa: E402
+from node import ROOT, Node, until  # noqa: E402
+from safe import wire  # noqa: E402
+from troupe_client import BAD_REQUEST, BUSY, NOT_FOUND, OK, REFUSED, UNAVAILABLE  # noqa: E402
+
+Json = dict[str, Any]
+EMPTY_STORE = ROOT + "/tests/fixtures/empty-0.14.0.tar.gz"  # It has four shards, and the feature `runs` off.
+OLD_PACKAGES = ROOT + "/tests/compat/199b906e/packages.tar.gz"
+SETTLED = wire.number(15, 1) + wire.number(16, 1)  # the fields `settled` and `content` of a Call
+PROGRAM = '''
+import asyncio, os, sys, troupe
+from troupe import Command
+
+def draw():
+    with open(sys.argv[1], "a") as calls:
+        calls.write("x")
+    return 7
+
+@troupe.process("account", name="ship")
+async def ship(event, send, step):
+    if event.id == "cause":
+        amount = await step("draw", draw)
+        await send("a", Command.json("account", "Deposit", {"amount": amount}))
+        if os.environ["HANGS"]:
+            await asyncio.Event().wait()
+        await send("b", Command.json("account", "Deposit", {"amount": amount}))
+
+troupe.run(ship)
+'''
+
+
+def recorded_step(worker: Worker, delivery: Json, name: str = "charge") -> Json:
+    return worker.ask("Step", session=worker.session, ticket=delivery["ticket"], name=name)
+
+
+def record(worker: Worker, delivery: Json, result: bytes) -> bytes:
+    stepped = worker.ask("Record", session=worker.session, ticket=delivery["ticket"],
+                         result=base64.b64encode(result).decode())
+    return base64.b64decode(stepped["result"])
+
+
+class GateOff(OneNode):
+    def setUp(self) -> None:
+        self.home = self.enterContext(tempfile.TemporaryDirectory())
+        with tarfile.open(EMPTY_STORE) as archive:
+            archive.extractall(self.home)
+        self.node = self.enterContext(Node(data=self.home + "/data", args=["--workers", "2"]))
+        self.addCleanup(lambda: self.assertEqual(self.node.terminate(), 0, self.node.log()))
+        self.client = self.connect()
+        self.assertEqual(self.client.status()["features"]["off"], ["runs"])
+
+    def upgrade(self) -> None:
+        until(self, lambda: run_troupe("cluster", "upgrade", url=self.node.url).code == 0)
+
+
+class OldEngine(GateOff):
+    """What differs from the engines, and a sample of what does not."""
+
+    test_order = consumers.Processes.test_entities_run_side_by_side_and_each_in_order
+    test_failures = consumers.Processes.test_a_failing_event_holds_up_its_entity_only_also_after_a_restart
+    test_skip = consumers.Processes.test_skip_leaves_out_a_failing_event_whichever_way_it_is_sent
+    test_continue = consumers.Processes.test_a_run_that_differs_is_not_done_until_an_operator_says_so
+    test_start = consumers.Processes.test_a_start_counts_only_for_a_new_name
+    test_own_cause = consumers.Processes.test_wait_names_only_the_cause_of_its_own_event
+
+    def test_read_ahead_behind_a_stuck_event_is_bounded(self) -> None:
+        self.open("ann")
+        for _ in range(12):
+            self.client.send_batch([wire.command("account", "ann", "Deposit", {"amount": 1}) for _ in range(1000)])
+        worker = self.worker()
+        worker.take()
+        last = self.deposit("ann")
+        self.unfinished("ship", last, "not read yet")
+        other, = self.ids_in((last.shard + 1) % SHARDS)
+        self.open(other)
+        self.assertEqual(list(worker.by_name(1)), [other + "/1"])
+        self.assertLess(self.listed("ship")[0]["lag_events"], 10000)
+
+    def test_a_worker_that_knows_runs_gets_a_session_until_the_upgrade(self) -> None:
+        worker = self.worker(runs=True)
+        self.upgrade()
+        until(self, lambda: worker.call("Poll", session=worker.session, wait_ms=50).code == NOT_FOUND)
+        joined = worker.ask("Join", **worker.join)
+        self.assertEqual([joined[field] for field in ("runs", "session", "shard_count", "release")], [True, 0, 4, 1])
+
+
+class Upgrade(GateOff):
+    def deposits(self, id: str) -> list[int]:
+        return [event.payload["amount"] for event in self.client.events("account", id).events[1:]]
+
+    def work(self, packages: str, hangs: str = "") -> "subprocess.Popen[bytes]":
+        worker = subprocess.Popen([sys.executable, self.home + "/app.py", self.home + "/calls"],
+                                  env=dict(os.environ, PYTHONPATH=packages, TROUPE_URL=self.node.url, HANGS=hangs),
+                                  stderr=subprocess.DEVNULL)
+        self.addCleanup(worker.wait)
+        self.addCleanup(worker.kill)
+        return worker
+
+    def finish_half_done_event(self, packages: str) -> None:
+        with tarfile.open(OLD_PACKAGES) as tar:
+            tar.extractall(self.home, [one for one in tar if os.path.normpath(one.name).startswith("python")])
+        with open(self.home + "/app.py", "w") as file:
+            file.write(PROGRAM)
+        cause = [self.open(id) for id in ("a", "b", "cause")][-1]
+        hanging = self.work(self.home + "/python", hangs="yes")
+        until(self, lambda: self.deposits("a"))
+        hanging.kill()
+        self.upgrade()
+        self.work(packages)
+        self.assertEqual(self.wait("ship", cause).code, OK)
+        with open(self.home + "/calls") as calls:
+            self.assertEqual((self.deposits("a"), self.deposits("b"), calls.read()), ([7], [7], "x"))
+
+    def test_an_older_package_finishes_an_event_that_was_half_done(self) -> None:
+        self.finish_half_done_event(self.home + "/python")
+
+    def test_the_new_package_finishes_an_event_that_was_half_done(self) -> None:
+        self.finish_half_done_event(ROOT + "/sdk/python")
+
+    def test_finished_events_stay_finished_and_a_running_one_keeps_its_ids_and_keys(self) -> None:
+        ann, bob, eve = self.ids_in(1, 1, 2)
+        done = [self.open(id) for id in (ann, bob, eve)][-1]
+        worker = self.worker()
+        first = worker.by_name(3)
+        running = first.pop(ann + "/1")
+        ids = [base64.b64decode(worker.step(running, n, to).payload["command_id"]) for n, to in enumerate("xy")]
+        key = recorded_step(worker, running)["key"]
+        worker.report(*first.values())
+        # What finishes in the last second may come again, as after any change of leader.
+        until(self, lambda: self.saved("ship", done) and
+              self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
+        self.upgrade()
+        until(self, lambda: worker.call("Poll", session=worker.session, wait_ms=50).code == NOT_FOUND)
+        worker = self.worker()
+        last = [self.deposit(id) for id in (bob, eve)]
+        again = worker.by_name(3)
+        self.assertEqual(set(again), {ann + "/1", bob + "/2", eve + "/2"})
+        self.assertEqual(recorded_step(worker, again[ann + "/1"])["key"], key)
+        later = [base64.b64decode(worker.step(again[ann + "/1"], n, to).payload["command_id"])
+                 for n, to in enumerate("yx")]
+        self.assertEqual([id[:12] + id[13:] for id in later], [id[:12] + id[13:] for id in reversed(ids)])
+        worker.report(*again.values())
+        self.assertEqual([self.wait("ship", answer).code for answer in last], [OK] * 2)
+
+
+class Progress(OneNode):
+    def registration(self) -> dict[int, Any]:
+        row, = self.client.query("troupe.consumers", "registry", "Rows", {}).payload["rows"]
+        return dict(wire.fields(base64.b64decode(row["value"])))
+
+    def test_offsets_and_state_show_the_checkpoints_of_the_shards_without_writing_them(self) -> None:
+        worker, opened = self.worker(), self.open("ann")
+        worker.report(*worker.take())
+        until(self, lambda: self.saved("ship", opened))
+        state = self.client.state("process", "ship")
+        self.assertGreaterEqual(state.payload["state"]["offsets"][opened.shard], opened.offset, state)
+        self.assertEqual(self.client.query("process", "ship", "Offsets", {"stored": True}).code, NOT_FOUND)
+        # A worker that reads the feed itself expects the sequence number that it has read.
+        seq = self.client.query("process", "ship", "Offsets", {}).seq
+        reach = {"shards": [opened.shard], "offsets": [opened.offset]}
+        self.assertEqual(self.client.command("process", "ship", "Reach", reach, expected=seq).code, OK)
+
+    def test_progress_of_a_worker_that_reads_the_feed_itself_ends_the_freshness(self) -> None:
+        fresh = 11  # the field of Registration
+        self.open("ann")
+        self.worker(start_now=True).report(leave=True)
+        self.restart()
+        self.wait_state("ship", "no worker")
+        self.assertEqual(self.registration().get(fresh), 1)
+        opened = self.open("bob")
+        self.client.command("process", "ship", "Reach", {"shards": [opened.shard], "offsets": [opened.offset]})
+        until(self, lambda: fresh not in self.registration())
+
+    def test_remove_keeps_an_event_that_has_halted(self) -> None:
+        ann, bob = self.ids_in(1, 2)
+        worker, failing, done = self.worker(), self.open(ann), self.open(bob)
+        first = worker.by_name(2)
+        worker.report(first[ann + "/1"], status="FAILED", error="no stock")
+        worker.report(first[bob + "/1"])
+        until(self, lambda: self.saved("ship", done) and self.saved("ship", failing))
+        worker.report(leave=True)
+        self.tell("ship", "Remove")
+        self.assertEqual((self.saved("ship", done), self.saved("ship", failing)), (True, False))
+        self.assertEqual(list(self.worker(start_now=True).by_name(1)), [ann + "/1"])
+
+
+class Copies(OneNode):
+    def rename(self) -> Worker:
+        """`shipp` handles ann and stops, bob comes, and the same code joins as `ship`."""
+        old, opened = self.worker("shipp", code="a", worker="old"), self.open("ann")
+        old.report(*old.take())
+        until(self, lambda: self.saved("shipp", opened))
+        old.report(leave=True)
+        self.last = self.open("bob")
+        return self.worker(code="a", worker="new")
+
+    def assert_handles(self, worker: Worker, *ids: str) -> None:
+        last = self.open("last")
+        deliveries = worker.by_name(len(ids) + 1)
+        self.assertEqual(set(deliveries), {id + "/1" for id in ids + ("last",)})
+        worker.report(*deliveries.values())
+        self.assertEqual([self.wait(worker.name, answer).code for answer in (self.last, last)], [OK] * 2)
+
+    def test_a_corrected_name_waits_and_goes_on_after_the_old_one(self) -> None:
+        worker = self.rename()
+        advice = "troupe process start ship --after shipp"
+        work = worker.poll()
+        self.assertEqual(work["deliveries"], [])
+        self.assertIn(advice, work["warning"])
+        self.restart()
+        self.assertIn(advice, worker.ask("Join", **worker.join, runs=True)["warning"])
+        worker = self.worker(code="a", worker="new")
+        self.assertIn(advice, self.wait_state("ship", "needs start")["error"])
+        self.unfinished("ship", self.last, advice)
+        self.tell("ship", "Start", BAD_REQUEST, position="soon")
+        self.tell("ship", "Start", NOT_FOUND, arguments="shippp")
+        running = self.worker("shipp", code="a", worker="old")
+        self.assertIn("stop its workers", self.tell("ship", "Start", REFUSED, arguments="shipp").error)
+        running.report(leave=True)
+        started, = self.tell("ship", "Start", arguments="shipp").payload["consumers"]
+        self.assertEqual(started["state"], "running")
+        self.assert_handles(worker, "bob")
+        self.tell("ship", "Start", REFUSED, position="now")
+
+    def test_an_operator_starts_a_copy_now(self) -> None:
+        worker = self.rename()
+        self.tell("ship", "Start", position="now")
+        self.assert_handles(worker)
+
+    def test_a_program_that_says_where_it_starts_does_not_wait(self) -> None:
+        self.rename().report(leave=True)
+        self.assert_handles(self.worker(code="a", worker="new", start_beginning=True), "ann", "bob")
+
+    def test_other_code_other_types_and_a_worker_that_runs_both_are_no_copies(self) -> None:
+        self.worker("idle", code="b", types=["household"], worker="old").report(leave=True)
+        late = self.rename()
+        self.worker("shipp", code="a", worker="both")
+        for name, join in [("edited", {"code": "c"}), ("wider", {"code": "a", "types": []}),
+                           ("unused", {"code": "b", "types": ["household"]}),
+                           ("beside", {"code": "a", "worker": "both"})]:
+            self.worker(name, **join)
+            self.assertEqual(self.listed(name)[0]["state"], "running", name)
+        self.worker("shipp", code="a", worker="new")
+        self.assert_handles(late, "ann", "bob")
+
+
+class Relay(OneNode):
+    def test_a_command_with_a_relayed_id_gets_no_entry_in_the_old_journal(self) -> None:
+        def deposit(command_id: bytes, amount: int) -> tuple[int, int]:
+            call = wire.command("account", "bob", "Deposit", {"amount": amount}, command_id, depends_on=place(opened))
+            (_, body), = wire.fields(wire.encode_call(call, 1))
+            with wire.TroupeClient(self.node.host, self.node.port) as client:
+                sent, = wire.decode_answers(client.link.ask(wire.chunk(1, body + SETTLED)))
+            return sent.code, sent.seq
+
+        self.open("bob")
+        worker, opened = self.worker(start_now=True), self.open("ann")
+        id = base64.b64decode(worker.step(*worker.take(), 0, "bob").payload["command_id"])
+        self.assertEqual([deposit(id, 1), deposit(id, 1)], [(OK, 2)] * 2)
+        # Without its mark the id is checked, and an entry with the first amount would hold this command back.
+        self.assertEqual(deposit(id[:12] + b"\0" + id[13:], 2), (OK, 2))
+
+    def test_the_first_recorded_result_counts_and_malformed_calls_are_named(self) -> None:
+        worker, opened = self.worker(), self.open("ann")
+        delivery, = worker.take()
+        call = {"session": worker.session, "ticket": delivery["ticket"]}
+        key = recorded_step(worker, delivery)["key"]
+        for verb, fields, text in [("Step", {"number": 1, "name": "charge"}, "another step"),
+                                   ("Step", {"number": 1}, "1 to 128 bytes"), ("Step", {"number": 1000}, "at most"),
+                                   ("Record", {}, "1 byte"), ("Record", {"number": 1, "result": "MQ=="}, "no Step")]:
+            answer = worker.call(verb, **call, **fields)
+            self.assertEqual(answer.code, BAD_REQUEST)
+            self.assertIn(text, answer.error)
+        self.assertEqual((len(key), record(worker, delivery, b"1"), record(worker, delivery, b"2")), (32, b"1", b"1"))
+        worker.report(delivery, status="FAILED", error="killed")
+        delivery, = worker.take()
+        self.assertEqual(base64.b64decode(recorded_step(worker, delivery)["result"]), b"1")
+        worker.report(delivery)
+        self.assertEqual(self.wait("ship", opened).code, OK)
+
+    def test_a_slow_step_is_no_stall_but_a_function_that_hangs_outside_one_is(self) -> None:
+        worker = self.worker()
+        self.open("slow")
+        slow, = worker.take()
+        worker.report(slow, status="RETRYING", error="the node was away")
+        recorded_step(worker, slow)
+        hanging = self.open("hangs")
+        worker.take()
+        state = self.wait_state("ship", "stalled")
+        self.assertEqual((state["stopped_at"], state["retrying"], state["in_flight"]), (place(hanging), 1, 2))
+
+    def test_commands_keep_their_numbers_in_whichever_order_they_arrive(self) -> None:
+        worker = self.worker()
+        self.open("ann")
+        delivery, = worker.take()
+        with wire.TroupeClient(self.node.host, self.node.port) as worker.client:
+            self.assertEqual(worker.step(delivery, 1, "eve").code, BUSY)
+        worker.client = self.client
+        self.assertEqual([base64.b64decode(worker.step(delivery, n, to).payload["command_id"])[14]
+                          for n, to in enumerate(("bob", "eve"))], [0, 1])
+
+
+class Cluster(Calls, ClusterTest):
+    def test_a_running_step_outlasts_the_leader_of_its_shard(self) -> None:
+        self.start(3)
+        status = self.status()
+        leaders = [group["leader"] for group in status["groups"]]
+        nodes = {one["node"]: next(node for node in self.nodes if node.name == one["name"]) for one in status["nodes"]}
+        self.client = self.enterContext(wire.RetryingClient(",".join(node.url for node in self.nodes),
+                                                            deadline_s=PATIENCE))
+        worker = Worker(self.client, "ship")
+        home = self.client.query(TYPE, "ship", "List", {}).node
+        id = next(id for id in map(str, range(1000))
+                  if leaders[self.client.command("account", id, "Deposit", {}).shard] != home)
+        opened = self.open(id)
+        delivery, = worker.take()
+        command_id = worker.step(delivery, 0, "bob").payload["command_id"]
+        recorded_step(worker, delivery)
+        nodes[leaders[opened.shard]].kill9()
+        self.assertEqual(record(worker, delivery, b"1"), b"1")
+        self.assertEqual(worker.step(delivery, 0, "bob").payload["command_id"], command_id)
+        self.assertEqual(worker.step(delivery, 1, "eve").code, OK)
+        self.assertEqual(worker.poll()["deliveries"], [])
+        worker.report(delivery)
+        self.assertEqual(self.wait("ship", opened).code, OK)
+
+    def test_a_shard_without_a_leader_is_named_and_no_progress_is_shown_without_it(self) -> None:
+        self.add("n1", args=["--replication", "1"])
+        self.add("n2")
+        leaders = [group["leader"] for group in self.wait_even(2, copies=1)["groups"]]
+        staying = self.nodes[leaders[-1] - 1]  # It leads the meta group.
+        self.client = self.enterContext(wire.TroupeClient(staying.host, staying.port, timeout=PATIENCE))
+        name = next(name for name in ("p%d" % n for n in range(1000))
+                    if self.client.query(TYPE, name, "List", {}).node == leaders[-1])
+        worker, opened = Worker(self.client, name), self.open("ann")
+        worker.report(*worker.take())
+        until(self, lambda: self.saved(name, opened))
+        self.nodes[2 - leaders[-1]].kill9()
+        until(self, lambda: "shards cannot be asked" in self.listed(name)[0]["error"])
+        answer = self.client.query("process", name, "Offsets", {})
+        self.assertEqual(answer.code, UNAVAILABLE)
+        self.assertIn("cannot ask shard", answer.error)
+        self.wait_state(name, "stalled")
+
+
+if __name__ == "__main__":
+    unittest.main()
