@@ -271,7 +271,14 @@ void cs_runs_start(struct cs *cs)
 	runs->worker_fault_every = cs_chance(cs, 30) ? 0 : (uint32_t)CS_MS(700u << cs_below(cs, 3));
 	runs->is_fresh = cs_chance(cs, 70);
 	for (uint32_t i = 0; i < CS_LIMITS; i++) {
-		runs->concurrent[i] = cs_chance(cs, 15) ? 1 + cs_below(cs, 2) : 0;
+		runs->concurrent[i] = cs_chance(cs, 10) ? 1 + cs_below(cs, 2) : 0;
+	}
+	/* A limit is hardest to keep while shards move, and is checked only while workers stay. */
+	if (cs->shape.calm && cs->shape.every[CS_EV_MOVE] != 0) {
+		cs->shape.shards = 3;
+		cs->shape.every[CS_EV_MOVE] = CS_S(1);
+		runs->concurrent[0] = runs->concurrent[1] = 1;
+		runs->worker_fault_every = runs->cancels = 0;
 	}
 	cs_runs_truth_start(cs);
 	cs_runs_effects_start(cs);

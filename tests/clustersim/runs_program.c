@@ -41,7 +41,9 @@ static struct cs_action program_any_step(struct cs *cs)
 	step.duration_ms = cs_chance(cs, 20) ? 1 + cs_below(cs, 1000) : 0;
 	step.limit = cs_chance(cs, 50) ? 1 + cs_below(cs, CS_LIMITS) : 0;
 	step.limit = step.limit != 0 && cs->runs->concurrent[step.limit - 1] != 0 ? step.limit : 0;
-	step.work_max_us = step.limit != 0 ? 100000u << cs_below(cs, 4) : step.work_max_us;
+	if (step.limit != 0) { /* A few outlast the lease of a permit. */
+		step.work_max_us = cs_chance(cs, 10) ? 12000000u : 100000u << cs_below(cs, 4);
+	}
 	step.raises = cs_chance(cs, 30);
 	step.is_shielded = cs_chance(cs, 20);
 	return step;
