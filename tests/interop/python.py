@@ -57,7 +57,7 @@ class Installed(unittest.TestCase):
         paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
         for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && cd sdk/python/tests",
                      "pip install opentelemetry-sdk",
-                     f"PYTHONPATH={quote(paths)} python -m unittest test_runs -k trace"):
+                     f"PYTHONPATH={quote(paths)} python -m unittest discover -p test_runs.py -k in_the_trace"):
             self.reader.do(Command(None, text))
 
     def test_django_under_gunicorn_with_gevent(self) -> None:

@@ -167,7 +167,7 @@ class Concurrency(unittest.TestCase):
                 await asyncio.sleep(5)
                 await run.send("a", Tally.add(n))
 
-            run.sleep("loser", DAY)
+            self.loser = run.sleep("loser", DAY)
             asyncio.create_task(asyncio.sleep(999))
             with contextlib.suppress(Refused):
                 await asyncio.gather(book("flight", 1), book("hotel", 2))
@@ -310,6 +310,10 @@ class Slips(unittest.TestCase):
         async def forgotten(run):
             asyncio.sleep(1)
 
+        async def impatient(run):
+            run.wait_for(Tally, "a", Added)
+            await run.send("a", Tally.add())
+
         async def lonely(run):
             await asyncio.Event().wait()
 
@@ -331,6 +335,7 @@ class Slips(unittest.TestCase):
         slips = [("cannot use the network.*run.step", lambda run: asyncio.open_connection("127.0.0.1", 1)),
                  ("cannot use a thread", lambda run: asyncio.to_thread(int)), ("cannot use a Client", blocking),
                  (r"sleep\(\) was called but never awaited", forgotten), ("nothing can wake it", lonely),
+                 ("Added of tally/a was started but never awaited", impatient),
                  ("Add to tally/a is started inside step 'outer'", nested), ("a bug", buggy_branch),
                  ("needs the argument amount", lambda run: run.step("s", lambda amount: 0)),
                  ("cannot take 2 arguments", lambda run: run.step("s", lambda amount: 0, 1, 2)),

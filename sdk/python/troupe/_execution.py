@@ -292,7 +292,7 @@ class StrictExecution(Execution):
     def begin(self) -> None:
         self._loop = self.loop = RunLoop(self)
         self.branches = self._loop.branches
-        self._news: list[tuple[Operation, bool]] = []  # Each is started (True) or cancelled (False).
+        self._news: list[tuple[int, bool]] = []  # The index of an operation, and whether it starts or is cancelled.
         self._outer = asyncio.get_running_loop()
         self._activate(self._start_root)
 
@@ -317,7 +317,9 @@ class StrictExecution(Execution):
                                    "its run, so nothing can wake it; move that into a step"))
         else:
             for task in unfinished:
-                self.warn("leaves the branch %s, which nothing can wake any more", name_of_branch(task))
+                name = name_of_branch(task)
+                self.process._warn_once(f"left {name}", f"{label(self.event)} leaves the branch {name}, which nothing "
+                                        "can wake any more; cancel it before the function returns")
             self._finish()
         self._flush()
 
@@ -350,11 +352,11 @@ class StrictExecution(Execution):
         if not self._loop.is_active:
             raise RuntimeError(f"{op.request} was started from outside the run's function")
         op.serial = self._loop.next_serial()
-        self._news.append((op, True))
+        self._news.append((op.index, True))
 
     def _cancelled(self, op: Operation) -> None:
         if op.request.kind != runs.COMMAND:
-            self._news.append((op, False))
+            self._news.append((op.index, False))
 
     def _is_failure(self, error: BaseException) -> bool:
         kinds = (Refused, Failure, *(TIMEOUTS if self._loop.has_timed_out else ()))
@@ -364,7 +366,17 @@ class StrictExecution(Execution):
         self._loop.run_until_idle(first, *args)
         if self._forgotten:
             self.fail(RuntimeError(unawaited.complaint(self._forgotten)))
+        for index, _ in self._news:
+            if self.ops[index].request.kind in (runs.SLEEP, runs.WAIT) and self._is_discarded(index):
+                self.fail(RuntimeError(f"{self.ops[index].request} was started but never awaited, so the function "
+                                       "has not waited; add the await"))
         self._flush()
+
+    def _is_discarded(self, index: int) -> bool:
+        """Tells whether the function goes on without a way to await an operation: only `ops` refers to it."""
+        alone = [object()]
+        return (not self._returned and not self.ops[index].done() and not getattr(self.ops[index], "_callbacks")
+                and sys.getrefcount(self.ops[index]) == sys.getrefcount(alone[0]))
 
     def _flush(self) -> None:
         """Passes on what the function has started since its last outcome, unless it has shown a defect meanwhile."""
@@ -374,9 +386,9 @@ class StrictExecution(Execution):
             self.over = True
             self.port.halt(self._defect)
             return self.drop()
-        for op, is_start in self._news:
+        for index, is_start in self._news:
             if is_start:
-                self.port.start(op)
+                self.port.start(self.ops[index])
             else:
-                self.port.cancel(op, False)
+                self.port.cancel(self.ops[index], False)
         self._news.clear()
