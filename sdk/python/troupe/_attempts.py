@@ -87,7 +87,7 @@ def error_text(error: BaseException) -> str:
 
 
 class Claimant(Protocol):
-    """Whoever has last asked for an attempt."""
+    """Whoever has asked for an attempt."""
 
     def attempted(self, attempt: Attempt) -> None:
         """Takes an attempt that has ended."""
@@ -116,6 +116,8 @@ class Attempt:
     def __init__(self, table: Attempts, step: StepRequest, key: bytes, number: int, event: Stored[Any],
                  claimant: Claimant, op: int) -> None:
         self.step, self.key, self.number, self.event, self.claimant, self.op = step, key, number, event, claimant, op
+        self.earlier_claims: list[tuple[Claimant, int, int]] = []
+        """With their `op` and `number`. After a change of leader, the old leader's claim may arrive last."""
         self.current = CurrentStep(step.name, key.decode(), number)
         self.result = b""
         self.error: BaseException | None = None
@@ -256,6 +258,8 @@ class Attempts:
             attempt = self._by_key[key] = Attempt(self, step, key, number, event, claimant, op)
             self.running.add(attempt)
             return attempt.start()
+        if attempt in self.running and claimant is not attempt.claimant:
+            attempt.earlier_claims = [*attempt.earlier_claims[-2:], (attempt.claimant, attempt.op, attempt.number)]
         attempt.claimant, attempt.op, attempt.number, attempt.is_noted = claimant, op, number, False
         if attempt not in self.running:
             attempt.changed_at = monotonic()
@@ -274,7 +278,10 @@ class Attempts:
     def ended(self, attempt: Attempt) -> None:
         self.running.discard(attempt)
         if self._by_key.get(attempt.key) is attempt:
-            attempt.claimant.attempted(attempt)
+            claims = [*attempt.earlier_claims, (attempt.claimant, attempt.op, attempt.number)]
+            attempt.earlier_claims.clear()
+            for attempt.claimant, attempt.op, attempt.number in claims:
+                attempt.claimant.attempted(attempt)
 
     def tick(self) -> None:
         """Reports the attempts that wait for a thread, and drops old results. Call it about once a second."""
