@@ -88,6 +88,19 @@ static void adoption_copy_unclaimed(
 	ac_runs_keep_bytes(&op->row.unclaimed, rt_bytes_of(bits, size));
 }
 
+static void adoption_copy_slots(
+	struct ac_run *run, struct ac_journal *journal, enum ac_slot_kind kind, bool adds)
+{
+	for (uint32_t i = 0; i < journal->slots[kind].end; i++) {
+		const struct ac_slot *slot = ac_journal_slot(journal, kind, i);
+		if (slot->entry != NULL && adds) {
+			adoption_add_op(run, journal, kind, i);
+		} else if (slot->entry != NULL) {
+			adoption_copy_unclaimed(run, journal, slot);
+		}
+	}
+}
+
 static void adoption_copy(struct ac_run *run, struct ac_journal *journal)
 {
 	run->head.started_ms = ac_runs_time(ac_run_engine(run))->wall_ms;
@@ -96,14 +109,7 @@ static void adoption_copy(struct ac_run *run, struct ac_journal *journal)
 		ac_journal_slot(journal, AC_SLOT_CONTINUE, 0)->state == AC_SLOT_FILLED;
 	for (uint32_t pass = 0; pass < 2; pass++) {
 		for (enum ac_slot_kind kind = AC_SLOT_COMMAND; kind <= AC_SLOT_STEP; kind++) {
-			for (uint32_t i = 0; i < journal->slots[kind].end; i++) {
-				const struct ac_slot *slot = ac_journal_slot(journal, kind, i);
-				if (slot->entry != NULL && pass == 0) {
-					adoption_add_op(run, journal, kind, i);
-				} else if (slot->entry != NULL) {
-					adoption_copy_unclaimed(run, journal, slot);
-				}
-			}
+			adoption_copy_slots(run, journal, kind, pass == 0);
 		}
 	}
 	run->is_adopted = true;

@@ -94,10 +94,12 @@ static void lender_lend(struct ac_lender *lender, uint64_t now_ms)
 	struct borrower *borrower, *next;
 	uint64_t held = 0;
 	uint32_t waiting = 0;
+	/* NOLINTBEGIN(clang-analyzer-unix.Malloc): freed borrowers have left the list */
 	TAILQ_FOREACH (borrower, &lender->borrowers, in_lender) {
 		held += lender->limit->concurrent != 0 ? borrower->held : 0;
 		waiting += borrower->call != NULL;
 	}
+	/* NOLINTEND(clang-analyzer-unix.Malloc) */
 	TAILQ_FOREACH_SAFE (borrower, &lender->borrowers, in_lender, next) {
 		if (borrower->call == NULL || held >= concurrent || waiting == 0) {
 			continue;

@@ -217,7 +217,7 @@ static void entity_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		found = found->next) {
 		page_add_found(&page, shard, found, true);
 	}
-	if (found != NULL || load->more) {
+	if (found != NULL || (load->more && load->found != NULL)) {
 		struct ac_run_name next = found != NULL ? found->name : load->found->name;
 		next.index += found == NULL;
 		page.next[ac_run_name_print(&next, page.next).size] = '\0';

@@ -141,7 +141,9 @@ static bool load_add_op(
 	if (found->ops == NULL || name->op >= walk->op_cap) {
 		walk->op_cap = 2 * name->op + 8;
 		Troupe__Rows__Op **ops = ac_load_alloc(walk->load, walk->op_cap * sizeof(*ops));
-		rt_bytes_put(ops, rt_bytes_of(found->ops, found->op_count * sizeof(*ops)));
+		if (found->ops != NULL) {
+			memcpy(ops, found->ops, found->op_count * sizeof(*ops));
+		}
 		found->ops = ops;
 	}
 	found->op_count = name->op + 1;

@@ -262,7 +262,7 @@ static void rows_count(struct ac_run *run, enum ac_run_queue queue)
 				    (uint32_t)(run->stored == AC_RUN_QUEUE_QUEUED);
 	run->is_spilled = queue == AC_RUN_QUEUE_QUEUED;
 	run->stored = queue;
-	ac_entity_changed(run->entity);
+	ac_run_entity_changed(run->entity);
 }
 
 static void rows_put_run(struct ac_run *run)
@@ -464,7 +464,7 @@ bool ac_partition_flush(struct ac_partition *partition)
 		entity->is_changed = false;
 		if (!entity->backlog && entity->queued_rows == 0) {
 			rows_put_backlog(entity, false);
-			ac_entity_tidy(entity);
+			ac_run_entity_tidy(entity);
 		}
 	}
 	rows_written(partition, ac_run_rows_write(partition->shard));

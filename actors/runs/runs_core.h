@@ -4,8 +4,9 @@
  *   runs.c        life cycle, the dispatch of calls, and the loop
  *   manager.c     a process manager on this thread: its registration, and which worker gets a run
  *   sessions.c    the calls Open, Poll and Send
- *   partition.c   a process manager in one shard: its events, and the order within an entity
- *   run.c         the states of a run
+ *   partition.c   a process manager in one shard: its runs in memory, and the order within an entity
+ *   triggers.c, stored_runs.c   fill a partition from events, and from rows
+ *   run.c         the states of a run; endings.c ends it
  *   ops.c         operations, and the order of their outcomes
  *   replay.c      matches a worker's operations against the journal, and delivers outcomes
  *   commands.c, steps.c, waits.c   carry out the operations
@@ -50,6 +51,8 @@
 #define AC_SESSION_RUNS    2048u
 #define AC_SESSIONS_MAX    128u /* of one process manager */
 #define AC_PERMIT_LEASE_MS 5000u
+#define AC_WINDOW_RUNS     1024u /* after the checkpoint of one shard */
+#define AC_PAGE_RUNS       256u  /* that one load reads */
 #define AC_RUN_TEXT        1000u
 #define AC_RUN_PASSED_MAX  10000u /* offsets of other events after which a checkpoint is written */
 #define AC_RUN_LOSSES_MAX  3u     /* a run halts when so many workers in a row have died with it */
@@ -559,7 +562,11 @@ bool ac_run_session_has_capacity(const struct ac_run_session *session);
 /* Ends the sessions whose lease has expired, and responds to polls. */
 void ac_run_sessions_serve(struct ac_manager *manager);
 
-/* ---- partition.c ---- */
+/* ---- partition.c, triggers.c, stored_runs.c ---- */
+struct ac_run_entity *ac_run_entity_get(struct ac_partition *partition, struct rt_bytes pid);
+void ac_run_entity_set_backlog(struct ac_run_entity *entity, bool backlog, uint64_t loaded);
+void ac_run_entity_go_on(struct ac_run_entity *entity);
+void ac_partition_insert(struct ac_partition *partition, struct ac_run *run, struct rt_bytes pid);
 void ac_partition_new(struct ac_manager *manager, struct ac_run_shard *shard);
 /* Drops all that is in memory. What is not written yet is lost, as it is in a crash. */
 void ac_partition_free(struct ac_partition *partition);
@@ -577,8 +584,8 @@ struct ac_run *ac_partition_find_at(
 struct ac_run *ac_partition_take(struct ac_partition *partition, const struct ac_found *found);
 /* Lets the entity's later runs start. */
 void ac_partition_release(struct ac_run *run);
-void ac_entity_changed(struct ac_run_entity *entity);
-void ac_entity_tidy(struct ac_run_entity *entity);
+void ac_run_entity_changed(struct ac_run_entity *entity);
+void ac_run_entity_tidy(struct ac_run_entity *entity);
 /* Takes the runs out of memory that have nothing to do but are only rows. */
 void ac_partition_retire(struct ac_partition *partition);
 /* Returns true if the partition is about to read the events up to this offset. */
@@ -589,7 +596,10 @@ uint64_t ac_partition_keep_ms(const struct ac_partition *partition);
 uint64_t ac_partition_reached(const struct ac_partition *partition);
 extern const struct ac_load_kind ac_load_start, ac_load_events, ac_load_due, ac_load_backlog;
 
-/* ---- run.c ---- */
+/* ---- run.c, endings.c ---- */
+void ac_run_unready(struct ac_run *run);
+void ac_run_free_ops(struct ac_run *run);
+void ac_run_back_off(struct ac_run *run);
 struct ac_run *ac_run_new(uint64_t offset, uint32_t index, struct rt_bytes page);
 struct ac_run *ac_run_restore(const struct ac_found *found);
 void ac_run_free(struct ac_run *run);
