@@ -41,6 +41,8 @@ class Shop:
                 self.cluster.add()
             self.cluster.settle(400)
             self._spawn("aggregates").close()
+            for node in self.cluster.nodes:
+                self._troupe("describe", "order", url=node.url)
             self.round(min(ORDERS, WALLETS))  # This warms up, and creates the wallets.
         except BaseException:
             self.close()
@@ -61,11 +63,11 @@ class Shop:
         with open(f"{self.folder}/workers.log") as log:
             return log.read()[-500:]
 
-    def _troupe(self, *words: str) -> str:
+    def _troupe(self, *words: str, url: str = "") -> str:
         """Retries a command until it succeeds."""
         deadline = time.monotonic() + 30
         while True:
-            done = subprocess.run([f"{self.build}/cmd/troupe/troupe", *words, *self.cluster.reach()],
+            done = subprocess.run([f"{self.build}/cmd/troupe/troupe", *words, "--url", url or self.cluster.urls()],
                                   capture_output=True, text=True)
             if done.returncode == 0:
                 return done.stdout
@@ -105,7 +107,10 @@ class Shop:
                 self.last[position.shard] = position
 
         async with troupe.AsyncClient(self.cluster.urls(), timeout=60) as client:
-            await asyncio.gather(*(caller() for _ in range(CALLERS)))
+            try:
+                await asyncio.gather(*(caller() for _ in range(CALLERS)))
+            except troupe.Error as error:
+                raise RuntimeError(f"cannot place an order: {error}") from error
 
     def round(self, count: int) -> Figures:
         with troupe.Client(self.cluster.urls()) as client:
