@@ -350,6 +350,11 @@ void ac_manager_run(struct ac_manager *manager)
 	if (manager->is_stale) {
 		manager_choose_owners(manager);
 	}
+	/* Nothing else tells the steps without a worker that a full disk has space again. */
+	if (manager->was_read_only && !manager->runs->host->read_only) {
+		ac_manager_wake_runs(manager, false);
+	}
+	manager->was_read_only = manager->runs->host->read_only;
 	if (manager->request != NULL || TAILQ_EMPTY(&manager->runs->led)) {
 		return;
 	}

@@ -279,6 +279,7 @@ struct ac_manager {
 	struct ac_run_session *owners[AC_SESSIONS_MAX]; /* they divide the shards */
 	uint32_t owner_count;
 	bool is_stale; /* the owners have to be chosen again */
+	bool was_read_only;
 
 	uint64_t created_ms, used_ms;
 	uint64_t logged_ms; /* limits the lines about halts */
