@@ -162,6 +162,9 @@ static void runs_send_match(struct cs *cs, uint32_t order, uint32_t names)
 void cs_runs_submitted(struct cs_node *node, const struct pr_call *in)
 {
 	struct cs *cs = node->cs;
+	if (node->muted) {
+		return;
+	}
 	if (in->depends_on.size > 0 &&
 		(rt_bytes_is(in->type, CS_WALLET) || rt_bytes_is(in->type, CS_ORDER))) {
 		cs_effects_command_sent(node, in);

@@ -97,7 +97,7 @@ static void service_call_done(struct ac_call *call)
 		struct cs_answer *answer = RT_MUST(calloc(1, sizeof(*answer) + out->payload.size));
 		answer->code = out->code;
 		answer->seq = out->seq;
-		answer->node = out->node;
+		answer->node = out->node != 0 ? out->node : letter->node;
 		answer->retry_after_ms = out->retry_after_ms;
 		answer->size = out->payload.size;
 		snprintf(answer->error, sizeof(answer->error), "%.*s", (int)out->error.size,
