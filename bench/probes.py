@@ -174,7 +174,7 @@ class Probes:
         if rest == "fastest":
             if missing := set(SAGA_PEERS) - set(self._saga_rates):
                 raise Absent(f"the fastest peer is unknown without {', '.join(sorted(missing))}")
-            return {"value": max(self._saga_rates.values())}
+            return {"value": max(self._saga_rates.values()), "others": 0.0}  # This takes no time to watch.
         result = self._server("saga." + rest, lambda: SAGA_PEERS[rest](data)).run(3 * self.seconds)
         self._saga_rates[rest] = result["value"]
         return result
