@@ -256,7 +256,7 @@ export class Run implements Caller, Scope {
     if (this.#state === "open") {
       (this.#unhandled ??= new Map<object, unknown>()).set(promise, error);
       this.#wake();
-    } else if (this.#state === "ended" && !(error instanceof Dropped)) this.#logStray(error);
+    } else if (!(error instanceof Dropped) && error !== this.#defect?.error) this.#logStray(error);
   }
 
   handled(promise: object): void {

@@ -22,7 +22,7 @@ export interface StepContext {
 export interface StepOptions<Args extends readonly unknown[] = []> {
   /** The time limit for all attempts together, from the start of the first. The step then rejects with `StepFailed`. */
   timeoutMs?: number | undefined;
-  /** The most attempts. After the last one the step rejects with `StepFailed`. */
+  /** The most attempts, including one whose worker stops or dies. After the last the step rejects with `StepFailed`. */
   tries?: number | undefined;
   /** The pause after the first failed attempt, which then doubles. Default: 100. */
   backoffMs?: number | undefined;
