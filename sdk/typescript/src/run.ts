@@ -79,18 +79,20 @@ class Dropped extends Error {}
 const OPERATIONS_MAX = 1000;
 /** A handler that catches every error in a loop gets no more of them after this many. */
 const REJECTIONS_MAX = 100;
+/** Sessions poll between turns, so a backlog of runs does not cost the worker its lease. */
+const TURN_RUNS_MAX = 128;
 
 const due = new Set<Run>();
 let isTurning = false;
 
-/** Gives each due run one outcome, all in the same turn of the event loop. */
+/** Gives each due run one outcome, many of them in the same turn of the event loop. */
 async function turn(): Promise<void> {
   while (due.size > 0) {
     // Between two immediates Node.js drains the promises and reports unhandled rejections, and runs no timer or I/O.
     const [opened, closed] = [setImmediate(), setImmediate()];
     await opened;
-    const runs = [...due];
-    due.clear();
+    const runs = [...due].slice(0, TURN_RUNS_MAX);
+    for (const run of runs) due.delete(run);
     for (const run of runs) run.react();
     await closed;
     for (const run of runs) run.settle();
