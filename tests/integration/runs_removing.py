@@ -87,13 +87,13 @@ class Sweeps(Case):
         def records() -> dict[str, int]:
             return {one["type"]: one["records"] for one in self.call("usage", "--json").answer["types"]}
 
-        def meta_end() -> int:
-            return int(self.call("cluster", "status", "--json").answer["groups"][-1]["commit"])
+        def meta_records() -> dict[str, int]:
+            return {type: count for type, count in records().items() if type not in ("wallet", "$runs", "$raft")}
 
         wallets = [self.wallet(shard, f"w{shard}-") for shard in range(SHARDS)]
         self.client.send(wallets[0], Wallet.approve())
-        self.node.wait_until_idle()
-        before = meta_end()
+        until(self, lambda: records().get("troupe.consumers") == len(PROCESSES))  # Each is registered once.
+        before = meta_records()
         for hour in range(24):
             for n, id in enumerate(wallets):
                 self.client.send(id, Wallet.pay(f"order {hour}.{n}", wallets[:2]))
@@ -109,7 +109,7 @@ class Sweeps(Case):
         until(self, is_swept)
         self.call("sweep", "--now")
         self.assertEqual([self.files_with(text) for text in ("approved for kept", "offer w0")], [{}, {}])
-        self.assertEqual(meta_end(), before)
+        self.assertEqual(meta_records(), before)
 
 
 class Erasures(Case):
