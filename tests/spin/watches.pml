@@ -4,8 +4,8 @@
  * The run's leader reads the entity's history, stores a watch in the entity's shard, reads again, and only
  * then notes `watching`. The entity's leader matches the committed events after Watched.offset against its
  * rows. It sends a Wake with the event until the run's shard has committed it, and then clears the row. A
- * Wake for a wait that is not `watching` in that round only makes it read again. At the deadline the run's
- * leader reads once more.
+ * Wake for a wait that is not `watching` yet only makes it read again, and one of another round does
+ * nothing. At the deadline the run's leader reads once more.
  *
  * The entity gets up to two matching events, and the deadline may never come. Both shards change leaders,
  * which start from what is committed. A Watch may arrive at any later time. A Wake may arrive any number
@@ -108,7 +108,7 @@ inline take_read()
 	:: d_step { HAS(wakes[e], r) && !HAS(acks, r) && outcome != 0 && MAY_ACK -> acks = acks | BIT(r) } \
 	:: d_step { HAS(wakes[e], r) && !HAS(acks, r) && outcome == 0 && !TAKES(r) -> \
 		printf("a Wake of round %d comes too early or too late\n", r); acks = acks | BIT(r); \
-		reads_again = READS_AGAIN; phase = (phase == ASLEEP && reads_again -> READ : phase) }
+		reads_again = (r == round -> READS_AGAIN : reads_again) }
 
 #define ROUND(r) WAKE(r, 1) WAKE(r, 2) \
 	:: d_step { HAS(watches, r) && !HAS(rows, r) -> printf("a watch of round %d is stored\n", r); \
