@@ -261,11 +261,11 @@ static void attempt_begin(struct cs_execution *execution, const Troupe__Runs__To
 	attempt->session = execution->session->serial;
 	attempt->execution = execution->id;
 	attempt->op = message->op;
+	attempt->number = message->attempt;
 	if (is_new) {
 		attempt->run = execution->run;
 		attempt->slot = execution->ops[message->op].slot;
 		const struct cs_action *step = cs_program_action(attempt->run, attempt->slot);
-		attempt->number = message->attempt;
 		attempt->serial = ++cs->runs->serial;
 		attempt->key_hash = rt_hash(message->key.data, message->key.len);
 		attempt->started_at = cs->now;
