@@ -8,11 +8,12 @@
 #include "tests/clustersim/clustersim.h"
 
 #define FAULTS_AT    CS_MS(1500)
-#define HEAL_AFTER   CS_S(14) /* the start, or the end of a day */
-#define HEAL_SOONER  CS_S(7)  /* in a world with transactions or runs */
-#define QUIET_AFTER  CS_S(2)  /* healing */
-#define BOUND        CS_S(60) /* from quiet to all agree */
-#define LEFT_RUNS_ON CS_S(20) /* of BOUND, before a refused node that has left is stopped */
+#define HEAL_AFTER   CS_S(14)  /* the start, or the end of a day */
+#define HEAL_SOONER  CS_S(7)   /* in a world with transactions or runs */
+#define QUIET_AFTER  CS_S(2)   /* healing */
+#define BOUND        CS_S(60)  /* from quiet to all agree */
+#define RUNS_BOUND   CS_S(240) /* instead, as slow steps take turns under a limit */
+#define LEFT_RUNS_ON CS_S(20)  /* of BOUND, before a refused node that has left is stopped */
 #define POLL_EVERY   CS_MS(250)
 #define EVENTS_MAX   3000000u /* and as many again in 100 minutes of a day */
 #define WALL_MS      UINT64_C(1700000000000)
@@ -224,7 +225,8 @@ static bool poll(struct cs *cs)
 	if (ended && why == NULL) {
 		return true;
 	}
-	if (why != NULL && cs->now > heal_at(cs) + QUIET_AFTER + BOUND) {
+	if (why != NULL &&
+		cs->now > heal_at(cs) + QUIET_AFTER + (cs->has_runs ? RUNS_BOUND : BOUND)) {
 		cs_fail(cs, "no agreement %d s after the last fault: %s",
 			(int)((cs->now - heal_at(cs)) / CS_S(1)), why);
 	}

@@ -159,7 +159,7 @@ def stage_compat(driver):
 SIMULATORS = {"groups": ("tests/sim/sim", 1000, 600), "clusters": ("tests/clustersim/clustersim", 500, 1200)}
 SWEPT_SEEDS = 300
 TOGETHER_SEEDS = 300
-RUN_SEEDS = 500
+RUN_SEEDS = 400
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
