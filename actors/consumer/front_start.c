@@ -269,7 +269,12 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 {
 	const Troupe__Runs__WorkerStatus *worker = ac_survey_any_worker(old);
 	uint64_t sum = 0;
+	bool is_unfinished = false;
 	for (uint32_t i = 0; i < old->shard_count; i++) {
+		const struct ac_survey_source *shard = &old->shards[i];
+		is_unfinished = is_unfinished || shard->reached < shard->checkpoint ||
+				(shard->status != NULL &&
+					(shard->status->waiting > 0 || shard->status->halted > 0));
 		sum += ac_survey_checkpoint(old, i);
 	}
 	if (worker != NULL) {
@@ -277,6 +282,13 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 			"cannot start %s after %s: the worker %s still runs that, so both would "
 			"handle the next events; stop its workers first",
 			waiter->name, old->name, worker->name);
+	}
+	if (is_unfinished) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"cannot start %s after %s: that has unfinished runs, which only its own "
+			"name can finish "
+			"(troupe process runs %s); run it until they have ended, or skip them",
+			waiter->name, old->name, old->name);
 	}
 	return sum == 0 && ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
 				   "cannot start %s: no process manager \"%s\" has progress; "
@@ -295,7 +307,6 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	if (front->after == NULL) {
 		front->after = ac_survey_new(consumer, ask->arguments);
 	}
-	front->after->stored_only = ac_claims_find_process(waiter->host, ask->arguments) == NULL;
 	if (!ac_survey_is_complete(front->after, ac_front_serial(waiter))) {
 		return false;
 	}

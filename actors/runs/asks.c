@@ -445,6 +445,12 @@ static void ask_cancel(struct ac_run *run)
 	}
 }
 
+static bool ask_may_continue(const struct ac_run *run)
+{
+	return !run->head.released || ac_run_has_ended(run) || run->head.failures > 0 ||
+	       run->head.held || ac_run_is_retrying(run);
+}
+
 static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 {
 	const struct rt_bytes name = ask->call->in.name;
@@ -457,17 +463,34 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
+		run->head.continued = run->head.continued ||
+				      (rt_bytes_is(name, "Continue") && ask_may_continue(run));
 		if (run->head.held) {
 			run->head.held = false;
 			ac_run_recover(run);
 		}
-		run->head.continued = run->head.continued || rt_bytes_is(name, "Continue");
 		if (rt_bytes_is(name, "Cancel")) {
 			ask_cancel(run);
 		}
 		ac_run_changed(run, true);
 		ac_run_wake(run);
 	}
+}
+
+/* Returns false, with the call failed, if a Continue could only accept the differences of later deploys. */
+static bool ask_has_difference(struct ac_ask *ask, const struct ac_partition *partition)
+{
+	struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);
+	bool has = run == NULL;
+	for (; !has && run != NULL; run = ac_partition_find(partition, ask->offset, run)) {
+		has = ask_may_continue(run);
+	}
+	if (!has) {
+		ac_call_fail(ask->call, TROUPE__CODE__CODE_CONFLICT,
+			"the run of %s at %u:%llu has not halted", ask->manager->name,
+			ask->shard->index, (unsigned long long)ask->offset);
+	}
+	return has;
 }
 
 bool ac_ask_change(struct ac_ask *ask)
@@ -477,6 +500,10 @@ bool ac_ask_change(struct ac_ask *ask)
 	uint32_t count = 0;
 	if (partition == NULL || ac_partition_is_reading(partition, ask->offset)) {
 		return false;
+	}
+	if (ask->stage == 0 && rt_bytes_is(ask->call->in.name, "Continue") &&
+		!ask_has_difference(ask, partition)) {
+		return true;
 	}
 	for (struct ac_run *run = NULL; ask->stage == 0 && (run = ac_partition_find(partition,
 								    ask->offset, run)) != NULL;) {

@@ -40,9 +40,10 @@ const char *ac_run_state(const struct ac_run *run)
 
 static bool describe_lacks_worker(const struct ac_run *run)
 {
-	return run->partition != NULL && run->head.state == AC_STATE(RUNNING) &&
-	       run->session == NULL && !run->is_finishing && !describe_is_waiting(run) &&
-	       run->partition->manager->session_count == 0;
+	return run->is_unserved ||
+	       (run->partition != NULL && run->head.state == AC_STATE(RUNNING) &&
+		       run->session == NULL && !run->is_finishing && !describe_is_waiting(run) &&
+		       run->partition->manager->session_count == 0);
 }
 
 bool ac_run_is_stuck(const struct ac_run *run)

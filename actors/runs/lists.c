@@ -134,6 +134,13 @@ static void page_add_found(struct page *page, const struct ac_run_shard *shard,
 	struct ac_run *stored = own == NULL ? ac_run_restore(found) : NULL;
 	const struct ac_run_view view = {
 		found->name.process, found->entity, shard->index, with_operations, false};
+	if (stored != NULL && found->queue == AC_RUN_QUEUE_WAITING &&
+		found->due_ms <= ac_runs_time(shard->runs)->earliest_ms) {
+		const struct ac_manager *manager =
+			ac_manager_find(shard->runs, found->name.process);
+		stored->needs_function = true;
+		stored->is_unserved = manager == NULL || manager->session_count == 0;
+	}
 	if (lists_is_wanted(page->ask->state, own != NULL ? own : stored)) {
 		page_add(page, own != NULL ? own : stored, &view);
 	}
@@ -242,6 +249,7 @@ struct cursor {
 struct queues_read {
 	struct cursor from;
 	bool reads[AC_RUN_QUEUE_ENDED + 1];
+	uint64_t until_ms;
 	enum ac_run_queue last;
 };
 
@@ -310,6 +318,11 @@ static bool queues_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 		read->reads[queue] =
 			queue >= read->from.queue && lists_queue_may_have(ask->state, queue);
 	}
+	read->until_ms = UINT64_MAX;
+	if (strcmp(ask->state, "stuck") == 0 && partition->manager->session_count == 0) {
+		read->reads[AC_RUN_QUEUE_WAITING] = true;
+		read->until_ms = ac_runs_time(shard->runs)->earliest_ms;
+	}
 	return true;
 }
 
@@ -321,7 +334,7 @@ static rt_err queues_work(struct ac_run_load *load)
 		if (read->reads[queue]) {
 			RT_TRY(ac_load_queue(load, queue,
 				queue == read->from.queue ? read->from.due : (struct ps_due){0},
-				UINT64_MAX));
+				read->until_ms));
 			read->last = queue;
 		}
 	}
@@ -427,6 +440,7 @@ bool ac_ask_list(struct ac_ask *ask)
 		       ac_ask_is_loaded(ask, &entity_load);
 	}
 	if (lists_queue_may_have(message->state, AC_RUN_QUEUE_WAITING) ||
+		(strcmp(message->state, "stuck") == 0 && partition->manager->session_count == 0) ||
 		lists_queue_may_have(message->state, AC_RUN_QUEUE_QUEUED) ||
 		lists_queue_may_have(message->state, AC_RUN_QUEUE_ENDED)) {
 		return ac_ask_is_loaded(ask, &queues_load);

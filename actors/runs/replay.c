@@ -27,11 +27,10 @@
 
 /* ---- an operation of the worker ---- */
 
-static const char *replay_wait_defect(const struct ac_run *run, const Troupe__Runs__ToNode *message)
+static const char *replay_wait_defect(const Troupe__Runs__ToNode *message)
 {
 	const struct ac_call target = {
 		.in = {.type = rt_bytes_str(message->type), .id = ac_bytes(message->id)}};
-	uint8_t pid[PS_PID_MAX];
 	if (!ac_type_name_is_good(target.in.type) ||
 		rt_bytes_is(target.in.type, AC_PROGRESS_TYPE) ||
 		rt_bytes_is(target.in.type, "cluster") || !ac_id_is_good(target.in.id)) {
@@ -41,9 +40,7 @@ static const char *replay_wait_defect(const struct ac_run *run, const Troupe__Ru
 	if (message->name[0] == '\0' || strlen(message->name) > NAMES_MAX) {
 		return "a wait needs the names of events, of at most 1,024 bytes together";
 	}
-	return ac_runs_may(run->session->permissions, AC_MAY_FEED, ac_call_pid(&target, pid))
-		       ? NULL
-		       : "the worker's token lacks the permission `feed` for the entity of a wait";
+	return NULL;
 }
 
 /* Returns why the worker must not ask for this, or NULL. What is wrong with a command's target or
@@ -58,7 +55,7 @@ static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__T
 			       : "the worker has not numbered the operations without gaps";
 	}
 	if (message->kind == AC_OP(WAIT)) {
-		return replay_wait_defect(run, message);
+		return replay_wait_defect(message);
 	}
 	if (strlen(message->name) > PR_ID_MAX || strchr(message->name, '\n') != NULL ||
 		(message->name[0] == '\0' && message->kind != AC_OP(SLEEP))) {
@@ -147,7 +144,7 @@ static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 /* Patches, and the timers that only bound another operation, may come and go with the code. */
 static bool replay_counts(const struct ac_op *op)
 {
-	return op->row.kind != AC_OP(PATCH) &&
+	return op->row.kind != AC_OP(PATCH) && !op->row.waived &&
 	       (op->row.kind != AC_OP(SLEEP) || (op->row.flags & AC_FLAG_SHIELDED) == 0);
 }
 
@@ -264,21 +261,11 @@ static bool replay_match(struct ac_run *run, struct ac_claim *claim, enum ac_lik
 	return false;
 }
 
-/* A repeated wait goes on after its last match. */
 static uint64_t replay_wait_start(const struct ac_run *run, const Troupe__Rows__Op *wait)
 {
 	const bool is_own = rt_bytes_is(run->trigger.type, wait->type) &&
 			    rt_bytes_equal(run->trigger.id, ac_bytes(wait->id));
-	uint64_t after = is_own ? run->head.seq : 0;
-	for (uint32_t i = 0; i < run->op_count; i++) {
-		const Troupe__Rows__Op *row = &run->ops[i]->row;
-		if (row->kind == AC_OP(WAIT) && row->outcome == AC_OUTCOME(OK) &&
-			run->ops[i]->delivered && strcmp(row->name, wait->name) == 0 &&
-			replay_has_same_target(row, wait)) {
-			after = row->seq;
-		}
-	}
-	return after;
+	return is_own ? run->head.seq : 0;
 }
 
 static void replay_note_unclaimed(const struct ac_run *run, struct ac_op *op)
@@ -338,6 +325,16 @@ void ac_replay_claim(struct ac_run *run, const Troupe__Runs__ToNode *message)
 	const char *defect = replay_defect(run, message);
 	if (defect != NULL) {
 		ac_run_halt(run, false, "%s", defect);
+		return;
+	}
+	const struct ac_call target = {
+		.in = {.type = rt_bytes_str(message->type), .id = ac_bytes(message->id)}};
+	uint8_t pid[PS_PID_MAX];
+	if (message->kind == AC_OP(WAIT) &&
+		!ac_runs_may(run->session->permissions, AC_MAY_FEED, ac_call_pid(&target, pid))) {
+		ac_run_halt(run, false,
+			"the token %.*s lacks the permission \"feed %s/%.*s\" for a wait",
+			RT_BYTES_ARG(run->session->by), message->type, RT_BYTES_ARG(target.in.id));
 		return;
 	}
 	RT_ARRAY_GROW(run->claims, run->claim_cap, run->claim_count + 1);
@@ -442,15 +439,50 @@ void ac_replay_admit(struct ac_run *run)
 	}
 }
 
+void ac_replay_end_continue(struct ac_run *run)
+{
+	if (!run->head.continued || run->head.unjournaled.len > 0) {
+		return;
+	}
+	for (uint32_t i = 0; i < run->op_count; i++) {
+		if (!run->ops[i]->claimed) {
+			run->ops[i]->row.waived = true;
+			ac_op_changed(run->ops[i], false);
+		}
+	}
+	run->head.continued = false;
+	ac_run_changed(run, false);
+}
+
+/* Code that does nothing for a run that has waited probably no longer handles its event. */
+static bool replay_is_ignored(struct ac_run *run)
+{
+	const char *name = run->partition->manager->name;
+	if (!run->head.released || run->claim_count > 0 || run->head.continued) {
+		return false;
+	}
+	ac_run_halt(run, true,
+		"this run differs from an earlier one: it does nothing for the event, where that "
+		"had begun to wait. "
+		"Deploy the earlier code, or end the run without the rest of its work: troupe "
+		"process continue %s %u:%llu",
+		name, run->partition->shard->index, (unsigned long long)run->offset);
+	return true;
+}
+
 /* The journal remembers what was new beside what, so a repeated execution differs like the first. */
 bool ac_replay_may_end(struct ac_run *run)
 {
+	if (replay_is_ignored(run)) {
+		return false;
+	}
 	for (uint32_t i = 0; run->unclaimed > 0 && !run->head.continued && i < run->op_count; i++) {
 		struct ac_op *op = run->ops[i];
 		const ProtobufCBinaryData bits = op->row.unclaimed;
 		for (size_t bit = 0; op->claimed && bit < 8 * bits.len && bit < run->op_count;
 			bit++) {
-			if ((bits.data[bit / 8] >> bit % 8 & 1) != 0 && !run->ops[bit]->claimed) {
+			if ((bits.data[bit / 8] >> bit % 8 & 1) != 0 && !run->ops[bit]->claimed &&
+				!run->ops[bit]->row.waived) {
 				replay_differ(run, op, run->ops[bit], true);
 				return false;
 			}

@@ -501,6 +501,9 @@ static void run_rest(struct ac_run *run)
 	}
 	run->needs_function = false;
 	ac_run_recover(run);
+	if (pending.commands + pending.steps == 0) {
+		ac_replay_end_continue(run);
+	}
 	if (pending.commands + pending.steps == 0 && !run->head.released) {
 		run->head.released = true;
 		ac_run_changed(run, false);

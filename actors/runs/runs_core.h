@@ -193,6 +193,7 @@ struct ac_run {
 	bool newest_only;    /* an older release has ignored the event */
 	bool has_no_handler; /* it has ended without a worker */
 	bool goes_to_owner;  /* the next replay is not for an older release */
+	bool is_unserved;    /* it was read only to be listed, is due, and has no worker */
 	bool is_adopted;     /* "$journal" has been read */
 	uint32_t halts;
 	uint64_t keep_ms;   /* as the worker's END asks */
@@ -664,6 +665,8 @@ void ac_replay_admit(struct ac_run *run);
 void ac_replay_deliver(struct ac_run *run);
 /* Halts the run, and returns false, if it ends without an operation that it has replaced. */
 bool ac_replay_may_end(struct ac_run *run);
+/* Limits an operator's Continue to the differences so far, because the run may outlive further deploys. */
+void ac_replay_end_continue(struct ac_run *run);
 void ac_replay_reset(struct ac_run *run);
 
 /* ---- commands.c, steps.c, waits.c ---- */

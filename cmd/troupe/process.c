@@ -432,6 +432,9 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 			       ? cli_process_order_workers(options, verb, event)
 			       : cli_process_order_nodes(options, verb, event);
 	}
+	if (code == TR_DONE && found.in_workers && strcmp(verb, "remove") == 0) {
+		tr_runs_say_left(options);
+	}
 	json_decref(event);
 	return code;
 }

@@ -363,6 +363,25 @@ bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_co
 	return has;
 }
 
+void tr_runs_say_left(const struct tr_options *options)
+{
+	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
+	json_t *listing = NULL;
+	call.quiet = true;
+	(void)json_object_set_new(call.ask, "state", json_string("unfinished"));
+	(void)json_object_set_new(call.ask, "limit", json_integer(1));
+	if (runs_call_make(&call, &listing) == TR_DONE &&
+		json_array_size(json_object_get(listing, "runs")) > 0) {
+		tr_terminal_error(
+			"%s has unfinished runs, which stay, and hold back erasures of their "
+			"entities; list them "
+			"with `troupe process runs %s`, and skip them or start a worker again",
+			options->words[0], options->words[0]);
+	}
+	json_decref(listing);
+	json_decref(call.ask);
+}
+
 static void runs_say_unfinished(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);

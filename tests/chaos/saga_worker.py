@@ -1,4 +1,4 @@
-"""A worker of sagas.py: the aggregate `job`, and the process manager `trial_python`. saga_worker.mjs has the same one."""
+"""A worker of sagas.py: the aggregate `job`, and the process manager `trial_python`."""
 import asyncio
 import os
 import random

@@ -193,8 +193,7 @@ static void execution_send_step(
 	message->step = NULL;
 }
 
-/* The function does not know whether a wait that it has cancelled had a match. After one, it says
- * where the next wait begins. */
+/* A repeated wait begins after the last match that the function has got. */
 static void execution_send_wait(
 	struct cs_execution *execution, const struct cs_action *wait, Troupe__Runs__ToNode *message)
 {
@@ -208,7 +207,7 @@ static void execution_send_wait(
 		if (other != NULL && other->kind == CS_WAIT && other->to == wait->to &&
 			other->names == wait->names) {
 			started->after = op->match != 0 ? op->match : started->after;
-			message->flags |= op->is_abandoned ? AFTER_GIVEN : 0;
+			message->flags |= op->match != 0 ? AFTER_GIVEN : 0;
 		}
 	}
 	for (uint32_t i = 0; i < CS_ORDER_EVENTS; i++) {

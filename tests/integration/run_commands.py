@@ -15,8 +15,8 @@ import troupe_client as tc  # noqa: E402
 from cli import run_troupe  # noqa: E402
 from node import Node  # noqa: E402
 from safe import SafeNode  # noqa: E402
-from troupe import (Aggregate, AsyncClient, Forbidden, NotFound, Run, RunCancelled, Stored, Worker, command,  # noqa: E402
-                    process)
+from troupe import (Aggregate, AsyncClient, Forbidden, NotFound, Run, RunCancelled, Stored, Worker,  # noqa: E402
+                    command, process)
 
 
 @dataclass
@@ -83,7 +83,7 @@ class Tokens(Case):
                                  for id, ask in (("a", ["eu-1"]), ("b", ["us-1"]), ("c", ["us-2", True]))]
         self.assertEqual(await allowed.result(), "paid")
         self.assertEqual([event.by async for event in self.client.events(Purse, "eu-1")], ["saga"])
-        for handle, text in ((sends, 'lacks the permission "command purse/us-1 Pay"'), (waits, "permission `feed`")):
+        for handle, text in ((sends, 'lacks the permission "command purse/us-1 Pay"'), (waits, "feed purse/us-2")):
             status = await self.reason(handle, text)
             self.assertEqual((status.state, list(status.operations)), ("halted", []))
         self.assertEqual(await self.payments(self.client, "us-1"), 0)
@@ -131,8 +131,8 @@ class LongOutage(Case):
         node.kill9()
         node.restart()  # Nobody knows now whether the command has taken effect.
         while int(str((await client.send("clock", Wish.ask("clock", True))).position).split(":")[1]) < 1_100_000:
-            done = await asyncio.to_thread(run_troupe, "bench", "--seconds", "2", "--entities", "100", "--payload", "16",
-                                           "--callers", "2048", url=node.url)
+            done = await asyncio.to_thread(run_troupe, "bench", "--seconds", "2", "--entities", "100",
+                                           "--payload", "16", "--callers", "2048", url=node.url)
             self.assertEqual(done.code, 0, done.err)
         self.assertTrue((await self.reason(old, "would not recognize a repeat")).stuck)
 

@@ -29,7 +29,7 @@ static const struct {
 	COUNT(stripped, "replies and reasons for refusals removed"),
 	COUNT(records, "records removed"), COUNT(events, "events removed"),
 	COUNT(bytes, "bytes removed, before compression"),
-	COUNT(timers, "ended timers, effects, attempts and schedule runs"),
+	COUNT(timers, "outdated records of timers, effects, schedules and runs"),
 	COUNT(deleted, "deleted entities whose history goes"),
 	COUNT(tombstones, "deleted entities whose id becomes free"),
 	COUNT(expired, "entities whose old events go"),

@@ -43,6 +43,128 @@ class Runs(Steps):
         self.fail(f"the run stays at {status}")
 
 
+class Losers(Runs):
+    async def test_the_loser_of_a_race_takes_no_event(self) -> None:
+        async def body(event, run):
+            got = []
+            for cancels in (True, False, True, False):
+                waits = [run.wait_for(Tally, "signals", kind) for kind in (Added, Noted)]
+                done, pending = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+                got.append(done.pop().result().seq)
+                for loser in pending if cancels else ():
+                    loser.cancel()
+                await run.send("log", Tally.add())  # Meanwhile the loser gets its outcome.
+            return sorted(got)
+
+        for command in (Tally.add(), Tally.take_notes("x")) * 2:
+            await self.client.send("signals", command)
+        self.assertEqual(await (await (await self.manager(body))()).result(), [1, 2, 3, 4])
+
+    async def test_the_loser_of_a_race_takes_no_cancellation(self) -> None:
+        async def body(event, run):
+            loser = run.sleep("deadline", 3600)
+            loser = asyncio.create_task(asyncio.wait_for(loser, None)) if event.data.n == 2 else loser
+            await asyncio.wait([run.step("quote", int), loser], return_when=asyncio.FIRST_COMPLETED)
+            await run.step("pay", paid.wait, shielded=True)
+            try:
+                return await run.step("ship", str, "shipped")
+            except RunCancelled:
+                return await run.step("refund", str, "refunded")
+
+        paid, start = asyncio.Event(), await self.manager(body)
+        handles = [await start("plain", 1), await start("in-a-task", 2)]
+        for handle in handles:
+            await self.status(handle, lambda status: len(status.operations) == 3)
+            await handle.cancel()
+        paid.set()
+        self.assertEqual([await handle.result() for handle in handles], ["refunded"] * 2)
+
+    async def test_each_attempt_gets_the_arguments_as_they_were_at_the_call(self) -> None:
+        def upload(batch, receipt):
+            batch["items"].append(current_step().attempt)
+            receipt.amount += 1
+            if current_step().attempt == 1:
+                raise OSError("down")
+            return [*batch["items"], int(receipt.amount)]
+
+        async def body(event, run):
+            batch, receipt = {"items": [7]}, Receipt(Decimal(4))
+            uploading = run.step("upload", upload, batch, receipt, backoff=.001)
+            batch["items"].clear()
+            return await uploading, batch, int(receipt.amount)
+
+        self.assertEqual(await (await (await self.manager(body))()).result(), [[7, 2, 5], {"items": []}, 4])
+
+
+class Deploys(Runs):
+    async def deploy(self, amount, handles=Added, start="now"):
+        if hasattr(self, "worker"):
+            await self.worker.aclose()
+        else:
+            self.source, self.name = await self.new_source(), f"manager{next(self.names)}"
+
+        async def manager(event, run):
+            await run.send(self.name, Tally.add(amount))
+            for _ in range(2):
+                await run.wait_for(Tally, f"{self.name}-signals", Added)
+            return "finished"
+
+        manager.__annotations__ = {"event": Stored[handles], "run": Run}
+        options = {"start": start} if start else {}
+        self.worker = await self.work(process(self.source, name=self.name, **options)(manager), name=self.name)
+
+    async def waiting_run(self):
+        await self.deploy(1)
+        handle = self.client.run_of(self.name, await self.client.send("a", self.source.add()))
+        await self.status(handle, lambda status: status.state == "waiting")
+        return handle
+
+    async def signal(self):
+        await self.client.send(f"{self.name}-signals", Tally.add())
+
+    async def test_code_that_no_longer_handles_the_event_halts_a_waiting_run(self) -> None:
+        handle = await self.waiting_run()
+        await self.deploy(1, Noted)
+        await self.signal()
+        status = await self.status(handle, lambda status: status.state in ("halted", "done"))
+        self.assertIn("does nothing for the event", status.reason)
+        await self.deploy(1)
+        await self.signal()
+        self.assertEqual(await handle.result(), "finished")
+
+    async def test_continue_accepts_only_the_difference_that_has_halted_the_run(self) -> None:
+        handle = await self.waiting_run()
+        with self.assertRaisesRegex(AssertionError, "has not halted"):
+            await self.troupe("process", "continue", self.name, handle.position)
+        await self.deploy(2)
+        await self.signal()
+        await self.status(handle, lambda status: status.state == "halted")
+        await self.troupe("process", "continue", self.name, handle.position)
+        await self.status(handle, lambda status: status.state == "waiting" and len(status.operations) == 4)
+        await self.deploy(3)
+        await self.signal()
+        await self.status(handle, lambda status: status.state == "halted")
+        await self.deploy(2)
+        self.assertEqual((await handle.result(), await self.added(self.name)), ("finished", [1, 2]))
+
+    async def test_a_new_name_cannot_go_on_after_one_with_unfinished_runs(self) -> None:
+        handle, old = await self.waiting_run(), self.name
+        self.name += "_renamed"
+        await self.deploy(1, start=None)
+        with self.assertRaisesRegex(AssertionError, "has unfinished runs"):
+            await self.troupe("process", "start", self.name, "--after", old)
+        await self.troupe("process", "skip", old, handle.position)
+        await self.troupe("process", "start", self.name, "--after", old)
+
+    async def test_a_due_run_without_a_worker_is_stuck(self) -> None:
+        handle = await self.waiting_run()
+        await self.worker.aclose()
+        await self.signal()
+        ask = troupe.Query.json("$runs", "Runs", {"process": self.name, "state": "stuck"})
+        await self.status(handle, lambda status: status.stuck)
+        self.assertEqual([run["id"] for run in (await self.client.query("all", ask))["runs"]], ["a"])
+
+
 class Handles(Runs):
     async def test_a_result_has_the_type_of_its_hint(self) -> None:
         source = await self.new_source()

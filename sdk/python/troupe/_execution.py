@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import sys
-from collections.abc import Awaitable, Collection, Iterator
+from collections.abc import Awaitable, Collection, Generator, Iterator
 from typing import TYPE_CHECKING, Any, Protocol
 
 from . import _run_wire as runs
@@ -16,7 +16,8 @@ from . import _unawaited as unawaited
 from ._attempts import error_text
 from ._errors import Refused
 from ._feed import label
-from ._operations import TIMEOUTS, CommandRequest, Failure, PatchRequest, Request, RunCancelled, SleepRequest
+from ._operations import (TIMEOUTS, CommandRequest, Failure, PatchRequest, Request, RunCancelled, SleepRequest,
+                          WaitRequest)
 from ._results import Stored
 from ._run_loop import RunLoop, SerialFuture
 from ._steps import StepRequest
@@ -68,6 +69,32 @@ class Operation(SerialFuture):
         return cancelled
 
 
+class WaitOperation(Operation):
+    """The future of a wait. It notices whether the function gets its event, which the loser of a race does not."""
+
+    is_heard = False
+
+    def set_result(self, result: Any) -> None:
+        self.is_heard = bool(getattr(self, "_callbacks"))
+        super().set_result(result)
+
+    def result(self) -> Any:
+        self.is_heard = True
+        return super().result()
+
+    def add_done_callback(self, callback: Any, *, context: Any = None) -> None:
+        self.is_heard = True
+        super().add_done_callback(callback, context=context)
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        self.is_heard = True
+        return super().__await__()
+
+
+def _is_unseen_cancellation(future: asyncio.Future[Any]) -> bool:
+    return bool(getattr(future, "_log_traceback")) and isinstance(getattr(future, "_exception"), RunCancelled)
+
+
 def _leaves(error: BaseException) -> Iterator[BaseException]:
     if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # noqa: F821
         for inner in error.exceptions:
@@ -102,12 +129,14 @@ class Execution:
         self._steps: dict[str, StepRequest] = {}
         self._root: asyncio.Task[None] | None = None
         self._defect: Exception | None = None
-        self._returned = self._ended = False
+        self._returned = self._ended = self._has_heard = False
         self._result: Any = None
         self._failure: BaseException | None = None
         self._outliving: list[asyncio.Task[Any]] = []  # The branches that were unfinished when the function returned.
         self._forgotten: list[str] = []
         self._late = 0
+        self._matches: list[tuple[WaitOperation, int]] = []  # The waits that have an event, and its sequence number.
+        self._interrupted: list[Operation] = []  # The operations that have raised RunCancelled.
 
     @property
     def is_busy(self) -> bool:
@@ -133,7 +162,7 @@ class Execution:
         raise NotImplementedError
 
     def start(self, request: Request) -> Operation:
-        op = Operation(loop=self.loop)
+        op = (WaitOperation if request.kind == runs.WAIT else Operation)(loop=self.loop)
         op.execution, op.request, op.index, op.seen, op.flags = self, request, len(self.ops), self.seen, request.flags
         if self._ended:
             raise RuntimeError(f"{request} was started after the process manager ended; is an await missing?")
@@ -148,6 +177,12 @@ class Execution:
             raise RuntimeError(f"cannot run more than {_OPERATIONS_MAX} commands, steps, sleeps or waits for one event")
         if isinstance(request, StepRequest):
             self._check_step(request)
+        elif isinstance(request, WaitRequest) and request.after is None:
+            self._continue_wait(op, request)
+        if self._interrupted and not self._has_heard and self._is_cancelled_unheard(request):
+            self._interrupted.append(op)
+            op.set_exception(RunCancelled(f"the run was cancelled before {request}"))
+            return op
         op.fields = request.fields()
         self.ops.append(op)
         if kind <= runs.STEP:
@@ -183,6 +218,23 @@ class Execution:
 
     def _unfinished(self) -> list[asyncio.Task[Any]]:
         return [task for task in self.branches if not task.done()]
+
+    def _continue_wait(self, op: Operation, wait: WaitRequest) -> None:
+        """Starts a repeated wait after the last event that the function has got."""
+        for earlier, seq in reversed(self._matches):
+            request = earlier.request
+            if earlier.is_heard and isinstance(request, WaitRequest) and request.subject == wait.subject:
+                wait.after, op.flags = seq, op.flags | runs.AFTER_GIVEN
+                return
+
+    def _is_cancelled_unheard(self, request: Request) -> bool:
+        """Tells whether the request gets a cancellation that has so far reached only the losers of races."""
+        if request.kind in (runs.COMMAND, runs.PATCH) or request.flags & runs.SHIELDED:
+            return False
+        raised = sum(not _is_unseen_cancellation(op) for op in self._interrupted)
+        if raised > sum(map(_is_unseen_cancellation, self.branches)):
+            self._has_heard = True
+        return not self._has_heard
 
     def _check_step(self, step: StepRequest) -> None:
         if step.name in self._steps:
@@ -233,8 +285,11 @@ class Execution:
             return
         try:
             if outcome.outcome == runs.CANCELLED:
+                self._interrupted.append(op)
                 raise RunCancelled(f"the run was cancelled during {op.request}")
-            op.set_result(op.request.decode(outcome))
+            op.set_result(value := op.request.decode(outcome))
+            if isinstance(op, WaitOperation):
+                self._matches.append((op, value.seq))
         except (Refused, Failure) as error:
             op.set_exception(error.with_traceback(None))
         except Exception as error:

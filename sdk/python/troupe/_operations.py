@@ -184,6 +184,7 @@ class WaitRequest(Request):
             raise ValueError(f"wait_for: after: expected a sequence number of 0 or more, found {after!r:.80}")
         self.source, self.type, self.id, self.after = source, name_of(source), checked_id(id), after
         self.names = _event_names(source, events)
+        self.subject = self.type, self.id, self.names
         self.timeout_ms = 0 if timeout is None else duration_ms("wait_for: timeout", timeout)
         self.flags = 0 if after is None else runs.AFTER_GIVEN
 

@@ -87,7 +87,6 @@ class Simulation:
         self._serial = itertools.count()
         self._open: dict[int, Operation] = {}
         self._errors: dict[int, str] = {}  # of each step's last attempt
-        self._matched: dict[tuple[str, ...], int] = {}  # the last match of each kind of wait
         self._calling: set[int] = set()  # the steps whose real functions are running
         self._is_idle = self._is_cancelling = False
         self._loop = asyncio.get_running_loop()
@@ -240,16 +239,15 @@ class Simulation:
         self._give(op, decode)
 
     def _watch(self, op: Operation, wait: WaitRequest) -> None:
-        trigger, kind = self._event, (wait.type, wait.id, *wait.names)
+        trigger = self._event
         own = trigger.seq if (wait.type, wait.id) == (trigger.type, trigger.id) else 0
-        after = self._matched.get(kind, own) if wait.after is None else wait.after
+        after = own if wait.after is None else wait.after
         if wait.timeout_ms:
             self._at(self._now + wait.timeout_ms, _DEADLINE, lambda: self._give(op, outcome=runs.TIMEOUT))
 
         def match(event: Stored[bytes]) -> bool:
             if event.name == DELETED or op.index not in self._open:
                 return self._give(op, outcome=runs.DELETED)
-            self._matched[kind] = event.seq
             return self._give(op, lambda: Interest([wait.source]).decode(event))
 
         for event in self._script.later(wait):

@@ -107,6 +107,7 @@ class Step(StepSignatures):
     - `backoff`: the pause after the first failure, which then doubles up to 30 s, or a pair of the first and the
       longest pause (default: 0.1 s).
     - `limit`: a `Limit` on the concurrency and the rate of attempts, across all workers.
+    - `shielded`: if true, cancelling the run does not interrupt the step.
     """
 
     def __init__(self, execution: Execution) -> None:
@@ -170,8 +171,8 @@ class Run:
                  after: int | None = None) -> Any:
         """Waits until the entity has one of the `events`, and returns that event. An early event is not missed.
 
-        The wait looks at the events after the sequence number `after`. By default that is the last match of an earlier
-        wait for the same events and entity, or else the run's own event for its entity, and 0 for another entity.
+        The wait looks at the events after the sequence number `after`. By default that is the last event that the
+        function has got from the same wait, or else the run's own event for its entity, and 0 for another entity.
         Raises `TimeoutError` after `timeout` seconds or a timedelta, and `NotFound` if the entity is deleted.
         """
         return _start(self._execution, WaitRequest, type, id, events, timeout, after)

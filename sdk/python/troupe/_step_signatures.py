@@ -28,100 +28,100 @@ class StepSignatures:
     @overload
     def __call__(self, name: str, function: Callable[[], Awaitable[T]], *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[], T], *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[str], Awaitable[T]], *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[str], T], *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A], Awaitable[T]], __a: A, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A], T], __a: A, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B], Awaitable[T]], __a: A, __b: B, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B], T], __a: A, __b: B, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B, C], Awaitable[T]], __a: A, __b: B, __c: C, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B, C], T], __a: A, __b: B, __c: C, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B, C, D], Awaitable[T]], __a: A, __b: B, __c: C, __d: D, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B, C, D], T], __a: A, __b: B, __c: C, __d: D, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B, C, D, E], Awaitable[T]],
                  __a: A, __b: B, __c: C, __d: D, __e: E, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[[A, B, C, D, E], T], __a: A, __b: B, __c: C, __d: D, __e: E, *,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[..., Awaitable[T]],
                  __a: Any, __b: Any, __c: Any, __d: Any, __e: Any, __f: Any, *more: Any,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     @overload
     def __call__(self, name: str, function: Callable[..., T],
                  __a: Any, __b: Any, __c: Any, __d: Any, __e: Any, __f: Any, *more: Any,
                  timeout: Duration | None = None, tries: int | None = None, backoff: Backoff | None = None,
-                 limit: Limit | None = None) -> Pending[T]:
+                 limit: Limit | None = None, shielded: bool = False) -> Pending[T]:
         ...
 
     def __call__(self, name: str, function: Callable[..., Any], *args: Any, **options: Any) -> Any:

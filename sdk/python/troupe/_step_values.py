@@ -1,6 +1,7 @@
 """Hashes the arguments of a step, and stores a result that has no type hint and is not plain JSON."""
 from __future__ import annotations
 
+import copy
 import dataclasses
 import enum
 import functools
@@ -59,6 +60,29 @@ def describe(value: Any, outer: tuple[int, ...] = ()) -> str:
         return str(value) if isinstance(value, (*FORMATS, PurePath, str, int, float)) else ""
     return "(%s)" % ",".join(f"{name}={text}" for name in sorted(defaults)
                              if (text := inner(getattr(value, name, None))) != inner(defaults[name]))
+
+
+def copy_data(value: Any, outer: tuple[int, ...] = ()) -> Any:
+    """Copies what `describe` takes for data. Other objects, such as a client, are shared."""
+    cls = type(value)
+    if cls in _PLAIN or id(value) in outer or len(outer) == _DEPTH_MAX:
+        return value
+    outer = (*outer, id(value))
+    if cls in (list, tuple):
+        return cls([copy_data(item, outer) for item in value])
+    if isinstance(value, (set, bytearray)):
+        return copy.copy(value)
+    if isinstance(value, dict):
+        twin: Any = copy.copy(value)
+        twin.update({key: copy_data(item, outer) for key, item in value.items()})
+        return twin
+    if dataclasses.is_dataclass(cls) or pydantic.is_model(cls):
+        twin = copy.copy(value)
+        for name in cls.model_fields if pydantic.is_model(cls) else [one.name for one in dataclasses.fields(cls)]:
+            if hasattr(value, name):
+                object.__setattr__(twin, name, copy_data(getattr(value, name), outer))
+        return twin
+    return value
 
 
 def digest_of(args: tuple[Any, ...]) -> bytes:

@@ -22,7 +22,7 @@ from ._errors import Refused
 from ._model import checked_name
 from ._operations import TIMEOUTS, Duration, Failure, Request, checked_label, duration_ms
 from ._scalars import dumps, loads
-from ._step_values import codec_of, digest_of, read_tagged, write_tagged
+from ._step_values import codec_of, copy_data, digest_of, read_tagged, write_tagged
 
 RESULT_MAX = 240 << 10
 SEND_FORM_RESULT_MAX = 128 << 10  # The nodes' protocol without the feature `runs` has this limit.
@@ -97,6 +97,7 @@ class Options(NamedTuple):
     backoff_ms: int = 0
     backoff_max_ms: int = 0
     limit: Limit | None = None
+    shielded: bool = False
 
 
 NO_OPTIONS = Options()
@@ -104,7 +105,7 @@ NO_OPTIONS = Options()
 
 def checked_options(name: str, timeout: Duration | None = None, tries: int | None = None,
                     backoff: Duration | tuple[Duration, Duration] | None = None, limit: Limit | None = None,
-                    **unknown: object) -> Options:
+                    shielded: bool = False, **unknown: object) -> Options:
     where = f"step {name!r:.130}"
     if unknown:
         raise TypeError(f"{where}: there is no option {', '.join(unknown)}; give the function its arguments by "
@@ -119,7 +120,8 @@ def checked_options(name: str, timeout: Duration | None = None, tries: int | Non
     elif backoff is not None:
         first = duration_ms(f"{where}: backoff", backoff)
     return Options(0 if timeout is None else duration_ms(f"{where}: timeout", timeout),
-                   0 if tries is None else check_count(f"{where}: tries", tries), first, most, limit)
+                   0 if tries is None else check_count(f"{where}: tries", tries), first, most, limit,
+                   bool(shielded))
 
 
 class _Shape(NamedTuple):
@@ -187,7 +189,9 @@ class StepRequest(Request):
             raise TypeError(f"{self}: its function needs the argument {self._key_parameter}; write "
                             "step(name, function, argument), and get the idempotency key from current_step().key")
         self.digest = digest_of(args) if args else b""
-        self.function, self._args, self._keywords = unwrap_partial(function, args)
+        self.flags = runs.SHIELDED if options.shielded else 0
+        self._own = len(args)  # Each attempt gets its own copy of these.
+        self.function, self._args, self._keywords = unwrap_partial(function, copy_data(args) if args else args)
         self.captured = capture(self.function, root)
         self.context = contextvars.copy_context()
         self.result_classes: list[str] = []
@@ -200,14 +204,15 @@ class StepRequest(Request):
         fields = wire.text(7, self.name) + wire.blob(8, self.digest)
         if self.options is NO_OPTIONS:
             return fields
-        timeout_ms, tries, backoff_ms, backoff_max_ms, limit = self.options
+        timeout_ms, tries, backoff_ms, backoff_max_ms, limit, _ = self.options
         return fields + wire.number(10, timeout_ms) + wire.blob(
             14, wire.number(1, tries) + wire.number(2, backoff_ms) + wire.number(3, backoff_max_ms)
             + (wire.blob(4, limit._packed()) if limit else b""))
 
     def call(self, key: str) -> Any:
         function = self.captured.bound() if self.captured else self.function
-        return function(*((*self._args, key) if self._key_parameter else self._args), **self._keywords)
+        args = (*self._args[:-self._own], *copy_data(self._args[-self._own:])) if self._own else self._args
+        return function(*((*args, key) if self._key_parameter else args), **self._keywords)
 
     def encode(self, value: Any) -> bytes:
         """Returns the stored form of a result or a refusal. Raises TypeError or ValueError if it has none."""

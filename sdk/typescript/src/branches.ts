@@ -16,6 +16,8 @@ export interface Scope {
   unhandled(promise: object, error: unknown): void;
   /** Called if such a promise is awaited after all. */
   handled?(promise: object): void;
+  /** Called if a branch rejects after it has lost a race, which ignores that. */
+  swallowed?(error: unknown): void;
 }
 
 const OWNER = Symbol("troupe.scope");
@@ -32,11 +34,13 @@ let unwatch: (() => void) | undefined;
 /** @internal The promise of an operation. It notices whether the handler ever awaits it. */
 export class Awaitable<T> extends Promise<T> {
   isAwaited = false;
+  /** False if only races have awaited it, and it has won none of them. */
+  isHeard = false;
 }
 // `await`, `then` and the combinators all read `constructor`. They then treat the object as a plain promise.
 void Object.defineProperty(Awaitable.prototype, "constructor", {
   get(this: Awaitable<unknown>) {
-    this.isAwaited = true;
+    this.isAwaited = this.isHeard = true;
     return Promise;
   },
 });
@@ -95,6 +99,39 @@ function listen(): void {
   });
 }
 
+/**
+ * A promise cannot tell that it has lost a race, but a loser must take neither an event nor a cancellation from the
+ * handler. So the combinator notes the winner. Outside of runs it is unchanged.
+ */
+function watchRaces(name: "race" | "any"): void {
+  type Combinator = (this: unknown, values: Iterable<unknown>) => Promise<unknown>;
+  const host = Promise as unknown as Record<typeof name, Combinator>;
+  const original = host[name];
+  host[name] = function (values) {
+    const scope = storage.getStore();
+    const isIterable = typeof (values as Partial<Iterable<unknown>> | undefined)?.[Symbol.iterator] === "function";
+    if (!scope?.swallowed || this !== Promise || !isIterable) return original.call(this, values);
+    const given = [...values];
+    const unheard = given.filter((one): one is Awaitable<unknown> => one instanceof Awaitable && !one.isHeard);
+    const members = given.map((one) => Promise.resolve(one));
+    let isDecided = false;
+    for (const member of members) {
+      const settle = (decides: boolean, error?: unknown): void => {
+        if (member instanceof Awaitable) member.isHeard ||= !isDecided;
+        else if (isDecided) scope.swallowed?.(error);
+        isDecided ||= decides;
+      };
+      member.then(
+        () => settle(true),
+        (error: unknown) => settle(name === "race", error),
+      );
+    }
+    const result = original.call(this, members);
+    for (const member of unheard) member.isHeard = false;
+    return result;
+  };
+}
+
 const isNode = !("Bun" in globalThis || "Deno" in globalThis);
 
 /** @internal Scopes work while this call is pending. They cost time for every promise in the process, so not longer. */
@@ -113,6 +150,7 @@ export async function withScopes<T>(use: () => Promise<T>): Promise<T> {
 /** @internal Runs a function, and all code that it starts, in a scope. */
 export function inScope<T>(scope: Scope, run: () => T): T {
   if (!interceptor && !isNode) listen();
+  if (!interceptor) for (const name of ["race", "any"] as const) watchRaces(name);
   // Some libraries wrap `process.emit` too, and later put back what they found.
   if ((process as { emit?: unknown }).emit !== interceptor) intercept();
   return storage.run(scope, run);
@@ -130,9 +168,9 @@ export const toleratesRejections = (): boolean => process.listenerCount("unhandl
 /** @internal Rejects an operation's promise. Its run, not the process, deals with it if nobody awaits it. */
 export function rejectIn(scope: Scope, promise: Awaitable<unknown>, reject: (error: unknown) => void, error: unknown) {
   if (typeof error === "object" && error !== null) thrown.set(error, scope);
-  const { isAwaited } = promise;
+  const { isAwaited, isHeard } = promise;
   promise.catch(() => undefined);
-  promise.isAwaited = isAwaited;
+  Object.assign(promise, { isAwaited, isHeard });
   reject(error);
 }
 

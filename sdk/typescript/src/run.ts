@@ -10,6 +10,7 @@ import { Captures } from "./captures.js";
 import { Refused } from "./errors.js";
 import { type RawEvent, showEvent } from "./events.js";
 import { causesOf, textOf } from "./log.js";
+import { Losers } from "./losers.js";
 import type { ProcessManager } from "./process.js";
 import { Cancelled, StepFailed } from "./run-errors.js";
 import type { RunLog } from "./run-log.js";
@@ -134,6 +135,7 @@ export class Run implements Caller, Scope {
   #returned: { value: unknown } | { error: unknown } | undefined;
   #defect: { error: unknown } | undefined;
   #linger: Linger | undefined;
+  #losers: Losers | undefined;
 
   /** Starts the handler in the next turn. */
   constructor(
@@ -161,8 +163,11 @@ export class Run implements Caller, Scope {
       try {
         const value = read();
         if (operation.request.kind === "command") this.#replies.push(value);
+        if (operation.request.kind === "wait" && value)
+          (this.#losers ??= new Losers()).matched(operation.request, (value as { seq: number }).seq, operation.promise);
         operation.resolve(value);
       } catch (error) {
+        if (error instanceof Cancelled) (this.#losers ??= new Losers()).cancelled(error, operation.promise, this.seen);
         if (isFinal(error)) this.#reject(operation, error);
         else this.#halt(error, operation);
       }
@@ -265,6 +270,10 @@ export class Run implements Caller, Scope {
     this.#unhandled?.delete(promise);
   }
 
+  swallowed(error: unknown): void {
+    this.#losers?.swallowed(error);
+  }
+
   /** The first half of a turn. */
   react(): void {
     if (this.#state !== "open" || this.#defect || this.#inbox.length === 0) return;
@@ -326,7 +335,13 @@ export class Run implements Caller, Scope {
       throw new RangeError(`cannot run more than ${OPERATIONS_MAX} commands or steps for one event`);
     if (request.kind === "step") this.#addStep(request.step);
     this.#isDurable ||= request.kind === "step" ? request.step.hasOptions : request.kind !== "command";
-    const operation = new Operation(request);
+    const operation = new Operation(request.kind === "wait" ? (this.#losers?.continued(request) ?? request) : request);
+    if (this.#losers?.cancels(request, this.seen)) {
+      const error = new Cancelled();
+      this.#losers.cancelled(error, operation.promise);
+      this.#reject(operation, error);
+      return operation.promise;
+    }
     try {
       outsideScope(() => this.driver.start(operation, !this.#isReacting));
       this.#pending.add(operation);

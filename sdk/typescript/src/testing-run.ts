@@ -73,7 +73,6 @@ export class Simulation implements Driver {
   readonly #pending = new Set<Pending>();
   readonly #counts = new Map<string, number>();
   /** The sequence number of the last event that each kind of wait has got. */
-  readonly #matched = new Map<string, number>();
   readonly #isReplay: boolean;
   #nowMs = 0;
   #ranks = 0;
@@ -178,16 +177,15 @@ export class Simulation implements Driver {
       envelope: { ...envelope, seq: stored.length + i + 1, timeMs: trigger.timeMs + afterMs },
       payload,
     }));
-    const kind = `${type}/${id} ${names.join()}`;
-    const from = after ?? this.#matched.get(kind) ?? (isOurs(this.trigger) ? trigger.seq : 0);
+    const from = after ?? (isOurs(this.trigger) ? trigger.seq : 0);
     const event = [...stored, ...events].find(({ envelope }) => envelope.seq > from && names.includes(envelope.name));
     const deadlineMs = timeoutMs ? this.#nowMs + timeoutMs : Infinity;
     if (!event || event.envelope.timeMs - trigger.timeMs > deadlineMs)
       return this.#plan(pending, deadlineMs, () => undefined);
-    this.#plan(pending, event.envelope.timeMs - trigger.timeMs, () => {
-      this.#matched.set(kind, event.envelope.seq);
-      return { ...event.envelope, data: dataOf(target, event) };
-    });
+    this.#plan(pending, event.envelope.timeMs - trigger.timeMs, () => ({
+      ...event.envelope,
+      data: dataOf(target, event),
+    }));
   }
 
   /** `firstMs` is when the first attempt began, and `reason` is the error of the last one. */

@@ -293,3 +293,41 @@ test("dropping the sessions after every outcome gives the same commands as an un
     assert.deepEqual(calls.sort(), ["cut a", "cut b", "cut ups", "whole a", "whole b", "whole ups"]);
   });
 });
+
+test("the loser of a race takes no event", async () => {
+  const { parts, job, run } = flow(client, "loser", async ({ id, waitFor, note }) => {
+    if (id === "signals") return undefined;
+    const got: number[] = [];
+    while (got.length < 4) {
+      const waits = [waitFor("loser", "signals", ["Noted"]), waitFor("loser", "signals", ["Started"])];
+      got.push((await Promise.race(waits)).seq);
+      await note("meanwhile the loser gets its outcome");
+    }
+    return got.sort();
+  });
+  await working(parts, async () => {
+    await client.send(job, "signals", "Note", { text: "first" });
+    for (let i = 0; i < 2; i++) await client.send(job, "signals", "Start");
+    await client.send(job, "signals", "Note", { text: "last" });
+    assert.deepEqual(await (await run()).result(), [1, 2, 3, 4]);
+  });
+});
+
+test("the loser of a race takes no cancellation", async () => {
+  const paid = gate();
+  const { parts, run } = flow(client, "deaf", async ({ id, step, sleep }) => {
+    const deadline = sleep("deadline", { hours: 1 });
+    await Promise.race([step("quote", () => 1, {}), id === "plain" ? deadline : deadline.then(() => "late")]);
+    await step("pay", () => paid, { shielded: true });
+    return step("ship", () => "shipped", {}).catch(() => step("refund", () => "refunded", {}));
+  });
+  await working(parts, async () => {
+    const handles = [await run("plain"), await run("derived")];
+    for (const handle of handles) {
+      await until(async () => (await handle.status()).operations.length === 3);
+      await handle.cancel();
+    }
+    paid.open();
+    assert.deepEqual(await Promise.all(handles.map((handle) => handle.result())), ["refunded", "refunded"]);
+  });
+});
