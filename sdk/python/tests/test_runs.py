@@ -151,6 +151,7 @@ class Deploys(Runs):
         handle, old = await self.waiting_run(), self.name
         self.name += "_renamed"
         await self.deploy(1, start=None)
+        await self.logged("--after")
         with self.assertRaisesRegex(AssertionError, "has unfinished runs"):
             await self.troupe("process", "start", self.name, "--after", old)
         await self.troupe("process", "skip", old, handle.position)

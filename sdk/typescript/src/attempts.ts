@@ -24,8 +24,8 @@ class Attempt implements Invocation {
     public number: number,
     readonly name: string,
     readonly event: Envelope,
-    /** Gets the end. The latest request replaces it. */
-    public report: ((end: AttemptEnd) => void) | undefined,
+    /** Each request gets the end, because that of a deposed leader may arrive last. */
+    readonly reports: ((end: AttemptEnd) => void)[],
   ) {}
 
   signal(): AbortSignal {
@@ -33,7 +33,7 @@ class Attempt implements Invocation {
   }
 
   abort(why: string): void {
-    this.report = undefined;
+    this.reports.length = 0;
     if (this.end) return;
     (this.#aborting ??= new AbortController()).abort(new Error(`step "${this.name}" is aborted: ${why}`));
   }
@@ -68,13 +68,16 @@ export class Attempts {
   /** Reports the end of the attempt with this number. The step is called only if the table has no answer. */
   call(run: Run, operation: StepOperation, key: string, number: number, report: (end: AttemptEnd) => void): void {
     const known = this.#byKey.get(key);
-    if (known && !known.end) return void Object.assign(known, { number, report });
+    if (known && !known.end) {
+      known.number = Math.max(known.number, number);
+      return void known.reports.push(report);
+    }
     if (known?.end && (!("error" in known.end) || known.number === number)) {
       known.touchedMs = performance.now();
       return report(known.end);
     }
     if (!run.mayAttempt()) return;
-    const attempt = new Attempt(key, number, operation.request.step.name, run.event.envelope, report);
+    const attempt = new Attempt(key, number, operation.request.step.name, run.event.envelope, [report]);
     if (!this.#timer) this.#tickedMs = performance.now();
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref();
     this.#byKey.set(key, attempt);
@@ -107,11 +110,11 @@ export class Attempts {
   #ended(attempt: Attempt, end: AttemptEnd): void {
     this.#noteBlocking([attempt]);
     this.#running.delete(attempt);
-    const { report } = attempt;
-    Object.assign(attempt, { end, touchedMs: performance.now(), report: undefined });
-    if (report && "error" in end)
+    const reports = attempt.reports.splice(0);
+    Object.assign(attempt, { end, touchedMs: performance.now() });
+    if (reports.length > 0 && "error" in end)
       this.log.retries(attempt.event, `step "${attempt.name}": ${causesOf(end.error)}`, end.error);
-    report?.(end);
+    for (const report of reports) report(end);
   }
 
   /** Warns if the timer is overdue. The suspects have just had the thread. */
