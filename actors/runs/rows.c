@@ -15,6 +15,7 @@
 #define ROW_BYTES     1024u /* an upper bound for a row beside its payloads and errors */
 #define SOON_MS       50u
 #define SLOW_MS       1000u /* after which a run gets a row, so that the checkpoint can pass it */
+#define SPILL_MS      5000u /* the same for a queued run, whose row is costly to read again */
 #define HEAD_OPS      9u    /* field of Head */
 
 /* ---- records ---- */
@@ -306,7 +307,10 @@ static bool rows_is_slow(const struct ac_run *run)
 	if (run->head.state != AC_STATE(QUEUED)) {
 		return run->head.started_ms != 0 && now_ms >= run->read_ms + SLOW_MS;
 	}
-	return entity->has_row || now_ms >= TAILQ_FIRST(&entity->holders)->read_ms + SLOW_MS;
+	const struct ac_run *holder = TAILQ_FIRST(&entity->holders);
+	const bool presses =
+		holder->head.failures > 0 || run->partition->window_count >= AC_WINDOW_RUNS / 2;
+	return entity->has_row || now_ms >= holder->read_ms + (presses ? SLOW_MS : SPILL_MS);
 }
 
 static bool rows_may_pass(const struct ac_run *run)

@@ -349,6 +349,9 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 		return;
 	}
 	run->partition->checkpoint.handled = true;
+	if (run->head.started_ms == 0) { /* A run that has only waited for its turn is not slow. */
+		run->read_ms = ac_runs_now_ms(runs);
+	}
 	run->head.started_ms =
 		run->head.started_ms != 0 ? run->head.started_ms : ac_runs_time(runs)->wall_ms;
 	run->session = session;

@@ -178,7 +178,7 @@ struct ac_run {
 	bool is_in_window, is_holder, is_due, is_dirty, is_ready, is_committing, is_retiring;
 	struct rt_timer timer;
 	uint64_t next_ms; /* while the run advances: when it has to do so again */
-	uint64_t read_ms; /* when it came into memory */
+	uint64_t read_ms; /* when it came into memory, or first to a worker */
 
 	enum ac_run_queue stored; /* where its row is */
 	uint64_t stored_due_ms;

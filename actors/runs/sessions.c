@@ -15,7 +15,7 @@
 #define POLL_MS      1000u
 #define POLL_MAX_MS  5000u
 #define WORK_BYTES   (384u * 1024u) /* one message may exceed it */
-#define WORK_STARTS  256u           /* so that a slow worker polls again within its lease */
+#define WORK_STARTS  128u           /* so that a slow worker polls again within its lease */
 
 enum { /* fields of Work */
 	WORK_NUMBER = 1,
