@@ -28,6 +28,8 @@ static void runs_answered(
 	CS_CHECK(cs,
 		answer->code == TROUPE__CODE__CODE_OK ||
 			answer->code == TROUPE__CODE__CODE_REFUSED ||
+			answer->code ==
+				TROUPE__CODE__CODE_CONFLICT || /* Continue of a waiting run */
 			answer->code == TROUPE__CODE__CODE_NOT_FOUND,
 		"%s gets code %u: %s", call->name, answer->code, answer->error);
 	cs->runs->asking--;
