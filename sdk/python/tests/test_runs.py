@@ -7,6 +7,7 @@ import sys
 import tempfile
 import time
 import unittest
+from collections import Counter
 from datetime import timedelta
 from decimal import Decimal
 from unittest import mock
@@ -63,21 +64,33 @@ class Losers(Runs):
     async def test_the_loser_of_a_race_takes_no_cancellation(self) -> None:
         async def body(event, run):
             loser = run.sleep("deadline", 3600)
-            loser = asyncio.create_task(asyncio.wait_for(loser, None)) if event.data.n == 2 else loser
+            if event.data.n in (2, 3):
+                loser = asyncio.create_task(asyncio.wait_for(loser, None) if event.data.n == 2 else loser)
             await asyncio.wait([run.step("quote", int), loser], return_when=asyncio.FIRST_COMPLETED)
             await run.step("pay", paid.wait, shielded=True)
+            if event.data.n > 2:
+                loser.cancel()
             try:
                 return await run.step("ship", str, "shipped")
             except RunCancelled:
                 return await run.step("refund", str, "refunded")
 
         paid, start = asyncio.Event(), await self.manager(body)
-        handles = [await start("plain", 1), await start("in-a-task", 2)]
+        handles = [await start(f"loser{n}", n) for n in range(1, 5)]
         for handle in handles:
             await self.status(handle, lambda status: len(status.operations) == 3)
             await handle.cancel()
         paid.set()
-        self.assertEqual([await handle.result() for handle in handles], ["refunded"] * 2)
+        self.assertEqual([await handle.result() for handle in handles], ["refunded"] * 4)
+
+    async def test_a_race_may_be_decided_before_it_begins(self) -> None:
+        async def body(event, run):
+            early = run.sleep("early", .001)
+            await run.sleep("later", .01)
+            await asyncio.wait([early, run.sleep("deadline", 3600)], return_when=asyncio.FIRST_COMPLETED)
+            return await run.step("count", dict, Counter(tea=1))
+
+        self.assertEqual(await (await (await self.manager(body))()).result(), {"tea": 1})
 
     async def test_each_attempt_gets_the_arguments_as_they_were_at_the_call(self) -> None:
         def upload(batch, receipt):
@@ -97,21 +110,22 @@ class Losers(Runs):
 
 
 class Deploys(Runs):
-    async def deploy(self, amount, handles=Added, start="now"):
+    async def deploy(self, amount, handles=Added):
         if hasattr(self, "worker"):
             await self.worker.aclose()
         else:
             self.source, self.name = await self.new_source(), f"manager{next(self.names)}"
+            self.target = self.name
+        target = self.target
 
         async def manager(event, run):
-            await run.send(self.name, Tally.add(amount))
+            await run.send(target, Tally.add(amount))
             for _ in range(2):
-                await run.wait_for(Tally, f"{self.name}-signals", Added)
+                await run.wait_for(Tally, f"{target}-signals", Added)
             return "finished"
 
         manager.__annotations__ = {"event": Stored[handles], "run": Run}
-        options = {"start": start} if start else {}
-        self.worker = await self.work(process(self.source, name=self.name, **options)(manager), name=self.name)
+        self.worker = await self.work(process(self.source, name=self.name)(manager), name=self.name)
 
     async def waiting_run(self):
         await self.deploy(1)
@@ -150,7 +164,7 @@ class Deploys(Runs):
     async def test_a_new_name_cannot_go_on_after_one_with_unfinished_runs(self) -> None:
         handle, old = await self.waiting_run(), self.name
         self.name += "_renamed"
-        await self.deploy(1, start=None)
+        await self.deploy(1)
         await self.logged("--after")
         with self.assertRaisesRegex(AssertionError, "has unfinished runs"):
             await self.troupe("process", "start", self.name, "--after", old)

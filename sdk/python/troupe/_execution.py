@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from ._process import Process
 
 log = logging.getLogger("troupe")
-_OPERATIONS_MAX = 1000  # of each kind
+_OPERATIONS_MAX = 1000  # commands, and as many steps
 _LATE_MAX = 100
 
 
@@ -61,8 +61,15 @@ class Operation(SerialFuture):
     seen: int
     flags: int
     fields: bytes
+    has_raced = False
+
+    def remove_done_callback(self, callback: Any) -> int:
+        self.has_raced = True
+        return super().remove_done_callback(callback)
 
     def cancel(self, msg: Any = None) -> bool:
+        if _is_unseen_cancellation(self):  # The base class would mark it as seen.
+            return False
         cancelled = super().cancel(msg)
         if cancelled:
             self.execution.cancelled(self)
@@ -173,8 +180,9 @@ class Execution:
             return op
         kind = request.kind
         self._counts[kind] += 1
-        if self._counts[kind] > _OPERATIONS_MAX:
-            raise RuntimeError(f"cannot run more than {_OPERATIONS_MAX} commands, steps, sleeps or waits for one event")
+        if kind <= runs.STEP and self._counts[kind] > _OPERATIONS_MAX or len(self.ops) >= 4 * _OPERATIONS_MAX:
+            raise RuntimeError(f"cannot run more than {_OPERATIONS_MAX} commands or steps, or {4 * _OPERATIONS_MAX} "
+                               "operations, for one event")
         if isinstance(request, StepRequest):
             self._check_step(request)
         elif isinstance(request, WaitRequest) and request.after is None:
@@ -232,7 +240,8 @@ class Execution:
         if request.kind in (runs.COMMAND, runs.PATCH) or request.flags & runs.SHIELDED:
             return False
         raised = sum(not _is_unseen_cancellation(op) for op in self._interrupted)
-        if raised > sum(map(_is_unseen_cancellation, self.branches)):
+        tasks = self.loop.tasks if isinstance(self.loop, RunLoop) else self.branches
+        if raised > sum(map(_is_unseen_cancellation, tasks)):
             self._has_heard = True
         return not self._has_heard
 
@@ -431,7 +440,7 @@ class StrictExecution(Execution):
         """Tells whether the function goes on without a way to await an operation: only `ops` refers to it."""
         alone = [object()]
         return (not self._returned and not self.ops[index].done() and not getattr(self.ops[index], "_callbacks")
-                and sys.getrefcount(self.ops[index]) == sys.getrefcount(alone[0]))
+                and not self.ops[index].has_raced and sys.getrefcount(self.ops[index]) == sys.getrefcount(alone[0]))
 
     def _flush(self) -> None:
         """Passes on what the function has started since its last outcome, unless it has shown a defect meanwhile."""

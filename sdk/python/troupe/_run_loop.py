@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
+from ._operations import RunCancelled
 from ._step_values import describe
 
 _CALLBACKS_MAX = 1_000_000
@@ -59,6 +60,10 @@ class _SerialTask(BaseTask):
     def __hash__(self) -> int:
         # The constructor adds the task to a set of all tasks of the process, where serial numbers would collide.
         return self.serial or id(self) >> 4
+
+    def cancel(self, msg: Any = None) -> bool:
+        """Leaves the run's cancellation marked as unseen, if the task has ended with that."""
+        return not isinstance(getattr(self, "_exception"), RunCancelled) and super().cancel(msg)
 
 
 async def _await(future: Awaitable[Any]) -> Any:

@@ -74,7 +74,9 @@ def copy_data(value: Any, outer: tuple[int, ...] = ()) -> Any:
         return copy.copy(value)
     if isinstance(value, dict):
         twin: Any = copy.copy(value)
-        twin.update({key: copy_data(item, outer) for key, item in value.items()})
+        for key, item in value.items():
+            if (copied := copy_data(item, outer)) is not item:
+                twin[key] = copied
         return twin
     if dataclasses.is_dataclass(cls) or pydantic.is_model(cls):
         twin = copy.copy(value)

@@ -66,6 +66,14 @@ function valuesOf({ run }: StepFunction, { paths }: Source): unknown[] | undefin
 const differenceOf = (one: unknown[], other: unknown[]): number =>
   one.findIndex((item, i) => !Object.is(item, other[i]));
 
+/** Such a value is the loop's item. An older program may mean to use the last value of anything else. */
+function isNamedAfter({ step, before }: Watched, index: number): boolean {
+  const value = before?.[index];
+  const fields = Object(value) === value ? Object.values(Object.getOwnPropertyDescriptors(value)) : [{ value }];
+  const parts = fields.map((field): unknown => field.value);
+  return parts.some((part) => (typeof part === "number" || typeof part === "string") && step.name.includes(`${part}`));
+}
+
 /** @internal The steps of one run that have not had an attempt yet. */
 export class Captures {
   #watched: Watched[] = [];
@@ -107,7 +115,10 @@ export class Captures {
     const name = source.paths[changed]?.join(".");
     if (other && areAlike && name) {
       const steps = `the steps "${step.name}" and "${other.name}"`;
-      return { message: `${steps} would both run with the last value of ${name}; ${advice}`, isCertain: true };
+      const isItem = !/\.(length|size)$/.test(name) && twins.every((one) => isNamedAfter(one, changed));
+      const isCertain = step.hasOptions || isItem;
+      if (!isCertain) source.together--;
+      return { message: `${steps} would both run with the last value of ${name}; ${advice}`, isCertain };
     }
     if (other) source.together--;
     const message = name

@@ -23,7 +23,7 @@ export interface Host {
   readonly client: Client;
   readonly log: RunLog;
   readonly attempts: Attempts;
-  /** The open runs of all sessions, by their trigger's position. */
+  /** The open runs, by their session and their trigger's position. A deposed leader's START may arrive last. */
   readonly runs: Map<string, NodeRun>;
   /** Called when a session has ended, or has other shards. */
   changed(session: RunSession): void;
@@ -68,7 +68,7 @@ export class NodeRun implements Driver {
     private readonly event: RawEvent,
   ) {
     const { shard, offset, index, timeMs } = event.envelope;
-    this.trigger = `${shard}:${offset}:${index}`;
+    this.trigger = `${session.id} ${shard}:${offset}:${index}`;
     this.run = new Run(host.manager, event, this, host.log, started.timeMs || timeMs);
   }
 

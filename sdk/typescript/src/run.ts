@@ -77,7 +77,8 @@ interface StepScope extends Scope {
 /** What the pending commands and steps of a dropped run reject with. */
 class Dropped extends Error {}
 
-const OPERATIONS_MAX = 1000;
+const WORK_MAX = 1000;
+const OPERATIONS_MAX = 4000;
 /** A handler that catches every error in a loop gets no more of them after this many. */
 const REJECTIONS_MAX = 100;
 /** Sessions poll between turns, so a backlog of runs does not cost the worker its lease. */
@@ -107,6 +108,9 @@ function isFinal(error: unknown): boolean {
   return error instanceof Refused || error instanceof StepFailed || error instanceof Cancelled;
 }
 
+const isCancellation = (error: unknown): boolean =>
+  error instanceof AggregateError ? error.errors.some(isCancellation) : error instanceof Cancelled;
+
 const isWork = ({ request }: Operation): boolean => request.kind === "command" || request.kind === "step";
 
 /** @internal */
@@ -124,7 +128,7 @@ export class Run implements Caller, Scope {
   #patches: Map<string, boolean> | undefined;
   #captures: Captures | undefined;
   #commands = 0;
-  #others = 0;
+  #operations = 0;
   #rejections = 0;
   #state: "open" | "ended" | "dropped" = "open";
   #isReacting = false;
@@ -331,8 +335,10 @@ export class Run implements Caller, Scope {
     }
     if (this.#linger || this.#state === "ended") this.#goesOn(request);
     if (this.#state !== "open" || this.#defect) return this.#refuse(this.#defect?.error ?? this.#dropped());
-    if ((request.kind === "command" ? this.#commands++ : this.#others++) === OPERATIONS_MAX)
-      throw new RangeError(`cannot run more than ${OPERATIONS_MAX} commands or steps for one event`);
+    if ((request.kind === "command" ? this.#commands++ : request.kind === "step" && this.#steps?.size) === WORK_MAX)
+      throw new RangeError(`cannot run more than ${WORK_MAX} commands or steps for one event`);
+    if (this.#operations++ === OPERATIONS_MAX)
+      throw new RangeError(`cannot run more than ${OPERATIONS_MAX} operations for one event`);
     if (request.kind === "step") this.#addStep(request.step);
     this.#isDurable ||= request.kind === "step" ? request.step.hasOptions : request.kind !== "command";
     const operation = new Operation(request.kind === "wait" ? (this.#losers?.continued(request) ?? request) : request);
@@ -462,7 +468,7 @@ export class Run implements Caller, Scope {
     if ("error" in returned) errors.unshift(returned.error);
     if (errors.length === 0) return this.#success("value" in returned ? returned.value : undefined);
     for (const error of new Set(errors)) this.#logUncaught(error);
-    const ending = this.#failure(errors[0], errors[0] instanceof Cancelled ? "cancelled" : "failed");
+    const ending = this.#failure(errors[0], isCancellation(errors[0]) ? "cancelled" : "failed");
     return { ...ending, isUnawaited: errors.length === unawaited.length };
   }
 
@@ -500,7 +506,7 @@ export class Run implements Caller, Scope {
   }
 
   #logUncaught(error: unknown): void {
-    if (error instanceof Cancelled) return;
+    if (isCancellation(error)) return;
     const what = error instanceof StepFailed ? "the failure of a step" : "a refusal";
     const event = showEvent(this.event.envelope);
     this.log.logger.warn(`${this.manager.name} did not catch ${what} at ${event}: ${this.#explain(error)}`);
