@@ -3,6 +3,7 @@
 
 #include "actors/consumer/relay.h"
 #include "actors/contract/features.h"
+#include "actors/contract/run_rows.h"
 #include "runtime/base/hash.h"
 
 #define SURVEY_MS 1000u
@@ -18,6 +19,7 @@ static const struct ac_consumer_kind front_kind = {.name = "process",
 void ac_front_init(struct ac_consumer *consumer)
 {
 	if (consumer->entry->projection ||
+		!ac_run_process_is_good(rt_bytes_str(consumer->entry->name)) ||
 		!ac_feature_is_on(consumer->host->options.registry, AC_FEATURE_RUNS)) {
 		return;
 	}

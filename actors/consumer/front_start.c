@@ -275,6 +275,9 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 		is_unfinished = is_unfinished || shard->reached < shard->checkpoint ||
 				(shard->status != NULL &&
 					(shard->status->waiting > 0 || shard->status->halted > 0));
+		for (size_t k = 0; shard->status != NULL && k < shard->status->n_shards; k++) {
+			is_unfinished = is_unfinished || shard->status->shards[k]->overtaken;
+		}
 		sum += ac_survey_checkpoint(old, i);
 	}
 	if (worker != NULL) {

@@ -6,6 +6,7 @@
 #include "runtime/base/text.h"
 
 #define ASKS_MAX    32768u
+#define GUESTS_MAX  256u /* process managers beyond which a token for entities may name no new one */
 #define CALL_MS     10000u
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
@@ -271,6 +272,13 @@ struct ac_partition *ac_ask_partition(struct ac_ask *ask)
 {
 	const Troupe__Runs__Ask *message = ask->message;
 	struct ac_run_shard *shard = ask->shard;
+	if (ask->call->in.position.size > 0 && shard->runs->manager_count >= GUESTS_MAX &&
+		ac_manager_find(shard->runs, rt_bytes_str(message->process)) == NULL) {
+		ac_call_fail_retry(ask->call, TROUPE__CODE__CODE_BUSY, RETRY_MS,
+			"the node has too many process managers in memory");
+		ask->is_done = true;
+		return NULL;
+	}
 	ask->manager = ac_manager_get(shard->runs, message->process, ask->call);
 	ask->is_done = ask->manager == NULL;
 	if (ask->manager == NULL) {
@@ -465,7 +473,7 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 		run->goes_to_owner = true;
 		run->head.continued = run->head.continued ||
 				      (rt_bytes_is(name, "Continue") && ask_may_continue(run));
-		if (run->head.held) {
+		if (run->head.held && ask->call->in.position.size == 0) { /* only for an operator */
 			run->head.held = false;
 			ac_run_recover(run);
 		}

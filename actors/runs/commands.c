@@ -55,6 +55,13 @@ static void command_answered(void *owner, const struct ac_call *call)
 		}
 		return;
 	}
+	if (op->row.by_worker && out->payload.size > AC_OUTCOME_MAX) {
+		ac_op_settle(op, AC_OUTCOME(ABANDONED));
+		return;
+	}
+	if (!ac_op_can_keep(op, out->payload)) {
+		return;
+	}
 	ac_command_take_response(op, out);
 	partition->manager->commands++;
 	ac_op_settle(op, out->code == TROUPE__CODE__CODE_OK ? AC_OUTCOME(OK) : AC_OUTCOME(REFUSED));

@@ -113,6 +113,8 @@ void ac_run_skip(struct ac_run *run)
 		ac_run_end(run, AC_ENDING(SKIPPED));
 	}
 	for (uint32_t i = 0; i < run->op_count; i++) {
+		/* A watch is left to expire, since the run still needs it if the skip is not committed. */
+		run->ops[i]->row.watching = run->ops[i]->has_watch = false;
 		run->ops[i]->gate = 0;
 		ac_op_clean_up(run->ops[i]);
 	}

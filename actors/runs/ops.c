@@ -183,6 +183,17 @@ void ac_op_failed(struct ac_op *op, const struct ac_call *call)
 	ac_run_wake(op->run);
 }
 
+bool ac_op_can_keep(struct ac_op *op, struct rt_bytes outcome)
+{
+	if (outcome.size > AC_OUTCOME_MAX) {
+		ac_op_failed(
+			op, &(struct ac_call){.out.error = rt_bytes_str(
+						      "it has ended, but its event or reply has "
+						      "over 512 KiB as JSON; skip the run")});
+	}
+	return outcome.size <= AC_OUTCOME_MAX;
+}
+
 /* Commands get their outcomes in the order of the calls. One that changed code has left out, or that a
  * worker was to send, holds back no other. */
 static void ops_order_commands(struct ac_run *run)

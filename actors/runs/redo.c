@@ -52,6 +52,9 @@ static void redo_answered(void *owner, const struct ac_call *call)
 		ac_op_failed(op, call);
 		return;
 	}
+	if (!ac_op_can_keep(op, out->payload)) {
+		return;
+	}
 	const bool is_same =
 		out->code == op->row.code &&
 		rt_bytes_equal(out->payload, ac_bytes(op->row.result)) &&

@@ -54,8 +54,15 @@ static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__T
 			       ? "a run may have at most 4,000 operations"
 			       : "the worker has not numbered the operations without gaps";
 	}
+	if (message->kind != AC_OP(COMMAND) && message->payload.len > DIGEST_MAX) {
+		return "the digest of a step's arguments may have at most 32 bytes";
+	}
 	if (message->kind == AC_OP(WAIT)) {
 		return replay_wait_defect(message);
+	}
+	if (strcmp(message->type, AC_RUNS_TYPE) ==
+		0) { /* The node would send it with all permissions. */
+		return "a run may not send commands to " AC_RUNS_TYPE;
 	}
 	if (strlen(message->name) > PR_ID_MAX || strchr(message->name, '\n') != NULL ||
 		(message->name[0] == '\0' && message->kind != AC_OP(SLEEP))) {
@@ -69,9 +76,6 @@ static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__T
 			       ? "a command is too large: its payload may have 256 KiB, and its "
 				 "metadata 2 KiB"
 			       : NULL;
-	}
-	if (message->payload.len > DIGEST_MAX) {
-		return "the digest of a step's arguments may have at most 32 bytes";
 	}
 	return message->step != NULL && message->step->limit != NULL
 		       ? ac_limit_defect(message->step->limit)

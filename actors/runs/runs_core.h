@@ -51,8 +51,9 @@
 #define AC_SESSION_RUNS    2048u
 #define AC_SESSIONS_MAX    128u /* of one process manager */
 #define AC_PERMIT_LEASE_MS 5000u
-#define AC_WINDOW_RUNS     1024u /* after the checkpoint of one shard */
-#define AC_PAGE_RUNS       256u  /* that one load reads */
+#define AC_WINDOW_RUNS     1024u          /* after the checkpoint of one shard */
+#define AC_PAGE_RUNS       256u           /* that one load reads */
+#define AC_OUTCOME_MAX     (512u * 1024u) /* so that the row of an operation fits into a record */
 #define AC_RUN_TEXT        1000u
 #define AC_RUN_PASSED_MAX  10000u /* offsets of other events after which a checkpoint is written */
 #define AC_RUN_LOSSES_MAX  3u     /* a run halts when so many workers in a row have died with it */
@@ -648,6 +649,8 @@ void ac_op_changed(struct ac_op *op, bool gates);
 void ac_op_settle(struct ac_op *op, Troupe__Runs__Outcome outcome);
 /* Notes a failure of op->request, and sets the time of its retry. */
 void ac_op_failed(struct ac_op *op, const struct ac_call *call);
+/* Returns false, having noted a failure, if an event or a reply is too large to be an outcome. */
+bool ac_op_can_keep(struct ac_op *op, struct rt_bytes outcome);
 /* Does what is due for all operations of the run. */
 void ac_ops_run(struct ac_run *run);
 const Troupe__Journal__Entry *ac_op_entry(struct ac_op *op);

@@ -55,6 +55,8 @@ static void sum_add_run(struct sum *sum, const struct ac_run *run, Troupe__Runs_
 			has_commands = has_commands || op->row.kind == AC_OP(COMMAND);
 		}
 	}
+	shard->overtaken = shard->overtaken || (ac_run_has_ended(run) && !run->has_no_handler &&
+						       run->offset > shard->checkpoint);
 	status->busy += is_busy || run->is_due || run->is_dirty || run->is_committing;
 	status->in_flight += run->session != NULL && (is_busy || !run->head.released);
 	if (has_commands && run->commands > 0 && run->offset <= shard->answered) {

@@ -77,17 +77,21 @@ static void wait_history_read(void *owner, const struct ac_call *call)
 		ac_op_failed(op, call);
 		return;
 	}
-	wait_succeeded(op);
 	for (const uint8_t *at = rest.data; pr_field_next(&rest, &field) > 0; at = rest.data) {
 		if (field.number != 1 || !pr_event_read(field.bytes, &event)) {
 			continue;
 		}
 		if (ac_wait_names_have(op->row.name, event.manifest)) {
-			wait_take_event(op, &event, rt_bytes_of(at, (size_t)(rest.data - at)));
+			const struct rt_bytes found = rt_bytes_of(at, (size_t)(rest.data - at));
+			if (ac_op_can_keep(op, found)) {
+				wait_succeeded(op);
+				wait_take_event(op, &event, found);
+			}
 			return;
 		}
 		op->row.after = event.seq;
 	}
+	wait_succeeded(op);
 	if (page.more || op->reread) {
 		return;
 	}

@@ -16,6 +16,7 @@
 #include "actors/contract/declared.h"
 #include "actors/contract/features.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/run_rows.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/entity/reply.h"
 #include "actors/process/request.h"
@@ -321,7 +322,8 @@ static void sweep_job_add_registered(
 			pr_position_parse(entry->subscription->position, process->offsets, count)
 				? count
 				: 0;
-	} else if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS)) {
+	} else if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS) &&
+		   ac_run_process_is_good(rt_bytes_str(entry->name))) {
 		process->n_answered = job->sweeps->node->shard_count;
 		process->answered = sweep_job_alloc(job, process->n_answered * sizeof(uint64_t));
 	}

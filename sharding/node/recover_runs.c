@@ -526,8 +526,10 @@ rt_err sh_runs_recover(struct sh_runs_recovery *recovery, struct rt_errinfo *inf
 {
 	const uint32_t shards = recovery->positions->shard_count;
 	struct repair repair = {.recovery = recovery,
-		.census = {recovery->store, recovery->positions, recovery->is_erased,
-			recovery->arg},
+		.census = {.store = recovery->store,
+			.positions = recovery->positions,
+			.is_erased = recovery->is_erased,
+			.arg = recovery->arg},
 		.records = RT_MUST(calloc(shards, sizeof(*repair.records))),
 		.info = info};
 	recovery->rows = RT_MUST(calloc(shards, sizeof(*recovery->rows)));

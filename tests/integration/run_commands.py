@@ -16,7 +16,7 @@ from cli import run_troupe  # noqa: E402
 from node import Node  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from troupe import (Aggregate, AsyncClient, Forbidden, NotFound, Run, RunCancelled, Stored, Worker,  # noqa: E402
-                    command, process)
+                    Command, command, process)
 
 
 @dataclass
@@ -87,6 +87,19 @@ class Tokens(Case):
             status = await self.reason(handle, text)
             self.assertEqual((status.state, list(status.operations)), ("halted", []))
         self.assertEqual(await self.payments(self.client, "us-1"), 0)
+
+    async def test_a_run_cannot_do_more_through_the_node_than_its_worker_can(self):
+        schedule = {"name": "s", "entity": "purse/us-1", "command": "Pay", "rule": "every 1s"}
+
+        @process(Wish)
+        async def sly(event: Stored[Asked], run: Run) -> None:
+            await run.send(*(("0", Command.json("$runs", "Cancel", {"process": "granting", "offset": 1})),
+                             ("all", Command.json("$timers", "Add", schedule)))[event.data.waits])
+
+        token = self.node.token("sly", "process sly", "feed wish/*", "command purse/eu-*", "timers")
+        await self.enterAsyncContext(Worker(sly, nodes=self.node.url, token=token).running())
+        for id, text in enumerate(("may not send commands to $runs", 'lacks the permission "command purse/us-1 Pay"')):
+            await self.reason(self.client.run_of(sly, await self.client.send(id, Wish.ask("eu-1", bool(id)))), text)
 
     async def test_a_token_for_an_entity_reaches_only_its_runs(self):
         own, other = [await self.client.send(id, Wish.ask("eu-never", True)) for id in ("own", "other")]

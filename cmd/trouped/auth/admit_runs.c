@@ -15,7 +15,8 @@ enum {
 	TO_NODE_TYPE = 5,
 	TO_NODE_ID,
 	TO_NODE_NAME,
-	TO_NODE_PAYLOAD
+	TO_NODE_PAYLOAD,
+	TO_NODE_FLAGS
 };
 
 bool td_runs_is_query(const struct pr_call *in, const char *name)
@@ -54,6 +55,8 @@ static bool runs_read_command(struct rt_bytes message, struct pr_call *out)
 	while (pr_field_next(&message, &field) > 0) {
 		if (field.number == TO_NODE_KIND) {
 			kind = (uint32_t)field.value;
+		} else if (field.number == TO_NODE_FLAGS) {
+			out->json = (field.value & 1) != 0;
 		} else if (field.number >= TO_NODE_TYPE && field.number <= TO_NODE_PAYLOAD) {
 			*views[field.number - TO_NODE_TYPE] = field.bytes;
 		}
@@ -73,6 +76,10 @@ void td_runs_check_send(
 		}
 		td_auth_charge(caller);
 		if (td_authorize_call(caller->principal, &command, NULL)) {
+			if (td_authorize_is_audited(&command)) {
+				td_audit_operation(caller->principal->auth, caller,
+					&(struct ac_call){.in = command});
+			}
 			continue;
 		}
 		(void)td_authorize_call(caller->principal, &command, missing);

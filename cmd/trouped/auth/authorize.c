@@ -333,8 +333,10 @@ static bool authorize_join(const struct check *check, bool is_process)
 		troupe__consumers__join__free_unpacked(join, NULL);
 		return authorize_verb(check, AC_MAY_EFFECTS);
 	}
-	bool met = join == NULL || join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION ||
-		   authorize_process(check, true);
+	bool met =
+		(!is_process &&
+			(join == NULL || join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION)) ||
+		authorize_process(check, true);
 	for (size_t i = 0; met && join != NULL && i < join->n_types; i++) {
 		const struct rt_bytes type = rt_bytes_str(join->types[i]);
 		met = authorize_permission(check, AC_MAY_FEED, &type, 1);
