@@ -87,7 +87,7 @@ static int lists_compare(const void *left, const void *right)
 
 void ac_lists_reply_at(struct ac_ask *ask, struct ac_partition *partition, bool with_results)
 {
-	const struct ac_run *runs[PS_EVENTS_MAX + 1];
+	const struct ac_run *runs[PS_EVENTS_MAX + 1] = {0};
 	uint32_t count = 0;
 	struct page page;
 	bool is_known = false;
@@ -134,7 +134,7 @@ static void page_add_found(struct page *page, const struct ac_run_shard *shard,
 	struct ac_run *stored = own == NULL ? ac_run_restore(found) : NULL;
 	const struct ac_run_view view = {
 		found->name.process, found->entity, shard->index, with_operations, false};
-	if (stored != NULL && found->queue == AC_RUN_QUEUE_WAITING &&
+	if (own == NULL && found->queue == AC_RUN_QUEUE_WAITING &&
 		found->due_ms <= ac_runs_time(shard->runs)->earliest_ms) {
 		const struct ac_manager *manager =
 			ac_manager_find(shard->runs, found->name.process);

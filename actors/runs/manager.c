@@ -155,7 +155,7 @@ struct ac_run_session *ac_manager_owner(
 
 struct ac_run_session *ac_manager_older(const struct ac_manager *manager, uint32_t failures)
 {
-	struct ac_run_session *older[AC_SESSIONS_MAX], *session;
+	struct ac_run_session *older[AC_SESSIONS_MAX] = {0}, *session;
 	uint32_t count = 0;
 	TAILQ_FOREACH (session, &manager->sessions, in_manager) {
 		bool is_known = manager->owner_count == 0 ||

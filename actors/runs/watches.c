@@ -349,7 +349,8 @@ static rt_err watches_work(struct ac_run_load *load)
 		read->matched = read->is_full ? read->matched : upto;
 		return RT_OK;
 	}
-	const struct ps_due from = read->step == WATCHES_START ? (struct ps_due){0} : read->front;
+	const struct ps_due first = {0};
+	const struct ps_due from = read->step == WATCHES_START ? first : read->front;
 	void *watched = NULL;
 	if (read->step == WATCHES_START) {
 		RT_TRY(ac_load_own_row(load, rt_bytes_str(AC_WATCHED_NAME),

@@ -255,9 +255,9 @@ json_t *td_consumers_of_workers(struct td_consumers *consumers)
 	const uint64_t now_ms = rt_clock_now_ms(), fed_by = consumers->fed_by;
 	const bool stale = now_ms - consumers->asked_ms > STALE_MS;
 	const struct rt_bytes listing = rt_bytes_dup(consumers->listing);
-	const struct rt_bytes complete =
-		rt_bytes_dup(now_ms - consumers->complete_ms > STALE_MS ? (struct rt_bytes){0}
-									: consumers->complete);
+	const struct rt_bytes none = {0};
+	const struct rt_bytes complete = rt_bytes_dup(
+		now_ms - consumers->complete_ms > STALE_MS ? none : consumers->complete);
 	pthread_mutex_unlock(&consumers->lock);
 	json_t *list = td_consumers_read(listing, fed_by, stale);
 	json_t *earlier = td_consumers_read(complete, fed_by, stale);
