@@ -16,7 +16,7 @@ from cli import DONE, REFUSED, Result, run_troupe
 from node import Node, until
 from wallets import Credited, Debited, Wallet, credits, start_worker
 
-from troupe import Client, NotFound, Position, Sent, Timeout
+from troupe import Client, NotFound, Position, Query, Sent, Timeout
 
 SHARDS = 4
 
@@ -150,6 +150,10 @@ class Restores(unittest.TestCase):
     def test_the_runs_of_a_removed_process_manager_can_be_skipped_for_an_erasure(self) -> None:
         parked = self.client.send("ann", Wallet.park("Elm Street 1", 30))
         until(self, lambda: self.state("parking", parked) == "waiting")
+        for other in ("paying", "asking", "routing"):  # The backup must have their checkpoints.
+            until(self, lambda: other in self.call("process", "list").out)
+            self.client.wait_for(other, parked.position)
+            self.client.query(other, Query.json("process", "Offsets"))
         self.call("backup", self.backups)
         self.restore(processes=False)
         self.call("process", "remove", "parking")
