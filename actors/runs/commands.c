@@ -204,15 +204,18 @@ static void command_confirmed(void *owner, const struct ac_call *call)
 	free(text);
 }
 
-/* Returns true if a repeat of the command would be recognized. Otherwise asks its target. */
+/* Returns true if a repeat of the command would be recognized. Otherwise asks its target, once the
+ * operation is free to make a request. */
 static bool command_may_repeat(struct ac_op *op)
 {
 	struct ac_runs *runs = ac_run_engine(op->run);
 	const Troupe__Rows__Op *row = &op->row;
-	if (op->doubt_ms == 0 || op->is_remembered || row->by_worker || op->run->head.continued ||
+	if (op->doubt_ms == 0 || op->is_remembered || op->run->head.continued ||
 		ac_runs_time(runs)->wall_ms < op->doubt_ms + DOUBT_MS) {
-		op->is_remembered = false;
 		return true;
+	}
+	if (op->request != NULL || !ac_run_is_after(op->run, op->retry_ms)) {
+		return false;
 	}
 	struct ac_call target = {.in = {.kind = TROUPE__KIND__KIND_COMMAND,
 					 .type = rt_bytes_str(row->type),
@@ -231,10 +234,34 @@ static bool command_may_repeat(struct ac_op *op)
 	const struct rt_bytes pid = ac_call_pid(&target, at);
 	Troupe__Runs__Remembers remembers = TROUPE__RUNS__REMEMBERS__INIT;
 	remembers.since_ms = op->doubt_ms;
+	op->sent_ms = ac_runs_now_ms(runs);
 	ac_runs_request(runs, &op->request,
 		runs->port->shard_of(rt_hash(pid.data, pid.size), runs->options.shard_count),
 		&remembers.base, command_confirmed, op);
 	return false;
+}
+
+/* A relayed worker sends a command as soon as it has the id, even one that an earlier execution has
+ * sent. So the id is held back while a repeat might not be recognized. */
+static void command_hand_out(struct ac_op *op)
+{
+	const struct ac_run *run = op->run;
+	Troupe__Runs__ToWorker message = TROUPE__RUNS__TO_WORKER__INIT;
+	uint8_t id[AC_RUN_COMMAND_ID];
+	op->doubt_ms = op->row.time_ms;
+	if (!command_may_repeat(op)) {
+		return;
+	}
+	ac_command_id(run, op->row.slot, id);
+	message.kind = AC_TELL(ATTEMPT);
+	message.run = run->ticket;
+	message.op = op->number;
+	message.key = (ProtobufCBinaryData){sizeof(id), id};
+	ac_run_session_tell(run->session, &message);
+	op->attempted = true;
+	op->failures = 0;
+	op->failing_ms = 0;
+	ac_runs_keep_text(&op->note, (struct rt_bytes){0});
 }
 
 void ac_command_run(struct ac_op *op)
@@ -244,22 +271,15 @@ void ac_command_run(struct ac_op *op)
 		return;
 	}
 	if (op->claimed && !op->attempted && run->session->is_relayed) {
-		Troupe__Runs__ToWorker message = TROUPE__RUNS__TO_WORKER__INIT;
-		uint8_t id[AC_RUN_COMMAND_ID];
-		ac_command_id(run, op->row.slot, id);
-		message.kind = AC_TELL(ATTEMPT);
-		message.run = run->ticket;
-		message.op = op->number;
-		message.key = (ProtobufCBinaryData){sizeof(id), id};
-		ac_run_session_tell(run->session, &message);
-		op->attempted = true;
+		command_hand_out(op);
 	}
 	if (ac_op_is_pending(op) && op->request == NULL &&
 		(!op->row.by_worker || run->is_finishing) && run->page.size > 0 &&
 		ac_run_is_after(run, op->retry_ms)) {
 		op->sent_ms = ac_runs_now_ms(ac_run_engine(run));
-		if (command_may_repeat(op)) {
+		if (op->row.by_worker || command_may_repeat(op)) { /* A lookup has no effect. */
 			ac_command_send(op, command_answered);
 		}
 	}
+	op->is_remembered = false;
 }

@@ -114,6 +114,13 @@ static void describe_op(struct ac_op *op, struct pr_buffer *text)
 	pr_buffer_printf(text, "%s%s", op->note[0] != '\0' ? ": " : "", op->note);
 }
 
+/* Returns true if a relayed worker is not told the command's id, for the reason in the note. */
+static bool describe_is_held_back(const struct ac_op *op)
+{
+	return op->row.kind == AC_OP(COMMAND) && op->claimed && op->run->session->is_relayed &&
+	       !op->attempted && op->note[0] != '\0';
+}
+
 /* Returns the pending operation that says most: a failing one, or else the first that is no timeout. */
 static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_count)
 {
@@ -126,6 +133,10 @@ static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_co
 				 : (op->row.flags & AC_FLAG_SHIELDED) != 0 ? 0
 				 : op->row.kind == AC_OP(SLEEP)            ? 1
 									   : 2;
+		if (describe_is_held_back(op)) {
+			*out_count = 1;
+			return op;
+		}
 		/* A relayed worker does not say which of its commands have their responses. */
 		if (ac_op_is_pending(op) && !(op->row.by_worker && run->session != NULL)) {
 			*out_count += rank > 0;
@@ -197,7 +208,7 @@ static void describe_reason(const struct ac_run *run, struct pr_buffer *text)
 	} else if (obstacle != NULL &&
 		   (op == NULL || op->row.kind != AC_OP(COMMAND) || op->failing_ms == 0)) {
 		pr_buffer_str(text, obstacle);
-	} else if (run->retrying != NULL) {
+	} else if (run->retrying != NULL && (op == NULL || !describe_is_held_back(op))) {
 		pr_buffer_str(text, run->retrying);
 	} else if (run->held > 0 || run->grace_ms != 0) {
 		pr_buffer_str(text,

@@ -4,6 +4,7 @@
     python3 tests/integration/run_commands.py        TROUPED and TROUPE name the programs, else build/release
 """
 import asyncio
+import base64
 import os
 import sys
 import unittest
@@ -11,6 +12,7 @@ from dataclasses import dataclass
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "client"), os.path.join(HERE, "..", "..", "sdk", "python")]
+import consumers  # noqa: E402
 import troupe_client as tc  # noqa: E402
 from cli import run_troupe  # noqa: E402
 from node import Node  # noqa: E402
@@ -132,6 +134,23 @@ class Tokens(Case):
 
 
 class LongOutage(Case):
+    def relayed_step(self, raw, id):
+        """Joins as a worker of an older package. Returns it, and its call for the id of a command."""
+        worker = consumers.Worker(raw, "older", types=["wish"])
+        while (delivery := worker.take()[0])["events"][0].id != id:
+            worker.report(delivery)
+        return worker, lambda: worker.step(delivery, 0, "bob")
+
+    async def command_id(self, step):
+        async with asyncio.timeout(120):
+            while (answer := await asyncio.to_thread(step)).code == tc.BUSY:
+                pass
+        return base64.b64decode(answer.payload["command_id"])
+
+    async def proceed(self, node, name, handle):
+        done = await asyncio.to_thread(run_troupe, "process", "continue", name, str(handle.position), url=node.url)
+        self.assertEqual(done.code, 0, done.err)
+
     async def test_a_command_that_its_target_may_have_forgotten_waits_for_an_operator(self):
         node = self.enterContext(Node(args=["--shards", "1", "--roles", "write"]))
         client = await self.enterAsyncContext(AsyncClient(node.url))
@@ -143,11 +162,23 @@ class LongOutage(Case):
         await client.send("barrier", Wish.ask("barrier", True))  # The journal's entry is committed before this.
         node.kill9()
         node.restart()  # Nobody knows now whether the command has taken effect.
+        raw = self.enterContext(tc.TroupeClient(node.host, node.port, timeout=consumers.PATIENCE))
+        older = client.run_of("older", await client.send("older", Wish.ask("older", True)))
+        worker, step = await asyncio.to_thread(self.relayed_step, raw, "older")
+        first_id = await self.command_id(step)
+        worker.report(leave=True)
         while int(str((await client.send("clock", Wish.ask("clock", True))).position).split(":")[1]) < 1_100_000:
             done = await asyncio.to_thread(run_troupe, "bench", "--seconds", "2", "--entities", "100",
                                            "--payload", "16", "--callers", "2048", url=node.url)
             self.assertEqual(done.code, 0, done.err)
         self.assertTrue((await self.reason(old, "would not recognize a repeat")).stuck)
+
+        _, step = await asyncio.to_thread(self.relayed_step, raw, "older")
+        self.assertEqual((await asyncio.to_thread(step)).code, tc.BUSY)
+        await self.reason(older, "would not recognize a repeat")
+        self.assertEqual((await asyncio.to_thread(step)).code, tc.BUSY)
+        await self.proceed(node, "older", older)
+        self.assertEqual(await self.command_id(step), first_id)
 
         new = client.run_of(granting, await client.send("new", Wish.ask("new")))
         await self.reason(new, "Pay")
@@ -157,9 +188,7 @@ class LongOutage(Case):
         await self.enterAsyncContext(Worker(Purse, nodes=node.url).running())
         self.assertEqual(await new.result(), "paid")
         self.assertEqual(await self.payments(client, "old"), 0)
-        done = await asyncio.to_thread(run_troupe, "process", "continue", "granting", str(old.position),
-                                       url=node.url)
-        self.assertEqual(done.code, 0, done.err)
+        await self.proceed(node, "granting", old)
         self.assertEqual((await old.result(), await self.payments(client, "old")), ("paid", 1))
 
 
