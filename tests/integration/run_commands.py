@@ -56,9 +56,9 @@ class Case(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         asyncio.get_running_loop().set_debug(False)
 
-    async def reason(self, handle, text):
+    async def reason(self, handle, text, state=None):
         async with asyncio.timeout(120):
-            while text not in (status := await handle.status()).reason:
+            while text not in (status := await handle.status()).reason or state not in (None, status.state):
                 await asyncio.sleep(.05)
         return status
 
@@ -106,7 +106,7 @@ class Tokens(Case):
     async def test_a_token_for_an_entity_reaches_only_its_runs(self):
         own, other = [await self.client.send(id, Wish.ask("eu-never", True)) for id in ("own", "other")]
         for sent in (own, other):
-            await self.reason(self.client.run_of(granting, sent), "Paid")
+            await self.reason(self.client.run_of(granting, sent), "Paid", "waiting")
         tokens = self.node.token("reader", "events wish/own"), self.node.token("owner", "command wish/own")
         reader, owner = [await self.enterAsyncContext(AsyncClient(self.node.url, token=token)) for token in tokens]
         self.assertEqual((await reader.run_of(granting, own).status()).state, "waiting")

@@ -14,7 +14,7 @@ from typing import Any
 import unpacked
 from cli import DONE, REFUSED, Result, run_troupe
 from node import Node, until
-from wallets import Credited, Debited, Wallet, credits, start_worker
+from wallets import Credited, Debited, Wallet, credits, has_processes, start_worker
 
 from troupe import Client, NotFound, Position, Query, Sent, Timeout
 
@@ -30,6 +30,7 @@ class Restores(unittest.TestCase):
         self.directory = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
         self.backups = os.path.join(self.directory, "backups")
         self.serve(Node(args=["--shards", str(SHARDS)]))
+        until(self, lambda: has_processes(self.client))
         self.wallets = [next(id for id in (f"w{shard}-{n}" for n in range(999))
                              if self.client.send(id, Wallet.open()).position.shard == shard) for shard in range(SHARDS)]
 
@@ -150,8 +151,7 @@ class Restores(unittest.TestCase):
     def test_the_runs_of_a_removed_process_manager_can_be_skipped_for_an_erasure(self) -> None:
         parked = self.client.send("ann", Wallet.park("Elm Street 1", 30))
         until(self, lambda: self.state("parking", parked) == "waiting")
-        for other in ("paying", "asking", "routing"):  # The backup must have their checkpoints.
-            until(self, lambda: other in self.call("process", "list").out)
+        for other in ("paying", "asking", "routing", "mourning"):  # The backup must have their checkpoints.
             self.client.wait_for(other, parked.position)
             self.client.query(other, Query.json("process", "Offsets"))
         self.call("backup", self.backups)

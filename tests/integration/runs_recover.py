@@ -11,7 +11,7 @@ from typing import Any
 from cli import DONE, run_troupe
 from cluster import ClusterTest, Member
 from node import until
-from wallets import Wallet, credits, start_worker
+from wallets import Wallet, credits, has_processes, start_worker
 
 from troupe import Client, RunStatus, Sent
 
@@ -98,7 +98,7 @@ class LaggingSurvivor(ClusterTest):
         self.start_with_relays()
         worker = start_worker(self, self.url)
         self.client = self.enterContext(Client(self.heard.url, timeout=60))
-        until(self, lambda: "wallet" in self.call("types").out)
+        until(self, lambda: "wallet" in self.call("types").out and has_processes(self.client))
         kept = {name: self.wallet(self.heard, name) for name in
                 ("payer", "router", "asker", "waiter", "second", "old", "new", "same")}
         lost = {name: self.wallet(self.unheard, name) for name in ("payee", "approver", "early", "turncoat", "steady")}

@@ -183,6 +183,11 @@ def start_worker(test: unittest.TestCase, url: str, *, processes: bool = True) -
     return worker
 
 
+def has_processes(client: Client) -> bool:
+    """A worker declares its types before its process managers have joined."""
+    return {one.name for one in PROCESSES} <= {one["name"] for one in client.status().get("consumers", [])}
+
+
 def credits(client: Client, id: str) -> list[str]:
     return [event.data.ref for event in client.events(Wallet, id) if isinstance(event.data, Credited)]
 
