@@ -2,8 +2,8 @@
  * lists.c - the call Runs: lists the runs of one record, of one entity, or of a whole process manager.
  *
  * A process manager's list has the runs in memory first, by offset, and then the rows of the waiting, the
- * queued and the ended runs, each by due time. A run that changes its state between two pages may be in
- * both, or in neither.
+ * queued and the ended runs, each by due time. A run that leaves the memory between two pages may be in
+ * both, and one that enters it in neither.
  */
 #include <inttypes.h>
 #include <stdio.h>
