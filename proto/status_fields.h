@@ -52,7 +52,7 @@ struct pr_status_fields {
 	/* A thread's groups, followers, quarantined, timers and processes */
 	char led, underReplicated, unreadable, commits, elections, handOvers, handOversFailed,
 		lagRecords, voterLagRecords, behindShards, entity, reason, fired, lateMs, inMemory,
-		parked, unsent, orders, behindMs, triesAgain, halted, haltedAt, retrying;
+		parked, unsent, orders, behindMs, triesAgain, halted, haltedAt, hasRuns, retrying;
 	/* A thread's together */
 	char together, committed, locked, stalled, verdicts, lockedMs, locks, shard, waitsForShard;
 	/* projections, and the detailed status of one projection */

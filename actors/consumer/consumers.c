@@ -3,7 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "actors/consumer/consumers_core.h"
+#include "actors/consumer/survey.h"
 #include "actors/contract/features.h"
 #include "actors/entity/reply.h"
 #include "runtime/base/container.h"
@@ -185,6 +185,7 @@ static void waiter_finish(struct ac_consumer_waiter *waiter)
 	protobuf_c_message_free_unpacked(waiter->message, NULL);
 	free(waiter->places);
 	free(waiter->why);
+	ac_survey_free(&waiter->survey);
 	free(waiter);
 }
 

@@ -334,9 +334,10 @@ struct ac_consumer_waiter {
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
-	uint64_t until_ms; /* when a Wait times out */
-	uint64_t serial;   /* see ac_front_serial */
-	char *why;         /* what an engine has said that a Wait is waiting for, or NULL */
+	uint64_t until_ms;        /* when a Wait times out */
+	uint64_t serial;          /* see ac_front_serial */
+	struct ac_survey *survey; /* of a module, for this call; or NULL */
+	char *why;                /* what an engine has said that a Wait is waiting for, or NULL */
 	/* The session that carries out the operator's action. */
 	struct ac_consumer_session *session;
 	struct pr_shard_offsets *places; /* the offsets that the call still waits for */

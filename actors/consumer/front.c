@@ -25,7 +25,7 @@ void ac_front_init(struct ac_consumer *consumer)
 	}
 	consumer->kind = &front_kind;
 	consumer->front = RT_MUST(calloc(1, sizeof(*consumer->front)));
-	consumer->front->survey = ac_survey_new(consumer, consumer->entry->name);
+	consumer->front->survey = ac_survey_new(consumer->host, consumer, consumer->entry->name);
 }
 
 void ac_front_done(struct ac_consumer *consumer)

@@ -71,8 +71,14 @@ char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRON
 /* Returns the oldest halted run or, without one, the oldest retrying one; or NULL. */
 const Troupe__Runs__Run *ac_front_stopped_run(const struct ac_consumer *consumer);
 
+/* ---- wait.c ---- */
+/* Returns true if the call names a process manager of the node's modules that the engines drive. Such a
+ * one has no consumer. */
+bool ac_front_is_module(const struct ac_consumer_waiter *waiter);
+
 /* ---- front_calls.c ---- */
-/* These handle a call whose places, or place, the handler of wait.c or operator.c has parsed. */
+/* These handle a call whose places, or place, the handler of wait.c or operator.c has parsed.
+ * ac_front_wait takes NULL for a module. */
 bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, bool before);
 /* Passes Skip or Continue on to the place's engine, whose response goes to `done`. */
 void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,

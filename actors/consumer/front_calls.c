@@ -1,5 +1,7 @@
 /* front_calls.c - the calls for a process manager that the front passes on to the engines, or answers
  * from their checkpoints. */
+#include <stdio.h>
+
 #include "actors/consumer/front.h"
 #include "actors/contract/features.h"
 #include "actors/entity/entity.h"
@@ -31,9 +33,8 @@ void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
 
 /* Returns true once all shards have responded. Fails the call, and sets waiter->finished, if one
  * does not. */
-static bool calls_survey_all(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
+static bool calls_survey_all(struct ac_consumer_waiter *waiter, struct ac_survey *survey)
 {
-	struct ac_survey *survey = ac_front_survey(consumer);
 	if (!survey->stored_only && ac_survey_is_complete(survey, ac_front_serial(waiter))) {
 		return true;
 	}
@@ -75,15 +76,19 @@ static bool wait_fail(struct ac_consumer_waiter *waiter, struct ac_consumer *con
 {
 	struct pr_shard_offset place = waiter->places->at[0];
 	char copy[AC_FRONT_TEXT];
-	const char *why = consumer->entry->copy_of[0] != '\0'
+	const char *why = consumer != NULL && consumer->entry->copy_of[0] != '\0'
 				  ? ac_front_explain_copy(consumer, copy)
 			  : waiter->why != NULL ? waiter->why
 						: "its shard has not responded";
 	bool hides = rt_bytes_is(waiter->call->in.position, AC_CONSUMERS_NO_DETAILS);
-	ac_consumer_update_state(consumer);
+	char state[64] = "";
+	if (consumer != NULL) {
+		ac_consumer_update_state(consumer);
+		(void)snprintf(state, sizeof(state), " (%s)", consumer->state);
+	}
 	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
-		"process manager %s (%s) has not finished with %u:%llu%s%s", waiter->name,
-		consumer->state, place.shard, (unsigned long long)place.offset, hides ? "; " : ", ",
+		"process manager %s%s has not finished with %u:%llu%s%s", waiter->name, state,
+		place.shard, (unsigned long long)place.offset, hides ? "; " : ", ",
 		hides ? "troupe process list says why" : why);
 }
 
@@ -91,7 +96,7 @@ bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consum
 {
 	const struct pr_shard_offset *place = &waiter->places->at[0];
 	uint64_t now = ac_consumers_now_ms(waiter->host);
-	while (waiter->places->count > 0 &&
+	while (consumer != NULL && waiter->places->count > 0 &&
 		place->offset <= ac_survey_stored(consumer->front->survey, place->shard)) {
 		ac_request_cancel(&waiter->request);
 		wait_drop_first(waiter);
@@ -106,7 +111,8 @@ bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consum
 		return false;
 	}
 	if (now >= waiter->until_ms && waiter->why != NULL) {
-		return ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter)) &&
+		return (consumer == NULL || ac_survey_is_current(ac_front_survey(consumer),
+						    ac_front_serial(waiter))) &&
 		       wait_fail(waiter, consumer);
 	}
 	if (now >= waiter->again_ms) {
@@ -141,7 +147,7 @@ bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consu
 	if (waiter->probe) {
 		return waiter->request == NULL;
 	}
-	if (!calls_survey_all(waiter, consumer)) {
+	if (!calls_survey_all(waiter, ac_front_survey(consumer))) {
 		return waiter->finished;
 	}
 	const struct ac_survey *survey = consumer->front->survey;
@@ -232,7 +238,9 @@ static void offsets_read(void *owner, const struct ac_call *call)
 	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	Troupe__Process__Progress *progress =
 		ac_request_state(call, &troupe__process__progress__descriptor);
-	if (progress != NULL && consumer != NULL && consumer->front != NULL) {
+	if (progress != NULL && waiter->survey != NULL) {
+		offsets_merge(progress, waiter->survey);
+	} else if (progress != NULL && consumer != NULL && consumer->front != NULL) {
 		offsets_merge(progress, consumer->front->survey);
 	}
 	if (progress != NULL &&
@@ -250,8 +258,14 @@ static void offsets_read(void *owner, const struct ac_call *call)
 bool ac_front_offsets(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	if (waiter->request == NULL && (consumer == NULL || consumer->front == NULL ||
-					       calls_survey_all(waiter, consumer))) {
+	if (waiter->survey == NULL && ac_front_is_module(waiter)) {
+		waiter->survey = ac_survey_new(waiter->host, NULL, waiter->name);
+	}
+	struct ac_survey *survey = waiter->survey;
+	if (survey == NULL && consumer != NULL && consumer->front != NULL) {
+		survey = ac_front_survey(consumer);
+	}
+	if (waiter->request == NULL && (survey == NULL || calls_survey_all(waiter, survey))) {
 		ac_request_stored_progress(
 			&waiter->host->port, &waiter->request, waiter->name, offsets_read, waiter);
 	}

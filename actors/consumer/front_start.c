@@ -133,7 +133,7 @@ static void start_watch(struct ac_consumer *consumer, const char *original)
 {
 	struct ac_front *front = consumer->front;
 	ac_survey_free(&front->original);
-	front->original = ac_survey_new(consumer, original);
+	front->original = ac_survey_new(consumer->host, consumer, original);
 	front->original_serial = ac_survey_serial(consumer->host);
 	front->original_ms = ac_consumers_now_ms(consumer->host) + WATCH_MS;
 }
@@ -308,7 +308,7 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 		ac_survey_free(&front->after);
 	}
 	if (front->after == NULL) {
-		front->after = ac_survey_new(consumer, ask->arguments);
+		front->after = ac_survey_new(consumer->host, consumer, ask->arguments);
 	}
 	if (!ac_survey_is_complete(front->after, ac_front_serial(waiter))) {
 		return false;

@@ -203,7 +203,8 @@ static void operator_engine_answered(void *owner, const struct ac_call *call)
 	struct ac_consumer_waiter *waiter = owner;
 	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	const uint32_t code = call->out.code;
-	if (code == TROUPE__CODE__CODE_OK && consumer != NULL && consumer->front->foreign_ms == 0) {
+	if (code == TROUPE__CODE__CODE_OK && consumer != NULL && consumer->front != NULL &&
+		consumer->front->foreign_ms == 0) {
 		waiter->stage = STAGE_LISTING;
 	} else if (code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED) {
 		waiter->stage = STAGE_STORING;
@@ -221,12 +222,14 @@ static bool operator_pass_on(
 	struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, const char *verb)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
-	bool has_engines = consumer != NULL && consumer->front != NULL;
+	const bool has_front = consumer != NULL && consumer->front != NULL;
+	const bool has_engines =
+		has_front || (ac_front_is_module(waiter) && strcmp(verb, "Continue") == 0);
 	struct pr_shard_offset place = {0};
 	if (waiter->stage != STAGE_NEW) {
 		return waiter->stage != STAGE_ENGINE;
 	}
-	if (has_engines && ask->position[0] == '\0' &&
+	if (has_front && ask->position[0] == '\0' &&
 		!ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter))) {
 		return false;
 	}

@@ -20,11 +20,13 @@ void ac_engine_call(const struct ac_request_port *port, struct ac_request **slot
 	ac_request_send(port, slot, &in, done, owner);
 }
 
-struct ac_survey *ac_survey_new(struct ac_consumer *owner, const char *name)
+struct ac_survey *ac_survey_new(
+	struct ac_consumers *host, struct ac_consumer *owner, const char *name)
 {
-	uint32_t count = ac_consumer_shard_count(owner);
+	uint32_t count = host->options.shard_count;
 	struct ac_survey *survey =
 		RT_MUST(calloc(1, sizeof(*survey) + count * sizeof(*survey->shards)));
+	survey->host = host;
 	survey->owner = owner;
 	survey->shard_count = count;
 	survey->stored.survey = survey;
@@ -59,9 +61,18 @@ void ac_survey_free(struct ac_survey **survey)
 
 /* ---- responses ---- */
 
+static void survey_wake_owner(const struct ac_survey *survey)
+{
+	if (survey->owner != NULL) {
+		ac_consumer_wake(survey->owner);
+	} else {
+		ac_consumers_wake(survey->host);
+	}
+}
+
 static void survey_fail(struct ac_survey_source *source)
 {
-	uint64_t now = ac_consumers_now_ms(source->survey->owner->host);
+	uint64_t now = ac_consumers_now_ms(source->survey->host);
 	source->failing_ms = source->failing_ms != 0 ? source->failing_ms : now;
 	source->retry_ms = now + RETRY_MS;
 }
@@ -71,7 +82,7 @@ static void survey_take_progress(void *owner, const struct ac_call *call)
 	struct ac_survey *survey = owner;
 	Troupe__Process__Progress *progress =
 		ac_request_state(call, &troupe__process__progress__descriptor);
-	ac_consumer_wake(survey->owner);
+	survey_wake_owner(survey);
 	if (progress == NULL) {
 		survey_fail(&survey->stored);
 		return;
@@ -122,7 +133,7 @@ static void survey_take_status(void *owner, const struct ac_call *call)
 			status == NULL ? call->out.error : rt_bytes_str("its leader is not ready"));
 	}
 	ac_survey_run(survey);
-	ac_consumer_wake(survey->owner);
+	survey_wake_owner(survey);
 }
 
 /* ---- calls ---- */
@@ -130,18 +141,18 @@ static void survey_take_status(void *owner, const struct ac_call *call)
 static bool survey_is_due(const struct ac_survey_source *source)
 {
 	return source->heard < source->survey->wanted && source->request == NULL &&
-	       ac_consumers_now_ms(source->survey->owner->host) >= source->retry_ms;
+	       ac_consumers_now_ms(source->survey->host) >= source->retry_ms;
 }
 
 static void survey_ask(struct ac_survey *survey, uint32_t index)
 {
 	struct ac_survey_source *shard = &survey->shards[index];
-	struct ac_request_port port = survey->owner->host->port;
+	struct ac_request_port port = survey->host->port;
 	Troupe__Runs__Ask ask = TROUPE__RUNS__ASK__INIT;
 	port.timeout_ms = ASK_MS;
 	ask.process = survey->name;
 	ask.reload = shard->heard < survey->reload;
-	shard->asked = survey->owner->host->surveys;
+	shard->asked = survey->host->surveys;
 	shard->via = index;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
 		.name = rt_bytes_str("Status"),
@@ -152,7 +163,7 @@ static void survey_ask(struct ac_survey *survey, uint32_t index)
 
 void ac_survey_run(struct ac_survey *survey)
 {
-	struct ac_consumers *host = survey->owner->host;
+	struct ac_consumers *host = survey->host;
 	if (survey_is_due(&survey->stored)) {
 		survey->stored.asked = host->surveys;
 		ac_request_stored_progress(&host->port, &survey->stored.request, survey->name,

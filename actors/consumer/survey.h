@@ -29,7 +29,9 @@ struct ac_survey_source {
 };
 
 struct ac_survey {
-	struct ac_consumer *owner; /* is woken after each response */
+	struct ac_consumers *host;
+	struct ac_consumer
+		*owner; /* is woken after each response; with NULL, the host's calls are */
 	char name[PR_ID_MAX + 1];
 	uint64_t wanted;  /* the highest serial number that somebody waits for */
 	uint64_t reload;  /* engines that were heard before this number read the registry first */
@@ -44,7 +46,8 @@ struct ac_survey {
 	struct ac_survey_source shards[];
 };
 
-struct ac_survey *ac_survey_new(struct ac_consumer *owner, const char *name);
+struct ac_survey *ac_survey_new(
+	struct ac_consumers *host, struct ac_consumer *owner, const char *name);
 void ac_survey_free(struct ac_survey **survey); /* sets *survey to NULL; it may already be NULL */
 
 /* Returns a serial number that is above those of all calls so far. */

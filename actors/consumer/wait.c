@@ -2,13 +2,14 @@
  * wait.c - the call Wait: has a process manager finished the events at some offsets?
  *
  * The engines have the answer (front_calls.c) or, without the feature `runs`, this service's queues.
- * Process managers in the nodes, and in workers that read the feed themselves, only have their saved checkpoint, which
- * is polled. The checkpoint does not move for a record that they do not follow, so for those in the
+ * Other process managers in the nodes, and workers that read the feed themselves, only have their saved
+ * checkpoint, which is polled. The checkpoint does not move for a record that they do not follow, so for those in the
  * nodes the record is examined first.
  */
 #include <troupe/process.h>
 
 #include "actors/consumer/front.h"
+#include "actors/process/processes.h"
 
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
@@ -25,17 +26,19 @@ enum {
 
 const struct troupe_process *ac_consumers_in_node(const struct ac_consumers *host, const char *name)
 {
-	const struct ac_registry *registry = host->options.registry;
-	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
-		const struct troupe_process *const *process =
-			ac_registry_application_at(registry, i)->processes;
-		for (; process != NULL && *process != NULL; process++) {
-			if (strcmp((*process)->name, name) == 0) {
-				return *process;
-			}
+	const struct troupe_process *process;
+	for (uint32_t i = 0; (process = ac_process_at(host->options.registry, i)) != NULL; i++) {
+		if (strcmp(process->name, name) == 0) {
+			break;
 		}
 	}
-	return NULL;
+	return process;
+}
+
+bool ac_front_is_module(const struct ac_consumer_waiter *waiter)
+{
+	const struct troupe_process *process = ac_consumers_in_node(waiter->host, waiter->name);
+	return process != NULL && ac_process_has_runs(waiter->host->options.registry, process);
 }
 
 /* A position of the feed stands for all events before it too. */
@@ -224,7 +227,7 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter)
 		waiter->stage = WAIT_REGISTERED;
 		ac_request_cancel(&waiter->request);
 	}
-	if (consumer != NULL && consumer->front != NULL) {
+	if (consumer != NULL ? consumer->front != NULL : ac_front_is_module(waiter)) {
 		return ac_front_wait(waiter, consumer, wait_is_for_all_before(waiter));
 	}
 	if (consumer != NULL) {

@@ -62,6 +62,7 @@ struct ac_job {
 	struct ac_job *bucket, *after;
 	uint64_t hash;      /* hash of the entity's type and id */
 	uint32_t in_flight; /* number of commands that are queued, sent, or waiting for a retry */
+	uint32_t outcomes;  /* number of responses that the owner has set */
 	bool dropped;       /* the job was cancelled, and is freed when in_flight reaches 0 */
 	bool abandoned;     /* the event was skipped, so no more outcomes are delivered */
 	const char *tags[]; /* the event's tags, followed by the event's other bytes */

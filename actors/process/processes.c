@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "actors/contract/features.h"
 #include "actors/process/runner.h"
 #include "runtime/base/array.h"
 
@@ -12,18 +13,33 @@ struct ac_processes {
 	uint32_t count, cap;
 };
 
-struct ac_processes *ac_processes_open(const struct ac_processes_options *options)
+const struct troupe_process *ac_process_at(const struct ac_registry *registry, uint32_t index)
 {
-	const struct ac_registry *registry = options->registry;
-	struct ac_processes *processes = RT_MUST(calloc(1, sizeof(*processes)));
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_process *const *process =
 			ac_registry_application_at(registry, i)->processes;
 		for (; process != NULL && *process != NULL; process++) {
-			RT_ARRAY_GROW(processes->runners, processes->cap, processes->count + 1);
-			processes->runners[processes->count++] =
-				ac_process_runner_new(options, *process);
+			if (index-- == 0) {
+				return *process;
+			}
 		}
+	}
+	return NULL;
+}
+
+bool ac_process_has_runs(const struct ac_registry *registry, const struct troupe_process *process)
+{
+	return ac_feature_is_on(registry, AC_FEATURE_RUNS) &&
+	       ac_registry_module_of(process) != NULL;
+}
+
+struct ac_processes *ac_processes_open(const struct ac_processes_options *options)
+{
+	struct ac_processes *processes = RT_MUST(calloc(1, sizeof(*processes)));
+	const struct troupe_process *process;
+	while ((process = ac_process_at(options->registry, processes->count)) != NULL) {
+		RT_ARRAY_GROW(processes->runners, processes->cap, processes->count + 1);
+		processes->runners[processes->count++] = ac_process_runner_new(options, process);
 	}
 	return processes;
 }
@@ -76,14 +92,17 @@ void ac_processes_stop(struct ac_processes *processes)
 	}
 }
 
-void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out)
+bool ac_processes_status(struct ac_processes *processes, struct pr_buffer *out)
 {
-	pr_buffer_str(out, "[");
+	bool first = true;
 	for (uint32_t i = 0; i < processes->count; i++) {
-		pr_buffer_str(out, i == 0 ? "" : ",");
-		ac_process_runner_status(processes->runners[i], out);
+		if (!ac_process_runner_yields(processes->runners[i])) {
+			pr_buffer_str(out, first ? "" : ",");
+			ac_process_runner_status(processes->runners[i], out);
+			first = false;
+		}
 	}
-	pr_buffer_str(out, "]");
+	return first;
 }
 
 bool ac_processes_add_alerts(

@@ -1,6 +1,6 @@
 /*
- * processes.h - the process managers (sagas) that run in the node, on one shard thread.
- * docs/processes.md describes their guarantees.
+ * processes.h - the process managers (sagas) that run in the node without a journal of runs, on one
+ * shard thread: the built-in ones and, until the feature `runs` is on, those of modules.
  *
  * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
  *          everything else on that thread.
@@ -32,6 +32,11 @@ struct ac_processes_options {
 	void *arg;
 };
 
+/* Returns the node's process manager with this index, or NULL past the last. */
+const struct troupe_process *ac_process_at(const struct ac_registry *registry, uint32_t index);
+/* Returns true if actors/runs/ drives this process manager of the node. */
+bool ac_process_has_runs(const struct ac_registry *registry, const struct troupe_process *process);
+
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options);
 void ac_processes_free(struct ac_processes *processes); /* does nothing if `processes` is NULL */
 /* Report that this thread starts or stops leading a shard. `upto` is the shard's last committed
@@ -47,8 +52,9 @@ void ac_processes_record(struct ac_processes *processes, uint32_t shard, uint64_
 void ac_processes_committed(struct ac_processes *processes, uint32_t shard, uint64_t upto);
 /* Stops starting new work. Calls in flight run to their end. */
 void ac_processes_stop(struct ac_processes *processes);
-/* Appends a JSON array with the status of each process manager. */
-void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out);
+/* Appends the status of each process manager, as the first items of a JSON array. Returns true if there
+ * is none. */
+bool ac_processes_status(struct ac_processes *processes, struct pr_buffer *out);
 /* Appends alerts, as items of a JSON array of strings. Each alert names a problem and the command
  * that fixes it. `first` says that the array is empty so far. Returns true if it is still empty. */
 bool ac_processes_add_alerts(

@@ -90,7 +90,8 @@ void ac_command_send(struct ac_op *op, ac_request_done *done)
 		.json = (row->flags & AC_FLAG_JSON) != 0,
 		.command_id = rt_bytes_of(id, sizeof(id)),
 		.depends_on = rt_bytes_of(cause, (size_t)(end - cause)),
-		.by = rt_bytes_str(row->by),
+		.by = run->partition->manager->module != NULL ? run->trigger.by
+							      : rt_bytes_str(row->by),
 		.metadata = (row->flags & AC_FLAG_METADATA) != 0 ? rt_bytes_str(row->metadata)
 								 : run->trigger.metadata,
 		.expected = looks_up ? PS_SEQ_MAX : 0,

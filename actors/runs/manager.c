@@ -227,6 +227,37 @@ static void manager_read_failed(struct ac_manager *manager, const struct ac_call
 	ac_runs_keep_text(&manager->problem, call->out.error);
 }
 
+static void manager_skips_forgotten(void *owner, const struct ac_call *call)
+{
+	(void)call; /* The next read shows whether it has worked. */
+	ac_runs_wake(((struct ac_manager *)owner)->runs);
+}
+
+/* Operators store a module's skips in process/NAME, which drops them when its offsets pass them. */
+static void manager_forget_skips(struct ac_manager *manager)
+{
+	const Troupe__Process__Progress *progress = manager->progress;
+	for (size_t i = 0; manager->module != NULL && i < progress->n_skipped; i++) {
+		Troupe__Process__Skipped *skip = progress->skipped[i];
+		const struct ac_partition *partition =
+			skip->shard < manager->runs->options.shard_count
+				? manager->partitions[skip->shard]
+				: NULL;
+		if (partition != NULL && partition->state == AC_PARTITION_RUNNING &&
+			partition->written <= partition->shard->shard->committed &&
+			TAILQ_EMPTY(&partition->dirty) && skip->offset <= partition->durable &&
+			skip->offset <= ac_partition_reached(partition)) {
+			Troupe__Process__Reach reach = TROUPE__PROCESS__REACH__INIT;
+			reach.n_shards = reach.n_offsets = 1;
+			reach.shards = &skip->shard;
+			reach.offsets = &skip->offset;
+			ac_request_progress(&manager->runs->requests, &manager->request,
+				manager->name, &reach.base, manager_skips_forgotten, manager);
+			return;
+		}
+	}
+}
+
 static void manager_progress_read(void *owner, const struct ac_call *call)
 {
 	struct ac_manager *manager = owner;
@@ -250,6 +281,7 @@ static void manager_progress_read(void *owner, const struct ac_call *call)
 		}
 	}
 	manager->refreshed = manager->begun;
+	manager_forget_skips(manager);
 	if (changes) {
 		ac_manager_wake_runs(manager, false);
 	}
@@ -280,6 +312,9 @@ static Troupe__Consumer__Registration *manager_find_registration(
 	const struct ac_manager *manager, const Troupe__Consumer__Table *table)
 {
 	char key[AC_PROCESS_NAME_MAX + 16];
+	if (manager->module != NULL) {
+		return ac_module_registration(manager->module);
+	}
 	snprintf(key, sizeof(key), "process %s ", manager->name);
 	for (size_t i = 0; i < table->n_rows; i++) {
 		if (!rt_bytes_has_prefix(rt_bytes_str(table->rows[i]->key), key)) {
@@ -363,7 +398,8 @@ void ac_manager_run(struct ac_manager *manager)
 		ac_request_table(&manager->runs->requests, &manager->request,
 			AC_CONSUMER_REGISTRY_ID, NULL, manager_registry_read, manager);
 	} else if (now_ms >= manager->progress_ms &&
-		   manager->session_count + manager->run_count > 0) {
+		   (manager->run_count > 0 ||
+			   (manager->session_count > 0 && manager->module == NULL))) {
 		manager_read_progress(manager);
 	}
 }
@@ -382,7 +418,6 @@ struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes n
 struct ac_manager *ac_manager_get(struct ac_runs *runs, const char *name, struct ac_call *call)
 {
 	struct ac_manager *manager = ac_manager_find(runs, rt_bytes_str(name));
-	struct ac_run_shard *shard;
 	if (manager != NULL) {
 		manager->used_ms = ac_runs_now_ms(runs);
 		return manager;
@@ -394,13 +429,23 @@ struct ac_manager *ac_manager_get(struct ac_runs *runs, const char *name, struct
 			AC_PROCESS_NAME_MAX);
 		return NULL;
 	}
-	if (runs->manager_count == MANAGERS_MAX) {
+	if (runs->manager_count >= MANAGERS_MAX) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, REGISTRY_MS,
 			"the node is at its limit of %u process managers", MANAGERS_MAX);
 		return NULL;
 	}
-	manager = RT_MUST(calloc(1, sizeof(*manager)));
+	return ac_manager_new(runs, name);
+}
+
+struct ac_manager *ac_manager_new(struct ac_runs *runs, const char *name)
+{
+	struct ac_manager *manager = RT_MUST(calloc(1, sizeof(*manager)));
+	struct ac_run_shard *shard;
 	manager->runs = runs;
+	manager->module = ac_modules_find(runs, name);
+	if (manager->module != NULL) {
+		manager->module->manager = manager;
+	}
 	snprintf(manager->name, sizeof(manager->name), "%s", name);
 	manager->key = ac_process_key(name);
 	manager->partitions =
@@ -432,6 +477,9 @@ void ac_manager_free(struct ac_manager *manager)
 			troupe__consumer__finished__free_unpacked(manager->finished[i], NULL);
 		}
 	}
+	if (manager->module != NULL) {
+		manager->module->manager = NULL;
+	}
 	ac_request_cancel(&manager->request);
 	troupe__consumer__registration__free_unpacked(manager->registration, NULL);
 	troupe__process__progress__free_unpacked(manager->progress, NULL);
@@ -449,7 +497,7 @@ void ac_manager_free(struct ac_manager *manager)
 void ac_manager_tick(struct ac_manager *manager)
 {
 	if ((manager->registration == NULL || TAILQ_EMPTY(&manager->runs->led)) &&
-		manager->session_count == 0 &&
+		manager->session_count == 0 && manager->module == NULL &&
 		ac_runs_now_ms(manager->runs) > manager->used_ms + 2 * UNUSED_MS) {
 		ac_manager_free(manager);
 	}

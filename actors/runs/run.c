@@ -181,6 +181,7 @@ void ac_run_detach(struct ac_run *run)
 	session->run_count--;
 	ac_table_remove(&ac_run_engine(run)->by_ticket, &run->by_ticket);
 	run->session = NULL;
+	ac_module_drop_job(run);
 	free(run->retrying);
 	run->retrying = NULL;
 	ac_replay_reset(run);

@@ -165,7 +165,7 @@ static void runs_check_clock(struct ac_runs *runs)
 static bool runs_need_tick(const struct ac_runs *runs)
 {
 	const struct ac_run_shard *shard;
-	bool needs = runs->manager_count + runs->ask_count > 0;
+	bool needs = runs->manager_count + runs->ask_count + runs->module_count > 0;
 	for (shard = TAILQ_FIRST(&runs->led); !needs && shard != NULL;
 		shard = TAILQ_NEXT(shard, in_led)) {
 		needs = shard->watches.front.ms != UINT64_MAX || ac_watches_are_busy(shard);
@@ -182,6 +182,7 @@ static void runs_loop(struct rt_thread *thread, struct rt_post *post)
 		runs->is_posted = false;
 		return;
 	}
+	ac_modules_run(runs);
 	TAILQ_FOREACH (manager, &runs->managers, in_runs) {
 		ac_manager_run(manager);
 	}
@@ -414,6 +415,7 @@ struct ac_runs *ac_runs_new(const struct ac_runs_options *options)
 	TAILQ_INIT(&runs->due);
 	ac_codec_init(&runs->codec, options->registry);
 	rt_arena_init(&runs->arena, 64 * 1024, 0);
+	ac_modules_init(runs);
 	return runs;
 }
 
@@ -455,6 +457,7 @@ void ac_runs_free(struct ac_runs *runs)
 	for (size_t i = 0; i < sizeof(tables) / sizeof(tables[0]); i++) {
 		ac_table_done(tables[i]);
 	}
+	ac_modules_done(runs);
 	pr_buffer_clear(&runs->record);
 	pr_buffer_clear(&runs->scratch);
 	ac_codec_done(&runs->codec);

@@ -1,6 +1,6 @@
 /*
- * runs.h - drives the runs of workers' process managers in the shards that one thread leads.
- * docs/processes.md has the guarantees, proto/runs.proto the protocol, and tests/spin/ its models.
+ * runs.h - drives the runs of process managers, of workers and of the node's C modules, in the shards
+ * that one thread leads. docs/processes.md has the guarantees, proto/runs.proto the protocol, and tests/spin/ its models.
  *
  * A run is one process manager handling one event. Its journal is a row in the log of the event's shard
  * (actors/contract/run_rows.h). The journal lists the run's operations, and fixes the order of their
@@ -11,7 +11,8 @@
  *          on that thread.
  * Memory:  runs that wait, are queued behind another run, or have ended are only rows. The others are
  *          bounded for each process manager; at the bound it reads no further events.
- * Cost:    one read for each shard that the thread begins to lead. Nothing else before the first call.
+ * Cost:    one read for each shard that the thread begins to lead. Without a module, nothing else before
+ *          the first call.
  */
 #ifndef ACTORS_RUNS_RUNS_H
 #define ACTORS_RUNS_RUNS_H
@@ -51,6 +52,13 @@ void ac_runs_record(
 void ac_runs_committed(struct ac_runs *runs, uint32_t shard);
 /* Writes what is pending, leaves all shards, and ends all calls. Later calls fail with UNAVAILABLE. */
 void ac_runs_stop(struct ac_runs *runs);
+
+/* Appends the status of each module's process manager, as items of a JSON array. `first` says that the
+ * array is empty so far. */
+void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffer *out);
+/* Appends an alert for each shard in which a run of a module has halted. `first` and the result are as
+ * in ac_processes_add_alerts. */
+bool ac_runs_add_alerts(const struct ac_runs *runs, bool first, struct pr_buffer *out);
 
 /* Handles a call of type AC_RUNS_TYPE for a shard that the thread leads. The call always gets a
  * response. Access control must have set `by` to the name of the caller's token, and `position` to

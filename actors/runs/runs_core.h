@@ -14,6 +14,7 @@
  *   watches.c     tells runs in any shard of the events that they wait for in this one
  *   rows.c        writes runs and checkpoints to the log
  *   loads.c       reads rows and records, one job at a time for each shard
+ *   modules.c     stands in for a worker of the node's C modules; module_status.c reports on them
  *   adoption.c    copies the journal of an event that was begun before the feature `runs`
  *   redo.c        sends commands again that a recovery has lost
  *   asks.c, lists.c, status.c, describe.c   the calls of clients and operators
@@ -31,6 +32,7 @@
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "actors/process/entry.h"
+#include "actors/process/job.h"
 #include "actors/process/readers.h"
 #include "actors/process/request.h"
 #include "actors/runs/runs.h"
@@ -205,6 +207,7 @@ struct ac_run {
 	/* The execution in a worker. */
 	struct ac_run_session *session;
 	uint64_t ticket;
+	struct ac_job *job; /* of a module's function, once that has sent a command */
 	struct ac_claim *claims;
 	uint32_t claim_count, claim_cap;
 	uint32_t unclaimed, held, sent;
@@ -259,9 +262,19 @@ struct ac_run_selection {
 	struct rt_bytes permissions;
 };
 
+/* A process manager of one of the node's C modules, on this thread. */
+struct ac_module {
+	struct ac_jobs jobs;
+	struct ac_manager *manager;   /* NULL until the feature `runs` is on */
+	Troupe__Consumers__Join join; /* points into the module */
+	struct ac_projection_page page;
+	uint64_t refused;
+};
+
 /* One process manager on this thread. */
 struct ac_manager {
 	struct ac_runs *runs;
+	struct ac_module *module; /* NULL if it runs in workers */
 	TAILQ_ENTRY(ac_manager) in_runs;
 	char name[AC_PROCESS_NAME_MAX + 1];
 	uint32_t key;
@@ -425,6 +438,8 @@ struct ac_runs {
 	TAILQ_HEAD(, ac_run_shard) led, awake;
 	TAILQ_HEAD(, ac_manager) managers;
 	uint32_t manager_count, ask_count;
+	struct ac_module *modules;
+	uint32_t module_count;
 	struct ac_run_list due;
 	struct ac_table by_offset, by_ticket, entities, asks, permits, lenders;
 	LIST_HEAD(, ac_permits) all_permits;
@@ -527,6 +542,7 @@ void ac_runs_request(struct ac_runs *runs, struct ac_request **slot, uint32_t sh
 /* Returns the process manager, and creates it if necessary. Returns NULL, with the call failed, if the
  * name is invalid or there are too many. */
 struct ac_manager *ac_manager_get(struct ac_runs *runs, const char *name, struct ac_call *call);
+struct ac_manager *ac_manager_new(struct ac_runs *runs, const char *name);
 struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes name);
 void ac_manager_free(struct ac_manager *manager);
 /* Starts a refresh, and returns the value that `refreshed` has after it. */
@@ -552,6 +568,14 @@ bool ac_run_selection_has(const struct ac_run_selection *selection, const struct
 
 /* ---- sessions.c ---- */
 bool ac_run_session_open(struct ac_ask *ask);
+/* Takes the Join. `in` has the worker's token and permissions. */
+struct ac_run_session *ac_run_session_new(struct ac_manager *manager,
+	const Troupe__Runs__Open *open, Troupe__Consumers__Join *join, const struct pr_call *in);
+/* Returns the session's run with this ticket, or NULL if that execution is over. */
+struct ac_run *ac_run_session_run(const struct ac_run_session *session, uint64_t ticket);
+void ac_run_session_take(struct ac_run *run, const Troupe__Runs__ToNode *message);
+/* Wakes the shards whose runs wait for a session to have capacity. */
+void ac_run_sessions_wake_ready(const struct ac_manager *manager);
 void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call);
 void ac_run_session_send(struct ac_run_shard *shard, struct ac_call *call);
 enum ac_run_session_end {
@@ -768,6 +792,19 @@ rt_err ac_load_own_row(struct ac_run_load *load, struct rt_bytes name,
 /* Returns one event of a record as an EventPage in the arena, or nothing if the record lacks it. */
 struct rt_bytes ac_load_page(struct ac_run_load *load, uint64_t offset,
 	const struct ps_record *record, uint64_t seq, bool json);
+
+/* ---- modules.c ---- */
+void ac_modules_init(struct ac_runs *runs);
+void ac_modules_done(struct ac_runs *runs);
+struct ac_module *ac_modules_find(const struct ac_runs *runs, const char *name);
+/* Gives each module its process manager and its session, once the feature `runs` is on. */
+void ac_modules_run(struct ac_runs *runs);
+/* Returns what the registry would have for a worker. The caller frees it. */
+Troupe__Consumer__Registration *ac_module_registration(const struct ac_module *module);
+/* Runs the module's functions for the messages of its session. */
+void ac_module_serve(struct ac_run_session *session);
+bool ac_module_is_full(const struct ac_module *module);
+void ac_module_drop_job(struct ac_run *run);
 
 /* ---- adoption.c ---- */
 /* Returns false while the run's journal is being read from "$journal". */

@@ -92,7 +92,8 @@ static struct ac_run_session *session_find(struct ac_runs *runs, uint64_t id, st
 	struct ac_run_session *session;
 	TAILQ_FOREACH (manager, &runs->managers, in_runs) {
 		TAILQ_FOREACH (session, &manager->sessions, in_manager) {
-			if (session->id == id && rt_bytes_equal(session->by, call->in.by)) {
+			if (session->id == id && manager->module == NULL &&
+				rt_bytes_equal(session->by, call->in.by)) {
 				return session;
 			}
 		}
@@ -143,7 +144,31 @@ static Troupe__Consumers__Join *session_read_join(
 	return NULL;
 }
 
-static struct ac_run_session *run_session_new(
+struct ac_run_session *ac_run_session_new(struct ac_manager *manager,
+	const Troupe__Runs__Open *open, Troupe__Consumers__Join *join, const struct pr_call *in)
+{
+	struct ac_run_session *session = RT_MUST(calloc(1, sizeof(*session)));
+	*session = (struct ac_run_session){.manager = manager,
+		.id = rt_random_next(&manager->runs->random) >> 11 | 1,
+		.worker = open->worker,
+		.join = join,
+		.by = rt_bytes_dup(in->by),
+		.permissions = rt_bytes_dup(in->position),
+		.release = open->release,
+		.is_relayed = open->relayed,
+		.is_leaving = open->leaving,
+		.out.limit = SIZE_MAX / 2};
+	ac_readers_init(&session->readers, manager->runs->options.registry, join, session->by,
+		&session->warning);
+	TAILQ_INIT(&session->runs);
+	TAILQ_INSERT_TAIL(&manager->sessions, session, in_manager);
+	manager->session_count++;
+	manager->is_stale = true;
+	ac_manager_wake_runs(manager, true);
+	return session;
+}
+
+static struct ac_run_session *session_admit(
 	struct ac_manager *manager, const Troupe__Runs__Open *open, struct ac_call *call)
 {
 	const struct ac_run_session *other;
@@ -168,25 +193,7 @@ static struct ac_run_session *run_session_new(
 	if (replaced != NULL && replaced->is_relayed && rt_bytes_equal(replaced->by, call->in.by)) {
 		ac_run_session_end(replaced, AC_SESSION_LEFT);
 	}
-	struct ac_run_session *session = RT_MUST(calloc(1, sizeof(*session)));
-	*session = (struct ac_run_session){.manager = manager,
-		.id = rt_random_next(&manager->runs->random) >> 11 | 1,
-		.worker = open->worker,
-		.join = join,
-		.by = rt_bytes_dup(call->in.by),
-		.permissions = rt_bytes_dup(call->in.position),
-		.release = open->release,
-		.is_relayed = open->relayed,
-		.is_leaving = open->leaving,
-		.out.limit = SIZE_MAX / 2};
-	ac_readers_init(&session->readers, manager->runs->options.registry, join, session->by,
-		&session->warning);
-	TAILQ_INIT(&session->runs);
-	TAILQ_INSERT_TAIL(&manager->sessions, session, in_manager);
-	manager->session_count++;
-	manager->is_stale = true;
-	ac_manager_wake_runs(manager, true);
-	return session;
+	return ac_run_session_new(manager, open, join, &call->in);
 }
 
 static void session_reply_opened(struct ac_run_session *session, struct ac_call *call)
@@ -218,6 +225,12 @@ bool ac_run_session_open(struct ac_ask *ask)
 	if (manager == NULL) {
 		return true;
 	}
+	if (manager->module != NULL) {
+		ac_call_fail_retry(ask->call, TROUPE__CODE__CODE_UNAVAILABLE, POLL_MS,
+			"the process manager %s runs in the node that leads shard %u",
+			manager->name, ask->shard->index);
+		return true;
+	}
 	struct ac_run_session *session = ac_manager_session(manager, open->worker);
 	/* A Join may have changed the registration. A known worker goes on without the meta group. */
 	if (session == NULL && ask->refresh == 0) {
@@ -239,7 +252,7 @@ bool ac_run_session_open(struct ac_ask *ask)
 		ac_run_session_end(session, AC_SESSION_DROPPED);
 		session = NULL;
 	}
-	session = session != NULL ? session : run_session_new(manager, open, ask->call);
+	session = session != NULL ? session : session_admit(manager, open, ask->call);
 	if (session != NULL) {
 		session_reply_opened(session, ask->call);
 	}
@@ -257,8 +270,9 @@ void ac_run_session_tell(struct ac_run_session *session, const Troupe__Runs__ToW
 
 bool ac_run_session_has_capacity(const struct ac_run_session *session)
 {
+	const struct ac_module *module = session->manager->module;
 	return session->run_count < AC_SESSION_RUNS && session->starts < WORK_STARTS &&
-	       session->out.size < 2 * WORK_BYTES;
+	       (module == NULL || !ac_module_is_full(module)) && session->out.size < 2 * WORK_BYTES;
 }
 
 /* Moves as many messages from session->out to `work` as fit. */
@@ -316,6 +330,8 @@ void ac_run_sessions_serve(struct ac_manager *manager)
 	TAILQ_FOREACH_SAFE (session, &manager->sessions, in_manager, next) {
 		if (TAILQ_EMPTY(&manager->runs->led)) {
 			ac_run_session_end(session, AC_SESSION_DROPPED);
+		} else if (manager->module != NULL) {
+			ac_module_serve(session);
 		} else if (session->poll != NULL) {
 			run_session_serve(session);
 		} else if (now_ms >= session->heard_ms + session->join->lease_ms) {
@@ -326,7 +342,7 @@ void ac_run_sessions_serve(struct ac_manager *manager)
 	}
 }
 
-static void session_wake_ready(const struct ac_manager *manager)
+void ac_run_sessions_wake_ready(const struct ac_manager *manager)
 {
 	struct ac_run_shard *shard;
 	TAILQ_FOREACH (shard, &manager->runs->led, in_led) {
@@ -368,13 +384,13 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 	} else {
 		rt_bytes_free(session->work);
 		session->work = (struct rt_bytes){0};
-		session_wake_ready(session->manager);
+		ac_run_sessions_wake_ready(session->manager);
 	}
 }
 
 /* ---- Send ---- */
 
-static struct ac_run *session_run(const struct ac_run_session *session, uint64_t ticket)
+struct ac_run *ac_run_session_run(const struct ac_run_session *session, uint64_t ticket)
 {
 	struct ac_link *link =
 		ac_table_find(&session->manager->runs->by_ticket, rt_hash_mix(ticket), NULL);
@@ -436,8 +452,9 @@ static void session_take_report(struct ac_run *run, const Troupe__Runs__ToNode *
 	}
 }
 
-static void session_take(struct ac_run *run, const Troupe__Runs__ToNode *message)
+void ac_run_session_take(struct ac_run *run, const Troupe__Runs__ToNode *message)
 {
+	ac_run_wake(run);
 	run->moved_ms = ac_runs_now_ms(ac_run_engine(run));
 	switch (message->kind) {
 	case AC_OP(COMMAND):
@@ -477,17 +494,16 @@ static void session_take_all(
 {
 	struct rt_bytes denials = in->position;
 	for (size_t i = 0; i < send->n_messages; i++) {
-		struct ac_run *run = session_run(session, send->messages[i]->run);
+		struct ac_run *run = ac_run_session_run(session, send->messages[i]->run);
 		const struct rt_bytes denial = session_denial(&denials, i);
 		if (run == NULL) {
 			continue;
 		}
-		ac_run_wake(run);
 		if (denial.size > 0) {
 			ac_run_halt(run, false, "the token %.*s lacks the permission \"%.*s\"",
 				RT_BYTES_ARG(in->by), RT_BYTES_ARG(denial));
 		} else {
-			session_take(run, send->messages[i]);
+			ac_run_session_take(run, send->messages[i]);
 		}
 	}
 }
@@ -509,7 +525,7 @@ void ac_run_session_send(struct ac_run_shard *shard, struct ac_call *call)
 			session->received = send->number;
 			session_take_all(session, send, &call->in);
 		}
-		session_wake_ready(manager);
+		ac_run_sessions_wake_ready(manager);
 		if (send->leave) {
 			ac_run_session_end(session, AC_SESSION_LEFT);
 		} else if (send->leaving && !session->is_leaving) {

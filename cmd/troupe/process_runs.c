@@ -245,6 +245,20 @@ static bool runs_read_filters(struct runs_call *call)
 	       TR_FAIL(false, "--state: expected text in UTF-8");
 }
 
+static bool runs_is_in_nodes(const struct tr_options *options, const char *name)
+{
+	json_t *status = tr_client_try(options, &tr_status_call);
+	const json_t *all = json_object_get(status, PR_FIELD(consumers));
+	bool found = false;
+	for (size_t i = 0; i < json_array_size(all); i++) {
+		const json_t *one = json_array_get(all, i);
+		found = found || (cmd_text_is(one, PR_FIELD(name), name) &&
+					 cmd_flag_of(one, PR_FIELD(hasRuns)));
+	}
+	json_decref(status);
+	return found;
+}
+
 /* A mistyped name has no runs either, and must not look like a healthy process manager. */
 static enum tr_exit runs_say_none(const struct runs_call *call)
 {
@@ -261,7 +275,7 @@ static enum tr_exit runs_say_none(const struct runs_call *call)
 						 options->words[0]);
 		}
 		json_decref(listing);
-		if (!known) {
+		if (!known && !runs_is_in_nodes(options, options->words[0])) {
 			return TR_FAIL(TR_USAGE,
 				"no worker has joined as the process manager \"%s\"; see troupe "
 				"process list",
@@ -350,9 +364,12 @@ bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_co
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
 	json_t *listing = NULL;
 	call.quiet = true;
-	const bool has = runs_call_select(&call, options->words[1]) &&
-			 runs_call_make(&call, &listing) == TR_DONE &&
-			 json_array_size(json_object_get(listing, "runs")) > 0;
+	const bool is_listed = runs_call_select(&call, options->words[1]) &&
+			       runs_call_make(&call, &listing) == TR_DONE;
+	const json_t *run = json_array_get(json_object_get(listing, "runs"), 0);
+	const bool has =
+		is_listed && run != NULL &&
+		(cmd_count_of(run, "endedMs") > 0 || !runs_is_in_nodes(options, options->words[0]));
 	json_decref(listing);
 	json_decref(call.ask);
 	if (has) {

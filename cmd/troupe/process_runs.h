@@ -13,7 +13,8 @@
  * list all of its runs, as without the feature `runs`. The caller owns the result. */
 json_t *tr_runs_that_differ(const struct tr_options *options, const char *name);
 /* Skips the runs at NAME SHARD:OFFSET of a process manager that has been removed, which still keep their
- * events from sweeps and erasures. Returns false, and does nothing, if there are none. */
+ * events from sweeps and erasures. Skips a module's runs too if they have ended. Returns false, and does
+ * nothing, if there are none. */
 bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code);
 /* Warns if the process manager that has just been removed has unfinished runs. */
 void tr_runs_say_left(const struct tr_options *options);

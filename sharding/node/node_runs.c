@@ -296,6 +296,18 @@ static int listing_compare_names(const void *left, const void *right)
 	return strcmp(*(char *const *)left, *(char *const *)right);
 }
 
+/* A process manager that has moved from workers into the nodes may still be registered. */
+static void listing_drop_repeated_names(struct listing *listing)
+{
+	size_t kept = 0;
+	for (size_t i = 0; i < listing->name_count; i++) {
+		if (kept == 0 || strcmp(listing->names[kept - 1], listing->names[i]) != 0) {
+			listing->names[kept++] = listing->names[i];
+		}
+	}
+	listing->name_count = kept;
+}
+
 static void listing_registry_answered(struct ac_call *call)
 {
 	struct listing *listing = (struct listing *)call;
@@ -314,8 +326,19 @@ static void listing_registry_answered(struct ac_call *call)
 		return;
 	}
 	ac_call_clear(call);
-	listing->names =
-		RT_MUST(rt_arena_alloc(&listing->arena, (table->n_rows + 1) * sizeof(char *)));
+	const struct ac_registry *registry = listing->node->registry;
+	uint32_t own = 0;
+	while (ac_process_at(registry, own) != NULL) {
+		own++;
+	}
+	listing->names = RT_MUST(
+		rt_arena_alloc(&listing->arena, (table->n_rows + own + 1) * sizeof(char *)));
+	while (own-- > 0) {
+		const struct troupe_process *process = ac_process_at(registry, own);
+		if (ac_process_has_runs(registry, process)) {
+			listing->names[listing->name_count++] = (char *)(uintptr_t)process->name;
+		}
+	}
 	for (size_t i = 0; i < table->n_rows; i++) {
 		const ProtobufCBinaryData *value = &table->rows[i]->value;
 		const Troupe__Consumer__Registration *entry =
@@ -326,6 +349,7 @@ static void listing_registry_answered(struct ac_call *call)
 		}
 	}
 	qsort(listing->names, listing->name_count, sizeof(char *), listing_compare_names);
+	listing_drop_repeated_names(listing);
 	listing_begin(listing);
 }
 

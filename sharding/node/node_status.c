@@ -97,8 +97,8 @@ static void add_feeds(struct pr_buffer *text, const struct sh_feed *feed)
 	pr_buffer_str(text, "}");
 }
 
-static void add_thread(
-	struct pr_buffer *text, struct sh_region *region, struct ac_processes *processes)
+static void add_thread(struct pr_buffer *text, struct sh_region *region,
+	struct ac_processes *processes, const struct ac_runs *runs)
 {
 	struct ac_counters *c = &sh_region_host(region)->count;
 	pr_buffer_str(text, "{");
@@ -124,8 +124,9 @@ static void add_thread(
 	pr_json_key(text, PR_FIELD(together));
 	sh_region_together(region, text);
 	pr_json_key(text, PR_FIELD(processes));
-	ac_processes_status(processes, text);
-	pr_buffer_str(text, "}");
+	pr_buffer_str(text, "[");
+	ac_runs_add_modules(runs, ac_processes_status(processes, text), text);
+	pr_buffer_str(text, "]}");
 }
 
 static void put_attention(struct status_walk *walk)
@@ -184,7 +185,10 @@ static void status_visit(struct rt_thread *thread, struct rt_post *post)
 		walk->threads_at = walk->text.size;
 	}
 	pr_buffer_str(&walk->text, walk->next == 0 ? "[" : ",");
-	add_thread(&walk->text, region, node->processes[rt_thread_index(thread)]);
+	add_thread(&walk->text, region, node->processes[rt_thread_index(thread)],
+		node->runs[rt_thread_index(thread)]);
+	(void)ac_runs_add_alerts(
+		node->runs[rt_thread_index(thread)], walk->attention.size == 0, &walk->attention);
 	(void)ac_processes_add_alerts(node->processes[rt_thread_index(thread)],
 		walk->attention.size == 0, &walk->attention);
 	if (++walk->next < node->thread_count) {

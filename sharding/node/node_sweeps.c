@@ -235,20 +235,25 @@ static Troupe__Sweeps__Process *sweep_job_add_process(struct sweep_job *job, con
 	return process;
 }
 
+static void sweep_job_expect_answered(struct sweep_job *job, Troupe__Sweeps__Process *process)
+{
+	process->n_answered = job->sweeps->node->shard_count;
+	process->answered = sweep_job_alloc(job, process->n_answered * sizeof(uint64_t));
+}
+
 static void sweep_job_add_own_processes(struct sweep_job *job)
 {
 	const struct ac_registry *registry = job->sweeps->node->registry;
-	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
-		const struct troupe_process *const *process =
-			ac_registry_application_at(registry, i)->processes;
-		for (; process != NULL && *process != NULL; process++) {
-			size_t count = 0;
-			while ((*process)->types[count] != NULL) {
-				count++;
-			}
-			(void)sweep_job_add_process(job, (*process)->name,
-				(char *const *)(uintptr_t)(*process)->types, count,
-				(*process)->tag);
+	const struct troupe_process *own;
+	for (uint32_t i = 0; (own = ac_process_at(registry, i)) != NULL; i++) {
+		size_t count = 0;
+		while (own->types[count] != NULL) {
+			count++;
+		}
+		Troupe__Sweeps__Process *process = sweep_job_add_process(
+			job, own->name, (char *const *)(uintptr_t)own->types, count, own->tag);
+		if (ac_process_has_runs(registry, own)) {
+			sweep_job_expect_answered(job, process);
 		}
 	}
 }
@@ -324,8 +329,7 @@ static void sweep_job_add_registered(
 				: 0;
 	} else if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS) &&
 		   ac_run_process_is_good(rt_bytes_str(entry->name))) {
-		process->n_answered = job->sweeps->node->shard_count;
-		process->answered = sweep_job_alloc(job, process->n_answered * sizeof(uint64_t));
+		sweep_job_expect_answered(job, process);
 	}
 }
 

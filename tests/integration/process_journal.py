@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Process managers that number their commands by position, those of older packages and of modules in the node, are
-checked against the journal of their event. sdk/*/test* has the tests of those that ask the journal themselves.
+"""Process managers that number their commands by position, those of older packages, are checked against the journal of
+their event. sdk/*/test* has the tests of those that ask the journal themselves, and module_runs.py those of modules.
 
     python3 tests/integration/process_journal.py        TROUPED and TROUPE name the programs, else build/release
 """
@@ -15,13 +15,12 @@ from typing import Any
 
 from cli import run_troupe
 from node import ROOT, Node, until
-from work_module import BUILT, ROUGH, module
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
 from troupe_client import (BAD_REQUEST, OK, UNAVAILABLE, TroupeClient, chunk, command, decode_answers,  # noqa: E402
                            encode_call, fields, number)
 
-KEYS = {"echo": 0x44b676f5, "mine": 0xd3e4d42e}  # what these names are in command ids: ac_process_key
+KEY = 0xd3e4d42e  # what the name "mine" is in command ids: ac_process_key
 PROGRAM = '''
 import asyncio, sys, troupe
 from troupe import Command
@@ -36,10 +35,6 @@ async def mine(event, send):
 
 troupe.run(mine)
 '''
-
-
-def tearDownModule() -> None:
-    BUILT.cleanup()
 
 
 class Case(unittest.TestCase):
@@ -67,12 +62,12 @@ class Case(unittest.TestCase):
         return until(self, lambda: "".join(line for line in self.client.status().get("attention", [])
                                            if "A process manager is stalled" in line))
 
-    def positional(self, place: str, *commands: tuple[int, str, str, str, Any], name: str = "mine") -> list[Any]:
+    def positional(self, place: str, *commands: tuple[int, str, str, str, Any]) -> list[Any]:
         """Sends (number, type, id, name, payload) together, as a process manager does."""
         shard, offset = map(int, place.split(":"))
         batch = b""
         for call_id, (count, *call) in enumerate(commands, 1):
-            id = struct.pack(">IQH", KEYS[name], shard << 48 | offset, 0) + struct.pack("<H", count)
+            id = struct.pack(">IQH", KEY, shard << 48 | offset, 0) + struct.pack("<H", count)
             encoded = encode_call(command(*call, id, depends_on=place), call_id)
             batch += chunk(1, next(iter(fields(encoded)))[1] + number(15, 1) + number(16, 1))  # settled, content
         return decode_answers(self.client.link.ask(batch))
@@ -166,29 +161,6 @@ class Packages(Case):
         self.work("new", "a=1", "a=1", "b=3")
         until(self, lambda: self.deposits("b"))
         self.assertEqual((self.deposits("a"), self.deposits("b")), ([1, 1], [3]))
-
-
-class Modules(Case):
-    def saved(self, name: str) -> int:
-        """How far a process manager has saved its progress in the only shard."""
-        answer = self.client.query("process", name, "Offsets", {})
-        return sum(answer.payload["offsets"]) if answer.code == OK else 0
-
-    def test_a_module_in_the_node_stalls_until_it_is_told_to_continue_or_to_skip(self) -> None:
-        self.open("--examples", "no", "--shards", "1", "--module", module(ROUGH))
-        for verb, to, count in (("continue", "b", 1), ("skip", "c", 0)):
-            # Saving the progress takes an offset, so no save may be due while the next place is predicted.
-            before = self.client.command("rough", "a", "Do", {"to": "before"})
-            until(self, lambda: self.saved("echo") >= before.offset)
-            # What earlier code sent for the event that comes next, behind the entry and the command.
-            place = "0:%d" % (self.client.command("rough", "a", "Do", {}).offset + 3)
-            self.positional(place, (0, "rough", "earlier", "Do", {}), name="echo")
-            self.assertEqual("0:%d" % self.client.command("rough", "a", "Do", {"to": to}).offset, place)
-            until(self, lambda: "troupe process continue echo " + place in self.stalled())
-            self.troupe("process", verb, "echo", place)
-            self.client.command("rough", "a", "Do", {"to": "after-" + to})
-            until(self, lambda: self.client.query("rough", "after-" + to, "Count").code == OK)
-            self.assertEqual(self.client.query("rough", to, "Count").code == OK, count == 1)
 
 
 if __name__ == "__main__":

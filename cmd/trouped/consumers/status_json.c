@@ -123,6 +123,7 @@ static void listing_sum(json_t *one, const char *name, const json_t *part, const
 static void listing_add_part(json_t *one, const json_t *part)
 {
 	const json_t *halted = json_object_get(part, PR_FIELD(haltedAt));
+	listing_copy(one, PR_FIELD(hasRuns), part, PR_FIELD(hasRuns));
 	listing_sum(one, PR_FIELD(done), part, PR_FIELD(events));
 	listing_sum(one, PR_FIELD(commands), part, PR_FIELD(orders));
 	listing_sum(one, PR_FIELD(inFlight), part, PR_FIELD(underWay));

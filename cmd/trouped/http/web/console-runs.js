@@ -11,7 +11,8 @@ const REQUESTS = 8; // for one list; a page may be short although more follow
 const ENDED = ["done", "failed", "cancelled", "skipped"];
 
 export const maySeeRuns = (process) => serves("operations") && may(`process ${process}`);
-export const hasRuns = ({kind, runsIn}) => kind === "process" && runsIn === "worker" && !node.status?.features?.off?.includes("runs");
+export const hasRuns = (one) => one.hasRuns === true
+	|| (one.kind === "process" && one.runsIn === "worker" && !node.status?.features?.off?.includes("runs"));
 const hasEnded = ({state}) => ENDED.includes(state);
 const keyOf = ({process, position, index}) => [process, position, index];
 

@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""The process managers of C modules in a node: on the engine of runs, before it, and through the upgrade.
+
+    python3 tests/integration/module_runs.py        TROUPED and TROUPE name the programs, else build/release
+"""
+import os
+import sys
+import tarfile
+import tempfile
+import unittest
+from typing import Any
+
+from cli import Result, run_troupe
+from node import ROOT, Node, until
+from work_module import BUILT, ROUGH, module
+
+sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
+from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient  # noqa: E402
+
+EMPTY_STORE = ROOT + "/tests/fixtures/empty-0.14.0.tar.gz"  # It has four shards, and the feature `runs` off.
+
+
+def tearDownModule() -> None:
+    BUILT.cleanup()
+
+
+class Case(unittest.TestCase):
+    """A plan lists the orders for an event that says "plan". No node has the type `absent`, so that order stays open.
+    A word without an id is a defect."""
+
+    def open(self, plan: str, *args: str, data: str | None = None) -> None:
+        self.node = self.enterContext(
+            Node(data, args=["--examples", "no", "--module", module(ROUGH), *args], env={"ROUGH_PLAN": plan}))
+        self.client = self.enterContext(RetryingClient(self.node.url))
+
+    def deploy(self, plan: str) -> None:
+        self.node.kill9()
+        self.node.env["ROUGH_PLAN"] = plan
+        self.node.start()
+
+    def do(self, id: str, **fields: Any) -> str:
+        sent = self.client.command("rough", id, "Do", fields)
+        self.assertEqual(sent.code, OK, sent)
+        return f"{sent.shard}:{sent.offset}"
+
+    def count(self, id: str) -> int:
+        answer = self.client.query("rough", id, "Count")
+        return answer.payload["count"] if answer.code == OK else 0
+
+    def troupe(self, *words: str) -> Result:
+        done = run_troupe(*words, url=self.node.url)
+        self.assertEqual(done.code, 0, done.err)
+        return done
+
+    def alert(self, text: str) -> str:
+        return until(self, lambda: "".join(line for line in self.client.status().get("attention", []) if text in line))
+
+    def half_done(self, id: str) -> str:
+        place = self.do(id, how="plan", to="-")
+        until(self, lambda: self.count("first"))
+        return place
+
+    def finish(self, id: str) -> None:
+        """Returns when the entity's events so far are handled."""
+        before = self.count("last")
+        self.do(id, to="last")
+        until(self, lambda: self.count("last") > before)
+
+
+class OnTheEngine(Case):
+    def wait(self, place: str, wait_ms: int) -> Any:
+        return self.client.query("$consumers", "echo", "Wait", {"position": place, "wait_ms": wait_ms})
+
+    def test_a_halted_run_holds_back_only_its_entity_and_ends_once_after_the_fix(self) -> None:
+        self.open("defect", "--shards", "1")
+        self.assertEqual(self.troupe("process", "runs", "echo").lines, [])
+        place = self.do("poisoned", how="plan", to="-")
+        self.do("poisoned", to="behind")
+        self.assertIn("troupe process skip echo " + place, self.alert("echo has stopped"))
+        for i in range(3):
+            last = self.do("other%d" % i, to="target", times=499)
+        self.assertEqual(self.wait(last, 30_000).code, OK)
+        self.assertEqual((self.count("target"), self.count("behind")), (1500, 0))
+        self.assertEqual([(run["id"], run["state"]) for run in self.troupe("process", "runs").lines],
+                         [("poisoned", "halted"), ("poisoned", "queued")])
+        waited = self.wait(place, 1)
+        self.assertEqual(waited.code, TIMEOUT)
+        self.assertIn("must have a type, id, name and message", waited.error)
+
+        self.deploy("rough/first")
+        self.finish("poisoned")
+        self.assertEqual([self.count(id) for id in ("first", "behind", "target")], [1, 1, 1500])
+        # The progress is in the shard, and nothing was written to the entity that once had it.
+        self.assertGreaterEqual(self.client.query("process", "echo", "Offsets", {}).payload["offsets"][0],
+                                int(last.split(":")[1]))
+        self.assertEqual(self.client.query("process", "echo", "Offsets", {"stored": True}).code, NOT_FOUND)
+
+    def test_changed_code_may_reorder_but_halts_at_a_replaced_order(self) -> None:
+        self.open("rough/first absent/open", "--shards", "1")
+        self.finish("warm")  # The first event of a shard could be one of an earlier release.
+        place = self.half_done("a")
+        self.deploy("absent/open rough/first rough/added")
+        until(self, lambda: self.count("added"))
+        self.deploy("rough/instead rough/added")
+        self.assertIn("troupe process continue echo " + place, self.alert("differs"))
+        self.assertEqual(self.count("instead"), 0)
+        self.troupe("process", "continue", "echo", place)
+        self.finish("a")
+        self.assertEqual([self.count(id) for id in ("first", "added", "instead")], [1, 1, 1])
+
+    def test_a_skip_ends_the_run_and_is_then_forgotten(self) -> None:
+        self.open("defect", "--shards", "1")
+        place = self.do("a", how="plan", to="-")
+        self.alert("echo has stopped")
+        self.assertEqual(self.troupe("process", "skip", "echo", place).answer["seq"], 1)
+        self.finish("a")
+        until(self, lambda: not self.client.query("process", "echo", "Offsets", {"stored": True}).payload["skipped"])
+
+
+class BeforeTheEngine(Case):
+    def setUp(self) -> None:
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        with tarfile.open(EMPTY_STORE) as archive:
+            archive.extractall(home)
+        self.open("rough/first absent/open", data=home + "/data")
+        self.place = self.half_done("a")
+
+    def stall(self) -> None:
+        self.deploy("rough/instead")
+        self.assertIn("troupe process continue echo " + self.place, self.alert("A process manager is stalled"))
+
+    def test_another_order_stalls_until_it_is_told_to_continue(self) -> None:
+        self.stall()
+        self.troupe("process", "continue", "echo", self.place)
+        self.finish("a")
+        self.assertEqual((self.count("first"), self.count("instead")), (1, 1))
+
+    def test_another_order_stalls_until_it_is_skipped(self) -> None:
+        self.stall()
+        self.troupe("process", "skip", "echo", self.place)
+        self.finish("a")
+        self.assertEqual((self.count("first"), self.count("instead")), (1, 0))
+
+    def test_the_engine_takes_a_half_done_event_over_at_the_upgrade(self) -> None:
+        self.finish("b")
+        until(self, lambda: run_troupe("cluster", "upgrade", url=self.node.url).code == 0)
+        until(self, lambda: self.client.status()["features"]["off"] == [])
+        run, = until(self, lambda: [run for run in self.troupe("process", "runs", "echo").lines
+                                    if run["id"] == "a" and len(run["operations"]) == 2])
+        self.assertEqual(run["position"], self.place)
+        self.deploy("absent/open rough/added rough/first")
+        until(self, lambda: self.count("added"))
+        self.deploy("rough/added rough/first")
+        self.finish("a")
+        self.assertEqual([self.count(id) for id in ("first", "added", "last")], [1, 1, 2])
+
+
+if __name__ == "__main__":
+    unittest.main()
