@@ -88,6 +88,8 @@ def sanitized(driver: Driver, variant: str) -> int:
                                                "OnAFastClock.test_old_events_go_and_the_state_stays"],
              "tests/integration/erasing.py": ["OnOneNode.test_only_the_persons_fields_change_and_the_entity_goes_on",
                                               "InACluster.test_c_in_the_node"],
+             "tests/integration/module_runs.py": [
+                 "OnTheEngine.test_changed_code_may_reorder_but_halts_at_a_replaced_order"],
              "tests/integration/releases.py": ["Admission", "Dropping"]}
     env = {**SCRIPT_ENV, **SANITIZERS, "TROUPED": "build/%s/cmd/trouped/trouped" % variant}
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
