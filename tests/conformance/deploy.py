@@ -45,6 +45,8 @@ class Violation(Failure):
 
 
 class Deploy:
+    PHASES = ("deploy", "rollback")
+
     def __init__(self, language: Language, change: Change, scratch: Path, setup: Setup, lost_after: float) -> None:
         self._lost_after = lost_after  # seconds after which what timers and consumers have not done counts as lost
         self.cells: list[Cell] = []  # of the deploy and of the rollback, as far as it got

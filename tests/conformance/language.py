@@ -20,6 +20,9 @@ class Language:
         self.build, self.start = manifest["build"], manifest["start"]
         self.protobuf = manifest.get("protobuf", False)
         self._sources = {name: (directory / name).read_text() for name in manifest["sources"]}
+        replay = manifest.get("replay", {"sources": [], "start": ""})
+        self.replay_start = replay["start"]
+        self.replay_sources = {name: (directory / name).read_text() for name in replay["sources"]}
         _, *parts = re.split(r"^== (.*)\n", (directory / "changes.txt").read_text(), flags=re.M)
         self._sections = dict(zip(parts[::2], parts[1::2]))
 

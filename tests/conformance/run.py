@@ -21,10 +21,12 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "client"), str(HERE.parent / "integration")]
 from changes import CHANGES, PLANTED, Change  # noqa: E402
-from deploy import Cell, Deploy, Setup  # noqa: E402
+from deploy import Deploy, Setup  # noqa: E402
 from language import Language, environment  # noqa: E402
+from replay import Replay  # noqa: E402
 
 PLANTED_SECONDS = 6  # What a planted fault loses never comes, so a slow machine changes nothing.
+EVICTED = Change("evicted", "right", "right")  # This row deploys nothing; replay.py plays it.
 WIDTH = 22
 
 
@@ -42,21 +44,27 @@ def arguments() -> argparse.Namespace:
     return parser.parse_args()
 
 
-def passed(change: Change, deploy: Deploy) -> bool:
+def applies(change: Change, language: Language) -> bool:
+    if change is EVICTED:
+        return bool(language.replay_start)
+    return not language.skips(change.name) and (not change.finds or language.has(change.name))
+
+
+def passed(change: Change, deploy: Deploy | Replay) -> bool:
     if change.finds:
         return deploy.counts[change.finds] > 0
     return len(deploy.cells) == 2 and all(cell.passed for cell in deploy.cells)
 
 
-def shown(change: Change, deploy: Deploy) -> str:
+def shown(change: Change, deploy: Deploy | Replay) -> str:
     if change.finds:
         return f"found {deploy.counts[change.finds]} {change.finds}" if passed(change, deploy) else "NOT FOUND"
     return " / ".join(cell.outcome if cell.passed else cell.outcome.upper() for cell in deploy.cells)
 
 
-def explain(title: str, cells: list[Cell]) -> None:
+def explain(title: str, deploy: Deploy | Replay) -> None:
     lines = [title]
-    for phase, cell in zip(("deploy", "rollback"), cells):
+    for phase, cell in zip(deploy.PHASES, deploy.cells):
         lines += [f"  {phase}: {cell.outcome}", *(f"    {line}" for line in cell.message.strip().splitlines()[-12:])]
     print("\n".join(lines) + "\n", end="", flush=True)
 
@@ -69,13 +77,13 @@ def main() -> int:
         if not (directory / "language.json").exists():
             sys.exit(f"{directory} has no language.json; give a name from {HERE}, or an absolute path")
     languages = [Language(directory) for directory in directories]
-    changes = [change for change in CHANGES + PLANTED if any(fnmatch.fnmatch(change.name, row) for row in args.rows)]
+    changes = [change for change in [*CHANGES, *PLANTED, EVICTED]
+               if any(fnmatch.fnmatch(change.name, row) for row in args.rows)]
     if not changes:
         sys.exit(f"no row is called {' or '.join(args.rows)}; the rows are in {HERE / 'changes.py'}")
-    pairs = [(change, language) for change in changes for language in languages
-             if not language.skips(change.name) and (not change.finds or language.has(change.name))]
+    pairs = [(change, language) for change in changes for language in languages if applies(change, language)]
     for change, language in pairs:
-        if not language.has(change.name):
+        if change is not EVICTED and not language.has(change.name):
             sys.exit(f'{language.name}/changes.txt lacks "== {change.name} after"; write it, or "skip" and a reason')
     os.environ["TROUPED"] = str(args.release.resolve() / "build/release/cmd/trouped/trouped")
     if not os.path.exists(os.environ["TROUPED"]):
@@ -84,15 +92,17 @@ def main() -> int:
     setup = Setup(environment(args.release.resolve(), scratch), args.seconds, args.seed, threading.Event())
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
 
-    def play(change: Change, language: Language) -> Deploy:
+    def play(change: Change, language: Language) -> Deploy | Replay:
         directory = scratch / f"{language.name}-{change.name}"
         directory.mkdir()
-        deploy = Deploy(language, change, directory, setup, PLANTED_SECONDS if change.finds == "lost" else args.seconds)
+        lost_after = PLANTED_SECONDS if change.finds == "lost" else args.seconds
+        deploy: Deploy | Replay = (Replay(language, directory, setup) if change is EVICTED
+                                   else Deploy(language, change, directory, setup, lost_after))
         deploy.run()
         if passed(change, deploy):
             shutil.rmtree(directory, ignore_errors=True)  # A child of a worker may still be closing its files.
         if (args.verbose or not passed(change, deploy)) and not setup.interrupted.is_set():
-            explain(f"{'ok' if passed(change, deploy) else 'FAIL'}: {change.name} in {language.name}", deploy.cells)
+            explain(f"{'ok' if passed(change, deploy) else 'FAIL'}: {change.name} in {language.name}", deploy)
         return deploy
 
     print(f"{len(pairs)} runs, seed {args.seed}", flush=True)
