@@ -61,6 +61,45 @@ class Losers(Runs):
             await self.client.send("signals", command)
         self.assertEqual(await (await (await self.manager(body))()).result(), [1, 2, 3, 4])
 
+    async def test_a_task_or_as_completed_around_the_loser_takes_no_event(self) -> None:
+        async def body(event, run):
+            got = []
+            while len(got) < 4:
+                waits = [run.wait_for(Tally, f"wrapped{event.data.n}", kind, timeout=SECONDS)
+                         for kind in (Added, Noted)]
+                if event.data.n != 1:
+                    waits = list(map(asyncio.create_task, waits))
+                if event.data.n == 3:
+                    done, _ = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+                    got.append(done.pop().result().seq)
+                else:
+                    got.append((await next(asyncio.as_completed(waits))).seq)
+                await run.send("log", Tally.add())  # Meanwhile the loser gets its outcome.
+            return sorted(got)
+
+        start = await self.manager(body)
+        for n in (1, 2, 3):
+            for command in (Tally.add(), Tally.take_notes("x")) * 2:
+                await self.client.send(f"wrapped{n}", command)
+        for handle in [await start(f"wrapping{n}", n) for n in (1, 2, 3)]:
+            self.assertEqual(await handle.result(timeout=SECONDS), [1, 2, 3, 4])
+
+    async def test_an_async_function_that_loses_a_race_and_takes_an_event_is_warned_of(self) -> None:
+        async def body(event, run):
+            async def signal():
+                return await run.wait_for(Tally, "taken", Added)
+
+            loser = asyncio.create_task(signal())
+            await asyncio.wait([loser, run.step("quick", int)], return_when=asyncio.FIRST_COMPLETED)
+            await run.send("taken", Tally.add())
+            while not loser.done():
+                await asyncio.sleep(.05)
+            await run.send("taken", Tally.add())
+            return (await signal()).seq
+
+        self.assertEqual(await (await (await self.manager(body))()).result(timeout=SECONDS), 2)
+        await self.logged("passes over event 1, which went to the branch signal() after that had lost a race")
+
     async def test_the_loser_of_a_race_takes_no_cancellation(self) -> None:
         async def body(event, run):
             loser = run.sleep("deadline", 3600)

@@ -87,6 +87,7 @@ class Races(Steps):
         await self.finish(lambda send, step: asyncio.gather(
             *[step(f"pay-{who}", lambda key: paid.append(who)) for who in ("ann", "bob", "cy")]))
         self.assertEqual(sorted(paid), ["ann", "bob", "cy"])
+        await self.logged("uses who, which has changed since the step was started")
 
     async def test_a_command_and_a_step_inside_a_step_take_effect_once(self) -> None:
         attempts, inner = [], []

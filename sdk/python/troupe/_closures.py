@@ -67,16 +67,22 @@ class Captured:
 
     def __init__(self, function: FunctionType, values: dict[Variable, Any], inner: dict[int, Captured]) -> None:
         self.function, self.values, self._inner = function, values, inner
+        self.changed = ""
+        """The name of a variable that had another value by the time of `bound`."""
 
     def bound(self) -> FunctionType:
         """Returns a copy of the function that sees those values."""
         old = self.function
         cells = list(old.__closure__ or ())
         for variable, value in self.values.items():
-            if variable.in_loop or _contents(cells[variable.place]) is not value:
+            has_changed = _contents(cells[variable.place]) is not value
+            if has_changed:
+                self.changed = variable.name
+            if variable.in_loop or has_changed:
                 cells[variable.place] = _cell(value)
         for place, inner in self._inner.items():
             cells[place] = _cell(inner.bound())
+            self.changed = self.changed or inner.changed
         new = FunctionType(old.__code__, old.__globals__, old.__name__, old.__defaults__, tuple(cells))
         new.__kwdefaults__ = old.__kwdefaults__
         return new

@@ -19,7 +19,7 @@ from ._feed import label
 from ._operations import (TIMEOUTS, CommandRequest, Failure, PatchRequest, Request, RunCancelled, SleepRequest,
                           WaitRequest)
 from ._results import Stored
-from ._run_loop import RunLoop, SerialFuture
+from ._run_loop import BranchTask, RunLoop, SerialFuture, only_queues
 from ._steps import StepRequest
 
 if TYPE_CHECKING:
@@ -79,23 +79,39 @@ class Operation(SerialFuture):
 class WaitOperation(Operation):
     """The future of a wait. It notices whether the function gets its event, which the loser of a race does not."""
 
-    is_heard = False
+    _is_read = False
+    _readers: tuple[asyncio.Task[Any], ...] = ()
+
+    @property
+    def is_heard(self) -> bool:
+        branch = self.unheard_branch()
+        return self._is_read and not (branch and branch.is_wrapper)
+
+    def unheard_branch(self) -> BranchTask | None:
+        """Returns the only task that has got the event, if nothing has asked for that task's result."""
+        task = self._readers[0] if len(self._readers) == 1 else None
+        return task if isinstance(task, BranchTask) and not task.is_heard else None
 
     def set_result(self, result: Any) -> None:
-        self.is_heard = bool(getattr(self, "_callbacks"))
+        self._is_read = not all(only_queues(callback) for callback, _ in getattr(self, "_callbacks") or ())
         super().set_result(result)
 
     def result(self) -> Any:
-        self.is_heard = True
+        self._note_reader()
         return super().result()
 
     def add_done_callback(self, callback: Any, *, context: Any = None) -> None:
-        self.is_heard = True
+        self._is_read |= not only_queues(callback)
         super().add_done_callback(callback, context=context)
 
     def __await__(self) -> Generator[Any, None, Any]:
-        self.is_heard = True
+        self._note_reader()
         return super().__await__()
+
+    def _note_reader(self) -> None:
+        self._is_read = True
+        if (task := asyncio.current_task(self.get_loop())) and task not in self._readers:
+            self._readers += (task,)
 
 
 def _is_unseen_cancellation(future: asyncio.Future[Any]) -> bool:
@@ -233,6 +249,12 @@ class Execution:
             request = earlier.request
             if earlier.is_heard and isinstance(request, WaitRequest) and request.subject == wait.subject:
                 wait.after, op.flags = seq, op.flags | runs.AFTER_GIVEN
+                branch = earlier.unheard_branch()
+                if branch and branch.has_raced and getattr(branch, "_result") is not None:
+                    name = name_of_branch(branch)
+                    self.process._warn_once(
+                        f"loser {name}", f"{wait} passes over event {seq}, which went to the branch {name} after that "
+                        "had lost a race; cancel the loser at once, race it again, or race the waits themselves")
                 return
 
     def _is_cancelled_unheard(self, request: Request) -> bool:

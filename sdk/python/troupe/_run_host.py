@@ -51,6 +51,10 @@ class Host:
         if attempt.error and not attempt.defect and not attempt.current._aborted:
             is_last = attempt.number == attempt.step.options.tries
             self.log_retry(attempt.event, f"{attempt.step}: {error_text(attempt.error)}", attempt.error, is_last)
+        if not attempt.step.strict and attempt.step.captured and (name := attempt.step.captured.changed):
+            self.process._warn_once(f"bound {name}", f"{attempt.step} uses {name}, which has changed since the step "
+                                    "was started. It gets the earlier value, where packages before 0.15.0 gave it the "
+                                    "later one; pass the value that you mean: step(name, function, value)")
         for name in attempt.step.result_classes[:1]:
             self.process._warn_once(name, f"the result of {attempt.step} is stored with the name of the class {name}, "
                                     "so that class cannot be renamed or moved; pass a function with a return hint")

@@ -10,7 +10,7 @@ import contextvars
 import inspect
 import sys
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Generator
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
@@ -54,8 +54,14 @@ class SerialFuture(BaseFuture):
         return self.serial
 
 
-class _SerialTask(BaseTask):
+class BranchTask(BaseTask):
+    """A task of the function. It notices whether anything gets its result, which is not so for the loser of a race."""
+
     serial = 0
+    is_wrapper = False
+    """True if the task only awaits an operation."""
+    has_raced = False
+    _listeners = 0
 
     def __hash__(self) -> int:
         # The constructor adds the task to a set of all tasks of the process, where serial numbers would collide.
@@ -65,6 +71,36 @@ class _SerialTask(BaseTask):
         """Leaves the run's cancellation marked as unseen, if the task has ended with that."""
         return not isinstance(getattr(self, "_exception"), RunCancelled) and super().cancel(msg)
 
+    @property
+    def is_heard(self) -> bool:
+        return self._listeners > 0
+
+    def result(self) -> Any:
+        self._listeners += 1
+        return super().result()
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        self._listeners += 1
+        return super().__await__()
+
+    def add_done_callback(self, callback: Any, *, context: Any = None) -> None:
+        if only_queues(callback):
+            self.has_raced = True
+        else:
+            self._listeners += 1
+        super().add_done_callback(callback, context=context)
+
+    def remove_done_callback(self, callback: Any) -> int:
+        count = super().remove_done_callback(callback)
+        self.has_raced = True
+        self._listeners -= 0 if only_queues(callback) else count
+        return count
+
+
+def only_queues(callback: object) -> bool:
+    """Tells the done callback of `as_completed`, which queues a future that the function may never come back for."""
+    return getattr(callback, "__qualname__", "").startswith(("as_completed.", "_AsCompletedIterator."))
+
 
 async def _await(future: Awaitable[Any]) -> Any:
     return await future
@@ -73,7 +109,7 @@ async def _await(future: Awaitable[Any]) -> Any:
 def _content(value: Any) -> str:
     if inspect.iscoroutine(value) and value.cr_frame:
         return f"{value.__qualname__}({','.join(map(_content, value.cr_frame.f_locals.values()))})"
-    return str(value.serial) if isinstance(value, (SerialFuture, _SerialTask)) else (
+    return str(value.serial) if isinstance(value, (SerialFuture, BranchTask)) else (
         describe(value) or describe(getattr(value, "__dict__", None)))
 
 
@@ -192,11 +228,12 @@ class RunLoop(BaseLoop):  # type: ignore[misc]
         """Also takes an operation, so that `group.create_task(run.step(...))` works."""
         wraps = asyncio.isfuture(coro)
         given = {name: value for name, value in options.items() if value is not None}
-        task = _SerialTask(_await(coro) if wraps else coro, loop=self, **given)
+        task = BranchTask(_await(coro) if wraps else coro, loop=self, **given)
         task.serial = self.next_serial()
         self.tasks.append(task)
         if wraps:
-            task.add_done_callback(lambda _: coro.cancel())  # The task may be cancelled before it starts.
+            task.is_wrapper = True
+            BaseTask.add_done_callback(task, lambda _: coro.cancel())  # The task may be cancelled before it starts.
         elif getattr(coro, "cr_code", None) is not asyncio.sleep.__code__:
             self.branches.append(task)
         if not wraps and (rank := _rank(coro)) is not None:

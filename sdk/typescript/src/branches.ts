@@ -18,6 +18,10 @@ export interface Scope {
   handled?(promise: object): void;
   /** Called if a branch rejects after it has lost a race, which ignores that. */
   swallowed?(error: unknown): void;
+  /** Called if a branch resolves with a value after it has lost a race. */
+  ignored?(branch: object): void;
+  /** Called if a branch wins a race, which need not be its first. */
+  won?(branch: object): void;
 }
 
 const OWNER = Symbol("troupe.scope");
@@ -116,14 +120,16 @@ function watchRaces(name: "race" | "any"): void {
     const members = given.map((one) => Promise.resolve(one));
     let isDecided = false;
     for (const member of members) {
-      const settle = (decides: boolean, error?: unknown): void => {
+      const settle = (isRejected: boolean, value: unknown): void => {
         if (member instanceof Awaitable) member.isHeard ||= !isDecided;
-        else if (isDecided) scope.swallowed?.(error);
-        isDecided ||= decides;
+        else if (!isDecided) scope.won?.(member);
+        else if (isRejected) scope.swallowed?.(value);
+        else if (value !== undefined) scope.ignored?.(member);
+        isDecided ||= !isRejected || name === "race";
       };
       member.then(
-        () => settle(true),
-        (error: unknown) => settle(name === "race", error),
+        (value) => settle(false, value),
+        (error: unknown) => settle(true, error),
       );
     }
     const result = original.call(this, members);

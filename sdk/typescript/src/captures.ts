@@ -25,8 +25,11 @@ interface Watched {
 /** @internal */
 export interface Finding {
   message: string;
-  /** True if steps that were started with different values would all run with the same ones. */
-  isCertain: boolean;
+  /**
+   * True if steps with options were started with different values, and would all run with the same ones. A step without
+   * options has no `args`, and an older program may mean it to use the last value.
+   */
+  halts: boolean;
 }
 
 const CHECKS = 3;
@@ -66,14 +69,6 @@ function valuesOf({ run }: StepFunction, { paths }: Source): unknown[] | undefin
 const differenceOf = (one: unknown[], other: unknown[]): number =>
   one.findIndex((item, i) => !Object.is(item, other[i]));
 
-/** Such a value is the loop's item. An older program may mean to use the last value of anything else. */
-function isNamedAfter({ step, before }: Watched, index: number): boolean {
-  const value = before?.[index];
-  const fields = Object(value) === value ? Object.values(Object.getOwnPropertyDescriptors(value)) : [{ value }];
-  const parts = fields.map((field): unknown => field.value);
-  return parts.some((part) => (typeof part === "number" || typeof part === "string") && step.name.includes(`${part}`));
-}
-
 /** @internal The steps of one run that have not had an attempt yet. */
 export class Captures {
   #watched: Watched[] = [];
@@ -91,6 +86,11 @@ export class Captures {
     return `step "${step.name}" has no options, so its function gets only the key; add {} to get { key, attempt, signal }`;
   }
 
+  /** Call it when a step has its outcome. In a replay it has had no attempt, and its variables may now change. */
+  remove(step: StepFunction): void {
+    this.#watched = this.#watched.filter((one) => one.step !== step);
+  }
+
   /** Call it before an attempt. It checks all steps that were added since the last call. */
   check(): Finding | undefined {
     const watched = this.#watched;
@@ -98,7 +98,7 @@ export class Captures {
     let finding: Finding | undefined;
     for (const source of new Set(watched.map((one) => one.source))) {
       const found = Captures.#check(watched.filter((one) => one.source === source));
-      if (found?.isCertain) return found;
+      if (found?.halts) return found;
       finding ??= found;
     }
     return finding;
@@ -115,10 +115,10 @@ export class Captures {
     const name = source.paths[changed]?.join(".");
     if (other && areAlike && name) {
       const steps = `the steps "${step.name}" and "${other.name}"`;
-      const isItem = !/\.(length|size)$/.test(name) && twins.every((one) => isNamedAfter(one, changed));
-      const isCertain = step.hasOptions || isItem;
-      if (!isCertain) source.together--;
-      return { message: `${steps} would both run with the last value of ${name}; ${advice}`, isCertain };
+      // A halt uses up no check, so that each replay halts too.
+      if (!step.hasOptions) source.together--;
+      else if (twins[0].before) source.alone++;
+      return { message: `${steps} would both run with the last value of ${name}; ${advice}`, halts: step.hasOptions };
     }
     if (other) source.together--;
     const message = name
@@ -126,6 +126,6 @@ export class Captures {
       : other && areAlike
         ? `the steps "${step.name}" and "${other.name}" run with the same values; if a loop has a variable, ${advice}`
         : undefined;
-    return message ? { message, isCertain: false } : undefined;
+    return message ? { message, halts: false } : undefined;
   }
 }

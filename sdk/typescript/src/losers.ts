@@ -5,23 +5,44 @@ import type { Request, WaitRequest } from "./tools.js";
 
 const subjectOf = ({ type, id, names }: WaitRequest): string => `${type}/${id} ${names.join()}`;
 
+/** A wait that has got an event. */
+interface Match {
+  readonly subject: string;
+  readonly seq: number;
+  readonly promise: Awaitable<unknown>;
+  /** The number of the outcome. */
+  readonly turn: number;
+  /** The branch that has turned the event into a value which its race has ignored. */
+  loser?: object | undefined;
+}
+
 /** @internal */
 export class Losers {
-  readonly #matches: { subject: string; seq: number; promise: Awaitable<unknown> }[] = [];
+  readonly #matches: Match[] = [];
   /** The operations that have rejected with `Cancelled`, by their error. */
   readonly #cancelled = new Map<unknown, Awaitable<unknown>>();
+  readonly #winners = new WeakSet();
   #cancelledTurn = -1;
   #hasHeard = false;
 
-  matched(wait: WaitRequest, seq: number, promise: Awaitable<unknown>): void {
-    this.#matches.unshift({ subject: subjectOf(wait), seq, promise });
+  matched(wait: WaitRequest, seq: number, promise: Awaitable<unknown>, turn: number): void {
+    this.#matches.unshift({ subject: subjectOf(wait), seq, promise, turn });
   }
 
-  /** Returns the wait, starting after the last event that the handler has got from the same wait. */
-  continued(wait: WaitRequest): WaitRequest {
+  /** Returns the last event that the handler has got from the same wait. A repeated wait starts after it. */
+  lastHeard(wait: WaitRequest): Match | undefined {
     const subject = subjectOf(wait);
-    const last = this.#matches.find((match) => match.subject === subject && match.promise.isHeard);
-    return { ...wait, after: wait.after ?? last?.seq };
+    return this.#matches.find((match) => match.subject === subject && match.promise.isHeard);
+  }
+
+  ignored(branch: object, turn: number): void {
+    const match = this.#matches.at(0);
+    if (match?.turn === turn && !this.#winners.has(branch)) match.loser = branch;
+  }
+
+  won(branch: object): void {
+    this.#winners.add(branch);
+    for (const match of this.#matches) if (match.loser === branch) match.loser = undefined;
   }
 
   /** `turn` is the number of the outcome, if the error is one. */

@@ -16,7 +16,7 @@ import { Cancelled, StepFailed } from "./run-errors.js";
 import type { RunLog } from "./run-log.js";
 import { isAccidental, printResult } from "./run-result.js";
 import { type AttemptEnd, type Invocation, type StepFunction, labelOf } from "./step.js";
-import { type Caller, type Request, showRequest, toolsOf } from "./tools.js";
+import { type Caller, type Request, type WaitRequest, showRequest, toolsOf } from "./tools.js";
 import { inSpan, inTrace } from "./tracing.js";
 
 /** @internal A request that has been started. */
@@ -163,12 +163,15 @@ export class Run implements Caller, Scope {
     this.#inbox.push(() => {
       this.seen++;
       this.timeMs = Math.max(this.timeMs, timeMs);
+      if (operation.request.kind === "step") this.#captures?.remove(operation.request.step);
       if (!this.#pending.delete(operation) || !read) return;
       try {
         const value = read();
         if (operation.request.kind === "command") this.#replies.push(value);
-        if (operation.request.kind === "wait" && value)
-          (this.#losers ??= new Losers()).matched(operation.request, (value as { seq: number }).seq, operation.promise);
+        if (operation.request.kind === "wait" && value) {
+          const { seq } = value as { seq: number };
+          (this.#losers ??= new Losers()).matched(operation.request, seq, operation.promise, this.seen);
+        }
         operation.resolve(value);
       } catch (error) {
         if (error instanceof Cancelled) (this.#losers ??= new Losers()).cancelled(error, operation.promise, this.seen);
@@ -192,7 +195,7 @@ export class Run implements Caller, Scope {
   /** Call it before `attempt`. Returns false if the run halts instead. */
   mayAttempt(): boolean {
     const finding = this.#captures?.check();
-    if (finding?.isCertain) this.#halt(new Error(finding.message));
+    if (finding?.halts) this.#halt(new Error(finding.message));
     else if (finding) this.log.slip(this.event.envelope, "captures", finding.message);
     return !this.#defect;
   }
@@ -278,6 +281,14 @@ export class Run implements Caller, Scope {
     this.#losers?.swallowed(error);
   }
 
+  ignored(branch: object): void {
+    if (this.#isReacting) this.#losers?.ignored(branch, this.seen);
+  }
+
+  won(branch: object): void {
+    this.#losers?.won(branch);
+  }
+
   /** The first half of a turn. */
   react(): void {
     if (this.#state !== "open" || this.#defect || this.#inbox.length === 0) return;
@@ -341,7 +352,7 @@ export class Run implements Caller, Scope {
       throw new RangeError(`cannot run more than ${OPERATIONS_MAX} operations for one event`);
     if (request.kind === "step") this.#addStep(request.step);
     this.#isDurable ||= request.kind === "step" ? request.step.hasOptions : request.kind !== "command";
-    const operation = new Operation(request.kind === "wait" ? (this.#losers?.continued(request) ?? request) : request);
+    const operation = new Operation(request.kind === "wait" ? this.#continued(request) : request);
     if (this.#losers?.cancels(request, this.seen)) {
       const error = new Cancelled();
       this.#losers.cancelled(error, operation.promise);
@@ -357,6 +368,16 @@ export class Run implements Caller, Scope {
     }
     if (!this.#isReacting) this.#wake();
     return operation.promise;
+  }
+
+  #continued(wait: WaitRequest): WaitRequest {
+    const last = wait.after === undefined ? this.#losers?.lastHeard(wait) : undefined;
+    if (last?.loser) {
+      const problem = `${showRequest(wait)} passes over event ${last.seq}, which went to a branch that has lost a race`;
+      const advice = "race the waits themselves, race that branch again, or name all events in one wait";
+      this.log.slip(this.event.envelope, "loser", `${problem}; ${advice}`);
+    }
+    return last ? { ...wait, after: last.seq } : wait;
   }
 
   #addStep(step: StepFunction): void {

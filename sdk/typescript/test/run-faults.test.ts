@@ -67,7 +67,7 @@ test("steps that are numbered as others finish get the same items in a replay", 
   });
 });
 
-test("steps that share a loop's variable halt before one is called", async () => {
+test("steps that share a loop's variable are warned of", async () => {
   const paid: string[] = [];
   const pay = (who: string) => paid.push(who);
   const names = flow(client, "var_of", ({ step }) => {
@@ -80,12 +80,31 @@ test("steps that share a loop's variable halt before one is called", async () =>
     return Promise.all(["ann", "bob", "cy"].map((who) => step(`pay-${(line.who = who)}`, () => pay(line.who))));
   });
   await working([...names.parts, ...indexes.parts], async (logged) => {
-    await Promise.all([names.start(), indexes.start()]);
-    await Promise.race([logged(/var_of stops at .*"pay-ann" and "pay-bob".* last value of who/), until(() => paid[0])]);
-    assert.deepEqual(paid, []);
-    await logged(/shared_object stops at .* last value of line\.who/);
-    assert.deepEqual(paid, []);
+    await Promise.all([names.finish(), indexes.finish()]);
+    await logged(/var_of: .*"pay-ann" and "pay-bob".* last value of who/);
+    await logged(/shared_object: .* last value of line\.who/);
   });
+});
+
+test("steps that mean the last value of a variable, or are awaited in their loop, never halt", async () => {
+  const [calls, fail] = [[] as string[], failingOnce()];
+  const counted = flow(client, "counted", ({ step }) => {
+    const queue = ["ann", "bob"];
+    let count = 0;
+    return Promise.all(queue.map(() => step(`mail-${++count}`, () => calls.push(`${queue.shift()} of ${count}`))));
+  });
+  const awaited = flow(client, "var_awaited", async ({ step }) => {
+    for (var who of ["ann", "bob"]) {
+      await step(`ship-${who}`, () => calls.push(`ship ${who}`));
+      fail();
+    }
+  });
+  await working([...counted.parts, ...awaited.parts], async (logged) => {
+    await counted.finish();
+    await awaited.finish();
+    assert.equal(/counted stops|value of who|uses who/.exec((await logged(/[^]*/))[0]), null);
+  });
+  assert.deepEqual(calls, ["ann of 2", "bob of 2", "ship ann", "ship bob"]);
 });
 
 test("a command or step inside a step takes effect once for all attempts, with a warning", async () => {

@@ -67,6 +67,23 @@ test("other arguments in a replay, a tool inside a step, and a branch that is le
   });
 });
 
+test("steps with options that share a loop's variable halt in every replay, before one is called", async () => {
+  const paid: string[] = [];
+  let runs = 0;
+  const { parts, start } = flow(client, "var_options", ({ step }) => {
+    const steps = [];
+    runs++;
+    for (var who of ["ann", "bob"]) steps.push(step(`pay-${who}`, () => paid.push(who), {}));
+    return Promise.all(steps);
+  });
+  await working(parts, async (logged) => {
+    await start();
+    await logged(/var_options stops at .*"pay-ann" and "pay-bob".* last value of who/);
+    await until(() => runs > 4 || paid.length > 0);
+    assert.deepEqual(paid, []);
+  });
+});
+
 test("a step with options may return 240 KiB, and one without 128", async () => {
   const big = "x".repeat(239 << 10);
   const { parts, run, start } = flow(client, "big", async ({ id, step }) => {
@@ -310,6 +327,31 @@ test("the loser of a race takes no event", async () => {
     for (let i = 0; i < 2; i++) await client.send(job, "signals", "Start");
     await client.send(job, "signals", "Note", { text: "last" });
     assert.deepEqual(await (await run()).result(), [1, 2, 3, 4]);
+  });
+});
+
+test("a branch that has lost a race and then takes an event is warned of", async () => {
+  const { parts, job, run } = flow(client, "lost_branch", async ({ id, seq, waitFor, step }) => {
+    if (seq > 1) return undefined;
+    const signal = async () => waitFor("lost_branch", id, ["Noted"]);
+    const first = signal();
+    await Promise.race(id === "won" ? [first] : [first, step("quick", () => 1, {})]);
+    await waitFor("lost_branch", id, ["Started"]);
+    return (await signal())?.seq;
+  });
+  await working(parts, async (logged) => {
+    for (const id of ["won", "lost"]) {
+      const handle = await run(id);
+      const reachesOperation = (count: number) =>
+        until(async () => (await handle.status()).operations.filter(({ state }) => state === "ok").length >= count);
+      if (id === "lost") await reachesOperation(1);
+      await client.send(job, id, "Note", { text: "first" });
+      await reachesOperation(id === "lost" ? 2 : 1);
+      await client.send(job, id, "Start");
+      await client.send(job, id, "Note", { text: "second" });
+      assert.equal(await handle.result(), 4);
+    }
+    await logged(/the handler of Started of lost_branch: .*lost_branch\/lost passes over event 2, .* has lost a race/);
   });
 });
 
