@@ -1,7 +1,7 @@
 """The row `evicted`: a run that is replayed after every outcome must do what an uninterrupted run does.
 
 The program prints each outcome that it gets, and blocks until the runner responds. At each new outcome the runner first
-kills and restarts the node. The run thus leaves both the worker and the node's memory, and is replayed from its journal.
+kills and restarts the node. The run thus leaves the worker and the node's memory, and is replayed from its journal.
 """
 import collections
 import contextlib
@@ -16,10 +16,11 @@ from language import Failure, Language, Release
 from node import Node
 
 NODE_OPTIONS = ["--examples", "no", "--shards", "1", "--workers", "1"]
-# In the race and in the gather, the operation that starts first ends last.
-OUTCOMES = ["note 1", "race fast", "quote", "wait signal", "gather 2 1", "sleep", "wait timeout", "step timeout",
-            "refused no", "failed broken", "release", "slow", "note 2"]
-CALLS = ["broken", "fast", "quote", "release", "slow"]
+# In the race and in the gather, the operation that starts first ends last. A replay gets both outcomes of the race in
+# one batch. The step "long" lasts through most restarts, and keeps the uninterrupted run in its worker.
+OUTCOMES = ["note 1", "race fast", "slow", "quote", "wait signal", "gather 2 1", "sleep", "wait timeout",
+            "step timeout", "refused no", "failed broken", "release", "long", "note 2"]
+CALLS = ["broken", "fast", "long", "quote", "release", "slow"]
 NOTES = {"": ["begin", "fast 2 1"], "-signal": ["signal"]}  # by the suffix of the entity's id
 
 

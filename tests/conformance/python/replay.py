@@ -8,7 +8,8 @@ from dataclasses import dataclass
 import troupe
 from troupe import Aggregate, Refused, Run, StepFailed, Stored, command, process, require
 
-released: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+AFTER = {"slow": "long", "long": "release"}  # These steps end once the other has been called.
+called: defaultdict[tuple[str, str], asyncio.Event] = defaultdict(asyncio.Event)
 
 
 @dataclass
@@ -40,10 +41,9 @@ def report(line: str) -> None:
 
 async def work(name: str, id: str) -> str:
     report(f"call {name}")
-    if name == "slow":
-        await released[id].wait()
-    elif name == "release":
-        released[id].set()
+    called[id, name].set()
+    if name in AFTER:
+        await called[id, AFTER[name]].wait()
     elif name == "broken":
         raise OSError(name)
     return name
@@ -76,6 +76,8 @@ async def flow(event: Stored[Started], run: Run) -> None:
     await asyncio.wait([slow, fast], return_when=asyncio.FIRST_COMPLETED)
     winner = (slow if slow.done() else fast).result()
     report(f"saw race {winner}")
+    long = run.step("long", work, "long", id)
+    report(f"saw {await slow}")
 
     first, second = await asyncio.gather(listen(), ask())
     report(f"saw gather {first} {second}")
@@ -100,7 +102,7 @@ async def flow(event: Stored[Started], run: Run) -> None:
         report(f"saw failed {failure.step}")
 
     report(f"saw {await run.step('release', work, 'release', id)}")
-    report(f"saw {await slow}")
+    report(f"saw {await long}")
     await run.send(id, Job.note(f"{winner} {first} {second}"))
     report("saw note 2")
     report("end")

@@ -19,12 +19,14 @@ function report(line) {
   readSync(0, Buffer.alloc(1));
 }
 
-let release;
+/** These steps end once the other has been called. */
+const AFTER = { slow: "long", long: "release" };
+const releases = {};
 
 async function call(_, name) {
   report(`call ${name}`);
-  if (name === "slow") await new Promise((resolve) => (release = resolve));
-  else if (name === "release") release();
+  releases[name]?.();
+  if (name in AFTER) await new Promise((resolve) => (releases[AFTER[name]] = resolve));
   else if (name === "broken") throw new Error(name);
   return name;
 }
@@ -57,6 +59,8 @@ const flow = processManager("flow").on(job, {
     const slow = named("slow");
     const winner = await Promise.race([slow, named("fast")]);
     report(`saw race ${winner}`);
+    const long = named("long");
+    report(`saw ${await slow}`);
 
     const [first, second] = await Promise.all([listen(), ask()]);
     report(`saw gather ${first} ${second}`);
@@ -70,7 +74,7 @@ const flow = processManager("flow").on(job, {
     report(`saw failed ${(await caught(named("broken", { tries: 1 }), StepFailed)).step}`);
 
     report(`saw ${await named("release")}`);
-    report(`saw ${await slow}`);
+    report(`saw ${await long}`);
     await send(job, id, "Note", { text: `${winner} ${first} ${second}` });
     report("saw note 2");
     report("end");
