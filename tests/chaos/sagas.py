@@ -66,9 +66,15 @@ class Sagas:
         self._env = {**os.environ, "TROUPE_URL": urls, "OVERLAPS": str(self._overlaps)}
         self._workers = [self._start(slot) for slot in range(4)]
         self._client = troupe.Client(urls.split(","), timeout=DRAIN_SECONDS)
-        while not any(session["name"] == "shop-sagas" for session in self._client.status()["sessions"]):
+        while not self._is_served():
             self._watch()
             self._stop.wait(.1)
+
+    def _is_served(self) -> bool:
+        """The first job may be cancelled at once, so both process managers must be registered."""
+        status = self._client.status()
+        return (any(session["name"] == "shop-sagas" for session in status["sessions"]) and
+                {f"trial_{language}" for language in LANGUAGES} <= {one["name"] for one in status.get("consumers", [])})
 
     def _start(self, slot: int) -> subprocess.Popen[bytes]:
         program = ([sys.executable, HERE / "saga_worker.py"], ["node", "--no-opt", "saga_worker.mjs"])[slot % 2]
