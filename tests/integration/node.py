@@ -15,6 +15,7 @@ import contextlib
 import fcntl
 import os
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -38,14 +39,20 @@ def program(variable, path):
     raise FileNotFoundError("no %s: build it, or set %s" % (path, variable))
 
 
+def _cpu_of_children() -> float:
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return used.ru_utime + used.ru_stime
+
+
 def until(test, what, seconds=60):
-    """Looks until the function says something; that is returned."""
+    """Looks until the function says something; that is returned. It pauses longer after a look that ran programs."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
+        before = _cpu_of_children()
         got = what()
         if got:
             return got
-        time.sleep(.05)
+        time.sleep(min(.05 + 5 * (_cpu_of_children() - before), .25))
     test.fail("not within %g s: %s" % (seconds, what))
 
 

@@ -93,13 +93,14 @@ class Web:
 
 def eventually(ask, good, seconds=120):
     """Asks until the answer is good, and returns it."""
-    end = time.monotonic() + seconds
+    end, pause = time.monotonic() + seconds, .002
     while True:
         answer = ask()
         if good(answer):
             return answer
         assert time.monotonic() < end, answer
-        time.sleep(0.002)
+        time.sleep(pause)
+        pause = min(pause * 1.3, .05)
 
 
 def answered(web, method, path, body=None, **headers):
