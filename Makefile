@@ -41,6 +41,7 @@ MAKEFLAGS += --no-builtin-rules
 .SUFFIXES:
 .DELETE_ON_ERROR:
 comma := ,
+space := $() $()
 hash  := \#
 
 # Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
@@ -125,14 +126,17 @@ WERROR ?=
 ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # Under a sanitizer, most code takes longer to optimize than to run. Only what the fuzzers reach guides them.
+# The asan build gives the warnings that the tsan build would.
 HOT     := runtime/% proto/% persistence/% actors/apps/flight/% sharding/raft/% sharding/cluster/allocate \
            sharding/cluster/copysets tests/support/% tests/clustersim/%
 UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% cmd/testkit/% \
            sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
-          $(and $(filter asan,$(V)),$(filter $(UNFUZZED),$*),-fno-sanitize=fuzzer-no-link)
-# Generated code is not ours to warn about.
-GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
+          $(and $(filter asan,$(V)),$(filter $(UNFUZZED),$*),-fno-sanitize=fuzzer-no-link) \
+          $(and $(filter tsan,$(V)),$(filter-out tests/stress/%,$*),-w)
+# Generated code is not ours to warn about. It only has tables, and functions that call protobuf-c.
+GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS) \
+              $(if $(filter asan tsan,$(V)),-O0 -fno-sanitize=fuzzer-no-link)
 
 # A changed compiler or flag rebuilds; an unchanged one does not touch the stamp.
 $(B)/.flags: FORCE
@@ -217,7 +221,7 @@ $(notdir $(1)): $(B)/$(1)
 endef
 $(foreach p,$(PROGRAMS),$(eval $(call short_name,$(p))))
 
-tools: all $(TEST_TOOLS:%=$(B)/%)
+tools: all $(addprefix $(B)/,$(filter-out $(SKIP_TOOLS),$(TEST_TOOLS)))
 check-build: tools $(UNIT_TESTS:%=$(B)/%) $(STRESS_TESTS:%=$(B)/%)
 
 TEST_SECONDS ?= 300
@@ -261,7 +265,7 @@ H_FILES := $(filter %.h,$(C_FILES))
 fmt:
 	clang-format -i $(C_FILES)
 fmt-check:
-	$(Q)clang-format --dry-run -Werror $(C_FILES)
+	$(Q)echo $(filter $(if $(SINCE),$(call to_format,$(changed)),%),$(C_FILES)) | xargs -r clang-format --dry-run -Werror
 layers:
 	$(Q)awk -v order="$(MODULES)" -f tests/lint/layers.awk $(C_FILES)
 names:
@@ -283,8 +287,11 @@ prefixes: $(ARCHIVES)
 	$(Q)$(foreach m,$(MODULES),nm -g --defined-only $(B)/lib$(m).a 2>/dev/null | awk -v p='^($($(m)_PREFIX))_' \
 	  'NF == 3 && $$3 !~ p && $$3 !~ /^__/ { print "$(m)/: symbol without its prefix: " $$3; bad = 1 } END { exit bad }' || exit 1;)
 # SINCE=COMMIT limits syntax, tidy and cppcheck to the C files that differ from that commit, or that include a header
-# that does. They check all files if their settings differ, or if the clone does not have the commit.
-changed  = $(shell git diff --name-only $(SINCE) -- 2>/dev/null || echo .clang-tidy; git ls-files -o --exclude-standard)
+# that does, and fmt-check to the files that differ. They check all files if their settings differ, or if the clone does
+# not have the commit.
+changed  = $(shell git diff --name-only $(SINCE) -- 2>/dev/null || echo .clang-tidy .clang-format; \
+           git ls-files -o --exclude-standard)
+to_format = $(if $(filter %.clang-format,$(1)),%,$(1))
 users_of = $(if $(1),$(shell grep -lF $(addprefix -e ,$(1:proto/include/%=%)) $(ALL_SRCS)))
 concerns = $(if $(filter .clang-tidy,$(1)),%,$(1) $(call users_of,$(filter %.h,$(1))))
 CHECKED  = $(filter $(if $(SINCE),$(call concerns,$(changed)),%),$(ALL_SRCS))
@@ -298,14 +305,21 @@ syntax:
 # each function; it knows 225,000 by itself, which takes over five times as long: TIDY_STATES=225000.
 TIDY_STATES ?= 10000
 TIDY_DEPTH  := $(addprefix --extra-arg=,-Xclang -analyzer-config -Xclang max-nodes=$(TIDY_STATES))
+# These checks are about C++, Objective-C or other systems. They find nothing here, and take a quarter of the time.
+TIDY_IDLE   := $(addprefix clang-analyzer-,osx.* optin.osx.* cplusplus.* optin.cplusplus.* webkit.* fuchsia.* optin.mpi.* \
+               nullability.* apiModeling.llvm.* apiModeling.google.* optin.performance.GCDAntipattern) \
+               bugprone-dangling-handle bugprone-sizeof-container bugprone-fold-init-type
+# Both analyzers spend much of their time on small allocations.
+FAST_MALLOC := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216:glibc.malloc.tcache_count=1000
 $(B)/%.tidy: $(B)/%.o .clang-tidy
 	$(call say,TIDY)
-	$(Q)clang-tidy --quiet -p . $(TIDY_DEPTH) $*.c 2>$@.log >&2 || { grep -v 'warnings generated' $@.log; exit 1; }
+	$(Q)$(FAST_MALLOC) clang-tidy --quiet -p . --checks='$(subst $(space),,$(TIDY_IDLE:%=-%,))' $(TIDY_DEPTH) $*.c \
+	  2>$@.log >&2 || { grep -v 'warnings generated' $@.log; exit 1; }
 	@touch $@
 tidy: compile_commands.json
 	$(Q)$(MAKE) --no-print-directory -k -j2 FORCE $(ANALYZED:%.c=$(B)/%.tidy)
 cppcheck: | $(PB_HEADERS)
-	$(Q)echo $(ANALYZED) | xargs -r cppcheck -j2 --std=c11 --max-configs=1 --suppress=toomanyconfigs \
+	$(Q)echo $(ANALYZED) | $(FAST_MALLOC) xargs -r cppcheck -j2 --std=c11 --max-configs=1 --suppress=toomanyconfigs \
 	  --enable=warning,portability,performance --inline-suppr --quiet \
 	  --error-exitcode=1 -I. -Iproto/include \
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h))

@@ -12,6 +12,8 @@ from .processes import Run, how_it_ended
 
 SANITIZERS = {"TSAN_OPTIONS": "suppressions=tests/tsan.supp", "ASAN_OPTIONS": "detect_leaks=1:quarantine_size_mb=32",
               "LSAN_OPTIONS": "suppressions=tests/lsan.supp:print_suppressions=0"}
+# Recording the whole stack of each allocation takes an eighth of the time of a test with a store. `make t` does it.
+SHORT_STACKS = {**SANITIZERS, "ASAN_OPTIONS": SANITIZERS["ASAN_OPTIONS"] + ":malloc_context_size=3"}
 SCRIPT_ENV = {"TROUPED": os.path.join(processes.ROOT, "build/release/cmd/trouped/trouped"),
               "TROUPE": os.path.join(processes.ROOT, "build/release/cmd/troupe/troupe"),
               "PYTHONDONTWRITEBYTECODE": "1"}
@@ -68,8 +70,10 @@ class Driver:
 
     def build(self, *more):
         """Builds the release's programs, the tools that scripts use, and the libraries that some of them install."""
-        # Scripts write no bytecode, so each of their many workers would spend 0.25 s on compiling the SDK.
+        # Scripts write no bytecode, so each of them, and each of their workers, would compile what it imports.
         compileall.compile_dir(os.path.join(processes.ROOT, "sdk/python/troupe"), quiet=1)
+        for folder in ("tests/integration", "tests/client", "tests/chaos"):
+            compileall.compile_dir(os.path.join(processes.ROOT, folder), maxlevels=0, quiet=1)
         return self.make("V=release", "tools", "libraries", *more, log="build-" + self.stage)
 
     # ---- cmocka
@@ -102,7 +106,7 @@ class Driver:
             binary = os.path.join("build", variant, program)
             if not os.path.exists(os.path.join(processes.ROOT, binary)):
                 return program, None
-            return program, self.execute([binary], "%s-%s" % (variant, program), seconds, SANITIZERS)
+            return program, self.execute([binary], "%s-%s" % (variant, program), seconds, SHORT_STACKS)
 
         count = 0
         with concurrent.futures.ThreadPoolExecutor(self.args.jobs + 1) as pool:

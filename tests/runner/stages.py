@@ -47,11 +47,16 @@ def unit_stage(driver, variant, meanwhile=lambda: None):
         return driver.run_units(variant, programs, 600)
 
 
+# The short tests need no simulator.
+SMOKE_BUILD = "SKIP_TOOLS=tests/sim/% tests/clustersim/% tests/explore/%"
+
+
 def stage_unit(driver):
     """In a whole tier, builds the release for the next stage while the tests wait for the disk."""
     def build_release():
         if not driver.args.only:
-            driver.execute(["make", "-k", "-j%d" % driver.args.jobs, "V=release", "tools"], "ahead-release", 1800)
+            driver.execute(["make", "-k", "-j%d" % driver.args.jobs, "V=release", "tools", SMOKE_BUILD],
+                           "ahead-release", 1800)
 
     return unit_stage(driver, driver.args.variant, build_release)
 
@@ -138,7 +143,7 @@ LONG = (r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consu
 
 
 def stage_smoke(driver):
-    driver.build()
+    driver.build(SMOKE_BUILD)
     return driver.scripts(SMOKE, 900, "-v")
 
 
