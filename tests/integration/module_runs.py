@@ -100,7 +100,8 @@ class OnTheEngine(Case):
         self.finish("warm")  # The first event of a shard could be one of an earlier release.
         place = self.half_done("a")
         self.deploy("absent/open rough/first rough/added")
-        until(self, lambda: self.count("added"))
+        until(self, lambda: [(op["id"], op["state"]) for run in self.troupe("process", "runs").lines
+                             for op in run["operations"]] == [("first", "ok"), ("open", "pending"), ("added", "ok")])
         self.deploy("rough/instead rough/added")
         self.assertIn("troupe process continue echo " + place, self.alert("differs"))
         self.assertEqual(self.count("instead"), 0)
