@@ -37,6 +37,7 @@ struct group {
 
 struct recovery {
 	struct ps_store *store;
+	bool is_restored;    /* it lacks nothing, even if a log is empty */
 	struct sh_self self; /* as it will be */
 	struct group *groups;
 	struct ps_log_row *rows;
@@ -248,7 +249,7 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	struct sh_positions *positions = &recovery->positions;
 	/* The other half is for the commands that come before the repeats. */
 	*positions = (struct sh_positions){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
-	for (uint32_t i = 0; i < shards; i++) {
+	for (uint32_t i = 0; !recovery->is_restored && i < shards; i++) {
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;
 	}
 	RT_TRY(sh_positions_read(recovery->store, positions, info));
@@ -351,7 +352,8 @@ rt_err sh_recover_restored(struct ps_store *store,
 	bool (*is_erased)(void *arg, struct rt_bytes pid), void *arg, struct sh_recovered *out,
 	struct rt_errinfo *info)
 {
-	return recover_run(
-		(struct recovery){.store = store, .runs = {.is_erased = is_erased, .arg = arg}},
+	return recover_run((struct recovery){.store = store,
+				   .is_restored = true,
+				   .runs = {.is_erased = is_erased, .arg = arg}},
 		true, out, info);
 }

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
 #include "persistence/record.h"
@@ -19,6 +18,7 @@
 
 #define PREFIX   AC_PROGRESS_TYPE "|"
 #define REGISTRY AC_CONSUMER_TABLE_TYPE "|" AC_CONSUMER_REGISTRY_ID
+#define FINISHED AC_CONSUMER_TABLE_TYPE "|finished-"
 #define REACHED  "Reached"
 #define SKIPPED  "Skipped"
 #define PARTED   "Parted"
@@ -43,6 +43,8 @@ static struct sh_manager_position *positions_find(
 	positions->at[positions->count] = (struct sh_manager_position){.pid = rt_bytes_dup(pid),
 		.key = ac_process_key_of(
 			rt_bytes_of(pid.data + strlen(PREFIX), pid.size - strlen(PREFIX))),
+		.finished = RT_MUST(
+			calloc(positions->shard_count, sizeof(Troupe__Consumer__Finished *))),
 		.offsets = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t))),
 		.sure = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t)))};
 	return &positions->at[positions->count++];
@@ -90,6 +92,41 @@ static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes 
 			positions_find_name(positions, entry->name)->is_fresh = entry->fresh;
 		}
 		troupe__consumer__registration__free_unpacked(entry, NULL);
+		troupe__consumer__row__free_unpacked(row, NULL);
+	}
+	return true;
+}
+
+/* Keeps the last row of each shard. Rows of an earlier history do not count. */
+static bool positions_take_finished(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct sh_positions *positions = arg;
+	struct ps_record record;
+	struct ps_event event;
+	(void)offset;
+	if (ps_record_decode(bytes, &record) != RT_OK ||
+		!rt_bytes_has_prefix(record.pid, FINISHED)) {
+		return true;
+	}
+	while (ps_record_next_event(&record.events, &event)) {
+		Troupe__Consumer__Row *row = pr_validate_unpack_large(
+			&troupe__consumer__row__descriptor, NULL, event.payload);
+		Troupe__Consumer__Finished *finished =
+			row == NULL
+				? NULL
+				: pr_validate_unpack_large(&troupe__consumer__finished__descriptor,
+					  NULL, rt_bytes_of(row->value.data, row->value.len));
+		struct sh_manager_position *position =
+			finished != NULL && finished->name[0] != '\0'
+				? sh_positions_of_key(positions, ac_process_key(finished->name))
+				: NULL;
+		if (position != NULL && finished->shard < positions->shard_count &&
+			finished->partings == position->fork_count) {
+			Troupe__Consumer__Finished *old = position->finished[finished->shard];
+			position->finished[finished->shard] = finished;
+			finished = old;
+		}
+		troupe__consumer__finished__free_unpacked(finished, NULL);
 		troupe__consumer__row__free_unpacked(row, NULL);
 	}
 	return true;
@@ -185,8 +222,11 @@ rt_err sh_positions_read(
 	RT_TRY(sh_meta_log_read(store, positions_take_registry, positions, info));
 	uint64_t whole_ms = reading.newest_ms;
 	RT_TRY(positions_end_at_logs(store, positions, &whole_ms, info));
-	if (!positions->replicated || positions->count == 0) {
+	if (positions->count == 0) {
 		return RT_OK;
+	}
+	if (!positions->replicated) {
+		return sh_meta_log_read(store, positions_take_finished, positions, info);
 	}
 	reading.doubt_ms =
 		whole_ms > SH_POSITIONS_MARGIN_MS ? whole_ms - SH_POSITIONS_MARGIN_MS : 1;
@@ -214,6 +254,11 @@ void sh_positions_done(struct sh_positions *positions)
 			troupe__process__parted__free_unpacked(positions->at[i].forks[k], NULL);
 		}
 		free(positions->at[i].forks);
+		for (uint32_t k = 0; k < positions->shard_count; k++) {
+			troupe__consumer__finished__free_unpacked(
+				positions->at[i].finished[k], NULL);
+		}
+		free(positions->at[i].finished);
 	}
 	free(positions->at);
 	*positions = (struct sh_positions){0};
@@ -323,6 +368,40 @@ static struct ps_event_out positions_event(const char *manifest, struct rt_bytes
 		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
 }
 
+/* Makes the rows part of the new history, in which other events get the offsets past each log's end. */
+static void positions_record_finished(const struct sh_positions *positions,
+	const struct sh_manager_position *position, struct sh_meta_log *log)
+{
+	char pid[PS_PID_MAX + 1], key[16];
+	uint64_t seq = 0;
+	snprintf(pid, sizeof(pid), FINISHED "%08x", position->key);
+	for (uint32_t i = 0; i < positions->shard_count; i++) {
+		if (position->finished[i] == NULL ||
+			position->finished[i]->upto <= position->offsets[i]) {
+			continue;
+		}
+		Troupe__Consumer__Finished finished = *position->finished[i];
+		finished.upto =
+			finished.upto < positions->last[i] ? finished.upto : positions->last[i];
+		finished.partings = position->fork_count + 1;
+		const struct rt_bytes value = pr_pack(&finished.base);
+		Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
+		snprintf(key, sizeof(key), "%u", i);
+		row.key = key;
+		row.value = (ProtobufCBinaryData){
+			.len = value.size, .data = (uint8_t *)(uintptr_t)value.data};
+		const struct ps_event_out event = positions_event("Stored", pr_pack(&row.base));
+		const struct ps_record record = {.kind = PS_KIND_COMMAND,
+			.time_ms = rt_clock_wall_ms(),
+			.pid = rt_bytes_str(pid),
+			.first_seq = ++seq,
+			.event_count = 1};
+		sh_meta_log_add(log, record, &event);
+		rt_bytes_free(event.payload);
+		rt_bytes_free(value);
+	}
+}
+
 void sh_positions_record(
 	const struct sh_positions *positions, uint32_t index, struct sh_meta_log *log)
 {
@@ -358,4 +437,5 @@ void sh_positions_record(
 	free(events);
 	rt_bytes_free(reached);
 	rt_bytes_free(now);
+	positions_record_finished(positions, position, log);
 }

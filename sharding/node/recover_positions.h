@@ -11,6 +11,8 @@
  *
  * A sole voter lacks nothing. Neither does a restored backup, since the restore lowers positions to
  * the commands that it contains. In these cases a position is only clamped to the end of its log.
+ * The events that a manager has finished or skipped beyond its position (the tables "finished-KEY")
+ * then stay finished too.
  *
  * A process manager with runs has its checkpoints in the shards, and needs no rewinding
  * (recover_runs.h). It still gets its fork point here.
@@ -20,6 +22,7 @@
 #ifndef SHARDING_NODE_RECOVER_POSITIONS_H
 #define SHARDING_NODE_RECOVER_POSITIONS_H
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
 #include "persistence/store.h"
 #include "sharding/node/meta_log.h"
@@ -33,6 +36,7 @@ struct sh_manager_position {
 	uint64_t *offsets; /* of each shard */
 	uint64_t *sure;    /* likewise, before the time of doubt */
 	struct rt_byte_list skips;
+	Troupe__Consumer__Finished **finished; /* by shard; NULL where there is no row */
 	Troupe__Process__Parted **forks;
 	uint32_t fork_count, fork_cap;
 	bool is_fresh;     /* it is registered, and has only ever had runs */
@@ -70,8 +74,8 @@ uint64_t sh_positions_last_fork(const struct sh_positions *positions, uint32_t s
 /* Returns true if the record lies past the end of a log that does not start empty. */
 bool sh_positions_have_lost(const struct sh_positions *positions, uint32_t shard, uint64_t offset);
 
-/* Appends a record to the meta group's new log. It holds the position of the process manager at
- * this index, and the events that the manager must still skip. */
+/* Appends records to the meta group's new log. They hold the position of the process manager at
+ * this index, the events that the manager must still skip, and those that it has finished. */
 void sh_positions_record(
 	const struct sh_positions *positions, uint32_t index, struct sh_meta_log *log);
 

@@ -1,6 +1,7 @@
 /* process_rewind.c - rewinds process managers to the events whose commands a restore leaves out. */
 #include "cmd/troupe/backup/process_rewind.h"
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
@@ -9,6 +10,8 @@
 #include "persistence/events.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
+
+#define REOPENED_MAX 1024u /* events that a row of finished events may get as exceptions */
 
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 {
@@ -109,6 +112,13 @@ static uint64_t orders_bound(const struct tr_orders *orders, uint32_t key, uint3
 		       : end;
 }
 
+static struct rt_bytes orders_pack(const ProtobufCMessage *message, struct rt_arena *arena)
+{
+	uint8_t *packed =
+		RT_MUST(rt_arena_alloc(arena, protobuf_c_message_get_packed_size(message) + 1));
+	return rt_bytes_of(packed, protobuf_c_message_pack(message, packed));
+}
+
 static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key,
 	struct rt_bytes payload, struct rt_arena *arena)
 {
@@ -122,11 +132,57 @@ static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key
 		uint64_t bound = orders_bound(orders, key, reached->shards[i]);
 		reached->offsets[i] = bound < reached->offsets[i] ? bound : reached->offsets[i];
 	}
-	uint8_t *packed = RT_MUST(
-		rt_arena_alloc(arena, troupe__process__reached__get_packed_size(reached) + 1));
-	size_t size = troupe__process__reached__pack(reached, packed);
+	payload = orders_pack(&reached->base, arena);
 	troupe__process__reached__free_unpacked(reached, NULL);
-	return rt_bytes_of(packed, size);
+	return payload;
+}
+
+/* Adds the events whose orders the restore leaves out to the row's unfinished events. */
+static void orders_add_exceptions(const struct tr_orders *orders, Troupe__Consumer__Finished *row)
+{
+	const struct tr_order least = {
+		.event = {.key = ac_process_key(row->name), .shard = row->shard}};
+	struct tr_order end = {.event = least.event};
+	const size_t most = row->n_except + REOPENED_MAX;
+	uint64_t previous = 0;
+	end.event.offset = row->upto + 1;
+	row->except = RT_MUST(realloc(row->except, most * sizeof(*row->except)));
+	for (const struct tr_order *order = tr_orders_first(orders, &least);
+		tr_orders_precedes(orders, order, &end); order++) {
+		if (order->event.offset == previous) {
+			continue;
+		}
+		if (row->n_except == most) {
+			row->upto = order->event.offset - 1;
+			break;
+		}
+		row->except[row->n_except++] = previous = order->event.offset;
+	}
+	qsort(row->except, row->n_except, sizeof(*row->except), rt_compare_u64);
+}
+
+/* Rewinds a row of a table "finished-KEY". An empty result says nothing. */
+static struct rt_bytes orders_reopen(
+	const struct tr_orders *orders, struct rt_bytes payload, struct rt_arena *arena)
+{
+	Troupe__Consumer__Row *row =
+		pr_validate_unpack_large(&troupe__consumer__row__descriptor, NULL, payload);
+	Troupe__Consumer__Finished *finished =
+		row == NULL ? NULL
+			    : pr_validate_unpack_large(&troupe__consumer__finished__descriptor,
+				      NULL, rt_bytes_of(row->value.data, row->value.len));
+	payload = rt_bytes_str("");
+	if (orders != NULL && finished != NULL && finished->n_except > 0) {
+		Troupe__Consumer__Row rewound = *row;
+		orders_add_exceptions(orders, finished);
+		const struct rt_bytes value = orders_pack(&finished->base, arena);
+		rewound.value = (ProtobufCBinaryData){
+			.len = value.size, .data = (uint8_t *)(uintptr_t)value.data};
+		payload = orders_pack(&rewound.base, arena);
+	}
+	troupe__consumer__finished__free_unpacked(finished, NULL);
+	troupe__consumer__row__free_unpacked(row, NULL);
+	return payload;
 }
 
 struct rt_bytes tr_orders_rewind_progress(
@@ -137,13 +193,17 @@ struct rt_bytes tr_orders_rewind_progress(
 	if (record->event_count > 0) {
 		ac_pid_split(record->pid, &type, &id);
 	}
-	if (!rt_bytes_is(type, AC_PROGRESS_TYPE)) {
+	const bool lists_finished =
+		rt_bytes_is(type, AC_CONSUMER_TABLE_TYPE) && rt_bytes_has_prefix(id, "finished-");
+	if (!rt_bytes_is(type, AC_PROGRESS_TYPE) && !lists_finished) {
 		return stored->bytes;
 	}
 	uint32_t key = ac_process_key(RT_MUST(rt_arena_copy(arena, id.data, id.size)));
 	struct ps_event_out *events = RT_MUST(ps_events_of(record, arena));
 	for (uint32_t i = 0; i < record->event_count; i++) {
-		if (rt_bytes_is(events[i].manifest, "Reached")) {
+		if (lists_finished) {
+			events[i].payload = orders_reopen(orders, events[i].payload, arena);
+		} else if (rt_bytes_is(events[i].manifest, "Reached")) {
 			events[i].payload = orders_lower(orders, key, events[i].payload, arena);
 		}
 	}

@@ -51,10 +51,9 @@ def unconsumed(events: list[Any]) -> set[tuple[str, int]]:
 def check_exactly_once(shop: Any, stories: dict[str, list[str]], when: str) -> None:
     def wrong_stories() -> dict[str, Any]:
         found = shop.stories()
-        return {id_: found.get(id_) for id_ in {*found, *stories} - unchecked if found.get(id_) != stories.get(id_)}
+        return {id_: found.get(id_) for id_ in {*found, *stories} if found.get(id_) != stories.get(id_)}
 
     what = "%s, %s: " % (shop.language, when)
-    unchecked = {"skipped"} if when == "restored" else set()  # The release's own restore forgets this skip.
     kit.until(lambda: not wrong_stories())
     kit.check(what + "each order has its events once", not wrong_stories(), (wrong_stories(), shop.workers[-1].said()))
 
@@ -63,13 +62,13 @@ def check_exactly_once(shop: Any, stories: dict[str, list[str]], when: str) -> N
     wanted = Counter([*handled, "together"])
     kit.check(what + "the stock is reserved once", reserved == wanted, (reserved - wanted, wanted - reserved))
 
-    charges = [line for line in lines_of(shop.language + ".charges") if line[0] not in unchecked]
+    charges = lines_of(shop.language + ".charges")
     charged, wanted = Counter(id_ for id_, _, _ in charges), Counter([*handled - {"skipped"}, "charging"])
     kit.check(what + "only the interrupted step runs again", charged == wanted, (charged - wanted, wanted - charged))
     kit.same(what + "it has the same key", len({key for id_, key, _ in charges if id_ == "charging"}), 1)
     receipts = {id_: receipt for id_, _, receipt in charges}
-    wrong = [event["id"] for event in shop.events("order") if event["id"] not in unchecked
-             and event["event"] == "Confirmed" and event["data"]["receipt"] != receipts.get(event["id"])]
+    wrong = [event["id"] for event in shop.events("order")
+             if event["event"] == "Confirmed" and event["data"]["receipt"] != receipts.get(event["id"])]
     kit.check(what + "each order has the result of its step", not wrong, wrong)
 
 
