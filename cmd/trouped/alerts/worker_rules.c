@@ -183,11 +183,29 @@ static void worker_rules_word(const json_t *one, struct wording *out)
 	worker_rules_count_runs(one, out);
 }
 
+/* Returns true if a restore or a recovery is the cause of a run's difference, and not changed code. */
+static bool worker_rules_is_after_recovery(const json_t *one)
+{
+	const char *error = cmd_text_of(one, PR_FIELD(error));
+	return strstr(error, "a recovery has lost") != NULL ||
+	       strstr(error, "after the restore point") != NULL;
+}
+
 static void worker_rules_say_stopped(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
 	const char *place = cmd_text_of(one, PR_FIELD(stoppedAt));
-	if (cmd_flag_of(one, PR_FIELD(differs))) {
+	if (cmd_flag_of(one, PR_FIELD(differs)) && worker_rules_is_after_recovery(one)) {
+		const char *advice = strstr(w->error.text, ". Check its entities");
+		advice = advice != NULL ? advice : strstr(w->error.text, "; skip or cancel");
+		td_alert_list_add(out, w->kind,
+			"%s has stopped%s (%.*s)%s; check the run's entities, and then end it with "
+			"troupe process skip, or let it go on with its journal as it is: troupe "
+			"process continue %s %s",
+			w->who, w->at,
+			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
+			w->error.text, w->runs, w->name.text, place);
+	} else if (cmd_flag_of(one, PR_FIELD(differs))) {
 		/* The error has its own advice, for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_alert_list_add(out, w->kind,
