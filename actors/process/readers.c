@@ -202,19 +202,25 @@ bool ac_readers_have_no_handler(const struct ac_readers *readers, const struct p
 	       readers_list_as_ignored(readers->join->reads[index], event->manifest);
 }
 
+bool ac_release_ignores(
+	const Troupe__Consumer__Release *release, const char *type, struct rt_bytes name)
+{
+	const uint32_t hash = readers_hash_event(type, name);
+	bool ignores = false;
+	for (size_t i = 0; !ignores && i < release->n_ignored; i++) {
+		ignores = release->ignored[i] == hash;
+	}
+	return ignores;
+}
+
 /* Has neither this release nor the newest one a function for the event? */
 static bool readers_ignore(const struct ac_readers *readers,
 	const Troupe__Consumer__Release *newest, size_t index, struct rt_bytes name)
 {
 	const struct ac_type *type = readers->all[index].type;
-	uint32_t hash = readers_hash_event(ac_type_aggregate(type)->name, name);
 	bool here = ac_type_event(type, name) < 0 ||
 		    readers_list_as_ignored(readers->join->reads[index], name);
-	bool there = false;
-	for (size_t i = 0; here && !there && i < newest->n_ignored; i++) {
-		there = newest->ignored[i] == hash;
-	}
-	return there;
+	return here && ac_release_ignores(newest, ac_type_aggregate(type)->name, name);
 }
 
 static void readers_warn(struct ac_readers *readers, const Troupe__Consumer__Registration *entry,

@@ -52,6 +52,9 @@ bool ac_readers_admit(struct ac_readers *readers, const Troupe__Consumer__Regist
 	const struct pr_event *event, char **error);
 /* Returns true if the worker has said that it has no function for the event. */
 bool ac_readers_have_no_handler(const struct ac_readers *readers, const struct pr_event *event);
+/* Returns true if the release has said that it has no function for this type's event. */
+bool ac_release_ignores(
+	const Troupe__Consumer__Release *release, const char *type, struct rt_bytes name);
 /* Returns the name of a type whose events the worker may misread after a rollback, or NULL. */
 const char *ac_readers_outdated_type(
 	struct ac_readers *readers, const Troupe__Consumer__Registration *entry);

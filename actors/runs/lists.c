@@ -52,9 +52,28 @@ static bool lists_is_kept(const struct ac_run *run)
 	return !ac_run_has_ended(run) || run->head.expires_ms != 0;
 }
 
+/* Returns true if the run only waits for a worker to pass over its event. It cannot end sooner, because
+ * the next worker may have a function for the event. `manager` may be NULL. */
+static bool lists_has_no_handler(
+	const struct ac_manager *manager, const struct ac_run *run, struct rt_bytes entity)
+{
+	char name[PR_TYPE_MAX + 1];
+	struct rt_bytes type, id;
+	if (manager == NULL || manager->registration == NULL || ac_manager_is_active(manager) ||
+		ac_run_has_ended(run) || run->op_count > 0 || run->head.failures > 0) {
+		return false;
+	}
+	ac_pid_split(entity, &type, &id);
+	snprintf(name, sizeof(name), "%.*s", RT_BYTES_ARG(type));
+	return ac_release_ignores(
+		ac_newest_release(manager->registration), name, rt_bytes_str(run->head.event));
+}
+
 static bool lists_is_wanted(const char *state, const struct ac_run *run)
 {
 	return lists_is_kept(run) &&
+	       (run->partition == NULL ||
+		       !lists_has_no_handler(run->partition->manager, run, run->entity->pid)) &&
 	       (state[0] == '\0'                          ? true
 		       : strcmp(state, "stuck") == 0      ? ac_run_is_stuck(run)
 		       : strcmp(state, "unfinished") == 0 ? !ac_run_has_ended(run)
@@ -134,14 +153,14 @@ static void page_add_found(struct page *page, const struct ac_run_shard *shard,
 	struct ac_run *stored = own == NULL ? ac_run_restore(found) : NULL;
 	const struct ac_run_view view = {
 		found->name.process, found->entity, shard->index, with_operations, false};
+	const struct ac_manager *manager = ac_manager_find(shard->runs, found->name.process);
 	if (own == NULL && found->queue == AC_RUN_QUEUE_WAITING &&
 		found->due_ms <= ac_runs_time(shard->runs)->earliest_ms) {
-		const struct ac_manager *manager =
-			ac_manager_find(shard->runs, found->name.process);
 		stored->needs_function = true;
 		stored->is_unserved = manager == NULL || manager->session_count == 0;
 	}
-	if (lists_is_wanted(page->ask->state, own != NULL ? own : stored)) {
+	if (lists_is_wanted(page->ask->state, own != NULL ? own : stored) &&
+		(own != NULL || !lists_has_no_handler(manager, stored, found->entity))) {
 		page_add(page, own != NULL ? own : stored, &view);
 	}
 	if (stored != NULL) {
