@@ -425,12 +425,27 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 			: TR_USAGE;
 	/* A record's events are handled together. */
 	(void)json_object_del(event, "index");
+	const bool continues = strcmp(verb, "continue") == 0;
+	const bool has_no_run = code == TR_DONE && found.in_workers &&
+				json_object_size(event) > 0 &&
+				tr_runs_have_none_at(options, continues);
 	if (code == TR_DONE && (found.in_workers || strcmp(verb, "skip") != 0 ||
 				       !tr_runs_skip_removed(options, &code))) {
 		/* The cluster also compares the runs of process managers that it does not feed. */
-		code = found.in_workers || strcmp(verb, "continue") == 0
+		code = found.in_workers || continues
 			       ? cli_process_order_workers(options, verb, event)
 			       : cli_process_order_nodes(options, verb, event);
+	}
+	if (code == TR_DONE && has_no_run) { /* The node stores the call all the same. */
+		tr_terminal_error(
+			"%s has no %srun at %s, so nothing is %s now%s; troupe process runs %s "
+			"lists the runs",
+			options->words[0], continues ? "unfinished " : "", options->words[1],
+			continues ? "continued" : "skipped",
+			continues ? ""
+				  : ". If a later event gets that position, and its run halts or "
+				    "stalls, it is skipped then",
+			options->words[0]);
 	}
 	if (code == TR_DONE && found.in_workers && strcmp(verb, "remove") == 0) {
 		tr_runs_say_left(options);

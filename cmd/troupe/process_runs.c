@@ -380,6 +380,26 @@ bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_co
 	return has;
 }
 
+bool tr_runs_have_none_at(const struct tr_options *options, bool unfinished)
+{
+	static const char *const open[] = {"queued", "running", "waiting", "halted"};
+	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
+	json_t *listing = NULL;
+	call.quiet = true;
+	bool none = runs_call_select(&call, options->words[1]) &&
+		    runs_call_make(&call, &listing) == TR_DONE;
+	const json_t *runs = json_object_get(listing, "runs");
+	for (size_t i = 0; i < json_array_size(runs); i++) {
+		for (size_t k = 0; k < sizeof(open) / sizeof(open[0]); k++) {
+			none = none && unfinished &&
+			       !cmd_text_is(json_array_get(runs, i), "state", open[k]);
+		}
+	}
+	json_decref(listing);
+	json_decref(call.ask);
+	return none;
+}
+
 void tr_runs_say_left(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);

@@ -16,6 +16,9 @@ json_t *tr_runs_that_differ(const struct tr_options *options, const char *name);
  * events from sweeps and erasures. Skips a module's runs too if they have ended. Returns false, and does
  * nothing, if there are none. */
 bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code);
+/* Returns true if the cluster says that NAME has no run at SHARD:OFFSET. With `unfinished`, runs that
+ * have ended do not count. */
+bool tr_runs_have_none_at(const struct tr_options *options, bool unfinished);
 /* Warns if the process manager that has just been removed has unfinished runs. */
 void tr_runs_say_left(const struct tr_options *options);
 

@@ -135,7 +135,10 @@ class Shop(unittest.TestCase):
         # The oldest halted run has another cause than a difference.
         self.process("continue", "checkout", "all")
         self.process("result", "checkout", positions["1003"])
-        self.process("skip", "checkout", positions["1002"])
+        self.assertEqual(self.process("skip", "checkout", positions["1002"]).err, "")
+        for verb, position, notice in (("skip", "0:99999", "no run"), ("continue", "0:99999", "no unfinished run"),
+                                       ("continue", positions["1002"], "no unfinished run")):
+            self.assertIn("checkout has %s at %s" % (notice, position), self.process(verb, "checkout", position).err)
         until(self, lambda: any('is stalled at order/1001' in text and "charge" in text for text in self.alerts()))
         self.assertEqual(self.process("cancel", "checkout", positions["1001"]).answer["id"], "1001")
         self.process("skip", "checkout", positions["1004"])
@@ -183,6 +186,16 @@ class Shop(unittest.TestCase):
             self.assertEqual(self.web.get("/processes/runs?" + wrong).status, 400, wrong)
         for words in (["chekout"], ["order/o7"], ["--state", "lost"], ["checkout", "7"]):
             self.process("runs", *words, code=USAGE)
+
+    def test_events_without_a_handler_are_no_runs_while_no_worker_takes_them(self) -> None:
+        self.enterContext(shop(self.node.url, "audit"))  # It goes on serving the orders.
+        self.worker.close()
+        until(self, lambda: [consumer(self.web, name).get("state") for name in ("checkout", "audit")]
+              == ["no worker", "running"])
+        self.web.post("/v1/order/a/Approve", {})
+        place(self.web, "b", "plain")
+        until(self, lambda: consumer(self.web)["lagEvents"] == 2)
+        self.assertEqual((self.ids("checkout"), self.ids("checkout", "--entity", "order/a")), (["b"], []))
 
     def test_a_renamed_process_manager_raises_an_alert_until_it_is_started(self) -> None:
         self.process("result", "checkout", place(self.web, "old", "tea"))
