@@ -163,6 +163,28 @@ class Upgrade(GateOff):
         self.assertEqual([self.wait("ship", answer).code for answer in last], [OK] * 2)
 
 
+class Restore(GateOff):
+    def test_events_beyond_the_checkpoint_stay_finished_unless_their_commands_are_left_out(self) -> None:
+        stuck, sends, done, target = self.ids_in(1, 1, 1, 2)
+        self.open(target)
+        worker = self.worker(start_now=True)
+        _, cause, last = [self.open(id) for id in (stuck, sends, done)]
+        first = worker.by_name(3)
+        id = base64.b64decode(worker.step(first[sends + "/1"], 0, target).payload["command_id"])
+        self.deposit(target, command_id=id, depends_on=place(cause))
+        worker.report(first[sends + "/1"], first[done + "/1"])
+        until(self, lambda: self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
+        for words in (["backup", self.home + "/backups"],
+                      ["restore", self.home + "/backups", "--data", self.home + "/restored",
+                       "--at", "f1..%x.." % last.offset]):
+            result = run_troupe(*words, url=self.node.url)
+            self.assertEqual(result.code, 0, result.err)
+        restored = self.enterContext(Node(data=self.home + "/restored"))
+        self.client = self.enterContext(wire.RetryingClient(restored.host, restored.port, timeout=PATIENCE))
+        self.deposit(done)
+        self.assertEqual(set(self.worker().by_name(3)), {stuck + "/1", sends + "/1", done + "/2"})
+
+
 class Progress(OneNode):
     def registration(self) -> dict[int, Any]:
         row, = self.client.query("troupe.consumers", "registry", "Rows", {}).payload["rows"]
@@ -190,6 +212,13 @@ class Progress(OneNode):
         opened = self.open("bob")
         self.client.command("process", "ship", "Reach", {"shards": [opened.shard], "offsets": [opened.offset]})
         until(self, lambda: fresh not in self.registration())
+
+    def test_a_paused_process_manager_shows_the_events_that_wait(self) -> None:
+        self.worker()
+        self.tell("ship", "Pause")
+        self.open("ann")
+        self.deposit("ann")
+        until(self, lambda: (one := self.listed("ship")[0])["lag_events"] == 2 and one["lag_ms"] > 0)
 
     def test_remove_keeps_an_event_that_has_halted(self) -> None:
         ann, bob = self.ids_in(1, 2)
@@ -241,6 +270,21 @@ class Copies(OneNode):
         self.assertEqual(started["state"], "running")
         self.assert_handles(worker, "bob")
         self.tell("ship", "Start", REFUSED, position="now")
+
+    def test_a_new_name_cannot_start_after_one_whose_runs_have_ended_beyond_its_checkpoint(self) -> None:
+        worker = self.rename()
+        old, (slow, fast) = self.worker("shipp", code="a", worker="old"), self.ids_in(1, 1)
+        old.report(*old.take())
+        self.open(slow)
+        self.last = self.open(fast)
+        old.report(old.by_name(2)[fast + "/1"], leave=True)
+        self.assertIn("unfinished runs", self.tell("ship", "Start", REFUSED, arguments="shipp").error)
+        old = self.worker("shipp", code="a", worker="old")
+        old.report(*old.take())
+        until(self, lambda: self.saved("shipp", self.last))
+        old.report(leave=True)
+        self.tell("ship", "Start", arguments="shipp")
+        self.assert_handles(worker)
 
     def test_an_operator_starts_a_copy_now(self) -> None:
         worker = self.rename()

@@ -15,8 +15,8 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "client"), os.path.join(HERE, "..
 import consumers  # noqa: E402
 import troupe_client as tc  # noqa: E402
 from cli import run_troupe  # noqa: E402
-from node import Node  # noqa: E402
-from safe import SafeNode  # noqa: E402
+from node import Node, until  # noqa: E402
+from safe import TRAIL, SafeNode  # noqa: E402
 from troupe import (Aggregate, AsyncClient, Forbidden, NotFound, Run, RunCancelled, Stored, Worker,  # noqa: E402
                     Command, command, process)
 
@@ -103,6 +103,28 @@ class Tokens(Case):
         for id, text in enumerate(("may not send commands to $runs", 'lacks the permission "command purse/us-1 Pay"')):
             await self.reason(self.client.run_of(sly, await self.client.send(id, Wish.ask("eu-1", bool(id)))), text)
 
+    async def test_the_commands_of_a_run_are_audited_like_those_of_a_client(self):
+        def audited(token):
+            entries = [event.payload for event in raw.events(*TRAIL).events if "purse" in event.payload["what"]]
+            return {(one["what"], one["outcome"].split(":")[0]) for one in entries if one["token"] == token}
+
+        @process(Wish)
+        async def tidy(event: Stored[Asked], run: Run) -> None:
+            await run.send(event.data.of, Purse.pay())
+            await run.send(event.data.of, Command.json("purse", "$Delete", {}))
+
+        rights = "process tidy", "feed wish/*", "command purse/eu-*", "erase purse/eu-*"
+        raw = self.enterContext(self.node.client(self.admin))
+        await self.enterAsyncContext(Worker(tidy, nodes=self.node.url, token=self.node.token("run", *rights)).running())
+        await self.client.run_of(tidy, await self.client.send("a", Wish.ask("eu-1"))).result()
+        await self.reason(self.client.run_of(tidy, await self.client.send("b", Wish.ask("us-1"))), "lacks")
+        direct = self.enterContext(self.node.client(self.node.token("client", *rights)))
+        for id, name in (("eu-2", "Pay"), ("eu-2", "$Delete"), ("us-1", "Pay")):
+            await asyncio.to_thread(direct.command, "purse", id, name, {})
+        for token, id in (("client", "eu-2"), ("run", "eu-1")):
+            wanted = {("command purse/%s $Delete" % id, "ok"), ("command purse/us-1 Pay", "forbidden")}
+            await asyncio.to_thread(until, self, lambda token=token, wanted=wanted: audited(token) == wanted)
+
     async def test_a_token_for_an_entity_reaches_only_its_runs(self):
         own, other = [await self.client.send(id, Wish.ask("eu-never", True)) for id in ("own", "other")]
         for sent in (own, other):
@@ -131,6 +153,32 @@ class Tokens(Case):
                                 (raw.query, "Open", {"process": "granting", "relayed": True}),
                                 (raw.query, "Open", {"process": "other"})):
             self.assertEqual((await asyncio.to_thread(call, "$runs", "0", name, ask)).code, tc.FORBIDDEN, name)
+
+
+class LargeEvents(Case):
+    async def test_an_awaited_event_that_is_too_large_as_json_makes_the_run_stuck(self):
+        @process(Wish)
+        async def shopping(event: Stored[Asked], run: Run) -> None:
+            await run.wait_for("household", event.data.of, "GroceriesPutAway")
+
+        def shop(id):
+            """Each of these 200,000 bytes becomes six in JSON."""
+            payload = tc.chunk(1, b"\1" * 200) * 1000 + tc.chunk(2, b"shop")
+            self.assertEqual(raw.command("household", id, "PickupGroceries", payload, json=False).code, tc.OK)
+
+        node = self.enterContext(Node(args=["--shards", "2"]))
+        raw = self.enterContext(tc.TroupeClient(node.host, node.port, timeout=consumers.PATIENCE))
+        client = await self.enterAsyncContext(AsyncClient(node.url))
+        shop("before")
+        async with Worker(Wish, shopping, nodes=node.url).running():
+            runs = [client.run_of(shopping, await client.send(id, Wish.ask(id))) for id in ("before", "after")]
+            await self.reason(runs[1], "GroceriesPutAway")
+            shop("after")
+            async with asyncio.timeout(120):
+                for run in runs:
+                    while not (await self.reason(run, "over 512 KiB")).stuck:
+                        await asyncio.sleep(.2)
+        self.assertEqual(node.terminate(), 0, node.log())
 
 
 class LongOutage(Case):
