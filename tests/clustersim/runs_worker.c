@@ -293,9 +293,7 @@ static void session_start_run(struct cs_session *session, const Troupe__Runs__To
 	CS_FREE(page);
 	CS_TRACE(cs, "w%u execution %" PRIu64 " is of run %u", session->worker->index, start->run,
 		run->number);
-	for (struct cs_session *any = session->worker->sessions; any != NULL; any = any->next) {
-		session_drop(any, run);
-	}
+	session_drop(session, run);
 	struct cs_execution *execution = RT_MUST(calloc(1, sizeof(*execution)));
 	execution->next = session->executions;
 	execution->session = session;
