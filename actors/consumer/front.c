@@ -130,7 +130,7 @@ static void front_run(struct ac_consumer *consumer)
 	if (now >= front->survey_ms || front->survey->stored_only) {
 		front->survey_ms = now + SURVEY_MS;
 		if (!ac_front_survey(consumer)->stored_only) {
-			front->survey->wanted = ac_survey_serial(consumer->host);
+			front->survey->wanted = front->periodic = ac_survey_serial(consumer->host);
 		}
 	}
 	ac_survey_run(front->survey);

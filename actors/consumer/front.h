@@ -25,6 +25,7 @@
 struct ac_front {
 	struct ac_survey *survey;
 	uint64_t survey_ms;  /* when the survey is next refreshed without a caller */
+	uint64_t periodic;   /* the serial number of the last such refresh; or 0 */
 	uint64_t entry_hash; /* of the Registration that the engines were last told to read */
 	/* The sum of the offsets in process/NAME that the front knows, if `sum_known`. */
 	uint64_t stored_sum;

@@ -106,14 +106,20 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 
 /* ---- List ---- */
 
+/* Every node lists the consumers once a second. If each such call asked all engines, a node's work
+ * would grow with the cluster. */
 bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter)
 {
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	const bool takes_recent = strcmp(ask->verb, "recent") == 0;
 	struct ac_consumer *consumer;
 	bool surveyed = true;
 	TAILQ_FOREACH (consumer, &waiter->host->consumers, in_host) {
 		if (consumer->front != NULL && ac_consumer_is_asked(consumer, waiter)) {
 			struct ac_survey *survey = ac_front_survey(consumer);
-			uint64_t serial = ac_front_serial(waiter);
+			uint64_t serial = takes_recent && consumer->front->periodic != 0
+						  ? consumer->front->periodic
+						  : ac_front_serial(waiter);
 			serial = survey->reload > serial ? survey->reload : serial;
 			surveyed = ac_survey_is_current(survey, serial) && surveyed;
 		}

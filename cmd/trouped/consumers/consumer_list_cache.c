@@ -214,8 +214,8 @@ void td_consumers_refresh(struct td_consumers *consumers)
 	consumers->refreshing = consumers->refreshing || asks;
 	pthread_mutex_unlock(&consumers->lock);
 	if (asks) {
-		struct request *request = consumers_request_new(
-			consumers, "all", "List", "{}", rt_clock_now_ms() + REFRESH_MS);
+		struct request *request = consumers_request_new(consumers, "all", "List",
+			"{\"verb\":\"recent\"}", rt_clock_now_ms() + REFRESH_MS);
 		request->refreshes = true;
 		if (!request_send(request)) {
 			consumers_request_done(&request->call);
