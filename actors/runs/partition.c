@@ -347,7 +347,7 @@ void ac_partition_run(struct ac_partition *partition)
 			partition->read > partition->checkpoint.offset + AC_RUN_PASSED_MAX) ||
 		(partition->window_count > AC_WINDOW_RUNS - AC_PAGE_RUNS &&
 			partition->flush_ms != UINT64_MAX)) {
-		(void)ac_partition_flush(partition);
+		ac_partition_flush_due(partition);
 	}
 	ac_partition_retire(partition);
 }

@@ -14,6 +14,7 @@
 #define INLINE_BYTES  2048u /* of the operations in a head */
 #define ROW_BYTES     1024u /* an upper bound for a row beside its payloads and errors */
 #define SOON_MS       50u
+#define NEXT_MS       1000u /* for which an outcome waits to be written with the next operation */
 #define SLOW_MS       1000u /* after which a run gets a row, so that the checkpoint can pass it */
 #define SPILL_MS      5000u /* the same for a queued run, whose row is costly to read again */
 #define HEAD_OPS      9u    /* field of Head */
@@ -155,6 +156,9 @@ void ac_run_changed(struct ac_run *run, bool is_urgent)
 {
 	if (run->is_holder && run->is_in_window) {
 		rows_mark_ahead(run);
+	}
+	if (is_urgent || !run->is_dirty) {
+		run->write_ms = is_urgent ? 0 : ac_runs_now_ms(ac_run_engine(run)) + NEXT_MS;
 	}
 	rows_mark(run);
 	ac_partition_flush_in(run->partition, is_urgent ? 0 : SOON_MS);
@@ -310,7 +314,11 @@ static bool rows_is_slow(const struct ac_run *run)
 	const struct ac_run *holder = TAILQ_FIRST(&entity->holders);
 	const bool presses =
 		holder->head.failures > 0 || run->partition->window_count >= AC_WINDOW_RUNS / 2;
-	return entity->has_row || now_ms >= holder->read_ms + (presses ? SLOW_MS : SPILL_MS);
+	/* A run's last command often causes an event of its own entity, which is queued only briefly. */
+	const uint64_t since_ms = holder->head.failures == 0 && run->read_ms > holder->read_ms
+					  ? run->read_ms
+					  : holder->read_ms;
+	return entity->has_row || now_ms >= since_ms + (presses ? SLOW_MS : SPILL_MS);
 }
 
 static bool rows_may_pass(const struct ac_run *run)
@@ -474,4 +482,30 @@ bool ac_partition_flush(struct ac_partition *partition)
 	rows_written(partition, ac_run_rows_write(partition->shard));
 	partition->flush_ms = UINT64_MAX;
 	return true;
+}
+
+/* A run in a worker keeps its row in the open queue, so the checkpoint may pass it without a write. A
+ * release is written no later than the runs that it has let start. */
+static bool rows_may_wait(const struct ac_run *run, uint64_t now_ms)
+{
+	return now_ms < run->write_ms && run->stored == AC_RUN_QUEUE_OPEN && run->session != NULL &&
+	       !run->is_idle && !run->session->is_relayed && !run->head.released;
+}
+
+void ac_partition_flush_due(struct ac_partition *partition)
+{
+	const uint64_t now_ms = ac_runs_now_ms(partition->shard->runs);
+	struct ac_run_list waiting = TAILQ_HEAD_INITIALIZER(waiting);
+	struct ac_run *run, *next;
+	TAILQ_FOREACH_SAFE (run, &partition->dirty, in_dirty, next) {
+		if (rows_may_wait(run, now_ms)) {
+			TAILQ_REMOVE(&partition->dirty, run, in_dirty);
+			TAILQ_INSERT_TAIL(&waiting, run, in_dirty);
+		}
+	}
+	(void)ac_partition_flush(partition);
+	if (!TAILQ_EMPTY(&waiting)) {
+		ac_partition_flush_in(partition, SOON_MS);
+	}
+	TAILQ_CONCAT(&partition->dirty, &waiting, in_dirty);
 }

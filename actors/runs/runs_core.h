@@ -185,6 +185,7 @@ struct ac_run {
 
 	enum ac_run_queue stored; /* where its row is */
 	uint64_t stored_due_ms;
+	uint64_t write_ms; /* while it is dirty: until when its row may wait for the function */
 	uint64_t written,
 		awaited; /* offsets of its last record, and of the one that it waits for */
 	uint32_t apart;  /* the operations below this index have rows of their own */
@@ -757,6 +758,8 @@ void ac_partition_flush_in(struct ac_partition *partition, uint64_t after_ms);
 void ac_partition_add_cause(struct ac_partition *partition, uint32_t shard, uint64_t offset);
 /* Writes the changed runs, and moves the checkpoint. Returns false if nothing may be written now. */
 bool ac_partition_flush(struct ac_partition *partition);
+/* Does the same, but leaves out the runs whose functions are about to change them again. */
+void ac_partition_flush_due(struct ac_partition *partition);
 /* Returns true if the checkpoint can pass the first run of the window, and no flush is coming for that. */
 bool ac_partition_must_pass(const struct ac_partition *partition);
 /* Notes that the record that is being built rests on a record of another shard. */

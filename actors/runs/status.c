@@ -173,7 +173,7 @@ static void status_reply(const struct ac_manager *manager, struct ac_call *call)
 static bool status_is_settled(struct ac_partition *partition, bool flushes)
 {
 	if (flushes && partition->flush_ms != UINT64_MAX) {
-		(void)ac_partition_flush(partition);
+		ac_partition_flush_due(partition);
 		partition->settled = partition->written;
 	}
 	return partition->state == AC_PARTITION_RUNNING &&
