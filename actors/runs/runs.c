@@ -326,9 +326,9 @@ static void runs_shards_changed(struct ac_runs *runs)
 	struct ac_manager *manager;
 	struct ac_run_session *session;
 	struct ac_run_shard *shard;
-	uint32_t rank = 0;
+	runs->led_count = 0;
 	TAILQ_FOREACH (shard, &runs->led, in_led) {
-		shard->rank = rank++;
+		shard->rank = runs->led_count++;
 	}
 	TAILQ_FOREACH (manager, &runs->managers, in_runs) {
 		TAILQ_FOREACH (session, &manager->sessions, in_manager) {

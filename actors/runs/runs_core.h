@@ -438,7 +438,7 @@ struct ac_runs {
 	struct ac_run_shard **shards; /* by index; NULL if the thread has never led it */
 	TAILQ_HEAD(, ac_run_shard) led, awake;
 	TAILQ_HEAD(, ac_manager) managers;
-	uint32_t manager_count, ask_count;
+	uint32_t led_count, manager_count, ask_count;
 	struct ac_module *modules;
 	uint32_t module_count;
 	struct ac_run_list due;

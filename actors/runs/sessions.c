@@ -16,6 +16,7 @@
 #define POLL_MAX_MS  5000u
 #define WORK_BYTES   (384u * 1024u) /* one message may exceed it */
 #define WORK_STARTS  128u           /* so that a slow worker polls again within its lease */
+#define ALL_STARTS   384u
 
 enum { /* fields of Work */
 	WORK_NUMBER = 1,
@@ -268,11 +269,17 @@ void ac_run_session_tell(struct ac_run_session *session, const Troupe__Runs__ToW
 	ac_runs_wake(session->manager->runs);
 }
 
+/* A worker has a session with every thread of the cluster. So that its turn through all of them does
+ * not grow with the cluster, a thread starts only its share of ALL_STARTS. */
 bool ac_run_session_has_capacity(const struct ac_run_session *session)
 {
+	const struct ac_runs *runs = session->manager->runs;
 	const struct ac_module *module = session->manager->module;
 	return session->run_count < AC_SESSION_RUNS && session->starts < WORK_STARTS &&
-	       (module == NULL || !ac_module_is_full(module)) && session->out.size < 2 * WORK_BYTES;
+	       session->out.size < 2 * WORK_BYTES &&
+	       (module != NULL ? !ac_module_is_full(module)
+			       : session->starts * runs->options.shard_count <
+					 ALL_STARTS * runs->led_count);
 }
 
 /* Moves as many messages from session->out to `work` as fit. */
