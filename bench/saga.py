@@ -25,7 +25,7 @@ from checkout import Order  # noqa: E402
 from peers.closed_loop import CALLERS, WALLETS, Figures  # noqa: E402
 
 ORDERS = int(os.environ.get("SAGA_ORDERS", "30000"))
-TAIL_SECONDS = 0.5  # The indexer works behind the commands, and its time belongs to the phase.
+TAIL_SECONDS = 2  # The indexer works up to 1.75 s behind the commands, and its time belongs to the phase.
 
 
 class Shop:
