@@ -79,7 +79,7 @@ class OnTheEngine(Case):
         self.assertIn("troupe process skip echo " + place, self.alert("echo has stopped"))
         for i in range(3):
             last = self.do("other%d" % i, to="target", times=499)
-        self.assertEqual(self.wait(last, 30_000).code, OK)
+            self.assertEqual(self.wait(last, 30_000).code, OK)
         self.assertEqual((self.count("target"), self.count("behind")), (1500, 0))
         self.assertEqual([(run["id"], run["state"]) for run in self.troupe("process", "runs").lines],
                          [("poisoned", "halted"), ("poisoned", "queued")])
