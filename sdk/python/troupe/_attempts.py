@@ -235,6 +235,7 @@ class Attempt:
         if self._span is not None:
             tracing.end_span(self._span, self.defect or self.error)
         self._value = self.task = None
+        del self._context  # It refers to this attempt.
         self.changed_at = monotonic()
         self.table.ended(self)
 

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("troupe")
 _OPERATIONS_MAX = 1000  # commands, and as many steps
 _LATE_MAX = 100
+_NO_PORT: Any = None
 
 
 class Port(Protocol):
@@ -429,7 +430,13 @@ class StrictExecution(Execution):
             if not tasks:
                 break
             self._loop.run_until_idle(lambda: [task.cancel() for task in tasks])
+        # Without reference cycles the run is freed at once, and not by the garbage collector.
         self.ops.clear()
+        self._matches.clear()
+        self._interrupted.clear()
+        self.port = _NO_PORT
+        if self._root and self._root.done() and all(task.done() for task in self._loop.tasks):
+            self._loop.release()
 
     def _start_root(self) -> None:
         self._root = asyncio.Task(self._main(), loop=self._loop)

@@ -129,6 +129,22 @@ def _rank(coroutine: Any) -> tuple[int, str] | None:
     return None
 
 
+class _Gone:
+    """The owner of a loop whose execution is over."""
+
+    now_ms = 0
+    over = True
+
+    def start_timer(self, seconds: float, shielded: bool) -> NoReturn:
+        raise RuntimeError("a timer was started after the process manager ended")
+
+    def fail(self, defect: Exception) -> None:
+        pass
+
+
+_GONE = _Gone()
+
+
 class _Timer(asyncio.TimerHandle):
     sleep: asyncio.Future[Any]
 
@@ -167,6 +183,12 @@ class RunLoop(BaseLoop):  # type: ignore[misc]
         finally:
             self.is_active = False
             asyncio._set_running_loop(outer)
+
+    def release(self) -> None:
+        """Forgets the execution and the tasks, which all refer to the loop. Call it when every task has ended."""
+        self._owner = _GONE
+        self.tasks.clear()
+        self.branches.clear()
 
     def next_serial(self) -> int:
         self._serial += 1
