@@ -3,6 +3,7 @@ import asyncio
 import contextlib
 import importlib.util
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -33,6 +34,15 @@ class Steps(Case):
 
     async def finish(self, *runs) -> None:
         await self.client.wait_for(*await self.runs(*runs), timeout=SECONDS)
+
+    async def times_out(self, call, pattern: str) -> None:
+        """On a busy machine a call may time out before the node has said why, so this repeats it."""
+        deadline = time.monotonic() + 3 * SECONDS
+        while True:
+            with self.assertRaises(troupe.Timeout) as raised:
+                await call()
+            if re.search(pattern, str(raised.exception)) or time.monotonic() > deadline:
+                return self.assertRegex(str(raised.exception), pattern)
 
     def gate(self) -> threading.Event:
         """An event for a step's thread to wait for, which is set at the latest when the test ends."""
@@ -285,14 +295,13 @@ class Attempts(Steps):
         for _ in range(45):
             await self.client.send(id, source.take_notes("", 100))
         await self.client.wait_for(mailing, (await self.client.send(id, source.add())).position, timeout=3 * SECONDS)
-        with self.assertRaisesRegex(troupe.Timeout, "mail.*no such mailbox"):
-            await self.client.wait_for(mailing, bad.position, timeout=.2)
+        await self.times_out(lambda: self.client.wait_for(mailing, bad.position, timeout=.2), "mail.*no such mailbox")
         await self.troupe("process", "skip", "mailing", bad.position)
 
     async def test_a_slow_step_is_named_and_is_not_stalled(self) -> None:
         manager, source, _ = await self.serve(lambda event, send, step: step("export", asyncio.Event().wait))
-        with self.assertRaisesRegex(troupe.Timeout, "export"):
-            await self.client.wait_for(manager, at := (await self.client.send("a", source.add())).position, timeout=6)
+        at = (await self.client.send("a", source.add())).position
+        await self.times_out(lambda: self.client.wait_for(manager, at, timeout=6), "export")
         listed = await self.client.query(manager.name, troupe.Query.json("$consumers", "List"))
         self.assertEqual(listed["consumers"][0]["state"], "running")
         await self.troupe("process", "skip", manager.name, at)
