@@ -1,12 +1,14 @@
 """Functions with a Run, their handles and limits, with a real node."""
 import asyncio
 import contextlib
+import gc
 import importlib.util
 import random
 import sys
 import tempfile
 import time
 import unittest
+import weakref
 from collections import Counter
 from datetime import timedelta
 from decimal import Decimal
@@ -42,6 +44,27 @@ class Runs(Steps):
                 return status
             await asyncio.sleep(.05)
         self.fail(f"the run stays at {status}")
+
+
+class Memory(Runs):
+    async def test_a_finished_run_is_freed_without_the_garbage_collector(self) -> None:
+        executions = []
+
+        async def body(event, run):
+            executions.append(weakref.ref(run._execution))
+            await run.send("freed", Tally.add())
+            await run.step("pause", asyncio.sleep, 0)
+            return 1
+
+        start = await self.manager(body)
+        gc.disable()
+        self.addCleanup(gc.enable)
+        await (await start()).result(timeout=SECONDS)
+        for _ in range(SECONDS * 20):
+            if executions[-1]() is None:
+                return
+            await asyncio.sleep(.05)
+        self.fail("the run is part of a reference cycle")
 
 
 class Losers(Runs):
@@ -261,8 +284,7 @@ class Handles(Runs):
 
         handle = await (await self.manager(body))()
         await self.until(lambda: seen)
-        with self.assertRaisesRegex(troupe.Timeout, "export"):
-            await handle.result(.2)
+        await self.times_out(lambda: handle.result(.2), "export")
         await handle.cancel()
         with self.assertRaises(RunCancelled):
             await handle.result()

@@ -116,7 +116,7 @@ class Attempt:
     def __init__(self, table: Attempts, step: StepRequest, key: bytes, number: int, event: Stored[Any],
                  claimant: Claimant, op: int) -> None:
         self.step, self.key, self.number, self.event, self.claimant, self.op = step, key, number, event, claimant, op
-        self.earlier_claims: list[tuple[Claimant, int, int]] = []
+        self.earlier_claims: tuple[tuple[Claimant, int, int], ...] = ()
         """With their `op` and `number`. After a change of leader, the old leader's claim may arrive last."""
         self.current = CurrentStep(step.name, key.decode(), number)
         self.result = b""
@@ -151,10 +151,11 @@ class Attempt:
     def _enter(self) -> None:
         RUNNING.set(self)
         unawaited.watch()  # The run is not to blame for what a step forgets.
-        event = self.event
-        self._span = tracing.start_span(f"step {self.step.name}", event.traceparent, {
-            "troupe.process": self.table.name, "troupe.entity": f"{event.type}/{event.id}",
-            "troupe.step.key": self.current.key, "troupe.step.attempt": self.number})
+        if tracing.is_imported():
+            event = self.event
+            self._span = tracing.start_span(f"step {self.step.name}", event.traceparent, {
+                "troupe.process": self.table.name, "troupe.entity": f"{event.type}/{event.id}",
+                "troupe.step.key": self.current.key, "troupe.step.attempt": self.number})
 
     def _work(self) -> None:
         self.is_queued = False
@@ -260,7 +261,7 @@ class Attempts:
             self.running.add(attempt)
             return attempt.start()
         if attempt in self.running and claimant is not attempt.claimant:
-            attempt.earlier_claims = [*attempt.earlier_claims[-2:], (attempt.claimant, attempt.op, attempt.number)]
+            attempt.earlier_claims = (*attempt.earlier_claims[-2:], (attempt.claimant, attempt.op, attempt.number))
         attempt.claimant, attempt.op, attempt.number, attempt.is_noted = claimant, op, number, False
         if attempt not in self.running:
             attempt.changed_at = monotonic()
@@ -279,8 +280,8 @@ class Attempts:
     def ended(self, attempt: Attempt) -> None:
         self.running.discard(attempt)
         if self._by_key.get(attempt.key) is attempt:
-            claims = [*attempt.earlier_claims, (attempt.claimant, attempt.op, attempt.number)]
-            attempt.earlier_claims.clear()
+            claims = (*attempt.earlier_claims, (attempt.claimant, attempt.op, attempt.number))
+            attempt.earlier_claims = ()
             for attempt.claimant, attempt.op, attempt.number in claims:
                 attempt.claimant.attempted(attempt)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import sys
-from collections.abc import Awaitable, Collection, Generator, Iterator
+from collections.abc import Awaitable, Collection, Generator, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from . import _run_wire as runs
@@ -148,19 +148,20 @@ class Execution:
         """The commands and steps that have to end before the run can."""
         self.over = False
         self._journaled, self._patches = journaled, dict.fromkeys(patches, True)
-        self._patched: set[str] = set()
-        self._counts = [0] * (runs.PATCH + 1)
+        # What most runs never fill starts as the empty tuple, which the garbage collector need not visit.
+        self._patched: tuple[str, ...] = ()
+        self._commands = 0
         self._steps: dict[str, StepRequest] = {}
         self._root: asyncio.Task[None] | None = None
         self._defect: Exception | None = None
         self._returned = self._ended = self._has_heard = False
         self._result: Any = None
         self._failure: BaseException | None = None
-        self._outliving: list[asyncio.Task[Any]] = []  # The branches that were unfinished when the function returned.
+        self._outliving: Sequence[asyncio.Task[Any]] = ()  # The branches that were unfinished at the function's end.
         self._forgotten: list[str] = []
         self._late = 0
-        self._matches: list[tuple[WaitOperation, int]] = []  # The waits that have an event, and its sequence number.
-        self._interrupted: list[Operation] = []  # The operations that have raised RunCancelled.
+        self._matches: tuple[tuple[WaitOperation, int], ...] = ()  # The waits that have an event, with its number.
+        self._interrupted: tuple[Operation, ...] = ()  # The operations that have raised RunCancelled.
 
     @property
     def is_busy(self) -> bool:
@@ -196,8 +197,9 @@ class Execution:
                 self.loop.call_soon(op.cancel)
             return op
         kind = request.kind
-        self._counts[kind] += 1
-        if kind <= runs.STEP and self._counts[kind] > _OPERATIONS_MAX or len(self.ops) >= 4 * _OPERATIONS_MAX:
+        self._commands += kind == runs.COMMAND
+        if (self._commands > _OPERATIONS_MAX or kind == runs.STEP and len(self._steps) >= _OPERATIONS_MAX
+                or op.index >= 4 * _OPERATIONS_MAX):
             raise RuntimeError(f"cannot run more than {_OPERATIONS_MAX} commands or steps, or {4 * _OPERATIONS_MAX} "
                                "operations, for one event")
         if isinstance(request, StepRequest):
@@ -205,7 +207,7 @@ class Execution:
         elif isinstance(request, WaitRequest) and request.after is None:
             self._continue_wait(op, request)
         if self._interrupted and not self._has_heard and self._is_cancelled_unheard(request):
-            self._interrupted.append(op)
+            self._interrupted += (op,)
             op.set_exception(RunCancelled(f"the run was cancelled before {request}"))
             return op
         op.fields = request.fields()
@@ -224,7 +226,7 @@ class Execution:
     def patched(self, name: str) -> bool:
         request = PatchRequest(name)
         if self._patches.setdefault(name, len(self.ops) >= self._journaled) and name not in self._patched:
-            self._patched.add(name)
+            self._patched += (name,)
             self.start(request).set_result(None)
         return self._patches[name]
 
@@ -317,11 +319,11 @@ class Execution:
             return
         try:
             if outcome.outcome == runs.CANCELLED:
-                self._interrupted.append(op)
+                self._interrupted += (op,)
                 raise RunCancelled(f"the run was cancelled during {op.request}")
             op.set_result(value := op.request.decode(outcome))
             if isinstance(op, WaitOperation):
-                self._matches.append((op, value.seq))
+                self._matches += ((op, value.seq),)
         except (Refused, Failure) as error:
             op.set_exception(error.with_traceback(None))
         except Exception as error:
@@ -432,8 +434,7 @@ class StrictExecution(Execution):
             self._loop.run_until_idle(lambda: [task.cancel() for task in tasks])
         # Without reference cycles the run is freed at once, and not by the garbage collector.
         self.ops.clear()
-        self._matches.clear()
-        self._interrupted.clear()
+        self._matches = self._interrupted = ()
         self.port = _NO_PORT
         if self._root and self._root.done() and all(task.done() for task in self._loop.tasks):
             self._loop.release()

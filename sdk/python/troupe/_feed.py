@@ -16,7 +16,7 @@ from ._model import Model, model_of
 from ._results import Page, Position, Stored
 
 Source = Union[type[Aggregate], str]
-_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b"", b"", 0]
+_parse_stored = wire.parser([b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b"", b"", 0])
 
 
 def name_of(source: Source) -> str:
@@ -29,7 +29,7 @@ def read_page(payload: bytes) -> Page:
     events = []
     for one in packed:
         (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
-         by, trace, metadata, together, together_events) = wire.parse(one, _STORED)
+         by, trace, metadata, together, together_events) = _parse_stored(one)
         events.append(Stored(data, type.decode(), id.decode(), seq, name.decode(), version, time,
                              Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode(),
                              "", by.decode(), trace.decode(), _metadata.decode(metadata),
@@ -47,10 +47,10 @@ def label(event: Stored[Any]) -> str:
 
 
 def _with_data(event: Stored[bytes], data: Any) -> Stored[Any]:
-    """Does what `dataclasses.replace` does, in a fifth of its time."""
-    copy: Stored[Any] = object.__new__(Stored)
-    vars(copy).update(vars(event), data=data)
-    return copy
+    """Does what `dataclasses.replace` does, in a fraction of its time."""
+    return Stored(data, event.type, event.id, event.seq, event.name, event.version, event.time_ms, event.position,
+                  event.index, event.command_id, event.tags, event.depends_on, event.resume, event.by,
+                  event.traceparent, event.metadata, event.together, event.together_events)
 
 
 class Interest:

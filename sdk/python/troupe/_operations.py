@@ -12,10 +12,11 @@ from typing import Any, Union
 from . import _run_wire as runs
 from . import _wire as wire
 from ._aggregate import Command, Id, checked_id
-from ._client import _checked, _sent, _type_first, sent_together
+from ._client import _checked, _sent, _type_first, reply_to, sent_together
 from ._errors import BadRequest, NotFound, Refused
 from ._feed import Interest, Source, name_of, read_page
 from ._model import model_of
+from ._results import Position, Sent
 from ._timers import milliseconds, unix_ms
 from ._together import TOGETHER, Transaction
 from ._wire import varint
@@ -113,6 +114,9 @@ class CommandRequest(Request):
         return fields + wire.blob(15, self.metadata) if self.metadata else fields
 
     def decode(self, outcome: runs.Message) -> Any:
+        if outcome.outcome == runs.OK and not self.transaction:
+            return Sent(reply_to(self.command, outcome.payload), outcome.seq, outcome.events,
+                        Position(outcome.shard, outcome.offset), outcome.key, False)
         code = 0 if outcome.outcome == runs.OK else outcome.code or Refused.code
         return self.read(wire.Answer(0, code, outcome.shard, outcome.offset, outcome.seq, outcome.payload,
                                      outcome.error, 0, outcome.events), outcome.key)

@@ -28,7 +28,6 @@ _CALL_SECONDS = 2
 _SLICE_SECONDS = .05
 _SEND_BYTES = 300 << 10
 _WORK = [0, wire.MANY, wire.MANY, b""]
-_KINDS = [wire.number(1, kind) for kind in range(runs.NOTE + 1)]
 
 
 async def call(host: Host, shard: int, name: str, payload: bytes, wait: float = 0) -> bytes:
@@ -43,10 +42,10 @@ class _RunPort:
 
     def __init__(self, session: Session, start: runs.Message, event: Stored[bytes]) -> None:
         self._session, self._host, self._id, self.event = session, session.host, start.run, event
-        self._run = wire.number(2, start.run)
+        self._run = varint(start.run)
         process = self._host.process
         self.execution = process._execution(process, event, self, start.time_ms, start.op,
-                                            start.key.decode().split("\n")[:-1])
+                                            start.key.decode().split("\n")[:-1] if start.key else ())
 
     def start(self, op: Operation) -> None:
         self._post(op.request.kind, b"\x18%b\x20%b\x48%b%b" % (varint(op.index), varint(op.seen), varint(op.flags),
@@ -60,7 +59,7 @@ class _RunPort:
         self._post(runs.IDLE, b"\x20%b\x48%c" % (varint(self.execution.seen), self.execution.strict * runs.STRICT))
 
     def end(self, ending: int, error: str, result: bytes) -> None:
-        fields = wire.number(4, self.execution.seen) + wire.number(10, self._host.process._keep_ms)
+        fields = b"\x20%b\x50%b" % (varint(self.execution.seen), varint(self._host.process._keep_ms))
         if ending or result:
             fields += wire.blob(8, result) + runs.error_field(error) + wire.number(13, ending)
         self._post(runs.END, fields)
@@ -93,7 +92,7 @@ class _RunPort:
             self._post(runs.NOTE, wire.number(3, attempt.op) + runs.error_field(text))
 
     def _post(self, kind: int, fields: bytes) -> None:
-        self._session.post(_KINDS[kind] + self._run + fields)
+        self._session.post(kind, self._run, fields)
 
 
 class Session:
@@ -116,10 +115,11 @@ class Session:
         """True if a message is unsent, or a run waits for more than sleeps and events."""
         return bool(self._outbox) or any(port.execution.is_busy for port in self.runs.values())
 
-    def post(self, message: bytes) -> None:
-        self._outbox.append(b"\x1a%b%b" % (varint(len(message)), message))
-        if len(self._outbox) == 1:
+    def post(self, kind: int, run: bytes, fields: bytes = b"") -> None:
+        """Queues a ToNode. `run` is a varint."""
+        if not self._outbox:
             self._has_mail.set()
+        self._outbox.append(b"\x1a%b\x08%c\x10%b%b" % (varint(3 + len(run) + len(fields)), kind, run, fields))
 
     def remove(self, id: int) -> _RunPort | None:
         port = self.runs.pop(id, None)
@@ -255,7 +255,7 @@ class Session:
         if trigger in self._by_trigger:
             self._drop(self._by_trigger[trigger])
         if not self.host.process._handles(event):
-            self.post(_KINDS[runs.END] + wire.number(2, message.run))
+            self.post(runs.END, varint(message.run))
             return None
         port = self.runs[message.run] = _RunPort(self, message, event)
         self._by_trigger[trigger] = message.run

@@ -18,7 +18,7 @@ from ._custom import REGISTERED
 from ._scalars import FORMATS, SCALARS, dumps, expected
 
 _DEPTH_MAX = 32
-_PLAIN = (type(None), bool, int, float, str, bytes)
+_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
 _SCALARS: dict[str, Any] = {cls.__name__: cls for cls in (*FORMATS, bytes)}
 _COLLECTIONS: dict[str, Any] = {"set": set, "frozenset": frozenset, "tuple": tuple}
 
@@ -85,6 +85,11 @@ def copy_data(value: Any, outer: tuple[int, ...] = ()) -> Any:
                 object.__setattr__(twin, name, copy_data(getattr(value, name), outer))
         return twin
     return value
+
+
+def copy_arguments(args: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Returns `args` itself if all of them are immutable scalars."""
+    return args if _PLAIN.issuperset(map(type, args)) else tuple(map(copy_data, args))
 
 
 def digest_of(args: tuple[Any, ...]) -> bytes:

@@ -22,7 +22,7 @@ from ._errors import Refused
 from ._model import checked_name
 from ._operations import TIMEOUTS, Duration, Failure, Request, checked_label, duration_ms
 from ._scalars import dumps, loads
-from ._step_values import codec_of, copy_data, digest_of, read_tagged, write_tagged
+from ._step_values import codec_of, copy_arguments, copy_data, digest_of, read_tagged, write_tagged
 
 RESULT_MAX = 240 << 10
 SEND_FORM_RESULT_MAX = 128 << 10  # The nodes' protocol without the feature `runs` has this limit.
@@ -190,8 +190,9 @@ class StepRequest(Request):
                             "step(name, function, argument), and get the idempotency key from current_step().key")
         self.digest = digest_of(args) if args else b""
         self.flags = runs.SHIELDED if options.shielded else 0
-        self._own = len(args)  # Each attempt gets its own copy of these.
-        self.function, self._args, self._keywords = unwrap_partial(function, copy_data(args) if args else args)
+        copied = copy_arguments(args)
+        self._own = 0 if copied is args else len(args)  # Each attempt gets its own copy of these.
+        self.function, self._args, self._keywords = unwrap_partial(function, copied)
         self.captured = capture(self.function, root)
         self.context = contextvars.copy_context()
         self.result_classes: list[str] = []
@@ -201,7 +202,8 @@ class StepRequest(Request):
         return f"step {self.name!r}"
 
     def fields(self) -> bytes:
-        fields = wire.text(7, self.name) + wire.blob(8, self.digest)
+        name = self.name.encode()
+        fields = b"\x3a%b%b\x42%c%b" % (wire.varint(len(name)), name, len(self.digest), self.digest)
         if self.options is NO_OPTIONS:
             return fields
         timeout_ms, tries, backoff_ms, backoff_max_ms, limit, _ = self.options

@@ -15,14 +15,16 @@ def current_traceparent() -> str:
     return f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}" if span and span.is_valid else ""
 
 
+def is_imported() -> bool:
+    return "opentelemetry.trace" in sys.modules
+
+
 def start_span(name: str, traceparent: str, attributes: dict[str, str | int]) -> Any:
     """Starts a span below `traceparent`, and makes it current for good. Call it in a context of its own.
 
-    Returns None without OpenTelemetry.
+    Call it only if `is_imported`.
     """
-    trace = sys.modules.get("opentelemetry.trace")
-    if trace is None:
-        return None
+    trace = sys.modules["opentelemetry.trace"]
     contexts, parent = sys.modules["opentelemetry.context"], trace.INVALID_SPAN
     if found := _TRACEPARENT.match(traceparent):
         trace_id, span_id, flags = (int(part, 16) for part in found.groups())

@@ -17,6 +17,8 @@ class Malformed(ConnectionError):
 def varint(n: int) -> bytes:
     if n < 2048:
         return _SMALL[n]
+    if n < 16384:
+        return b"%c%c" % (n & 127 | 128, n >> 7)
     out = bytearray()
     while n > 127:
         out.append(n & 127 | 128)
@@ -102,11 +104,13 @@ _STEP = """
 
 
 def parser(defaults: list[Any]) -> Callable[[bytes], list[Any]]:
-    """`parse` for up to 15 fields, unrolled for the order in which nodes write them. Any other goes to `parse`."""
+    """`parse`, unrolled for the fields up to 15 in the order in which nodes write them. The rest goes to `parse`."""
     source = "def unrolled(message):\n    data, at = message + b'\\0', 0\n    try:"
     for field, default in enumerate(defaults, 1):
         name, tag = f"f{field}", field << 3
         source += f"\n        {name} = {[] if default is MANY else default!r}"
+        if field > 15:
+            continue
         if default is FIXED64:
             source += f"\n        if data[at] == {tag | 1}: {name} = data[at + 1:(at := at + 9)]"
         elif default is MANY:
