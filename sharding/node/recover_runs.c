@@ -2,6 +2,7 @@
 #include "sharding/node/recover_runs.h"
 
 #include "proto/pack.h"
+#include "sharding/node/recover_together.h"
 #include "sharding/node/run_census.h"
 #include "sharding/shard.h"
 
@@ -9,6 +10,10 @@
 #define ERASED_ERROR                                                                          \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"
+#define TORN_ERROR                                                                              \
+	"a recovery has kept only some parts of its transaction, and has listed them as torn; " \
+	"correct those entities by hand and skip the run, since to continue it would send all " \
+	"parts again"
 
 struct repair {
 	struct sh_runs_recovery *recovery;
@@ -303,21 +308,26 @@ static void journal_rewind_waits(struct journal *journal)
 	}
 }
 
-static void journal_hold_erased(struct repair *repair, struct journal *journal)
+static void journal_hold(struct repair *repair, struct journal *journal, const char *error)
 {
 	Troupe__Rows__Head *head = journal->head;
+	if (head->error != protobuf_c_empty_string) {
+		free(head->error);
+	}
+	head->error = RT_MUST(strdup(error));
+	head->held = head->differs = true;
+	head->failures = 1;
+	journal_reopen(journal);
+	repair->recovery->counts.held++;
+}
+
+static void journal_hold_erased(struct repair *repair, struct journal *journal)
+{
 	if (journal->run->has_ended) {
 		journal->queue = AC_RUN_QUEUE_NONE;
 		journal->is_changed = true;
-	} else if (head->op_count > 0) {
-		if (head->error != protobuf_c_empty_string) {
-			free(head->error);
-		}
-		head->error = RT_MUST(strdup(ERASED_ERROR));
-		head->held = head->differs = true;
-		head->failures = 1;
-		journal_reopen(journal);
-		repair->recovery->counts.held++;
+	} else if (journal->head->op_count > 0) {
+		journal_hold(repair, journal, ERASED_ERROR);
 	}
 }
 
@@ -336,13 +346,13 @@ static rt_err repair_one_run(struct repair *repair, struct sh_census_run *run)
 {
 	struct journal journal = {.run = run, .trigger = sh_census_trigger(run)};
 	const struct sh_census_shard *shard = &repair->census.shards[journal.trigger.shard];
-	const bool may_have_lost = shard->lost_from != NULL || run->is_doubtful;
+	const bool may_have_lost = shard->lost_from != NULL || run->is_doubtful || run->is_torn;
 	bool is_due = may_have_lost || run->is_erased || run->unjournaled.size > 0;
 	for (uint32_t i = 0; i < run->wait_count; i++) {
 		is_due = is_due || run->waits[i].needs_watch;
 	}
 	if (!is_due || shard->is_damaged || run->is_swept ||
-		(run->head == 0 && run->unjournaled.size == 0)) {
+		(run->head == 0 && run->unjournaled.size == 0 && !run->is_torn)) {
 		return RT_OK;
 	}
 	const rt_err err = run->head != 0 ? journal_read(repair, &journal, may_have_lost)
@@ -354,6 +364,9 @@ static rt_err repair_one_run(struct repair *repair, struct sh_census_run *run)
 		journal_rewind_waits(&journal);
 		if (run->is_erased) {
 			journal_hold_erased(repair, &journal);
+		}
+		if (run->is_torn) {
+			journal_hold(repair, &journal, TORN_ERROR);
 		}
 		if (run->unjournaled.size > 0) {
 			journal_add_unjournaled(repair, &journal);
@@ -368,20 +381,29 @@ static rt_err repair_one_run(struct repair *repair, struct sh_census_run *run)
 
 /* ---- commands whose entries are lost ---- */
 
+/* Returns the process manager of the command with this id, or NULL if that or the trigger is lost. */
+static const struct sh_manager_position *repair_find_sender(
+	const struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
+{
+	const struct sh_positions *positions = repair->census.positions;
+	const struct sh_manager_position *position = sh_positions_of_key(positions, trigger->key);
+	if (position == NULL || trigger->shard >= positions->shard_count ||
+		trigger->offset > positions->last[trigger->shard]) {
+		return NULL;
+	}
+	const uint32_t forks = sh_positions_forks_before(position, trigger->shard, trigger->offset);
+	return ac_job_command_history(id) == forks % AC_JOB_HISTORIES ? position : NULL;
+}
+
 /* The commands of process managers without rows have their entries in "$journal". */
 static bool repair_needs_entry(
 	struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
 {
-	const struct sh_manager_position *position =
-		sh_positions_of_key(repair->census.positions, trigger->key);
+	const struct sh_manager_position *position = repair_find_sender(repair, trigger, id);
 	const struct sh_census_partition *partition =
 		sh_census_partition(&repair->census, trigger->key, trigger->shard);
 	const struct sh_census_run *run = sh_census_find(&repair->census, trigger, false);
-	if (position == NULL || trigger->shard >= repair->census.positions->shard_count ||
-		trigger->offset > repair->census.positions->last[trigger->shard] ||
-		ac_job_command_history(id) !=
-			sh_positions_forks_before(position, trigger->shard, trigger->offset) %
-				AC_JOB_HISTORIES ||
+	if (position == NULL ||
 		(partition != NULL ? trigger->offset <= partition->checkpoint->adopted
 				   : !position->is_fresh)) {
 		return false;
@@ -394,6 +416,29 @@ static bool repair_needs_entry(
 	       ac_job_command_number(id) >= run->slots;
 }
 
+static void repair_note_torn(struct repair *repair, const struct ps_record *record)
+{
+	const struct sh_positions *positions = repair->census.positions;
+	struct ac_process_step trigger;
+	struct ps_together together;
+	struct ps_record prepared;
+	if (!sh_torn_is(record, positions->last, positions->shard_count, &together)) {
+		return;
+	}
+	record = ps_together_prepared(record, &prepared) ? &prepared : record;
+	const struct sh_manager_position *position =
+		ac_job_command_parse_id(record->command_id, record->depends_on, &trigger)
+			? repair_find_sender(repair, &trigger, record->command_id)
+			: NULL;
+	if (position != NULL &&
+		(position->is_fresh ||
+			sh_census_partition(&repair->census, trigger.key, trigger.shard) != NULL)) {
+		struct sh_census_run *run = sh_census_find(&repair->census, &trigger, true);
+		run->is_torn = true;
+		run->history = ac_job_command_history(record->command_id);
+	}
+}
+
 static void repair_take_command(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record)
 {
@@ -402,6 +447,7 @@ static void repair_take_command(
 	uint8_t sent[AC_UNJOURNALED_BYTES];
 	(void)offset;
 	(void)bytes;
+	repair_note_torn(repair, record);
 	if (record->permissions != 0 || rt_bytes_has_prefix(record->pid, "$") ||
 		!ac_job_command_parse_id(record->command_id, record->depends_on, &trigger) ||
 		!repair_needs_entry(repair, &trigger, record->command_id)) {

@@ -5,6 +5,7 @@
  *   what the logs show                              what is written
  *   a command or an awaited event is lost           Op.lost, and the run is open again, even if it was cleared
  *   a command survives, but not its journal entry   Head.unjournaled, which the replay has to match
+ *   a part of a transaction has lost an earlier one the run is held, since a repeat would double that part
  *   a wait has lost its watch                       the run wakes, and watches again
  *   a watch has lost its wait                       the watch is cleared
  *   a journal may hold values that were erased      the run is held, or cleared if it has ended

@@ -4,13 +4,19 @@
 #include <stdio.h>
 
 #include "actors/contract/call.h"
-#include "persistence/together.h"
 
 struct torn_search {
 	const uint64_t *last;
 	uint32_t shard_count;
 	struct sh_torn *out;
 };
+
+bool sh_torn_is(const struct ps_record *record, const uint64_t *last, uint32_t shard_count,
+	struct ps_together *out)
+{
+	return ps_together_unpack(record->together, out) && out->code == 0 &&
+	       out->cause_shard < shard_count && out->cause_offset > last[out->cause_shard];
+}
 
 static bool torn_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
@@ -22,9 +28,7 @@ static bool torn_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	char hex[2 * PR_TOGETHER_ID], entity[PS_PID_MAX + 1];
 	(void)offset;
 	if (ps_record_begin(bytes, &record) != RT_OK ||
-		!ps_together_unpack(record.together, &together) || together.code != 0 ||
-		together.cause_shard >= search->shard_count ||
-		together.cause_offset <= search->last[together.cause_shard] ||
+		!sh_torn_is(&record, search->last, search->shard_count, &together) ||
 		search->out->count++ >= SH_TORN_LISTED) {
 		return true;
 	}

@@ -8,6 +8,7 @@
 #define SHARDING_NODE_RECOVER_TOGETHER_H
 
 #include "persistence/store.h"
+#include "persistence/together.h"
 #include "proto/json.h"
 
 #define SH_TORN_LISTED 1000u
@@ -17,6 +18,9 @@ struct sh_torn {
 	struct pr_buffer listed; /* the first of them, as the items of a JSON list */
 };
 
+/* Returns true if the record is a part of a transaction, or its lock, whose cause is lost. */
+bool sh_torn_is(const struct ps_record *record, const uint64_t *last, uint32_t shard_count,
+	struct ps_together *out);
 /* Reads all shards' logs. `last` has the offset at which each of them ends. */
 RT_NODISCARD rt_err sh_torn_find(
 	struct ps_store *store, const uint64_t *last, struct sh_torn *out, struct rt_errinfo *info);

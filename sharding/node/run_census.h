@@ -40,6 +40,7 @@ struct sh_census_run {
 	/* The caller's: what Head.unjournaled is to get, and the history in those commands' ids. */
 	struct pr_buffer unjournaled;
 	uint32_t history;
+	bool is_torn; /* the caller's too: a part of one of its transactions has lost an earlier part */
 };
 
 /* A process manager in one shard. */

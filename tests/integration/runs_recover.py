@@ -100,8 +100,9 @@ class LaggingSurvivor(ClusterTest):
         self.client = self.enterContext(Client(self.heard.url, timeout=60))
         until(self, lambda: "wallet" in self.call("types").out and has_processes(self.client))
         kept = {name: self.wallet(self.heard, name) for name in
-                ("payer", "router", "asker", "waiter", "second", "old", "new", "same")}
-        lost = {name: self.wallet(self.unheard, name) for name in ("payee", "approver", "early", "turncoat", "steady")}
+                ("payer", "router", "asker", "waiter", "second", "old", "new", "same", "joiner", "last")}
+        lost = {name: self.wallet(self.unheard, name) for name in
+                ("payee", "approver", "early", "turncoat", "steady", "first")}
         unopened = self.wallet(self.unheard, "unopened", opens=False)
         turned, steady = self.route(lost["turncoat"]), self.route(lost["steady"])
         self.client.wait_for("paying", self.client.send(kept["payer"], Wallet.pay("before", [lost["payee"]])).position)
@@ -117,12 +118,14 @@ class LaggingSurvivor(ClusterTest):
         self.let_route(kept["router"], unopened, kept["second"])
         self.let_route(lost["turncoat"], kept["old"])
         self.let_route(lost["steady"], kept["same"])
+        joined = self.route(kept["joiner"])
+        self.let_route(kept["joiner"], lost["first"] + "+" + kept["last"])
         asked = self.client.send(kept["asker"], Wallet.ask(lost["approver"]))
         self.wait_state("asking", asked, "waiting")
         self.client.send(lost["early"], Wallet.approve())
         waited = self.client.send(kept["waiter"], Wallet.ask(lost["early"]))
         self.client.run_of("asking", waited).result()
-        self.client.wait_for("routing", [routed.position])
+        self.client.wait_for("routing", [routed.position, joined.position])
         until(self, lambda: credits(self.client, kept["old"]) and credits(self.client, kept["same"]))
         for id in kept.values():  # The survivor has all of these shards.
             at = self.client.send(id, Wallet.note("")).position
@@ -134,7 +137,7 @@ class LaggingSurvivor(ClusterTest):
 
         result = run_troupe("cluster", "recover", self.survivor.data)
         self.assertEqual(result.code, DONE, result.err)
-        self.assertEqual((result.answer["reopenedRuns"], result.answer["unjournaledRuns"]), (5, 2))
+        self.assertEqual((result.answer["reopenedRuns"], result.answer["unjournaledRuns"]), (6, 2))
         self.let_route(lost["turncoat"], kept["new"])
         self.survivor.start()
         start_worker(self, self.survivor.url)
@@ -149,6 +152,10 @@ class LaggingSurvivor(ClusterTest):
             self.call("process", "continue", "routing", str(routed.position))
             self.client.run_of("routing", routed).result()
             self.assertEqual(credits(self.client, kept["second"]), ["routed"])
+        with self.subTest("a transaction is torn"):
+            self.assertEqual([one["entity"] for one in result.answer["torn"]], ["wallet/" + kept["last"]])
+            self.assertIn("only some parts", self.wait_state("routing", joined, "halted").reason)
+            self.assertEqual((credits(self.client, lost["first"]), credits(self.client, kept["last"])), ([], ["routed"]))
         with self.subTest("a wait has lost its watch"):
             self.client.send(lost["approver"], Wallet.approve())
             self.assertEqual(self.client.run_of("asking", asked).result(), "approved for ")

@@ -154,9 +154,12 @@ async def asking(event: Stored[Asked], run: Run) -> str:
 
 @process(Wallet)
 async def routing(event: Stored[Routed], run: Run) -> None:
-    """Credits the wallets that a file names, one after the other."""
+    """Credits the wallets that a file names, one after the other. Those that "+" joins are credited together."""
     for to in (await run.step("read", read_when_there, event.data.path)).split():
-        await run.send(to, Wallet.credit("routed"))
+        if "+" in to:
+            await run.send.together(*((one, Wallet.credit("routed")) for one in to.split("+")))
+        else:
+            await run.send(to, Wallet.credit("routed"))
 
 
 @process(Wallet)
