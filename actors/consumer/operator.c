@@ -56,6 +56,13 @@ static bool operator_set_paused(struct ac_consumer_waiter *waiter, bool paused)
 
 bool ac_consumer_pause(struct ac_consumer_waiter *waiter)
 {
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	if (strcmp(ask->kind, "process") == 0 &&
+		ac_consumers_in_node(waiter->host, waiter->name) != NULL &&
+		ac_consumers_find_process(waiter->host, waiter->name) != NULL) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"%s now runs in the nodes, where it cannot be paused", waiter->name);
+	}
 	return operator_set_paused(waiter, true);
 }
 

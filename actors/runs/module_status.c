@@ -16,12 +16,13 @@ struct totals {
 	struct pr_buffer halted_at;
 };
 
-/* Returns the shard's first halted run, or NULL. */
-static const struct ac_run *module_halted_run(const struct ac_partition *partition)
+/* Returns the shard's first run that has halted on a difference, or on anything else; or NULL. */
+static const struct ac_run *module_halted_run(const struct ac_partition *partition, bool differs)
 {
 	const struct ac_run *run, *first = NULL;
 	TAILQ_FOREACH (run, &partition->runs, in_partition) {
 		if (run->head.failures > 0 && !ac_run_has_ended(run) &&
+			!run->head.differs == !differs &&
 			(first == NULL || ac_run_place(run) < ac_run_place(first))) {
 			first = run;
 		}
@@ -46,9 +47,15 @@ static void totals_add_run(struct totals *totals, const struct ac_run *run)
 	}
 }
 
+/* A difference counts as a stall. A halt makes the node unready, and a deploy may leave differences on all
+ * nodes at once. */
 static void totals_add_partition(struct totals *totals, const struct ac_partition *partition)
 {
-	const struct ac_run *halted = module_halted_run(partition), *run;
+	const struct ac_run *halted = module_halted_run(partition, false);
+	const struct ac_run *run = module_halted_run(partition, true);
+	if (run != NULL) {
+		snprintf(totals->retrying, sizeof(totals->retrying), "%.599s", run->head.error);
+	}
 	totals->shards++;
 	totals->under_way += partition->checkpoint.queued;
 	TAILQ_FOREACH (run, &partition->runs, in_partition) {
@@ -130,8 +137,9 @@ bool ac_runs_add_alerts(const struct ac_runs *runs, bool first, struct pr_buffer
 		const struct ac_manager *manager = runs->modules[i].manager;
 		for (shard = TAILQ_FIRST(&runs->led); manager != NULL && shard != NULL;
 			shard = TAILQ_NEXT(shard, in_led)) {
-			const struct ac_run *run =
-				module_halted_run(manager->partitions[shard->index]);
+			const struct ac_partition *partition = manager->partitions[shard->index];
+			const struct ac_run *run = module_halted_run(partition, false);
+			run = run != NULL ? run : module_halted_run(partition, true);
 			if (run != NULL) {
 				pr_buffer_str(out, first ? "" : ",");
 				module_add_alert(run, out);

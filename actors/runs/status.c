@@ -151,7 +151,9 @@ static void status_reply(const struct ac_manager *manager, struct ac_call *call)
 		}
 	}
 	TAILQ_FOREACH (session, &manager->sessions, in_manager) {
-		sum_add_worker(&sum, session);
+		if (manager->module == NULL) {
+			sum_add_worker(&sum, session);
+		}
 	}
 	const struct ac_run *stopped = sum.halted != NULL ? sum.halted : sum.retrying;
 	status->stopped =

@@ -250,8 +250,7 @@ static enum tr_exit cli_process_check_name(
 		}
 		if (known && !skips) {
 			code = TR_FAIL(TR_USAGE,
-				"%s does not apply to \"%s\", which runs in the nodes; only "
-				"process skip does",
+				"%s does not apply to \"%s\", which runs in the nodes",
 				options->command->name, name);
 		} else if (!known &&
 			   !(skips && cli_process_may_be_in_worker(options, name, rows.status))) {
@@ -382,8 +381,8 @@ static enum tr_exit cli_process_continue_oldest(const struct tr_options *options
 	}
 	if (code == TR_DONE && !found.in_workers) {
 		return TR_FAIL(TR_USAGE,
-			"%s is not a process manager that runs in workers: name the event as "
-			"SHARD:OFFSET",
+			"%s has no listed run that differs, and is not a process manager that runs "
+			"in workers: name the event as SHARD:OFFSET",
 			options->words[0]);
 	}
 	if (code == TR_DONE && found.differs_at[0] != '\0') {

@@ -105,6 +105,7 @@ class OnTheEngine(Case):
         self.deploy("rough/instead rough/added")
         self.assertIn("troupe process continue echo " + place, self.alert("differs"))
         self.assertEqual(self.count("instead"), 0)
+        self.assertEqual([one["state"] for one in self.client.status()["consumers"]], ["stalled"])
         self.troupe("process", "continue", "echo", place)
         self.finish("a")
         self.assertEqual([self.count(id) for id in ("first", "added", "instead")], [1, 1, 1])

@@ -180,7 +180,7 @@ class Watched(cluster.ClusterTest):
                 ("projection remove account_list", viewer, USAGE, "only a worker's projection can be"),
                 ("projection remove orders", writer, REFUSED, "worker"),
                 ("projection pause fulfil", viewer, USAGE, 'no projection "fulfil"'),
-                ("process pause transfers", writer, USAGE, "runs in the nodes; only process skip does"),
+                ("process pause transfers", writer, USAGE, "which runs in the nodes"),
                 ("process pause orders", writer, USAGE, 'no process manager "orders" is known; there are fulfil'),
                 ("process remove fulfil", writer, REFUSED, "worker")):
             with self.subTest(words):
