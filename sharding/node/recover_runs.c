@@ -10,9 +10,9 @@
 #define ERASED_ERROR                                                                          \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"
-#define TORN_ERROR                                                                              \
-	"a recovery has kept only some parts of its transaction, and has listed them as torn; " \
-	"correct those entities by hand and skip the run, since to continue it would send all " \
+#define TORN_ERROR                                                                               \
+	"a recovery has lost some parts of its transaction, and has listed the others as torn; " \
+	"correct those entities by hand and skip the run, since to continue it would send all "  \
 	"parts again"
 
 struct repair {

@@ -154,7 +154,7 @@ class LaggingSurvivor(ClusterTest):
             self.assertEqual(credits(self.client, kept["second"]), ["routed"])
         with self.subTest("a transaction is torn"):
             self.assertEqual([one["entity"] for one in result.answer["torn"]], ["wallet/" + kept["last"]])
-            self.assertIn("only some parts", self.wait_state("routing", joined, "halted").reason)
+            self.assertIn("lost some parts", self.wait_state("routing", joined, "halted").reason)
             self.assertEqual((credits(self.client, lost["first"]), credits(self.client, kept["last"])), ([], ["routed"]))
         with self.subTest("a wait has lost its watch"):
             self.client.send(lost["approver"], Wallet.approve())
