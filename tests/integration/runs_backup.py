@@ -175,7 +175,7 @@ class Restores(unittest.TestCase):
         self.client.send(self.wallets[1], Wallet.approve())
         status = self.client.run_of("asking", asked).status()
         self.assertEqual((status.state, "erased" in status.reason), ("halted", True))
-        alert, = until(self, lambda: [text for text in self.call("status", "--json").answer["attention"]
+        alert, = until(self, lambda: [text for text in self.call("status", "--json").answer.get("attention", [])
                                       if "asking has stopped" in text])
         self.assertRegex(alert, r"erased after the restore point[^;]*\).*; check the run's entities")
         self.call("process", "skip", "asking", str(asked.position))
