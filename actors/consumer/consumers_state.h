@@ -1,0 +1,460 @@
+/* consumers_state.h - the private constants and types of the consumer service. Include
+ * consumers_core.h instead. */
+#ifndef ACTORS_CONSUMER_CONSUMERS_STATE_H
+#define ACTORS_CONSUMER_CONSUMERS_STATE_H
+
+#include "actors/access/permissions.h"
+#include "actors/consumer/consumers.h"
+#include "actors/contract/catalog.h"
+#include "actors/contract/consumer_table.pb-c.h"
+#include "actors/contract/progress.h"
+#include "actors/contract/releases.h"
+#include "actors/entity/shard.h"
+#include "actors/process/readers.h"
+#include "actors/process/request.h"
+#include "actors/process/steps.h"
+#include "proto/consumers.pb-c.h"
+#include "proto/event_page.h"
+#include "proto/pack.h"
+#include "proto/shard_offsets.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/arena.h"
+#include "runtime/base/queue.h"
+#include "runtime/base/random.h"
+
+#define AC_CONSUMERS_MAX           256u
+/* Each outlet has threads and connections in the node that runs it. */
+#define AC_OUTLETS_MAX             32u
+#define AC_CONSUMERS_ALL           "all" /* the id with which List lists every consumer */
+#define AC_CONSUMER_SESSIONS_MAX   128u  /* most sessions of one consumer */
+/* Most sessions of one consumer with the same token, or without a token. */
+#define AC_CONSUMER_TOKEN_SESSIONS 64u
+#define AC_CONSUMER_STALL_MS       5000u /* a delivery that takes longer is stalled */
+/* Bytes of events in one Work message, which one record may exceed. */
+#define AC_CONSUMER_WORK_BYTES     (512u * 1024u)
+#define AC_CONSUMER_EVENTS_MAX     2000u /* events in a projection's delivery, and one record more */
+/* The `database` under which these consumers are registered. */
+#define AC_SUBSCRIPTION_DATABASE   "subscription"
+#define AC_OUTLET_DATABASE         "outlet"
+
+struct ac_consumer;
+struct ac_consumer_session;
+struct ac_position_row;
+struct ac_start;
+
+/* An event that has been read from the feed and is not finished yet. */
+struct ac_queued_event {
+	TAILQ_ENTRY(ac_queued_event) in_shard;
+	struct pr_event event; /* points into `bytes` */
+	uint64_t serial;       /* sequence number among the queued events of its shard */
+	uint32_t size;
+	uint32_t mark; /* history fingerprint of the position just before the event (position.h) */
+	uint32_t failures; /* number of failed deliveries */
+	char *error; /* why the event last failed, or what it waits for; NULL if neither applies */
+	uint64_t due_ms;   /* when the event's retry is due */
+	uint64_t since_ms; /* time of the first delivery; 0 if there has been none */
+	union {
+		struct {
+			TAILQ_ENTRY(ac_queued_event) in_list;
+			struct ac_queued_events *list; /* the list that holds the event, or NULL */
+			/* Hash chain of the last event of each entity. */
+			struct ac_queued_event *bucket;
+			struct ac_queued_event *successor; /* the next event of the same entity */
+			/* The session that has the event in flight, or NULL. */
+			struct ac_consumer_session *session;
+			struct ac_steps *steps; /* the run of the delivery in flight, or NULL */
+			uint64_t ticket, hash;
+			bool blocked; /* the event waits for an earlier event of its entity */
+			bool differs;
+			/* An older release has had the event and did nothing, so only the newest
+			 * gets it. */
+			bool newest_only;
+		} process;
+		struct {
+			/* Unix time from which the event's wait for its causes counts. */
+			uint64_t born_ms;
+			uint64_t ignored; /* a bit for each cause that is no longer waited for */
+			/* The cause that the event last waited for. */
+			struct pr_shard_offset awaited;
+			uint32_t awaited_index;
+			bool park;
+		} projection;
+	};
+	uint8_t bytes[]; /* the event, packed as an item of an EventPage */
+};
+TAILQ_HEAD(ac_queued_events, ac_queued_event);
+
+/* Says which events a worker follows and may read, and in which encoding. Owns its bytes. */
+struct ac_selection {
+	struct rt_bytes filter;      /* the fields `types` and `tag` of a packed ReadFeed */
+	struct rt_bytes permissions; /* the token's feed permissions; see ac_consumers_call */
+	bool json;
+};
+
+struct ac_consumer_shard {
+	/* Used by stream.c. */
+	struct ac_queued_events queue;
+	uint64_t read;         /* all events up to this offset are queued or finished */
+	uint64_t serial;       /* the `serial` for the next event */
+	uint64_t exhausted_ms; /* a read that began at this Unix time reached the end of the log */
+	uint32_t mark;         /* history fingerprint at `read` */
+	bool reading;          /* true if the read in flight includes this shard */
+
+	uint64_t stored; /* the offset saved in process/NAME, or in the projection's database */
+	uint64_t origin; /* the stream begins here after a rewind */
+
+	struct ac_queued_events ready; /* process.c: events that may be delivered */
+
+	/* Used by finished.c. */
+	Troupe__Consumer__Finished *finished;
+	uint64_t finished_ms; /* the shard's row is not written before this time */
+	/* An event after the first queued one has finished since the row was written. */
+	bool overtaken;
+
+	/* Used by projection.c. */
+	struct ac_consumer_session *busy; /* the session whose delivery includes this shard */
+	/* While a delivery is built: the first event that is not in it. */
+	struct ac_queued_event *cursor;
+	bool building;
+	uint64_t to, goal;
+	uint32_t stored_mark, to_mark;
+	uint32_t visit; /* marks the shard during the search for cycles in causes.c */
+};
+
+struct ac_stream {
+	struct ac_selection selection;
+	struct ac_permission *permissions; /* the selection's permissions, parsed */
+	uint32_t permission_count;
+	bool open;
+	struct ac_request *request;
+	bool long_poll;
+	bool hurry;            /* the next read does not long-poll */
+	uint32_t only;         /* if not 0, the next read is only of the shard `only` - 1 */
+	uint64_t began_ms;     /* Unix time at which the read in flight began */
+	uint64_t hurried_ms;   /* when a long poll was last cut short */
+	uint64_t retry_ms;     /* no read starts before this time */
+	uint64_t failing_ms;   /* since when reads have failed; 0 if the last one succeeded */
+	uint64_t count, bytes; /* number and size of the queued events */
+	/* The values of ac_consumers_meta_offset and ac_catalog_needs_so_far when the last queued
+	 * event was read. */
+	uint64_t meta_offset;
+	struct ac_catalog_need catalog_need;
+	char *gone; /* why the position belongs to another history; NULL if it does not */
+};
+
+struct ac_consumer_session {
+	TAILQ_ENTRY(ac_consumer_session) in_consumer;
+	struct ac_consumer *consumer;
+	uint64_t id;
+	Troupe__Consumers__Join *join;
+	struct rt_bytes by;
+	struct ac_selection selection;
+	uint32_t release; /* number of the worker's release */
+
+	struct ac_readers readers;
+	char *warning; /* a warning to send with the next Work */
+
+	bool leaving; /* the worker finishes what it has, and gets nothing new */
+
+	struct ac_call *poll;
+	uint64_t poll_until_ms, lease_until_ms;
+	struct rt_bytes work; /* the last numbered Work, kept until a Poll confirms it */
+	uint64_t number;
+	struct ac_consumer_waiter *action;
+	uint64_t action_ticket; /* 0 until the operator's action has been sent */
+	uint32_t share; /* index in consumer->owners, from 1; 0 if the worker is on standby */
+	uint32_t turn;  /* the shard with which the next Work begins */
+
+	/* The events in flight. For a process manager they are indexed by ticket, with gaps; for a
+	 * projection they are in order. */
+	struct ac_queued_event **flight;
+	size_t flight_count, flight_cap, flight_bytes;
+
+	/* Used by process.c. */
+	struct ac_queued_events retries; /* failed events that this worker is to retry */
+	uint32_t next_slot;
+
+	struct ac_relay *relay; /* NULL unless the consumer has a `front` */
+
+	/* Used by projection.c. */
+	uint64_t ticket; /* ticket of the delivery in flight; 0 if there is none */
+	uint64_t sent_ms, retry_ms;
+	uint32_t failures; /* consecutive failures of the worker's database */
+	bool voided;       /* the projection was rewound while that delivery was in flight */
+	bool verify;       /* the worker gets a delivery even if the position does not move */
+	bool retried;      /* the last delivery was the retry of a single failing record */
+	bool told;         /* the worker has been told of caught_up or gone */
+	/* `stored` is ahead of the entry's position, by deliveries that this outlet's node has not
+	 * committed yet. */
+	bool provisional;
+	uint64_t uncommitted; /* events of the provisional deliveries */
+};
+
+/* The operations in which process managers and projections differ. */
+struct ac_consumer_kind {
+	const char *name;
+	/* Does what is due, apart from deliveries. */
+	void (*run)(struct ac_consumer *consumer);
+	/* Called when the stream has queued an event. */
+	void (*added)(struct ac_consumer *consumer, struct ac_queued_event *pending);
+	/* Forgets all about queued events, which the stream drops next, and sets each `origin`. */
+	void (*rewind)(struct ac_consumer *consumer);
+	/* Appends packed deliveries, as fields of a Work. */
+	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
+	void (*result)(
+		struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
+	/* Takes back the events of a session that is ending. */
+	void (*release)(struct ac_consumer_session *session);
+};
+extern const struct ac_consumer_kind ac_consumer_process, ac_consumer_projection;
+
+struct ac_consumer {
+	TAILQ_ENTRY(ac_consumer) in_host;
+	struct ac_consumers *host;
+	const struct ac_consumer_kind *kind;
+	/* Has no releases until the first Join has completed. */
+	Troupe__Consumer__Registration *entry;
+	bool dirty;   /* `entry` differs from what the registry has stored */
+	bool removed; /* the consumer is freed once the registry has deleted its entry */
+	/* Hashes of the entry as the registry has it, and as it was last sent there; 0 for no row. */
+	uint64_t stored_hash, sent_hash;
+	bool awake;
+	/* A worker has joined since the last pass, so failed events are retried at once. */
+	bool joined;
+	bool joining;    /* a Join has waited for this consumer since the last tick */
+	bool positioned; /* true once `origin` is known in all shards */
+	/* The values of host->calls at the first Join and at the workers' last call; 0 if there was
+	 * none. */
+	uint64_t created, heard;
+	uint64_t heard_ms; /* time of the workers' last call */
+
+	TAILQ_HEAD(, ac_consumer_session) sessions;
+	uint32_t session_count;
+	/* Shard s belongs to owners[s % owner_count]. */
+	struct ac_consumer_session *owners[AC_CONSUMER_SESSIONS_MAX];
+	uint32_t owner_count;
+	/* Since when deliveries drain before the selection changes; 0 if they do not. */
+	uint64_t draining_ms;
+
+	struct ac_front *front; /* NULL unless the engines of runs drive this process manager */
+	struct ac_stream stream;
+	struct ac_start *start; /* the search for the consumer's first position */
+	struct ac_consumer_shard *shards;
+
+	const char *state;
+	uint64_t state_ms, done, commands, parked;
+	uint32_t failing; /* number of events whose last delivery failed */
+	char *error;
+
+	struct {
+		Troupe__Process__Progress *progress; /* the checkpoint as it was last read */
+		struct ac_request *request; /* the read or write of the checkpoint in flight */
+		/* Hash table of each entity's last queued event. */
+		struct ac_queued_event **entities;
+		struct ac_queued_events failed; /* events that wait for their retry */
+		uint64_t retry_ms;              /* when the earliest retry is due */
+		uint64_t read_ms, save_ms; /* earliest times for the next read and the next save */
+		uint64_t foreign_ms;       /* when a worker without a session last saved progress */
+		/* Finished events: in total, in the save in flight, and saved. */
+		uint64_t finished, saving, saved;
+		bool must_save; /* a first position must be saved although no event has moved it */
+		bool finished_loaded;
+		uint32_t finished_shard; /* the shard whose row is being written */
+		bool start_now;
+		uint64_t start_time_ms;
+	} process;
+	struct {
+		bool starting; /* the database does not have the first position yet */
+		/* While a delivery is built: the result of ac_rebuild_ceiling. */
+		const struct ac_consumer_shard *ceiling;
+		/* Used by rebuild.c. */
+		bool holds_live; /* the live tables get only what this rebuild has committed */
+		bool caught_up;
+		uint64_t moved_ms;    /* when the rebuild last committed, or had nothing to do */
+		struct ac_start *end; /* the search for the next goal */
+		uint64_t goal_ms; /* when the goal was the end of the feed; 0 if there is no goal */
+		uint32_t rounds;  /* number of goals reached so far */
+		uint64_t cycles_ms, probe_ms; /* used by causes.c */
+	} projection;
+	struct {
+		bool unsaved;   /* the entry's position has moved since it was saved */
+		bool delivered; /* some events were delivered since then */
+		uint64_t saved_ms;
+		uint64_t saved_sum; /* the sum of the position's offsets at that time */
+		/* The last two positions that were saved, or NULL. `written` is in the row at
+		 * `written_offset`, which may not be committed yet. */
+		char *saved, *written;
+		uint64_t written_offset;
+		bool connected;                    /* the last delivery has succeeded */
+		Troupe__Consumers__Outlet *outlet; /* the entry's outlet, unpacked; or NULL */
+	} subscription;
+};
+
+/* A call that has no response yet. */
+struct ac_consumer_waiter {
+	TAILQ_ENTRY(ac_consumer_waiter) in_host;
+	struct ac_call *call; /* NULL once the handler has passed the call on */
+	const struct ac_consumer_verb *verb;
+	void *message; /* the unpacked payload; NULL once the handler has taken it */
+	char name[PR_ID_MAX + 1];
+	uint64_t began_ms, deadline_ms;
+	uint64_t number; /* the value of host->calls when the call came */
+	bool relayed;    /* for handover.c: the meta group has been asked */
+	uint32_t stage;  /* the handler's own state; starts at 0 */
+	bool probe;      /* for wait.c: the checkpoint was read since the last read of the feed */
+	bool finished;   /* the call's response is set */
+	struct ac_consumers *host;
+	struct ac_request *request;
+	uint64_t again_ms, goal;
+	uint64_t until_ms;        /* when a Wait times out */
+	uint64_t serial;          /* see ac_front_serial */
+	struct ac_survey *survey; /* of a module, for this call; or NULL */
+	char *why;                /* what an engine has said that a Wait is waiting for, or NULL */
+	/* The session that carries out the operator's action. */
+	struct ac_consumer_session *session;
+	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
+};
+
+struct ac_consumers {
+	struct ac_consumers_options options;
+	struct ac_steps_port steps_port;
+	struct ac_request_port port;
+	struct rt_random random;
+	bool leading;
+	uint64_t led_ms;
+
+	uint64_t surveys; /* the last serial number of survey.h */
+
+	struct rt_post post;
+	bool posted;
+	struct rt_timer timer;
+	bool ticking;
+
+	TAILQ_HEAD(, ac_consumer) consumers;
+	uint32_t consumer_count;
+	TAILQ_HEAD(, ac_consumer_waiter) waiters;
+	uint32_t waiter_count;
+	uint64_t tickets, calls; /* numbers of tickets issued and calls received so far */
+
+	/* Used by registry.c. */
+	bool loaded;
+	struct ac_consumer *saving;
+	struct {
+		struct ac_request *request;
+		uint64_t retry_ms;
+		uint64_t seq; /* the table's sequence number when it was last read or written */
+		/* The values of `calls` at the start of the read in flight, and of the last one that
+		 * has succeeded. */
+		uint64_t reading, read;
+		bool wanted;   /* the table is to be read */
+		bool has_read; /* the last request was a read, so a save comes next */
+		/* The entries of other homes. */
+		Troupe__Consumer__Registration **others;
+		size_t other_count;
+	} registry;
+
+	struct ac_position_rows {
+		struct ps_job job; /* must be first */
+		struct ps_barrier barrier;
+		/* `busy` while the barrier or the job is in flight. `outdated` if leadership has
+		 * ended since. */
+		bool busy, outdated, are_read;
+		uint32_t shard;
+		rt_err err;
+		struct rt_errinfo info;
+		uint64_t retry_ms;
+		struct ac_position_row *list; /* the rows that were read */
+		uint64_t offset;              /* of the last record that was written */
+	} rows;                               /* used by position_rows.c */
+
+	uint64_t handover_ms; /* when this instance began to take part in a handover, or 0 */
+	LIST_HEAD(, ac_list_job) list_jobs;
+
+	struct {
+		struct ac_request *request;
+		struct ac_catalog_read read;
+		/* Offsets of the meta group: at the start of `request`, and up to which the
+		 * catalog's copy is current. */
+		uint64_t reading, known;
+		uint64_t retry_ms;
+	} catalog; /* used by event_readers.c */
+};
+
+static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
+{
+	return rt_thread_now_ms(host->options.thread);
+}
+
+/* Returns false for the instance of the meta group. */
+static inline bool ac_consumers_is_home(const struct ac_consumers *host)
+{
+	return host->options.shard->index < host->options.shard_count;
+}
+
+/* Returns a number that grows whenever the catalog may have grown unnoticed. A home relies on catalog
+ * marks, which older nodes do not pass on with the pages of the feed, and so reads the catalog only
+ * once without such a reason. */
+static inline uint64_t ac_consumers_meta_offset(const struct ac_consumers *host)
+{
+	return ac_consumers_is_home(host) ? 1 : host->options.shard->committed;
+}
+
+static inline uint32_t ac_consumer_shard_count(const struct ac_consumer *consumer)
+{
+	return consumer->host->options.shard_count;
+}
+
+static inline void ac_consumer_touch(struct ac_consumer *consumer)
+{
+	consumer->heard = consumer->host->calls;
+	consumer->heard_ms = ac_consumers_now_ms(consumer->host);
+}
+
+/* Returns true if the consumer is in the registry, or is about to be. */
+static inline bool ac_consumer_is_listed(const struct ac_consumer *consumer)
+{
+	return consumer->entry->n_releases > 0 && !consumer->removed;
+}
+
+static inline bool ac_consumer_is_outlet(const struct ac_consumer *consumer)
+{
+	return ac_registration_is_outlet(consumer->entry);
+}
+
+/* Returns the kind as the field `kind` of Ask and Consumer has it. */
+static inline const char *ac_registration_kind_name(const Troupe__Consumer__Registration *entry)
+{
+	return ac_registration_is_outlet(entry) ? "outlet"
+	       : entry->projection              ? "projection"
+						: "process";
+}
+
+static inline const char *ac_consumer_kind_name(const struct ac_consumer *consumer)
+{
+	return ac_registration_kind_name(consumer->entry);
+}
+
+/* Returns the offset up to which every event of the shard is finished. */
+static inline uint64_t ac_consumer_reached(const struct ac_consumer_shard *shard)
+{
+	const struct ac_queued_event *first = TAILQ_FIRST(&shard->queue);
+	return first != NULL ? first->event.offset - 1 : shard->read;
+}
+
+static inline bool ac_consumer_session_can_write(const struct ac_consumer_session *session)
+{
+	return session->join->problem[0] == '\0' && !session->join->outdated;
+}
+
+static inline bool ac_consumer_session_takes_events(const struct ac_consumer_session *session)
+{
+	return ac_consumer_session_can_write(session) && !session->leaving;
+}
+
+static inline bool ac_consumer_session_owns(
+	const struct ac_consumer_session *session, uint32_t shard)
+{
+	return session->share != 0 && shard % session->consumer->owner_count == session->share - 1;
+}
+
+#endif
