@@ -155,6 +155,9 @@ void ac_partition_insert(struct ac_partition *partition, struct ac_run *run, str
 	}
 	run->entity->has_redo = run->entity->has_redo || run->head.redo;
 	if ((!run->head.released || run->head.redo) && !ac_run_has_ended(run)) {
+		if (run->head.state != AC_STATE(QUEUED) && ac_run_place(run) > run->entity->begun) {
+			run->entity->begun = ac_run_place(run);
+		}
 		run->is_holder = true;
 		entity_add_holder(run);
 		ac_run_entity_go_on(run->entity);

@@ -533,6 +533,11 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		return is_kept ? AC_RUN_QUEUE_ENDED : AC_RUN_QUEUE_NONE;
 	}
 	if (!run->is_in_window && run->head.state == AC_STATE(QUEUED)) {
+		/* A new leader repeats runs that ended without a row. Nothing would read such a one back
+		 * from the backlog while a later run, which has a row, holds the entity. */
+		if (ac_run_place(run) < run->entity->begun && run->stored != AC_RUN_QUEUE_QUEUED) {
+			return AC_RUN_QUEUE_OPEN;
+		}
 		*out_due_ms = run->offset;
 		return AC_RUN_QUEUE_QUEUED;
 	}

@@ -119,6 +119,7 @@ struct ac_run_entity {
 	/* With `backlog`, queued runs after the place `loaded` may be only on disk. */
 	bool backlog;
 	uint64_t loaded;
+	uint64_t begun; /* the last place of a holder that had begun before it came into memory */
 	bool has_row, is_changed, is_hungry;
 	bool has_redo; /* one of its runs came into memory with Head.redo */
 	struct rt_bytes pid;
@@ -361,13 +362,13 @@ struct ac_run_load {
 struct ac_watches {
 	bool is_loaded, is_used; /* `is_used`: there may be watches */
 	bool has_new;            /* a call Watch waits to be written */
-	bool lowered;            /* `front` has moved back during a load */
 	uint8_t filter[AC_WATCH_FILTER];
 	uint64_t matched, saved; /* Watched.offset, now and in the row */
 	uint64_t hit;            /* the last committed record that passes the filter */
 	uint64_t written;
 	char cursor[PS_TIMER_NAME_MAX + 1]; /* the last watch that record `matched` + 1 has woken */
 	struct ps_due front;
+	uint64_t added_ms; /* the first due time of the watches that the last load has not seen */
 	struct ac_wakes *wakes; /* the Wake calls that are not confirmed yet, or NULL */
 };
 

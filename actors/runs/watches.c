@@ -145,6 +145,13 @@ bool ac_watch_check(
 	return is_good;
 }
 
+static void watches_lower_front(struct ac_watches *watches)
+{
+	if (watches->added_ms != UINT64_MAX && watches->added_ms <= watches->front.ms) {
+		watches->front = (struct ps_due){watches->added_ms, 0};
+	}
+}
+
 /* The watches that come in one pass of the loop share a record. A watch goes only after the record that
  * made it useless, so that no restore has a wait without its watch. */
 static void watches_store_all(struct ac_run_shard *shard)
@@ -167,9 +174,9 @@ static void watches_store_all(struct ac_run_shard *shard)
 			watches_put_position(shard);
 			is_changed = false;
 		}
-		if (watch->until_ms != 0 && watch->until_ms <= watches->front.ms) {
-			watches->front = (struct ps_due){watch->until_ms, 0};
-			watches->lowered = true;
+		if (watch->until_ms != 0 && watch->until_ms <= watches->added_ms) {
+			watches->added_ms = watch->until_ms;
+			watches_lower_front(watches);
 		}
 		ac_run_rows_add_cause(shard, watch->shard, watch->cause);
 		watches_put(shard, watch, watch->until_ms);
@@ -240,7 +247,7 @@ static bool watches_prepare(struct ac_run_shard *shard, struct ac_run_load *load
 	read->upto = committed;
 	read->until_ms = time_ms;
 	read->front = watches->front;
-	watches->lowered = false;
+	watches->added_ms = UINT64_MAX;
 	load->indexed = watches->written;
 	return true;
 }
@@ -418,8 +425,9 @@ static void watches_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		watches_start(shard, read);
 		return;
 	}
-	if (read->step == WATCHES_EXPIRE && !watches->lowered) {
+	if (read->step == WATCHES_EXPIRE) {
 		watches->front = read->front;
+		watches_lower_front(watches);
 	}
 	/* Records that pass no filter may have moved `matched` during a read of expired watches. */
 	const uint64_t matched =
