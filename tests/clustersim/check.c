@@ -199,6 +199,16 @@ static void check_replica(struct cs_node *node, uint32_t group)
 		"n%u g%u serves and does not lead", node->id, group);
 }
 
+/* A leader whose store has failed may still commit what it had stored, and start the runs of that. */
+void cs_check_commits(struct cs_node *node)
+{
+	for (uint32_t group = 0; group < cs_groups(node->cs); group++) {
+		if (cs_node_serves(node, group)) {
+			compare_commit(node, group, sh_replica_raft(cs_node_replica(node, group)));
+		}
+	}
+}
+
 void cs_check_node(struct cs_node *node)
 {
 	for (uint32_t group = 0; group < cs_groups(node->cs); group++) {

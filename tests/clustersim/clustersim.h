@@ -572,7 +572,8 @@ void cs_admin_answered(struct cs *cs, const struct cs_answer *answer);
 bool cs_admin_idle(const struct cs *cs);
 
 /* ---- check.c ---- */
-void cs_check_node(struct cs_node *node); /* after each of its turns */
+void cs_check_node(struct cs_node *node);
+void cs_check_commits(struct cs_node *node); /* after each of its turns */
 /* Who serves a group; NULL: nobody, or more than one node. */
 const struct cs_node *cs_check_leader(const struct cs *cs, uint32_t group);
 void cs_check_opened(struct cs_node *node);

@@ -529,6 +529,8 @@ void cs_node_run(struct cs_node *node)
 	cs->stats->slices++;
 	if (!node->failing) {
 		cs_check_node(node);
+	} else if (cs->runs != NULL) {
+		cs_check_commits(node);
 	}
 	plan(node, settled);
 	cs_clock_node = NULL;
