@@ -210,15 +210,15 @@ void ac_modules_run(struct ac_runs *runs)
 	}
 	for (struct ac_module *module = runs->modules; module < runs->modules + runs->module_count;
 		module++) {
-		if (module->manager == NULL) {
-			(void)ac_manager_new(runs, module->jobs.process->name);
-		}
-		if (module->manager->session_count == 0) {
+		struct ac_manager *manager =
+			module->manager != NULL ? module->manager
+						: ac_manager_new(runs, module->jobs.process->name);
+		if (manager->session_count == 0) {
 			Troupe__Runs__Open open = TROUPE__RUNS__OPEN__INIT;
 			open.worker = runs->id;
 			open.release = 1;
-			(void)ac_run_session_new(module->manager, &open,
-				pr_copy(&module->join.base, NULL), &(struct pr_call){0});
+			(void)ac_run_session_new(manager, &open, pr_copy(&module->join.base, NULL),
+				&(struct pr_call){0});
 		}
 	}
 }
