@@ -155,7 +155,7 @@ class LaggingSurvivor(ClusterTest):
         with self.subTest("a transaction is torn"):
             self.assertEqual([one["entity"] for one in result.answer["torn"]], ["wallet/" + kept["last"]])
             self.assertIn("lost some parts", self.wait_state("routing", joined, "halted").reason)
-            self.assertEqual((credits(self.client, lost["first"]), credits(self.client, kept["last"])), ([], ["routed"]))
+            self.assertEqual([credits(self.client, id) for id in (lost["first"], kept["last"])], [[], ["routed"]])
         with self.subTest("a wait has lost its watch"):
             self.client.send(lost["approver"], Wallet.approve())
             self.assertEqual(self.client.run_of("asking", asked).result(), "approved for ")
