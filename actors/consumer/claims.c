@@ -33,6 +33,7 @@ static Troupe__Consumer__Release claims_release_of(const Troupe__Consumers__Join
 	release.tag = join->tag;
 	release.source = join->source;
 	release.code = join->code;
+	release.likeness = join->likeness;
 	return release;
 }
 
@@ -255,10 +256,14 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 	ac_readers_describe(join, &release);
 	bool is_known = false;
 	for (size_t i = 0; !is_known && i < entry->n_releases; i++) {
-		const Troupe__Consumer__Release *known = entry->releases[i];
+		Troupe__Consumer__Release *known = entry->releases[i];
 		is_known =
 			claims_are_equal(known, &release) && claims_have_same_code(known, &release);
 		release.number = known->number;
+		if (is_known && known->likeness == 0 && release.likeness != 0) {
+			known->likeness = release.likeness; /* An older worker had sent none. */
+			consumer->dirty = true;
+		}
 	}
 	if (!is_known) {
 		release.number++;

@@ -43,6 +43,7 @@ static const struct ac_consumer_verb verbs[] = {
 	{"Start", COMMAND, &troupe__consumers__ask__descriptor, ac_front_start},
 	{"Offsets", QUERY, &troupe__process__offsets__descriptor, ac_front_offsets},
 	{"", TROUPE__KIND__KIND_STATE, &troupe__read_state__descriptor, ac_front_offsets},
+	{AC_CONSUMERS_STORE_SKIP, COMMAND, &troupe__process__skip__descriptor, ac_front_store_skip},
 	{"Add", COMMAND, &troupe__consumers__ask__descriptor, ac_outlet_add},
 	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_action}};
 

@@ -62,10 +62,9 @@ void ac_consumers_save_positions(struct ac_consumers *host);
  * fail with UNAVAILABLE. */
 void ac_consumers_leave(struct ac_consumers *host);
 
-/* Returns true if the call reads the present progress of a process manager, which includes the
- * checkpoints that the shards keep. Such a call must go to the service instead of the entity
- * process/NAME. Any thread may call this. */
-bool ac_consumers_merge_progress(const struct ac_registry *registry, const struct pr_call *in);
+/* Addresses a call for the entity process/NAME to the service instead, if it depends on the checkpoints
+ * that the shards keep: a read of the progress, or a Skip. Any thread may call this. */
+void ac_consumers_redirect_progress(const struct ac_registry *registry, struct pr_call *in);
 /* Chooses the group for a call that this node has received from a client or has made itself; see
  * ac_consumers_group_of. Any thread may call this. */
 void ac_consumers_address(

@@ -175,6 +175,7 @@ void ac_front_describe(const struct ac_consumer *consumer, Troupe__Consumers__Co
 	struct rt_arena *arena);
 bool ac_front_start(struct ac_consumer_waiter *waiter);
 bool ac_front_offsets(struct ac_consumer_waiter *waiter);
+bool ac_front_store_skip(struct ac_consumer_waiter *waiter);
 
 /* ---- process.c ---- */
 /* Handle the calls Step and Record, and may take the waiter's call. */

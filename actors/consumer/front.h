@@ -81,7 +81,10 @@ bool ac_front_is_module(const struct ac_consumer_waiter *waiter);
 /* These handle a call whose places, or place, the handler of wait.c or operator.c has parsed.
  * ac_front_wait takes NULL for a module. */
 bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, bool before);
-/* Passes Skip or Continue on to the place's engine, whose response goes to `done`. */
+/* Makes waiter->survey one of this name, and returns true once all shards have responded. Fails the
+ * call, and sets waiter->finished, if one does not. */
+bool ac_front_survey_name(struct ac_consumer_waiter *waiter, const char *name);
+/* Passes Skip, Continue or Start on to the place's engine, whose response goes to `done`. */
 void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
 	struct pr_shard_offset place, ac_request_done *done);
 /* Returns false while the process manager is not ready to be removed. Afterwards the call has either

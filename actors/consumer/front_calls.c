@@ -45,9 +45,17 @@ static bool calls_survey_all(struct ac_consumer_waiter *waiter, struct ac_survey
 		waiter->finished = survey->shards[i].failing_ms != 0 &&
 				   ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNAVAILABLE,
 					   "cannot ask shard %u for the progress of %s: %s", i,
-					   waiter->name, survey->error);
+					   survey->name, survey->error);
 	}
 	return false;
+}
+
+bool ac_front_survey_name(struct ac_consumer_waiter *waiter, const char *name)
+{
+	if (waiter->survey == NULL) {
+		waiter->survey = ac_survey_new(waiter->host, NULL, name);
+	}
+	return calls_survey_all(waiter, waiter->survey);
 }
 
 /* ---- Wait ---- */
@@ -167,25 +175,116 @@ bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consu
 	return false;
 }
 
-/* ---- Offsets ---- */
+/* ---- calls to process/NAME ---- */
 
-bool ac_consumers_merge_progress(const struct ac_registry *registry, const struct pr_call *in)
+/* Returns false too if the payload is malformed, which the entity then reports. */
+static bool progress_needs_checkpoints(const struct pr_call *in, bool is_skip)
+{
+	struct ac_call copy = {.in = *in};
+	void *message = ac_payload_unpack(&copy, is_skip ? &troupe__process__skip__descriptor
+							 : &troupe__process__offsets__descriptor);
+	const bool needs =
+		message != NULL && !(is_skip ? ((const Troupe__Process__Skip *)message)->stored
+					     : ((const Troupe__Process__Offsets *)message)->stored);
+	protobuf_c_message_free_unpacked(message, NULL);
+	ac_call_clear(&copy);
+	return needs;
+}
+
+void ac_consumers_redirect_progress(const struct ac_registry *registry, struct pr_call *in)
 {
 	if (!rt_bytes_is(in->type, AC_PROGRESS_TYPE) || in->stale ||
 		!ac_feature_is_on(registry, AC_FEATURE_RUNS)) {
+		return;
+	}
+	const bool is_skip =
+		in->kind == TROUPE__KIND__KIND_COMMAND && rt_bytes_is(in->name, "Skip");
+	const bool is_offsets =
+		in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->name, "Offsets");
+	if (is_skip || is_offsets ? progress_needs_checkpoints(in, is_skip)
+				  : in->kind == TROUPE__KIND__KIND_STATE &&
+					    in->name.size + in->payload.size == 0) {
+		in->type = rt_bytes_str(AC_CONSUMERS_TYPE);
+		in->name = is_skip ? rt_bytes_str(AC_CONSUMERS_STORE_SKIP) : in->name;
+	}
+}
+
+/* Returns NULL if no engine drives the call's process manager. */
+static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
+{
+	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
+	if (waiter->survey == NULL && ac_front_is_module(waiter)) {
+		waiter->survey = ac_survey_new(waiter->host, NULL, waiter->name);
+	}
+	return waiter->survey == NULL && consumer != NULL && consumer->front != NULL
+		       ? ac_front_survey(consumer)
+		       : waiter->survey;
+}
+
+/* The response is the entity's, with its position. */
+static void skip_stored(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	struct pr_answer *out = &waiter->call->out;
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		(void)ac_consumers_fail(
+			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
+	}
+	out->shard = call->out.shard;
+	out->offset = call->out.offset;
+	out->seq = call->out.seq;
+	out->events = call->out.events;
+	out->repeated = call->out.repeated;
+	ac_answer(waiter->host->options.shard->host, waiter->call);
+	waiter->call = NULL;
+	waiter->finished = true;
+	ac_consumers_wake(waiter->host);
+}
+
+static void skip_store(struct ac_consumer_waiter *waiter)
+{
+	Troupe__Process__Skip *skip = waiter->message;
+	struct pr_call in = waiter->call->in;
+	skip->stored = true;
+	in.type = rt_bytes_str(AC_PROGRESS_TYPE);
+	in.name = rt_bytes_str("Skip");
+	in.payload = pr_pack(&skip->base);
+	in.json = false;
+	in.after = 0;
+	ac_request_send(&waiter->host->port, &waiter->request, &in, skip_stored, waiter);
+	rt_bytes_free(in.payload);
+}
+
+static void skip_reached(void *waiter, const struct ac_call *call)
+{
+	(void)call; /* A skip of a finished event does no harm. */
+	skip_store(waiter);
+}
+
+/* The entity first learns that the event is finished, if it is. It then refuses the skip itself, unless
+ * it knows the command's id. */
+bool ac_front_store_skip(struct ac_consumer_waiter *waiter)
+{
+	Troupe__Process__Skip *skip = waiter->message;
+	struct ac_survey *survey = progress_survey(waiter);
+	if (waiter->stage > 0 ||
+		(survey != NULL && !ac_survey_is_current(survey, ac_front_serial(waiter)))) {
 		return false;
 	}
-	if (in->kind != TROUPE__KIND__KIND_QUERY || !rt_bytes_is(in->name, "Offsets")) {
-		return in->kind == TROUPE__KIND__KIND_STATE &&
-		       in->name.size + in->payload.size == 0;
+	waiter->stage = 1;
+	if (survey == NULL || skip->shard >= survey->shard_count ||
+		skip->offset > survey->shards[skip->shard].reached ||
+		skip->offset > survey->shards[skip->shard].checkpoint) {
+		skip_store(waiter);
+		return false;
 	}
-	struct ac_call copy = {.in = *in};
-	Troupe__Process__Offsets *offsets =
-		ac_payload_unpack(&copy, &troupe__process__offsets__descriptor);
-	bool merges = offsets != NULL && !offsets->stored;
-	troupe__process__offsets__free_unpacked(offsets, NULL);
-	ac_call_clear(&copy);
-	return merges;
+	Troupe__Process__Reach reach = TROUPE__PROCESS__REACH__INIT;
+	reach.n_shards = reach.n_offsets = 1;
+	reach.shards = &skip->shard;
+	reach.offsets = &skip->offset;
+	ac_request_progress(&waiter->host->port, &waiter->request, waiter->name, &reach.base,
+		skip_reached, waiter);
+	return false;
 }
 
 /* Raises the offsets to the shards' checkpoints, and leaves out the skips that these have passed. */
@@ -257,14 +356,7 @@ static void offsets_read(void *owner, const struct ac_call *call)
 
 bool ac_front_offsets(struct ac_consumer_waiter *waiter)
 {
-	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	if (waiter->survey == NULL && ac_front_is_module(waiter)) {
-		waiter->survey = ac_survey_new(waiter->host, NULL, waiter->name);
-	}
-	struct ac_survey *survey = waiter->survey;
-	if (survey == NULL && consumer != NULL && consumer->front != NULL) {
-		survey = ac_front_survey(consumer);
-	}
+	struct ac_survey *survey = progress_survey(waiter);
 	if (waiter->request == NULL && (survey == NULL || calls_survey_all(waiter, survey))) {
 		ac_request_stored_progress(
 			&waiter->host->port, &waiter->request, waiter->name, offsets_read, waiter);

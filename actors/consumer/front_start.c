@@ -6,10 +6,14 @@
  * held as a *copy* if it has the code of an *original* that has handled events, until the program or
  * an operator says where it starts. A worker that runs both has not renamed anything: one function
  * may serve several process managers, and all those of a C module have the same code.
+ *
+ * A module in the nodes is in no registry. Each shard holds its copies by itself
+ * (actors/runs/renames.c), and Start is passed on to the shards.
  */
 #include <stdio.h>
 
 #include "actors/consumer/front.h"
+#include "actors/entity/reply.h"
 #include "runtime/base/log.h"
 
 #define RETRY_MS  100u
@@ -96,7 +100,8 @@ static bool start_has_code_of(
 	bool same = false;
 	for (size_t i = 0; !same && i < entry->n_releases; i++) {
 		const Troupe__Consumer__Release *release = entry->releases[i];
-		same = strcmp(release->code, join->code) == 0 &&
+		same = (strcmp(release->code, join->code) == 0 ||
+			       (join->likeness != 0 && release->likeness == join->likeness)) &&
 		       strcmp(release->tag, join->tag) == 0 && release->n_types == join->n_types;
 		for (size_t k = 0; same && k < join->n_types; k++) {
 			same = strcmp(release->types[k], join->types[k]) == 0;
@@ -263,15 +268,22 @@ bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_wai
 
 /* ---- Start ---- */
 
+static bool start_refuse_again(struct ac_consumer_waiter *waiter)
+{
+	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+		"cannot start %s: it has started already", waiter->name);
+}
+
 /* Returns true, with the call failed, if the events after the checkpoints of `old` are not left to
  * its successor. */
 static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct ac_survey *old)
 {
 	const Troupe__Runs__WorkerStatus *worker = ac_survey_any_worker(old);
 	uint64_t sum = 0;
-	bool is_unfinished = false;
+	bool is_unfinished = false, is_loaded = false;
 	for (uint32_t i = 0; i < old->shard_count; i++) {
 		const struct ac_survey_source *shard = &old->shards[i];
+		is_loaded = is_loaded || (shard->status != NULL && shard->status->module);
 		is_unfinished = is_unfinished || shard->reached < shard->checkpoint ||
 				(shard->status != NULL &&
 					(shard->status->waiting > 0 || shard->status->halted > 0));
@@ -285,6 +297,12 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 			"cannot start %s after %s: the worker %s still runs that, so both would "
 			"handle the next events; stop its workers first",
 			waiter->name, old->name, worker->name);
+	}
+	if (is_loaded) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"cannot start %s after %s: a node still runs that, so both would handle "
+			"the next events; finish the deploy first",
+			waiter->name, old->name);
 	}
 	if (is_unfinished) {
 		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
@@ -325,16 +343,89 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	return refused;
 }
 
+/* The stages of the Start of a module. */
+enum {
+	MODULE_FINDING,
+	MODULE_PLACING,
+	MODULE_STARTING
+};
+
+static void start_module_answered(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer_waiter *waiter = owner;
+	waiter->places->count--;
+	waiter->finished = call->out.code != TROUPE__CODE__CODE_OK &&
+			   ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNAVAILABLE,
+				   "cannot start %s in shard %u: %.*s", waiter->name,
+				   waiter->places->at[waiter->places->count].shard,
+				   RT_BYTES_ARG(call->out.error));
+	ac_consumers_wake(waiter->host);
+}
+
+/* Lists the shards that hold the module as a copy. */
+static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset)
+{
+	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));
+	for (uint32_t i = 0; i < waiter->survey->shard_count; i++) {
+		if (waiter->survey->shards[i].needs_start) {
+			waiter->places->at[waiter->places->count++] =
+				(struct pr_shard_offset){.shard = i, .offset = offset};
+		}
+	}
+	ac_survey_free(&waiter->survey);
+	waiter->serial = 0;
+}
+
+/* A call that fails halfway can be repeated: it then finds the remaining shards. */
+static bool start_module(struct ac_consumer_waiter *waiter, bool now)
+{
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	const bool after = ask->arguments[0] != '\0';
+	if (waiter->stage == MODULE_FINDING) {
+		if (!ac_front_survey_name(waiter, waiter->name)) {
+			return waiter->finished;
+		}
+		start_module_find(waiter, now ? UINT64_MAX : 0);
+		if (waiter->places->count == 0) {
+			return start_refuse_again(waiter);
+		}
+		waiter->stage = after ? MODULE_PLACING : MODULE_STARTING;
+	}
+	if (waiter->stage == MODULE_PLACING) {
+		if (!ac_front_survey_name(waiter, ask->arguments)) {
+			return waiter->finished;
+		}
+		if (start_refuse_after(waiter, waiter->survey)) {
+			return true;
+		}
+		for (uint32_t i = 0; i < waiter->places->count; i++) {
+			struct pr_shard_offset *place = &waiter->places->at[i];
+			place->offset = ac_survey_checkpoint(waiter->survey, place->shard);
+		}
+		waiter->stage = MODULE_STARTING;
+	}
+	if (waiter->request == NULL && waiter->places->count > 0) {
+		ac_front_pass_on(waiter, "Start", waiter->places->at[waiter->places->count - 1],
+			start_module_answered);
+	}
+	if (waiter->places->count == 0) {
+		const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;
+		ac_reply_message(waiter->call, &nothing.base);
+	}
+	return waiter->places->count == 0;
+}
+
 bool ac_front_start(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	bool now = strcmp(ask->position, "now") == 0, after = ask->arguments[0] != '\0';
-	if (consumer == NULL) {
+	const bool is_module = ac_front_is_module(waiter);
+	if (consumer == NULL && !is_module) {
 		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
 			"no worker has joined as the process manager \"%s\"", waiter->name);
 	}
-	if (waiter->stage > 0) {
+	if (waiter->stage > 0 && !is_module) {
 		return !consumer->front->placing && ac_claims_are_saved(waiter->host) &&
 		       ac_consumer_list(waiter);
 	}
@@ -344,10 +435,12 @@ bool ac_front_start(struct ac_consumer_waiter *waiter)
 			"either set the field position to \"beginning\" or \"now\", or the field "
 			"arguments to the name of a process manager");
 	}
+	if (is_module) {
+		return start_module(waiter, now);
+	}
 	if (consumer->front == NULL || consumer->entry->copy_of[0] == '\0' ||
 		consumer->front->placing) {
-		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
-			"cannot start %s: it has started already", waiter->name);
+		return start_refuse_again(waiter);
 	}
 	if (after) {
 		return start_after(consumer, waiter);

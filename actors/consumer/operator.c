@@ -259,6 +259,7 @@ static bool operator_store_skip(struct ac_consumer_waiter *waiter, struct ac_con
 	Troupe__Process__Skip skip = TROUPE__PROCESS__SKIP__INIT;
 	skip.shard = waiter->places->at[0].shard;
 	skip.offset = waiter->places->at[0].offset;
+	skip.stored = consumer != NULL;
 	if (consumer != NULL && consumer->front != NULL && consumer->front->foreign_ms == 0) {
 		if (!ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter))) {
 			return false;

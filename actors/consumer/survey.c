@@ -108,6 +108,7 @@ static void survey_cover(struct ac_survey_source *asked, const Troupe__Runs__Sha
 	shard->reached = status->reached;
 	shard->checkpoint = status->checkpoint;
 	shard->handled = status->handled;
+	shard->needs_start = status->needs_start;
 }
 
 static void survey_take_status(void *owner, const struct ac_call *call)

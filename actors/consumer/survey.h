@@ -24,8 +24,8 @@ struct ac_survey_source {
 
 	uint32_t via;                 /* the shard whose Status has last covered this one */
 	Troupe__Runs__Status *status; /* NULL unless `via` is this shard */
-	uint64_t reached, checkpoint; /* these three are the last known fields of ShardStatus */
-	bool handled;
+	uint64_t reached, checkpoint; /* these four are the last known fields of ShardStatus */
+	bool handled, needs_start;
 };
 
 struct ac_survey {

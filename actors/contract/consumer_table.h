@@ -16,6 +16,8 @@
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"
+/* The name under which the service gets a Skip that was sent to the entity process/NAME. */
+#define AC_CONSUMERS_STORE_SKIP "StoreSkip"
 #define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
 /* A Wait call asks whether a process manager has finished with certain events. If the caller may
  * not see other entities' ids and errors, the node puts this marker into the call's `position`

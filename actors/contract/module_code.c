@@ -1,6 +1,7 @@
-/* module_code.c - hashes the loaded sections of a module's ELF file. */
+/* module_code.c - hashes the loaded sections of a module's ELF file, or the layout of its machine code. */
 #include "actors/contract/module_code.h"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <link.h>
 #include <sys/mman.h>
@@ -15,20 +16,28 @@ static bool image_has(struct rt_bytes image, uint64_t offset, uint64_t size)
 	return offset <= image.size && size <= image.size - offset;
 }
 
+/* Returns false if the file has no such section, or no sound table of sections. */
+static bool image_section(struct rt_bytes image, size_t index, ElfW(Shdr) * out)
+{
+	ElfW(Ehdr) header = {0};
+	memcpy(&header, image.data, image.size >= sizeof(header) ? sizeof(header) : 0);
+	if (index >= header.e_shnum || header.e_shentsize != sizeof(*out) ||
+		!image_has(image, header.e_shoff, header.e_shnum * sizeof(*out))) {
+		return false;
+	}
+	memcpy(out, image.data + header.e_shoff + index * sizeof(*out), sizeof(*out));
+	return true;
+}
+
 /* A file without a sound table of sections counts whole. */
 static uint64_t image_digest(struct rt_bytes image)
 {
-	ElfW(Ehdr) header = {0};
 	ElfW(Shdr) section;
 	uint64_t digest = 0;
-	memcpy(&header, image.data, image.size >= sizeof(header) ? sizeof(header) : 0);
-	if (header.e_shnum == 0 || header.e_shentsize != sizeof(section) ||
-		!image_has(image, header.e_shoff, header.e_shnum * sizeof(section))) {
+	if (!image_section(image, 0, &section)) {
 		return rt_hash(image.data, image.size);
 	}
-	for (size_t i = 0; i < header.e_shnum; i++) {
-		memcpy(&section, image.data + header.e_shoff + i * sizeof(section),
-			sizeof(section));
+	for (size_t i = 0; image_section(image, i, &section); i++) {
 		if ((section.sh_flags & SHF_ALLOC) == 0 || section.sh_type == SHT_NOTE ||
 			section.sh_type == SHT_NOBITS) {
 			continue;
@@ -42,7 +51,7 @@ static uint64_t image_digest(struct rt_bytes image)
 	return digest;
 }
 
-rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info)
+static rt_err image_map(const char *file, struct rt_bytes *out, struct rt_errinfo *info)
 {
 	struct stat status = {0};
 	int fd = open(file, O_RDONLY | O_CLOEXEC);
@@ -55,11 +64,62 @@ rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info
 	if (fd >= 0) {
 		close(fd);
 	}
-	RT_TRY(err);
-	*out = image_digest(rt_bytes_of(data, (size_t)status.st_size));
+	*out = rt_bytes_of(data, (size_t)status.st_size);
+	return err;
+}
+
+static void image_unmap(struct rt_bytes image)
+{
+	munmap((void *)(uintptr_t)image.data, image.size);
+}
+
+rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info)
+{
+	struct rt_bytes image;
+	RT_TRY(image_map(file, &image, info));
+	*out = image_digest(image);
 	*out += *out == 0 ? 1 : 0;
-	munmap(data, (size_t)status.st_size);
+	image_unmap(image);
 	return RT_OK;
+}
+
+/* Hashes the size of the section that holds a function, and the function's place in it. Returns 0 if
+ * there is no such section. */
+static uint64_t function_layout(uintptr_t function)
+{
+	struct rt_errinfo info = {0};
+	struct rt_bytes image;
+	ElfW(Shdr) section;
+	Dl_info found;
+	uint64_t layout = 0;
+	if (dladdr((const void *)function, &found) == 0 ||
+		image_map(found.dli_fname, &image, &info) != RT_OK) {
+		return 0;
+	}
+	for (size_t i = 0; image_section(image, i, &section); i++) {
+		const uint64_t place = function - (uintptr_t)found.dli_fbase - section.sh_addr;
+		if ((section.sh_flags & SHF_EXECINSTR) != 0 && place < section.sh_size) {
+			layout = rt_hash_mix(rt_hash_mix(section.sh_size) + place);
+		}
+	}
+	image_unmap(image);
+	return layout;
+}
+
+uint64_t ac_module_likeness(const struct troupe_process *process)
+{
+	uint64_t likeness = function_layout((uintptr_t)process->react);
+	if (likeness == 0) {
+		return 0;
+	}
+	likeness = rt_hash_mix(likeness + function_layout((uintptr_t)process->outcome));
+	if (process->tag != NULL) {
+		likeness = rt_hash_mix(likeness + rt_hash(process->tag, strlen(process->tag)));
+	}
+	for (const char *const *type = process->types; *type != NULL; type++) {
+		likeness += rt_hash(*type, strlen(*type));
+	}
+	return likeness;
 }
 
 uint64_t ac_type_code(const struct ac_type *type)

@@ -11,11 +11,18 @@
 #ifndef ACTORS_CONTRACT_MODULE_CODE_H
 #define ACTORS_CONTRACT_MODULE_CODE_H
 
+#include <troupe/process.h>
+
 #include "actors/contract/registry.h"
 
 /* Computes the digest of a module's file. The digest is never 0. Returns RT_E_IO if the file cannot
  * be read. */
 RT_NODISCARD rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info);
+/* Returns a hash of what a process manager keeps if only its name changes: its types and tag, the size
+ * of its module's machine code, and the places of its functions in that code. The code's bytes do not
+ * count, because a longer name moves the constants that they refer to. Returns 0 if the module's file
+ * does not tell. */
+uint64_t ac_module_likeness(const struct troupe_process *process);
 /* Returns the digest of the module that added the type, or 0 if the type is built in or declared by
  * a worker. */
 uint64_t ac_type_code(const struct ac_type *type);

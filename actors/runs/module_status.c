@@ -56,6 +56,9 @@ static void totals_add_partition(struct totals *totals, const struct ac_partitio
 	if (run != NULL) {
 		snprintf(totals->retrying, sizeof(totals->retrying), "%.599s", run->head.error);
 	}
+	if (partition->copy_of[0] != '\0') {
+		ac_renames_explain(partition, totals->retrying, sizeof(totals->retrying));
+	}
 	totals->shards++;
 	totals->under_way += partition->checkpoint.queued;
 	TAILQ_FOREACH (run, &partition->runs, in_partition) {
@@ -130,11 +133,29 @@ static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 	pr_buffer_clear(&text);
 }
 
+/* Adds one alert for all shards of the thread. Returns the new value of `first`. */
+static bool module_add_start_alert(
+	const struct ac_manager *manager, bool first, struct pr_buffer *out)
+{
+	const struct ac_run_shard *shard;
+	char text[600];
+	TAILQ_FOREACH (shard, &manager->runs->led, in_led) {
+		if (manager->partitions[shard->index]->copy_of[0] != '\0') {
+			ac_renames_explain(manager->partitions[shard->index], text, sizeof(text));
+			pr_buffer_str(out, first ? "" : ",");
+			pr_buffer_json_string(out, rt_bytes_str(text));
+			return false;
+		}
+	}
+	return first;
+}
+
 bool ac_runs_add_alerts(const struct ac_runs *runs, bool first, struct pr_buffer *out)
 {
 	const struct ac_run_shard *shard;
 	for (uint32_t i = 0; i < runs->module_count; i++) {
 		const struct ac_manager *manager = runs->modules[i].manager;
+		first = manager != NULL ? module_add_start_alert(manager, first, out) : first;
 		for (shard = TAILQ_FIRST(&runs->led); manager != NULL && shard != NULL;
 			shard = TAILQ_NEXT(shard, in_led)) {
 			const struct ac_partition *partition = manager->partitions[shard->index];

@@ -5,6 +5,7 @@
  * Such a process manager is in no registry, so it cannot be paused, and its release is always 1.
  */
 #include "actors/contract/features.h"
+#include "actors/contract/module_code.h"
 #include "actors/process/job.h"
 #include "actors/runs/runs_core.h"
 #include "proto/field.h"
@@ -156,6 +157,7 @@ static void module_init(struct ac_module *module, const struct troupe_process *p
 {
 	Troupe__Consumers__Join *join = &module->join;
 	ac_jobs_init(&module->jobs, process, registry, NULL);
+	module->likeness = ac_module_likeness(process);
 	troupe__consumers__join__init(join);
 	join->version = 1;
 	join->worker = (char *)(uintptr_t) "the node";

@@ -374,7 +374,7 @@ static void rows_put_checkpoint(struct ac_partition *partition)
 			.due_ms = 1,
 			.what = rows_pack(partition->manager->runs, &partition->checkpoint.base)});
 	partition->has_checkpoint = true;
-	partition->is_changed = false;
+	partition->is_changed = partition->is_placed = false;
 }
 
 /* Takes the runs up to the checkpoint out of the window. Their rows may now leave the open queue. */
@@ -443,7 +443,7 @@ bool ac_partition_flush(struct ac_partition *partition)
 	}
 	const uint64_t checkpoint = rows_find_checkpoint(partition);
 	const size_t bytes = rows_prepare(partition, checkpoint);
-	const bool has_rows = !TAILQ_EMPTY(&partition->dirty) ||
+	const bool has_rows = partition->is_placed || !TAILQ_EMPTY(&partition->dirty) ||
 			      !TAILQ_EMPTY(&partition->changed) ||
 			      (!TAILQ_EMPTY(&partition->window) &&
 				      TAILQ_FIRST(&partition->window)->offset <= checkpoint);

@@ -243,6 +243,7 @@ static const struct {
 	{"Result", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_result},
 	{"Runs", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_list},
 	{"Status", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_status},
+	{"Start", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_start},
 	{"Cancel", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change},
 	{"Skip", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change},
 	{"Continue", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change}};

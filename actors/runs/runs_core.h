@@ -15,6 +15,7 @@
  *   rows.c        writes runs and checkpoints to the log
  *   loads.c       reads rows and records, one job at a time for each shard
  *   modules.c     stands in for a worker of the node's C modules; module_status.c reports on them
+ *   renames.c     holds a module's process manager whose name has changed
  *   adoption.c    copies the journal of an event that was begun before the feature `runs`
  *   redo.c        sends commands again that a recovery has lost
  *   asks.c, lists.c, status.c, describe.c   the calls of clients and operators
@@ -317,6 +318,17 @@ Troupe__Consumer__Registration *ac_module_registration(const struct ac_module *m
 void ac_module_serve(struct ac_run_session *session);
 bool ac_module_is_full(const struct ac_module *module);
 void ac_module_drop_job(struct ac_run *run);
+
+/* ---- renames.c ---- */
+/* On the reader thread: returns a process manager that the node no longer has, and that has handled
+ * events of the shard with this likeness. The name is empty if there is none. */
+rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
+	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1]);
+/* Holds a partition that has just been loaded, or stores the likeness of its module. */
+void ac_renames_check(struct ac_partition *partition);
+/* Says why a held partition gets no events, and what to do. */
+void ac_renames_explain(const struct ac_partition *partition, char *out, size_t size);
+bool ac_ask_start(struct ac_ask *ask);
 
 /* ---- adoption.c ---- */
 /* Returns false while the run's journal is being read from "$journal". */

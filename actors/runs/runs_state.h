@@ -214,6 +214,9 @@ struct ac_partition {
 	enum ac_partition_state state;
 	Troupe__Rows__Checkpoint checkpoint;
 	bool has_checkpoint, is_changed;
+	bool is_placed; /* the checkpoint is to be written even if it has not moved */
+	/* For a module: the name under which its code has handled events. It then gets none. */
+	char copy_of[AC_PROCESS_NAME_MAX + 1];
 	uint64_t durable;  /* the last checkpoint that is known to be committed */
 	uint64_t followed; /* the offset in process/NAME, if that was ahead of the checkpoint */
 	uint64_t written;  /* offset of the last record */
@@ -245,6 +248,7 @@ struct ac_module {
 	Troupe__Consumers__Join join; /* points into the module */
 	struct ac_projection_page page;
 	uint64_t refused;
+	uint64_t likeness; /* see ac_module_likeness */
 };
 
 /* One process manager on this thread. */

@@ -55,8 +55,8 @@ static void sum_add_run(struct sum *sum, const struct ac_run *run, Troupe__Runs_
 			has_commands = has_commands || op->row.kind == AC_OP(COMMAND);
 		}
 	}
-	shard->overtaken = shard->overtaken || (ac_run_has_ended(run) && !run->has_no_handler &&
-						       run->offset > shard->checkpoint);
+	const bool has_begun = ac_run_has_ended(run) ? !run->has_no_handler : run->op_count > 0;
+	shard->overtaken = shard->overtaken || (has_begun && run->offset > shard->checkpoint);
 	status->busy += is_busy || run->is_due || run->is_dirty || run->is_committing;
 	status->in_flight += run->session != NULL && (is_busy || !run->head.released);
 	if (has_commands && run->commands > 0 && run->offset <= shard->answered) {
@@ -93,9 +93,10 @@ static void sum_add_partition(struct sum *sum, const struct ac_partition *partit
 	shard->checkpoint = shard->answered =
 		partition->durable > partition->followed ? partition->durable : partition->followed;
 	shard->handled = partition->checkpoint.handled;
+	shard->needs_start = partition->copy_of[0] != '\0';
 	status->waiting += partition->checkpoint.waiting;
 	status->lag_events += partition->checkpoint.queued;
-	status->busy += partition->read < own->shard->committed ||
+	status->busy += (partition->read < own->shard->committed && !shard->needs_start) ||
 			!TAILQ_EMPTY(&partition->hungry) || ac_watches_are_busy(own);
 	status->busy += partition->fronts[AC_RUN_QUEUE_ENDED].ms <= sum->time_ms;
 	status->problem = problem != NULL ? (char *)(uintptr_t)problem : status->problem;
@@ -159,6 +160,7 @@ static void status_reply(const struct ac_manager *manager, struct ac_call *call)
 	status->stopped =
 		stopped != NULL ? ac_run_describe_own(stopped, false, &runs->arena) : NULL;
 	status->engine = runs->id;
+	status->module = manager->module != NULL;
 	status->done = manager->done;
 	status->commands = manager->commands;
 	status->lag_ms = sum.time_ms - sum.oldest_ms;

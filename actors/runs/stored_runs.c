@@ -39,6 +39,9 @@ void ac_partition_follow_progress(struct ac_partition *partition)
 
 struct start_read {
 	bool is_first;
+	const struct ac_registry *registry;
+	uint64_t likeness; /* of a module, or 0 */
+	char copy_of[AC_PROCESS_NAME_MAX + 1];
 	Troupe__Rows__Checkpoint *checkpoint;
 	struct ps_due from, fronts[AC_RUN_QUEUE_ENDED + 1];
 };
@@ -57,7 +60,10 @@ static bool start_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	}
 	struct start_read *read = load->request = ac_load_alloc(load, sizeof(*read));
 	ac_load_set_partition(load, partition);
+	const struct ac_module *module = partition->manager->module;
 	*read = (struct start_read){.is_first = partition->state == AC_PARTITION_NEW,
+		.registry = shard->runs->options.registry,
+		.likeness = module != NULL ? module->likeness : 0,
 		.from = partition->fronts[AC_RUN_QUEUE_OPEN]};
 	return true;
 }
@@ -70,6 +76,10 @@ static rt_err start_work(struct ac_run_load *load)
 		RT_TRY(ac_load_own_row(
 			load, load->process, &troupe__rows__checkpoint__descriptor, &checkpoint));
 		read->checkpoint = checkpoint;
+		if (checkpoint == NULL && read->likeness != 0) {
+			RT_TRY(ac_renames_find(
+				load, read->registry, read->likeness, read->copy_of));
+		}
 		RT_TRY(ac_load_queue(load, AC_RUN_QUEUE_WAITING, (struct ps_due){0}, 0));
 		read->fronts[AC_RUN_QUEUE_WAITING] = load->next;
 		RT_TRY(ac_load_queue(load, AC_RUN_QUEUE_ENDED, (struct ps_due){0}, 0));
@@ -87,6 +97,7 @@ static void start_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 	if (read->is_first) {
 		partition->state = AC_PARTITION_LOADING;
 		memcpy(partition->fronts, read->fronts, sizeof(read->fronts));
+		memcpy(partition->copy_of, read->copy_of, sizeof(read->copy_of));
 	}
 	if (read->checkpoint != NULL) {
 		partition->checkpoint = *read->checkpoint;
@@ -108,6 +119,7 @@ static void start_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		struct ac_run *run;
 		partition->state = AC_PARTITION_RUNNING;
 		ac_partition_follow_progress(partition);
+		ac_renames_check(partition);
 		TAILQ_FOREACH (entity, &partition->entities, in_partition) {
 			ac_run_entity_go_on(entity);
 		}

@@ -76,10 +76,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 	}
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND && call->in.command_id.size == 0) {
 		make_command_id(call);
-	} else if (call->in.kind != TROUPE__KIND__KIND_COMMAND &&
-		   ac_consumers_merge_progress(node->registry, &call->in)) {
-		call->in.type = rt_bytes_str(AC_CONSUMERS_TYPE);
 	}
+	ac_consumers_redirect_progress(node->registry, &call->in);
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
 		call->in.type = call->in.id = rt_bytes_str("cluster");
 	} else if (ac_consumers_is_call(&call->in)) {

@@ -12,7 +12,7 @@ from typing import Any
 
 from cli import Result, run_troupe
 from node import ROOT, Node, until
-from work_module import BUILT, ROUGH, module
+from work_module import BUILT, ROUGH, Worker, module
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
 from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient  # noqa: E402
@@ -117,6 +117,95 @@ class OnTheEngine(Case):
         self.assertEqual(self.troupe("process", "skip", "echo", place).answer["seq"], 1)
         self.finish("a")
         until(self, lambda: not self.client.query("process", "echo", "Offsets", {"stored": True}).payload["skipped"])
+
+    def test_a_skip_of_a_finished_event_is_refused_but_a_retry_of_a_skip_is_not(self) -> None:
+        self.open("defect", "--shards", "1")
+        finished = self.do("a", to="target")
+        self.assertEqual(self.wait(finished, 30_000).code, OK)
+        refused = run_troupe("process", "skip", "echo", finished, url=self.node.url)
+        self.assertEqual(refused.code, 1)
+        self.assertIn("already past that event", refused.out + refused.err)
+
+        event = {"shard": 0, "offset": int(self.do("a", how="plan", to="-").split(":")[1])}
+        self.alert("echo has stopped")
+        first = self.client.command("process", "echo", "Skip", event, command_id="once")
+        self.finish("a")
+        again = self.client.command("process", "echo", "Skip", event, command_id="once")
+        self.assertEqual((first.code, again.code, again.shard, again.offset), (OK, OK, first.shard, first.offset))
+
+
+class Renamed(Case):
+    """`echo` counts each event at `target`. Its new name is longer, so the module's constants move."""
+    NEW = "echo_under_a_much_longer_name"
+
+    def rename(self, *flags: str) -> None:
+        self.node.terminate()
+        self.node.args = ["--examples", "no", "--module", module(ROUGH, f'-DECHO_NAME="{self.NEW}"', *flags)]
+        self.node.start()
+
+    def send(self, name: str, *ids: str) -> None:
+        for place in [self.do(id, to="target") for id in ids]:
+            waited = self.client.query("$consumers", name, "Wait", {"position": place, "wait_ms": 30_000})
+            self.assertEqual(waited.code, OK, waited)
+
+    def refusal(self, *words: str) -> str:
+        refused = run_troupe("process", "start", self.NEW, *words, url=self.node.url)
+        self.assertEqual(refused.code, 1)
+        return refused.err
+
+    def test_a_new_name_waits_until_it_is_told_where_to_start(self) -> None:
+        for where, repeats in (("--after", "echo"), 1), (("now",), 0), (("beginning",), 5):
+            with self.subTest(where):
+                self.open("", "--shards", "2")
+                self.send("echo", *"abcd")
+                self.rename()
+                self.do("a", to="target")
+                self.assertIn(f"troupe process start {self.NEW} --after echo", self.alert("gets no events"))
+                self.assertEqual(self.count("target"), 4)
+                self.troupe("process", "start", self.NEW, *where)
+                self.send(self.NEW, *"abcd")
+                self.assertEqual(self.count("target"), 8 + repeats)
+                self.assertIn("has started already", self.refusal("beginning"))
+                self.deploy("")
+                self.send(self.NEW, *"abcd")
+                self.assertEqual(self.count("target"), 12 + repeats)
+
+    def test_it_cannot_go_on_after_a_name_with_an_unfinished_run(self) -> None:
+        self.open("rough/first absent/open", "--shards", "1")
+        self.half_done("a")
+        self.rename()
+        self.alert("gets no events")
+        self.assertIn("has unfinished runs", self.refusal("--after", "echo"))
+
+    def test_other_code_under_a_new_name_starts_at_the_first_event(self) -> None:
+        self.open("", "--shards", "1")
+        self.send("echo", "a")
+        self.rename("-O1")
+        self.send(self.NEW, "a")
+        self.assertEqual(self.count("target"), 3)
+
+    def test_a_new_name_in_a_worker_waits_too(self) -> None:
+        self.node = self.enterContext(Node(args=["--examples", "no", "--shards", "2"]))
+        self.client = self.enterContext(RetryingClient(self.node.url))
+        old = Worker(self, self.node.url)
+        self.send("echo", *"abcd")
+        old.stop()
+        Worker(self, self.node.url, flags=(f'-DECHO_NAME="{self.NEW}"',))
+        self.assertIn(f"troupe process start {self.NEW} --after echo", self.alert("gets no events"))
+        until(self, lambda: run_troupe("process", "start", self.NEW, "--after", "echo", url=self.node.url).code == 0)
+        self.send(self.NEW, *"abcd")
+        self.assertEqual(self.count("target"), 8)
+
+    def test_a_name_that_has_moved_into_the_node_cannot_be_paused(self) -> None:
+        self.node = self.enterContext(Node(args=["--examples", "no", "--shards", "1"]))
+        self.client = self.enterContext(RetryingClient(self.node.url))
+        worker = Worker(self, self.node.url)
+        self.send("echo", "a")
+        worker.stop()
+        self.node.terminate()
+        self.node.args += ["--module", module(ROUGH)]
+        self.node.start()
+        self.assertIn("cannot be paused", run_troupe("process", "pause", "echo", url=self.node.url).err)
 
 
 class BeforeTheEngine(Case):

@@ -125,6 +125,8 @@ CASES = [
       for name in ("Skip", "Continue")),
     Case(call(wire.COMMAND, "$consumers", "other", "Order", {"kind": "process"}), "projection other",
          code=wire.NOT_FOUND),
+    Case(call(wire.COMMAND, "$consumers", "other", "Start", {"kind": "projection"}), "process other",
+         code=wire.NOT_FOUND),
     Case(call(wire.COMMAND, "troupe.consumers", "other", "Put", {}), "admin"),
     Case(call(wire.EVENTS, *TRAIL), "audit"),
     Case(call(wire.COMMAND, *TRAIL, "Note", {}), "gate"),

@@ -33,22 +33,23 @@ def tearDownModule() -> None:
 
 
 @functools.cache
-def module(folder: str) -> str:
+def module(folder: str, *flags: str) -> str:
     source, out = os.path.join(ROOT, folder), tempfile.mkdtemp(dir=BUILT.name)
     subprocess.run(["protoc-c", "--c_out=" + out, "-I", source, *glob.glob(source + "/*.proto")], check=True)
     files = [f for f in glob.glob(source + "/*.c") if not re.search(r"/test_[^/]*$|\.pb-c\.c$", f)]
-    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-I", ROOT + "/proto/include", "-I", out,
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", *flags, "-I", ROOT + "/proto/include", "-I", out,
                     "-o", out + "/module.so", *files, *glob.glob(out + "/*.c")], check=True)
     os.chmod(out + "/module.so", 0o755)
     return out + "/module.so"
 
 
 class Worker:
-    def __init__(self, test: unittest.TestCase, url: str, *args: str, folder: str = ROUGH, **env: str) -> None:
+    def __init__(self, test: unittest.TestCase, url: str, *args: str, folder: str = ROUGH,
+                 flags: tuple[str, ...] = (), **env: str) -> None:
         self.test = test
         descriptor, self.file = tempfile.mkstemp(dir=BUILT.name)
         self.process = subprocess.Popen(
-            [troupe(), "work", "--url", url, "--module", module(folder), "--patience", "60", *args],
+            [troupe(), "work", "--url", url, "--module", module(folder, *flags), "--patience", "60", *args],
             stderr=descriptor, env=dict(os.environ, **env))
         os.close(descriptor)
         test.addCleanup(self.stop)

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "actors/contract/consumer_table.h"
+#include "actors/contract/module_code.h"
 #include "cmd/troupe/options.h"
 #include "cmd/troupe/work/deliveries.h"
 #include "cmd/troupe/work/hello.h"
@@ -27,6 +28,7 @@ struct consumer {
 	uint64_t *last_session;      /* in the notes */
 	uv_thread_t thread;
 	char code[17];
+	uint64_t likeness;
 	char said[RT_ERRINFO_TEXT]; /* the last failure that was logged */
 };
 
@@ -162,6 +164,7 @@ static uint64_t consumer_join(struct consumer *consumer)
 	}
 	join.tag = (char *)(uintptr_t)process->tag;
 	join.code = consumer->code;
+	join.likeness = consumer->likeness;
 	join.worker = (char *)(uintptr_t)managers.work->name;
 	join.label = getenv("TROUPE_RELEASE"); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
 	join.lease_ms = managers.work->turn_timeout_ms;
@@ -259,6 +262,7 @@ static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_
 	consumer->deliveries.thread = thread;
 	consumer->deliveries.client = managers_connect(&work->shared->addresses);
 	consumer->polls = managers_connect(&work->shared->addresses);
+	consumer->likeness = ac_module_likeness(work->processes[index]);
 	consumer->last_session = &work->shared->sessions[index];
 	snprintf(consumer->code, sizeof(consumer->code), "%016llx", (unsigned long long)work->code);
 	return uv_thread_create(&consumer->thread, consumer_serve, consumer) == 0;

@@ -350,8 +350,11 @@ static bool authorize_consumer_command(const struct check *check)
 	const struct pr_call *in = check->in;
 	Troupe__Consumers__Ask *ask = authorize_parse(in, &troupe__consumers__ask__descriptor);
 	const char *kind = ask != NULL ? ask->kind : "";
-	if (rt_bytes_is(in->name, "Order") || rt_bytes_is(in->name, "Continue")) {
-		kind = rt_bytes_is(in->name, "Order") ? "projection" : "process";
+	if (rt_bytes_is(in->name, "Order")) {
+		kind = "projection";
+	} else if (rt_bytes_is(in->name, "Continue") || rt_bytes_is(in->name, "Start") ||
+		   rt_bytes_is(in->name, AC_CONSUMERS_STORE_SKIP)) {
+		kind = "process";
 	}
 	bool met = (strcmp(kind, "projection") == 0 || strcmp(kind, "outlet") == 0 ||
 			   authorize_permission(check, AC_MAY_PROCESS, &in->id, 1)) &&
