@@ -543,6 +543,32 @@ static void worker_stop(struct cs *cs, struct cs_event *event)
 		event->boot);
 }
 
+static void set_disks_low(struct cs *cs, bool low)
+{
+	CS_TRACE(cs, "all disks are %s", low ? "nearly full" : "not full");
+	for (uint32_t id = 1; id <= CS_NODES; id++) {
+		if (cs->nodes[id].disk != NULL) {
+			mem_disk_space_low(cs->nodes[id].disk, low);
+		}
+	}
+}
+
+static void free_disks(struct cs *cs, struct cs_event *event)
+{
+	(void)event;
+	set_disks_low(cs, false);
+}
+
+/* The two faults hardly ever meet by chance. */
+static void fill_disks_while_down(struct cs *cs)
+{
+	if (cs->seed % 16 == 0) {
+		set_disks_low(cs, true);
+		cs_at(cs, cs->now + CS_S(1) + cs_below(cs, CS_S(15)),
+			(struct cs_event){.run = free_disks});
+	}
+}
+
 static void worker_suffer(struct cs *cs, struct cs_event *event)
 {
 	struct cs_runs *runs = cs->runs;
@@ -557,6 +583,7 @@ static void worker_suffer(struct cs *cs, struct cs_event *event)
 	}
 	if (what == 0) {
 		worker_go_down(worker);
+		fill_disks_while_down(cs);
 	} else if (what == 1) {
 		worker->stalled_until = cs->now + cs_below(cs, CS_MS(2 * runs->lease_ms));
 		CS_TRACE(cs, "w%u stalls until %.6f", worker->index,
