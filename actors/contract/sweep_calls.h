@@ -14,6 +14,8 @@
 #define AC_RETENTION_BY    "$retention"
 /* The `by` of the read with which a sweep tries a patch out. */
 #define AC_TRIAL_BY        "$trial"
+/* The table of retention rules. A row's key is its type. */
+#define AC_RULES_ID        "keep"
 /* The table in which the leaders note when they last removed data. A row's key is one of the two
  * letters and a type, and its value is the time as eight bytes, little-endian. */
 #define AC_REMOVALS_ID     "removals"

@@ -18,7 +18,7 @@
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/recover_access.h"
 #include "sharding/node/recover_positions.h"
-#include "sharding/node/recover_subscriptions.h"
+#include "sharding/node/recover_tables.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"
@@ -176,8 +176,8 @@ static void recover_put_row(struct recovery *recovery, const struct ps_log_row *
 	recovery->rows[recovery->row_count++] = *row;
 }
 
-/* Empties the log. The meta group's log keeps the catalog, the tokens, the audit trail, outlets,
- * subscriptions and the positions of process managers; its nodes and placements are no longer true. */
+/* Empties the log. The meta group's log keeps the catalog, the tokens, the audit trail, the
+ * tables and the positions of process managers; its nodes and placements are no longer true. */
 static void recover_begin_anew(struct recovery *recovery, struct group *group)
 {
 	recover_put_row(recovery,
@@ -260,7 +260,7 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	kept->term = recovery->groups[shards].term;
 	RT_TRY(sh_catalog_rows_records(recovery->store, kept, info));
 	RT_TRY(sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, kept, info));
-	RT_TRY(sh_subscriptions_records(recovery->store, positions, kept, info));
+	RT_TRY(sh_tables_records(recovery->store, positions, kept, info));
 	for (uint32_t i = 0; i < positions->count; i++) {
 		sh_positions_record(positions, i, kept);
 	}

@@ -7,7 +7,8 @@
  * group, and makes it node 1 of a new cluster. The new cluster refuses nodes with data of the old
  * cluster, so a node that returns after all cannot cause a conflict; it must join with an empty
  * directory. The workers' declarations are kept. If the node has the meta group's log, then tokens,
- * the audit trail and the positions of process managers (recover_positions.h) are kept too.
+ * the audit trail, the tables (recover_tables.h) and the positions of process managers
+ * (recover_positions.h) are kept too.
  *
  * Commands that other nodes acknowledged, but that had not reached this node, are lost. Those
  * that runs have sent are sent again (recover_runs.h).

@@ -1,17 +1,20 @@
-/* recover_subscriptions.c - finds the last row of each outlet, subscription and process manager in the
- * registry of consumers, and writes it to the meta group's new log. */
-#include "sharding/node/recover_subscriptions.h"
+/* recover_tables.c - finds the last row of each key, and writes it to the meta group's new log. */
+#include "sharding/node/recover_tables.h"
 
 #include <string.h>
 
 #include "actors/contract/consumer_table.h"
+#include "actors/contract/sweep_calls.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
 
-#define REGISTRY AC_CONSUMER_TABLE_TYPE "|" AC_CONSUMER_REGISTRY_ID
+#define TABLE(id) AC_CONSUMER_TABLE_TYPE "|" id
 
 struct rows {
+	const char *pid;
+	/* Says whether a row with a value is kept, and may change it. NULL keeps all. */
+	bool (*keeps)(const struct rows *rows, Troupe__Consumer__Row *row);
 	Troupe__Consumer__Row **at;
 	uint32_t count, cap;
 	const struct sh_positions *positions;
@@ -19,7 +22,7 @@ struct rows {
 
 /* A process manager without a checkpoint may have lost its first position, which its worker sets again
  * when it registers. A pause ends with the recovery. */
-static bool subscriptions_keep(const struct rows *rows, Troupe__Consumer__Row *row)
+static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row *row)
 {
 	Troupe__Consumer__Registration *entry =
 		pr_validate_unpack_large(&troupe__consumer__registration__descriptor, NULL,
@@ -29,7 +32,7 @@ static bool subscriptions_keep(const struct rows *rows, Troupe__Consumer__Row *r
 			? sh_positions_of_key(rows->positions, ac_process_key(entry->name))
 			: NULL;
 	const bool has = position != NULL ? position->has_progress || entry->copy_of[0] != '\0'
-					  : entry != NULL && entry->subscription != NULL;
+					  : entry != NULL && entry->projection;
 	if (position != NULL && entry->paused) {
 		entry->paused = false;
 		row->value.len = troupe__consumer__registration__pack(entry, row->value.data);
@@ -39,7 +42,7 @@ static bool subscriptions_keep(const struct rows *rows, Troupe__Consumer__Row *r
 }
 
 /* Takes ownership of the row, which replaces or removes the one with the same key. */
-static void subscriptions_put(struct rows *rows, Troupe__Consumer__Row *row)
+static void tables_put(struct rows *rows, Troupe__Consumer__Row *row)
 {
 	for (uint32_t i = 0; i < rows->count; i++) {
 		if (strcmp(rows->at[i]->key, row->key) == 0) {
@@ -48,7 +51,7 @@ static void subscriptions_put(struct rows *rows, Troupe__Consumer__Row *row)
 			break;
 		}
 	}
-	if (!subscriptions_keep(rows, row)) {
+	if (row->value.len == 0 || (rows->keeps != NULL && !rows->keeps(rows, row))) {
 		troupe__consumer__row__free_unpacked(row, NULL);
 		return;
 	}
@@ -57,36 +60,36 @@ static void subscriptions_put(struct rows *rows, Troupe__Consumer__Row *row)
 	rows->at[rows->count++] = row;
 }
 
-static bool subscriptions_take(void *arg, uint64_t offset, struct rt_bytes bytes)
+static bool tables_take(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
+	struct rows *rows = arg;
 	struct ps_record record;
 	struct ps_event event;
 	(void)offset;
-	if (ps_record_decode(bytes, &record) != RT_OK || !rt_bytes_is(record.pid, REGISTRY)) {
+	if (ps_record_decode(bytes, &record) != RT_OK || !rt_bytes_is(record.pid, rows->pid)) {
 		return true;
 	}
 	while (ps_record_next_event(&record.events, &event)) {
 		Troupe__Consumer__Row *row = pr_validate_unpack_large(
 			&troupe__consumer__row__descriptor, NULL, event.payload);
 		if (row != NULL) {
-			subscriptions_put(arg, row);
+			tables_put(rows, row);
 		}
 	}
 	return true;
 }
 
-rt_err sh_subscriptions_records(struct ps_store *store, const struct sh_positions *positions,
-	struct sh_meta_log *log, struct rt_errinfo *info)
+static rt_err tables_copy(
+	struct ps_store *store, struct rows rows, struct sh_meta_log *log, struct rt_errinfo *info)
 {
-	struct rows rows = {.positions = positions};
-	rt_err err = sh_meta_log_read(store, subscriptions_take, &rows, info);
+	rt_err err = sh_meta_log_read(store, tables_take, &rows, info);
 	for (uint32_t i = 0; i < rows.count; i++) {
 		const struct ps_event_out event = {.manifest = rt_bytes_str("Stored"),
 			.version = 1,
 			.payload = pr_pack(&rows.at[i]->base)};
 		const struct ps_record record = {.kind = PS_KIND_COMMAND,
 			.time_ms = rt_clock_wall_ms(),
-			.pid = rt_bytes_str(REGISTRY),
+			.pid = rt_bytes_str(rows.pid),
 			.first_seq = i + 1,
 			.event_count = 1};
 		sh_meta_log_add(log, record, &event);
@@ -95,4 +98,15 @@ rt_err sh_subscriptions_records(struct ps_store *store, const struct sh_position
 	}
 	free(rows.at);
 	return err;
+}
+
+rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
+	struct sh_meta_log *log, struct rt_errinfo *info)
+{
+	const struct rows registry = {.pid = TABLE(AC_CONSUMER_REGISTRY_ID),
+		.keeps = tables_keep_consumer,
+		.positions = positions};
+	RT_TRY(tables_copy(store, registry, log, info));
+	RT_TRY(tables_copy(store, (struct rows){.pid = TABLE(AC_RULES_ID)}, log, info));
+	return tables_copy(store, (struct rows){.pid = TABLE(AC_REMOVALS_ID)}, log, info);
 }

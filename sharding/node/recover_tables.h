@@ -1,0 +1,21 @@
+/*
+ * recover_tables.h - carries the tables of the meta group (actors/contract/consumer_table.h) over into a
+ * recovered or restored cluster, whose meta log starts afresh: the registry of consumers, the retention
+ * rules, and the times of removals.
+ *
+ * Consumers stay registered, so that sweeps and erasures know of them before their workers are back.
+ * The positions of outlets and subscriptions are rows of their home shards, which count only for these
+ * entries; if a home is lost, its entries' older positions remain. The entries keep the old cluster's
+ * id, so they deliver nothing until an operator has decided how they go on
+ * (actors/consumer/subscription.c).
+ */
+#ifndef SHARDING_NODE_RECOVER_TABLES_H
+#define SHARDING_NODE_RECOVER_TABLES_H
+
+#include "sharding/node/recover_positions.h"
+
+/* Appends a record for each row to the meta group's new log. */
+RT_NODISCARD rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
+	struct sh_meta_log *log, struct rt_errinfo *info);
+
+#endif
