@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "actors/contract/copy_command.h"
-#include "persistence/record.h"
+#include "persistence/sweep.h"
 
 struct ages_window {
 	uint64_t time_ms, damaged; /* of its last command; the offset of a damaged record, or 0 */
@@ -42,6 +42,47 @@ rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, 
 		offset = span.from - 1;
 	}
 	*out_ms = window.time_ms;
+	return RT_OK;
+}
+
+static bool ages_visit_sweep(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	uint64_t *time_ms = arg;
+	struct ps_record record;
+	(void)offset;
+	if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_SWEEP_END &&
+		record.time_ms > *time_ms) {
+		*time_ms = record.time_ms;
+	}
+	return true;
+}
+
+static rt_err ages_search_sweeps(
+	struct ps_store *store, struct ps_span span, uint64_t *time_ms, struct rt_errinfo *info)
+{
+	const uint64_t first = ps_store_first_offset(store, span.shard);
+	span.from = span.from > first ? span.from : first;
+	return span.from <= span.upto
+		       ? ps_store_read_span(store, &span, ages_visit_sweep, time_ms, info)
+		       : RT_OK;
+}
+
+/* The store knows only of the sweeps that it has indexed, so the rest of the log is searched. */
+rt_err sh_ages_last_sweep(
+	struct ps_store *store, const uint64_t *last, uint64_t *out_ms, struct rt_errinfo *info)
+{
+	*out_ms = 0;
+	for (uint32_t shard = 0; shard < ps_store_shard_count(store); shard++) {
+		const struct ps_sweep_status status = ps_sweep_status_of(store, shard);
+		const uint64_t known =
+			status.newest > status.applied ? status.newest : status.applied;
+		const struct ps_span newest = {
+			shard, known, known <= last[shard] ? known : 0, SIZE_MAX, PS_GAPS_NONE};
+		const struct ps_span rest = {shard, ps_store_index_watermark(store, shard) + 1,
+			last[shard], SIZE_MAX, PS_GAPS_NONE};
+		RT_TRY(ages_search_sweeps(store, newest, out_ms, info));
+		RT_TRY(ages_search_sweeps(store, rest, out_ms, info));
+	}
 	return RT_OK;
 }
 

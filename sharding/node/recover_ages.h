@@ -12,6 +12,9 @@
  * Raft's own entries, which have no usable time, and copied events, which have an old time. */
 RT_NODISCARD rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset,
 	uint64_t *out_ms, struct rt_errinfo *info);
+/* Sets *out_ms to the time of the newest sweep in any shard's log, or to 0 if there is none. */
+RT_NODISCARD rt_err sh_ages_last_sweep(
+	struct ps_store *store, const uint64_t *last, uint64_t *out_ms, struct rt_errinfo *info);
 /* Sets out_offsets[shard] to the furthest offset to which process managers can be rewound
  * safely: the events after it are so recent that every shard still has the commands they caused
  * among its newest `window` records. last[shard] is the end of the shard's log, or 0 if the log

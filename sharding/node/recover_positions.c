@@ -14,6 +14,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/log.h"
 #include "sharding/node/recover_ages.h"
 
 #define PREFIX   AC_PROGRESS_TYPE "|"
@@ -22,6 +23,7 @@
 #define REACHED  "Reached"
 #define SKIPPED  "Skipped"
 #define PARTED   "Parted"
+#define SKEW_MS  1000u /* between the clocks of two leaders */
 
 /* One pass over the log. */
 struct reading {
@@ -213,6 +215,25 @@ static void positions_go_back(
 	}
 }
 
+/* A sweep may have removed the responses to the commands of all events before the positions that it
+ * saw. A repeat would then be decided again, and be refused or take effect twice. */
+static rt_err positions_stay_after_sweeps(
+	struct ps_store *store, struct reading *reading, uint64_t whole_ms, struct rt_errinfo *info)
+{
+	uint64_t swept_ms;
+	RT_TRY(sh_ages_last_sweep(store, reading->positions->last, &swept_ms, info));
+	if (swept_ms == 0 || swept_ms + SKEW_MS <= reading->doubt_ms) {
+		return RT_OK;
+	}
+	reading->doubt_ms = swept_ms + SKEW_MS;
+	if (whole_ms < reading->newest_ms && whole_ms < swept_ms) {
+		rt_log(RT_LOG_WARN, "recover",
+			"a shard lacks records from before the last sweep; commands that process "
+			"managers without runs had sent by then are not sent again");
+	}
+	return RT_OK;
+}
+
 rt_err sh_positions_read(
 	struct ps_store *store, struct sh_positions *positions, struct rt_errinfo *info)
 {
@@ -230,6 +251,7 @@ rt_err sh_positions_read(
 	}
 	reading.doubt_ms =
 		whole_ms > SH_POSITIONS_MARGIN_MS ? whole_ms - SH_POSITIONS_MARGIN_MS : 1;
+	RT_TRY(positions_stay_after_sweeps(store, &reading, whole_ms, info));
 	RT_TRY(sh_meta_log_read(store, positions_take_record, &reading, info));
 	uint64_t *remembered = RT_MUST(calloc(positions->shard_count, sizeof(*remembered)));
 	rt_err err =

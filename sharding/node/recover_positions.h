@@ -7,7 +7,7 @@
  * seconds before the last recorded progress, or before the end of any log that is known to be
  * incomplete because a position lies beyond it. A command that is sent again is deduplicated if its
  * shard has it, and executed otherwise. A manager is never rewound further than shards remember
- * command ids, or past an earlier recovery.
+ * command ids, or past a sweep or an earlier recovery.
  *
  * A sole voter lacks nothing. Neither does a restored backup, since the restore lowers positions to
  * the commands that it contains. In these cases a position is only clamped to the end of its log.
