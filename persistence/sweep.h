@@ -45,6 +45,10 @@ struct ps_sweep_status {
 };
 struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard);
 
+/* Applies the sweeps of a store that has no writer and is fully indexed, and purges its files. It blocks.
+ * After a failure the store is as usable as before. */
+RT_NODISCARD rt_err ps_sweeps_finish(struct ps_store *store, struct rt_errinfo *info);
+
 /* Returns true if a leader, whose committed records have all been staged, must wait for a sweep
  * before it serves. A sweep that the log does not have was lost in a recovery, and does not count. */
 static inline bool ps_sweep_blocks_leader(struct ps_sweep_status status)

@@ -297,3 +297,34 @@ void ps_sweeper_stop(struct ps_sweeper *sweeper)
 	rocksdb_enable_manual_compaction(db);
 	sweeper_free(sweeper);
 }
+
+/* ---- without a node ---- */
+
+static bool sweeps_are_pending(const struct ps_store *store)
+{
+	bool pending = false;
+	for (uint32_t shard = 0; !pending && shard < store->log_count; shard++) {
+		pending = ps_sweep_is_due(store, shard);
+	}
+	return pending || sweeper_residue(store) != 0;
+}
+
+rt_err ps_sweeps_finish(struct ps_store *store, struct rt_errinfo *info)
+{
+	struct ps_store_stats stats = {0};
+	if (!sweeps_are_pending(store)) {
+		return RT_OK;
+	}
+	struct ps_checkpointer *threads = ps_checkpointer_start(store);
+	if (threads == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
+	}
+	while (stats.sweep_stall[0] == '\0' && sweeps_are_pending(store)) {
+		uv_sleep(WAIT_MS);
+		ps_store_stats(store, &stats);
+	}
+	ps_checkpointer_stop(threads);
+	return stats.sweep_stall[0] == '\0'
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_IO, "%s", stats.sweep_stall);
+}

@@ -19,6 +19,7 @@
 #include "persistence/backup/retention.h"
 #include "persistence/bulk_load.h"
 #include "persistence/files.h"
+#include "persistence/sweep.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/file.h"
 #include "runtime/base/instant.h"
@@ -171,6 +172,13 @@ static rt_err restoring_make(struct restoring *restoring)
 	RT_TRY(err);
 	options.leave_tail = false;
 	RT_TRY(ps_store_open(&options, &restoring->store, restoring->info));
+	/* A node would show the swept records to its feed's readers until it had done this. */
+	struct rt_errinfo why = {0};
+	if (ps_sweeps_finish(restoring->store, &why) != RT_OK) {
+		tr_terminal_error("data that was removed before the backup is back until the node "
+				  "has swept it again: %s",
+			why.text);
+	}
 	ps_store_close(restoring->store);
 	char *from = ps_path(restoring->beside, "db");
 	char *to = ps_path(restoring->dir, "db");
