@@ -134,6 +134,17 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 	return ac_plans_read(&planning, plans, &host->codec.arena, &decision->timers, info);
 }
 
+bool ac_decision_is_bad_carry(struct ac_call *call, bool deletes, bool has_plans)
+{
+	if ((!deletes && !has_plans) || !rt_bytes_is(call->in.by, AC_RETENTION_BY)) {
+		return false;
+	}
+	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+		"a carry command may only emit events, but this one %s; nothing was stored",
+		deletes ? "deletes the entity" : "changes a timer or requests an effect");
+	return true;
+}
+
 bool ac_decision_is_outdated(struct ac_call *call)
 {
 	if (call->firing == NULL || !call->firing->over) {
@@ -338,6 +349,9 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 			entity, call, "a command that deletes its entity has too many events");
 	} else if (deletes && ac_deletion_check(entity) != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", ac_deletion_check(entity));
+		ac_answer(host, call);
+	} else if (decision.refusal == NULL &&
+		   ac_decision_is_bad_carry(call, deletes, out->plans_size > 0)) {
 		ac_answer(host, call);
 	} else if (out->plans_size > 0 && decision.refusal == NULL &&
 		   ac_decision_plan(entity, call, rt_bytes_of(out->plans, out->plans_size),

@@ -149,6 +149,9 @@ RT_NODISCARD rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_c
 /* Returns true, with the call failed as CONFLICT, if a timer sent the command and that timer has
  * since been cleared or replaced. */
 bool ac_decision_is_outdated(struct ac_call *call);
+/* Returns true, with the call failed, if a sweep has sent the command as a carry, and its outcome is more
+ * than events. */
+bool ac_decision_is_bad_carry(struct ac_call *call, bool deletes, bool has_plans);
 /* Checks optimistic concurrency. Returns false, with the call failed as CONFLICT, if the call
  * expects a sequence number other than `seq`. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);

@@ -190,11 +190,15 @@ static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
 	ac_count(&count->refused, command && decision->refusal != NULL);
 	ac_count(&count->queries, call->in.kind == TROUPE__KIND__KIND_QUERY);
-	if (decision->event_count > 0 &&
-		ac_event_is_deleted(decision->events[decision->event_count - 1].manifest) &&
-		ac_deletion_check(proxy->entity) != NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
-			ac_deletion_check(proxy->entity));
+	const bool deletes =
+		decision->event_count > 0 &&
+		ac_event_is_deleted(decision->events[decision->event_count - 1].manifest);
+	const char *cannot_delete = deletes ? ac_deletion_check(proxy->entity) : NULL;
+	if (cannot_delete != NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", cannot_delete);
+	}
+	if (cannot_delete != NULL ||
+		ac_decision_is_bad_carry(call, deletes, decision->timers.size > 0)) {
 		ac_proxy_unassign(proxy); /* The worker has applied the events. */
 		ac_proxy_answer(proxy, call, false);
 		return RT_OK;

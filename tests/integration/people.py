@@ -52,6 +52,10 @@ class Person(Aggregate):
         return Noted("a carry command that forgets the count")
 
     @command
+    def snooze(self) -> tuple[Carried, Timer]:
+        return Carried(self.count), Timer("remind", Person.note("wake up"), after=timedelta(days=1))
+
+    @command
     def leave(self) -> tuple[Left, Delete]:
         return Left(), Delete()
 
