@@ -68,13 +68,13 @@ struct draft_visit {
 	struct rt_errinfo *info;
 };
 
-struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t number)
+struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t offset)
 {
 	struct ac_draft *draft = RT_MUST(calloc(1, sizeof(*draft)));
 	struct rt_bytes type;
 	ac_pid_split(pid, &type, &draft->id);
 	draft->plan = plan;
-	draft->number = number;
+	draft->number = offset * plan->shard_count + plan->shard; /* unique in the cluster */
 	draft->type = ac_registry_known(plan->registry, type);
 	if (draft->type != NULL && plan->request->redaction == NULL) {
 		draft->personal = ac_type_personal(draft->type);

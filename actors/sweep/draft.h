@@ -12,8 +12,8 @@
 
 struct ac_draft;
 
-/* `number` makes the stand-ins of texts differ from those of the entity's other patches. */
-struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t number);
+/* `offset` is the end of the shard's log. It makes the stand-ins differ from those of all other patches. */
+struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t offset);
 void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL */
 
 /* Takes the entity's next record. Returns RT_E_AGAIN if the history must be passed again from its

@@ -156,6 +156,13 @@ class OnOneNode(unittest.TestCase):
         self.call("sweep", "--now")
         self.assertEqual([one.address for one in self.data(Order, "a")[4:]], [placed.address, "Oak Street 2"])
 
+    def test_no_two_entities_get_the_same_stand_in(self):
+        self.start()
+        for id in "abcdefgh":
+            self.place(id, "42")
+        self.erase("customer/42")
+        self.assertEqual(len({self.data(Order, id)[0].address for id in "abcdefgh"}), 8)
+
     def test_one_person_leaves_an_entity_that_many_share(self):
         self.start()
         self.client.send("math", Course.enrol([Student(1, "Ann", ["555 1", "555 2"]), Student(2, "Bob", ["555 3"]),
