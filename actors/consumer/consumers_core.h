@@ -20,6 +20,7 @@
  *   causes.c          holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
+ *   settle.c          the verbs of List for sweeps and erasures
  *   list_all.c        merges the lists of all homes
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
  *   front.h           lists the files for process managers that the engines of runs drive
@@ -284,6 +285,16 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter);
 /* Returns the process manager with this name that runs in the nodes themselves, or NULL. */
 const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
+
+/* ---- settle.c ---- */
+/* Does what the verb of a List asks for. Returns false while the call has to wait for that. */
+bool ac_consumers_are_settled(struct ac_consumer_waiter *waiter);
+
+/* Returns true if the consumer is to get no further events for now. */
+static inline bool ac_consumer_is_held(const struct ac_consumer *consumer)
+{
+	return consumer->entry->paused || consumer->stream.is_outdated;
+}
 
 /* ---- listing.c ---- */
 void ac_consumer_update_state(struct ac_consumer *consumer);

@@ -33,9 +33,6 @@
 /* Bytes of events in one Work message, which one record may exceed. */
 #define AC_CONSUMER_WORK_BYTES     (512u * 1024u)
 #define AC_CONSUMER_EVENTS_MAX     2000u /* events in a projection's delivery, and one record more */
-/* The `database` under which these consumers are registered. */
-#define AC_SUBSCRIPTION_DATABASE   "subscription"
-#define AC_OUTLET_DATABASE         "outlet"
 
 struct ac_consumer;
 struct ac_consumer_session;
@@ -128,6 +125,7 @@ struct ac_stream {
 	bool open;
 	struct ac_request *request;
 	bool long_poll;
+	bool is_outdated;      /* it is read anew once no delivery is in flight */
 	bool hurry;            /* the next read does not long-poll */
 	uint32_t only;         /* if not 0, the next read is only of the shard `only` - 1 */
 	uint64_t began_ms;     /* Unix time at which the read in flight began */

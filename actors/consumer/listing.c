@@ -217,6 +217,7 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	out->done = consumer->done;
 	out->commands = consumer->commands;
 	out->parked = consumer->parked;
+	out->rereading = consumer->stream.is_outdated;
 	listing_add_notices(consumer, out);
 	out->saved_position = (char *)(uintptr_t)ac_subscription_saved_position(consumer);
 	out->shard_count = ac_consumer_shard_count(consumer);
@@ -260,7 +261,7 @@ bool ac_consumer_list(struct ac_consumer_waiter *waiter)
 	Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
 	struct ac_consumer *consumer;
 	struct rt_arena arena;
-	if (!ac_front_are_surveyed(waiter)) {
+	if (!ac_consumers_are_settled(waiter) || !ac_front_are_surveyed(waiter)) {
 		return false;
 	}
 	rt_arena_init(&arena, 0, 0);

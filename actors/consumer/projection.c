@@ -345,7 +345,7 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 	delivery.park =
 		RT_MUST(malloc(session->flight_count * sizeof(Troupe__Consumers__Park *) + 1));
 	delivery.ticket = session->ticket;
-	delivery.more = ac_consumer_is_outlet(consumer) && !consumer->entry->paused &&
+	delivery.more = ac_consumer_is_outlet(consumer) && !ac_consumer_is_held(consumer) &&
 			!projection_has_capacity(session);
 	delivery.from = ac_consumer_projection_print(consumer, false);
 	delivery.to = ac_consumer_projection_print(consumer, true);

@@ -395,6 +395,15 @@ static bool session_drain(struct ac_consumer *consumer)
 	return drained;
 }
 
+static bool session_has_delivery(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
+	while (session != NULL && session->ticket == 0 && !session->provisional) {
+		session = TAILQ_NEXT(session, in_consumer);
+	}
+	return session != NULL;
+}
+
 /* After a change of leader all workers join again, in any order. An older release that happens to
  * be first must not get the events of the newest one, some of which it may not know. */
 static bool session_is_premature(
@@ -451,6 +460,9 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 	if (consumer->front != NULL || !consumer->positioned || !ac_consumer_is_listed(consumer)) {
 		return;
 	}
+	if (consumer->stream.is_outdated && !session_has_delivery(consumer)) {
+		ac_stream_close(consumer);
+	}
 	const struct ac_consumer_session *best = session_preferred(consumer);
 	best = best != NULL && session_is_premature(consumer, best) ? NULL : best;
 	if (best != NULL && consumer->stream.open &&
@@ -501,7 +513,7 @@ static void session_reply_work(struct ac_consumer_session *session, struct rt_by
 static bool session_may_deliver(const struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
-	if (session->leaving || (consumer->entry->paused && !session->provisional)) {
+	if (session->leaving || (ac_consumer_is_held(consumer) && !session->provisional)) {
 		return false;
 	}
 	return session->relay != NULL ||

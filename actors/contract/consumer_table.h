@@ -15,18 +15,24 @@
 #include "actors/contract/consumer_table.pb-c.h"
 #include "proto/wire.h"
 
-#define AC_CONSUMERS_TYPE       "$consumers"
+#define AC_CONSUMERS_TYPE        "$consumers"
 /* The name under which the service gets a Skip that was sent to the entity process/NAME. */
-#define AC_CONSUMERS_STORE_SKIP "StoreSkip"
-#define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
+#define AC_CONSUMERS_STORE_SKIP  "StoreSkip"
+/* Values of Ask.verb for List, which consumers.proto explains. */
+#define AC_CONSUMERS_REREAD      "reread"
+#define AC_CONSUMERS_CURRENT     "current"
+#define AC_CONSUMER_TYPES_MAX    16u /* most aggregate types that a Join may name */
 /* A Wait call asks whether a process manager has finished with certain events. If the caller may
  * not see other entities' ids and errors, the node puts this marker into the call's `position`
  * field, and the response then leaves those details out. */
-#define AC_CONSUMERS_NO_DETAILS "none"
-#define AC_CONSUMER_TABLE_TYPE  "troupe.consumers"
-#define AC_CONSUMER_REGISTRY_ID "registry" /* the table of Registrations */
+#define AC_CONSUMERS_NO_DETAILS  "none"
+#define AC_CONSUMER_TABLE_TYPE   "troupe.consumers"
+#define AC_CONSUMER_REGISTRY_ID  "registry" /* the table of Registrations */
+/* The `database` under which these consumers are registered. */
+#define AC_SUBSCRIPTION_DATABASE "subscription"
+#define AC_OUTLET_DATABASE       "outlet"
 /* Size limit of a table's keys and values, so that a whole table fits in one response. */
-#define AC_CONSUMER_TABLE_BYTES (768u * 1024u)
+#define AC_CONSUMER_TABLE_BYTES  (768u * 1024u)
 
 static inline bool ac_consumers_is_call(const struct pr_call *in)
 {

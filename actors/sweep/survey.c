@@ -219,6 +219,19 @@ static void survey_count_awaited(
 		RT_BYTES_ARG(type), RT_BYTES_ARG(id), pin->process, pin->shard, pin->offset);
 }
 
+static void survey_spare_for(
+	struct ac_plan *plan, struct rt_bytes pid, const Troupe__Sweeps__Process *holder)
+{
+	const char *kind = holder->outlet ? "outlet" : "process manager";
+	const char *command = holder->outlet ? "outlet" : "process";
+	if (holder->subscription != 0) {
+		kind = "subscription";
+		command = "projection";
+	}
+	ac_plan_spare(plan, pid, "%s %s has not handled all earlier events; see `troupe %s list`",
+		kind, holder->name, command);
+}
+
 /* Moves the entity's cut up to this record, unless somebody needs an earlier one. */
 static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t cut,
 	const struct ps_record *record)
@@ -229,10 +242,7 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	ac_pid_split(record->pid, &type, &id);
 	const Troupe__Sweeps__Process *holder = survey_find_holder(plan, type);
 	if (holder != NULL) {
-		ac_plan_spare(plan, record->pid,
-			"%s %s has not handled all earlier events; see `troupe %s list`",
-			holder->outlet ? "outlet" : "process manager", holder->name,
-			holder->outlet ? "outlet" : "process");
+		survey_spare_for(plan, record->pid, holder);
 		return RT_OK;
 	}
 	RT_TRY(ac_journals_find_run(plan, record->pid, cut, &pin));

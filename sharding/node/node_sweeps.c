@@ -33,7 +33,6 @@
 #include "sharding/node/node_core.h"
 #include "sharding/node/sweep_answers.h"
 
-#define RULES_ID "keep" /* the table of retention rules; a row's key is its type */
 #define CALL_MS  6000u
 #define TICK_MS  1000u
 #define FIRST_MS (60u * 60u * 1000u) /* from a node's start to its first daily sweep */
@@ -322,6 +321,7 @@ static void sweep_job_add_registered(
 	if (entry->projection) {
 		const uint32_t count = job->sweeps->node->shard_count;
 		process->outlet = true;
+		process->subscription = ac_registration_is_outlet(entry) ? 0 : entry->generation;
 		process->offsets = sweep_job_alloc(job, count * sizeof(*process->offsets));
 		process->n_offsets =
 			pr_position_parse(entry->subscription->position, process->offsets, count)
@@ -333,7 +333,24 @@ static void sweep_job_add_registered(
 	}
 }
 
-/* An outlet whose home has not responded keeps the older position that its entry has. */
+/* Returns the position of the outlet or subscription if the listed consumer is that one, and otherwise "".
+ * A subscription has what it was given, even if a crash takes its position back. */
+static const char *sweep_position_in(
+	const Troupe__Sweeps__Process *process, const Troupe__Consumers__Consumer *listed)
+{
+	if (!process->outlet || strcmp(listed->name, process->name) != 0) {
+		return "";
+	}
+	if (process->subscription == 0) {
+		return strcmp(listed->kind, "outlet") == 0 ? listed->saved_position : "";
+	}
+	return strcmp(listed->database, AC_SUBSCRIPTION_DATABASE) == 0 &&
+			       listed->generation == process->subscription
+		       ? listed->position
+		       : "";
+}
+
+/* A consumer whose home has not responded keeps the older position that its entry has. */
 static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 {
 	struct sweep_job *job = owner;
@@ -345,12 +362,11 @@ static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 	}
 	for (size_t i = 0; i < job->start.n_processes; i++) {
 		Troupe__Sweeps__Process *process = job->start.processes[i];
-		for (size_t k = 0; process->outlet && k < listing->n_consumers; k++) {
-			const Troupe__Consumers__Consumer *outlet = listing->consumers[k];
-			if (strcmp(outlet->name, process->name) == 0 &&
-				outlet->saved_position[0] != '\0') {
-				const bool valid = pr_position_parse(
-					outlet->saved_position, process->offsets, count);
+		for (size_t k = 0; k < listing->n_consumers; k++) {
+			const char *position = sweep_position_in(process, listing->consumers[k]);
+			if (position[0] != '\0') {
+				const bool valid =
+					pr_position_parse(position, process->offsets, count);
 				process->n_offsets = valid ? count : 0;
 			}
 		}
@@ -360,9 +376,9 @@ static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 
 static void sweep_job_read_outlets(struct sweep_job *job)
 {
-	char kind[] = "outlet";
+	char current[] = AC_CONSUMERS_CURRENT;
 	Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
-	ask.kind = kind;
+	ask.verb = current;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
 		.type = rt_bytes_str(AC_CONSUMERS_TYPE),
 		.id = rt_bytes_str("all"),
@@ -385,13 +401,17 @@ static void sweep_job_take_registry(void *owner, const struct ac_call *call)
 		const Troupe__Consumer__Registration *entry =
 			sweep_job_unpack(job, &troupe__consumer__registration__descriptor,
 				rt_bytes_of(value->data, value->len));
-		if (entry != NULL && (!entry->projection || ac_registration_is_outlet(entry)) &&
+		if (entry != NULL && (!entry->projection || entry->subscription != NULL) &&
 			entry->n_releases > 0) {
 			sweep_job_add_registered(job, entry);
 		}
 	}
 	sweep_job_add_own_processes(job);
-	if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS)) {
+	bool has_positions = false;
+	for (size_t i = 0; i < job->start.n_processes; i++) {
+		has_positions = has_positions || job->start.processes[i]->outlet;
+	}
+	if (has_positions) {
 		sweep_job_read_outlets(job);
 	} else {
 		sweep_job_read_checkpoint(job);
@@ -431,7 +451,7 @@ static void sweep_job_take_rules(void *owner, const struct ac_call *call)
 static void sweep_job_read_rules(struct sweep_job *job)
 {
 	ac_request_table(
-		&job->sweeps->port, &job->request, RULES_ID, NULL, sweep_job_take_rules, job);
+		&job->sweeps->port, &job->request, AC_RULES_ID, NULL, sweep_job_take_rules, job);
 }
 
 static void sweep_job_rule_stored(void *owner, const struct ac_call *call)
@@ -456,7 +476,7 @@ static bool sweep_job_keep(struct sweep_job *job)
 		row.value = (ProtobufCBinaryData){
 			rule->keep_ms != 0 || rule->idle_ms != 0 ? packed.size : 0,
 			(uint8_t *)(uintptr_t)packed.data};
-		ac_request_table(&job->sweeps->port, &job->request, RULES_ID, &row.base,
+		ac_request_table(&job->sweeps->port, &job->request, AC_RULES_ID, &row.base,
 			sweep_job_rule_stored, job);
 		rt_bytes_free(packed);
 	}

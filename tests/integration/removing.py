@@ -179,6 +179,16 @@ class OnAFastClock(unittest.TestCase):
         self.call("sweep")
         until(self, lambda: "sweep_stuck" not in alerts())
 
+    def test_a_carry_command_that_does_more_than_emit_events_stores_nothing(self):
+        self.start()
+        self.note("ann", 2)
+        self.node.advance(days=30)
+        for name, why in ("Leave", "deletes the entity"), ("Snooze", "changes a timer"):
+            self.call("keep", "person", "90d", "--carry", name)
+            until(self, lambda: why in run_troupe("sweep", "--now", url=self.node.url).err)  # noqa: B023
+        self.assertEqual((self.seqs("ann"), self.call("timers").lines), ([1, 2], []))
+        self.assertEqual(self.client.query("ann", Person.notes()), 2)
+
     def test_idle_entities_are_deleted(self):
         self.start()
         self.note("ann")
@@ -354,6 +364,21 @@ class InACluster(cluster.ClusterTest):
         self.call("restore", chain, "--only", "account/a-1", "--as", "account/b", "--at", before)
         self.assertEqual(self.call("query", "account/b", "Balance").answer["reply"], {"balance": 5})
 
+    def test_a_restore_knows_which_projections_have_deleted_rows(self):
+        self.start(1)
+        view, backup, data = (os.path.join(self.directory, name) for name in ("view.db", "backup/", "restored"))
+        worker = start_worker(self, self.url, view)
+        self.send("person/ann", "Note", {"text": "old"})
+        until(self, lambda: rows(view, "SELECT id FROM notes"))
+        worker.kill()
+        start_worker(self, self.url)
+        self.call("delete", "person/ann", "--why", "she asked", "--now")
+        self.call("backup", backup)
+        self.assertEqual(run_troupe("restore", backup, "--data", data).code, DONE)
+        with Node(data=data) as node:
+            until(self, lambda: "projection directory may still have deleted entities" in
+                  run_troupe("sweep", "status", url=node.url).out)
+
     def test_an_entity_whose_events_have_expired_survives_a_restart_and_a_copy(self):
         node, = self.start(1)
         worker = start_worker(self, self.url)
@@ -375,6 +400,8 @@ class InACluster(cluster.ClusterTest):
         self.assertEqual(self.send("meter/m", "Scrap", code=REFUSED)["refused"], "it is new")
         for _ in range(3):
             self.send("meter/m", "Tick")
+        self.call("keep", "meter", "1s", "--carry", "Scrap")
+        until(self, lambda: "deletes the entity; nothing was stored" in run_troupe("sweep", "--now", url=self.url).err)
         self.call("keep", "meter", "1s", "--carry", "Carry")
         until(self, lambda: self.call("sweep", "--now", "--json").answer["expired"])
         self.call("keep", "meter", "forever")

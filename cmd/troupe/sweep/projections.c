@@ -174,16 +174,58 @@ json_t *tr_projections_with_data(const struct tr_options *options, const struct 
 	return found;
 }
 
-void tr_outlets_name_unreached(const struct tr_options *options)
+/* ---- what was read ahead ---- */
+
+static bool consumer_may_get_old_values(const json_t *consumer)
+{
+	return cmd_flag_of(consumer, "rereading") ||
+	       (cmd_text_is(consumer, "state", "unknown") &&
+		       !cmd_text_is(consumer, "kind", "process"));
+}
+
+static bool consumers_have_reread(const json_t *consumers)
+{
+	bool have = true;
+	for (size_t i = 0; have && i < json_array_size(consumers); i++) {
+		have = !consumer_may_get_old_values(json_array_get(consumers, i));
+	}
+	return have;
+}
+
+static void consumers_name_unreached(const json_t *consumers)
+{
+	for (size_t i = 0; i < json_array_size(consumers); i++) {
+		const json_t *one = json_array_get(consumers, i);
+		if (consumer_may_get_old_values(one)) {
+			tr_terminal_error("%s %s may still get the old values, because %s",
+				cmd_text_of(one, "kind"), cmd_text_of(one, "name"),
+				cmd_flag_of(one, "rereading") ? "a delivery has not ended"
+							      : cmd_text_of(one, "error"));
+		}
+		if (cmd_text_is(one, "kind", "outlet")) {
+			tr_terminal_error("outlet %s may have published the old values, which you "
+					  "must remove at its destination",
+				cmd_text_of(one, "name"));
+		}
+	}
+}
+
+bool tr_consumers_reread(const struct tr_options *options)
 {
 	const struct troupe_call call = tr_json_call(TROUPE_QUERY, AC_CONSUMERS_TYPE, "all", "List",
-		rt_bytes_str("{\"kind\":\"outlet\"}"));
+		rt_bytes_str("{\"verb\":\"" AC_CONSUMERS_REREAD "\"}"));
+	const uint64_t until_ms = rt_clock_now_ms() + options->timeout_ms;
 	json_t *listing = tr_client_try(options, &call);
-	const json_t *outlets = json_object_get(listing, "consumers");
-	for (size_t i = 0; i < json_array_size(outlets); i++) {
-		tr_terminal_error("outlet %s may have published the old values, which you must "
-				  "remove at its destination",
-			cmd_text_of(json_array_get(outlets, i), "name"));
+	while (listing != NULL && !consumers_have_reread(json_object_get(listing, "consumers")) &&
+		rt_clock_now_ms() <= until_ms) {
+		json_decref(listing);
+		uv_sleep(TR_SWEEP_POLL_MS);
+		listing = tr_client_try(options, &call);
 	}
+	const bool have = listing != NULL
+				  ? consumers_have_reread(json_object_get(listing, "consumers"))
+				  : TR_FAIL(false, "the consumers could not be listed");
+	consumers_name_unreached(json_object_get(listing, "consumers"));
 	json_decref(listing);
+	return have;
 }

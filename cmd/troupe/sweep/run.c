@@ -364,19 +364,18 @@ static enum tr_exit sweeping_await(struct sweeping *sweeping, const Troupe__Swee
 	}
 	if (rewrites && !start->dry_run && sweeping->counts.found > 0) {
 		sweeping_check_projections(sweeping);
-		tr_outlets_name_unreached(sweeping->options);
+		if (!tr_consumers_reread(sweeping->options)) {
+			sweeping_fall_short(sweeping);
+		}
 	}
-	const bool is_complete = code == TR_DONE && (!rewrites || sweeping->code == TR_DONE);
+	const bool is_complete = code == TR_DONE && sweeping->code == TR_DONE;
+	const char *what = !rewrites ? "sweep" : start->redaction != NULL ? "redaction" : "erasure";
 	if (is_complete && !start->dry_run && !sweeping->options->json) {
-		printf("The %s is complete on every node. %s\n",
-			!rewrites                  ? "sweep"
-			: start->redaction != NULL ? "redaction"
-						   : "erasure",
+		printf("The %s is complete on every node. %s\n", what,
 			rewrites ? "Take a backup now, so that a restore repeats it."
 				 : "Backups keep what they have until they expire.");
-	} else if (rewrites && !is_complete && !start->dry_run) {
-		tr_terminal_error("the %s is not complete",
-			start->redaction != NULL ? "redaction" : "erasure");
+	} else if (!is_complete && !start->dry_run) {
+		tr_terminal_error("the %s is not complete", what);
 	}
 	return code;
 }

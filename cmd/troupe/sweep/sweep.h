@@ -48,8 +48,9 @@ struct tr_patched {
  * the projections that are told of them. */
 json_t *tr_projections_with_data(
 	const struct tr_options *options, const struct tr_patched *patched);
-/* Says on standard error which outlets there are, because an erasure does not reach what they have
- * published. */
-void tr_outlets_name_unreached(const struct tr_options *options);
+/* Makes the cluster drop the events that it has read ahead for consumers. Returns false, and says why,
+ * if a consumer may still get an old value. Also names the outlets, because an erasure does not reach
+ * what they have published. */
+bool tr_consumers_reread(const struct tr_options *options);
 
 #endif

@@ -364,6 +364,19 @@ static bool authorize_consumer_command(const struct check *check)
 	return met;
 }
 
+static bool authorize_consumer_list(const struct check *check)
+{
+	const uint32_t some = check->principal->some;
+	Troupe__Consumers__Ask *ask =
+		authorize_parse(check->in, &troupe__consumers__ask__descriptor);
+	const bool rereads = ask != NULL && strcmp(ask->verb, AC_CONSUMERS_REREAD) == 0;
+	troupe__consumers__ask__free_unpacked(ask, NULL);
+	return (!rereads || authorize_verb(check, AC_MAY_ERASE)) &&
+	       (td_principal_has(some, AC_MAY_GATE) || td_principal_has(some, AC_MAY_PROCESS) ||
+		       td_principal_has(some, AC_MAY_PROJECTION) ||
+		       authorize_verb(check, AC_MAY_STATUS));
+}
+
 static bool authorize_consumers(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -387,13 +400,7 @@ static bool authorize_consumers(const struct check *check)
 	if (rt_bytes_is(name, "Wait")) {
 		return td_principal_has(some, AC_MAY_COMMAND) || authorize_process(check, false);
 	}
-	if (rt_bytes_is(name, "List")) {
-		return td_principal_has(some, AC_MAY_GATE) ||
-		       td_principal_has(some, AC_MAY_PROCESS) ||
-		       td_principal_has(some, AC_MAY_PROJECTION) ||
-		       authorize_verb(check, AC_MAY_STATUS);
-	}
-	return authorize_admin(check);
+	return rt_bytes_is(name, "List") ? authorize_consumer_list(check) : authorize_admin(check);
 }
 
 /* ---- runs ---- */
