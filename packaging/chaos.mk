@@ -1,7 +1,7 @@
 # Reliability with real processes: kill -9, power cut, damaged and full disks, partitions. Release build.
 # CHAOS_SECONDS: how long the cluster is under faults (1800). CHAOS_ROUNDS="--rounds 20" and the like go
 # to the single runs; each prints its seed.
-CHAOS_RUNS := kill powercut damage upgrade calc_cluster grow failover zones cluster workers together
+CHAOS_RUNS := kill powercut damage upgrade calc_cluster grow failover zones cluster workers together everything
 CHAOS_PY   := PYTHONDONTWRITEBYTECODE=1 python3 tests/chaos
 .PHONY: chaos $(CHAOS_RUNS:%=chaos-%)
 chaos:

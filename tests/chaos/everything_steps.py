@@ -1,0 +1,227 @@
+"""What everything.py does to its cluster. A step's numbers choose among what exists, so any sequence can run."""
+import contextlib
+import re
+import secrets
+import shutil
+
+from everything_world import BANK, DONE, Wallet, World, run_troupe
+from troupe import NotFound, Refused
+
+STEPS = {}  # each name, with how often it is drawn, and how many numbers it takes
+
+
+def step(weight):
+    def register(function):
+        STEPS[function.__name__] = weight, function.__code__.co_argcount - 1
+        return function
+    return register
+
+
+class Steps(World):
+    strict = False
+
+    def choose(self, type, number):
+        ids = [id for id in self.live(type) if id != BANK]
+        return ids[number % len(ids)] if ids else self.open()
+
+    def payee(self, payer, number):
+        """It may be deleted, or lost by a restore."""
+        ids = [BANK, *(id for id in self.ids if id != payer)]
+        return ids[number % len(ids)]
+
+    # ---- the application
+
+    @step(3)
+    def open(self):
+        id = "p%03d" % len(self.ids)
+        self.ids.append(id)
+        self.client.together((BANK, Wallet.book(-100)), (id, Wallet.book(100)))
+        self.opened.add(id)
+        self.command(id, "Open")
+        self.command(BANK, "Transfer", to=id, amount=100)
+        return id
+
+    @step(4)
+    def pay(self, payer, payee):
+        id = self.choose(Wallet, payer)
+        with contextlib.suppress(Refused):
+            self.client.send(id, Wallet.pay(self.payee(id, payee), 7))
+
+    @step(2)
+    def pay_later(self, payer, payee):
+        id = self.choose(Wallet, payer)
+        with contextlib.suppress(Refused):
+            self.client.send(id, Wallet.pay_later(self.payee(id, payee), 5, secrets.token_hex(4)))
+
+    @step(2)
+    def pay_together(self, payer, payee):
+        id = self.choose(Wallet, payer)
+        with contextlib.suppress(Refused, NotFound):
+            self.client.together((id, Wallet.book(-3)), (self.payee(id, payee), Wallet.book(3)))
+
+    @step(3)
+    def transfer(self, payer, payee):
+        id = self.choose("account", payer)
+        self.command(id, "Transfer", to=self.payee(id, payee), amount=11)
+
+    @step(5)
+    def note(self, number):
+        id, value = self.choose(Wallet, number), secrets.token_hex(12)
+        self.client.send(id, Wallet.note(value))
+        self.planted[value] = id
+
+    # ---- removal
+
+    @step(2)
+    def close(self, number):
+        id = self.choose(Wallet, number)
+        self.settle()
+        balance = self.client.state(Wallet, id).balance
+        self.client.together((id, Wallet.book(-balance)), (BANK, Wallet.book(balance)))
+        self.client.send(id, Wallet.close())
+        self.closed.add(id)
+
+    @step(2)
+    def delete(self, number):
+        id = self.choose("account", number)
+        self.settle()
+        if balance := self.balance(id):
+            self.command(id, "Transfer", to=BANK, amount=balance)
+        self.settle()
+        self.owe()
+        self.wire.query("$consumers", "transfers", "Wait", {"position": self.end_of_feed(), "wait_ms": 5000})
+        self.attempt("delete", "account/" + id, "--why", "closed", "--now")
+
+    def end_of_feed(self):
+        return self.client.page("account", limit=10_000).position
+
+    @step(4)
+    def sweep(self):
+        self.owe()
+        gone = self.closed - set(self.live(Wallet))
+        if self.attempt("sweep", "--now").code == DONE:
+            self.swept |= {value for value, id in self.planted.items() if id in gone}
+            self.check_files(self.swept, "the sweep is complete, and a deleted value is in a file")
+
+    @step(4)
+    def erase(self, number):
+        id = self.choose(Wallet, number)
+        shown = str(self.owe())
+        if self.attempt("erase", "user/" + id, "--why", "asked", timeout="10").code != DONE:
+            return
+        counts = {name: len(events) for name, events in self.deliveries().items()}
+        for value in (value for value, owner in self.planted.items() if owner == id):
+            if value in shown or self.strict:
+                self.erased.setdefault(value, counts)
+        self.check_files(self.erased, "the erasure is complete, and a value is in a file")
+        self.backup()
+
+    @step(1)
+    def keep(self):
+        self.rules = self.call("keep", "wallet", "1s", "--carry", "Carry", "--json").lines
+
+    @step(1)
+    def keep_wrongly(self):
+        """The carry command would delete the empty wallet."""
+        id = self.open()
+        self.client.together((id, Wallet.book(-100)), (BANK, Wallet.book(100)))
+        self.owe()
+        self.call("keep", "wallet", "1s", "--carry", "Close")
+        self.wait("a sweep had sent the carry command",
+                  lambda: re.search(f"wallet/{id}:|more such problems", self.attempt("sweep", "--now").err) or
+                  id not in self.live(Wallet))
+        self.rules = self.call("keep", "wallet", "forever", "--json").lines
+        self.settle()
+
+    # ---- consumers
+
+    @step(2)
+    def pause_outlet(self):
+        self.call("outlet", "pause", "hook")
+
+    @step(2)
+    def resume_outlet(self):
+        self.call("outlet", "resume", "hook")
+
+    @step(1)
+    def stop_reader(self):
+        self.stop_programs("reader")
+
+    @step(3)
+    def start_reader(self):
+        self.start_program("reader")
+
+    # ---- faults, and what follows them
+
+    @step(1)
+    def kill_worker(self):
+        self.stop_programs("worker")
+        self.start_program("worker")
+
+    @step(1)
+    def kill_node(self, number):
+        node = self.nodes[number % len(self.nodes)]
+        node.kill9()
+        node.start()
+        self.wait_even(len(self.nodes))
+
+    @step(2)
+    def backup(self):
+        self.note_moment()
+        self.call("backup", self.backups)
+        self.backed_up = list(self.moments), self.rules
+
+    def lose_cluster(self, survivor=None):
+        self.check_deliveries()
+        self.stop_programs()
+        for node in self.nodes:
+            node.kill9()
+        for node in self.nodes:
+            if node is not survivor:
+                shutil.rmtree(node.data)
+
+    def go_on_from(self, first):
+        first.join = None
+        first.start()
+        for node in self.nodes:
+            if node is not first:
+                node.join = first.url
+                node.start()
+        self.wait_even(len(self.nodes))
+        self.assertEqual(self.call("keep", "--json").lines, self.rules, "the retention rules have changed")
+        self.connect()
+        self.assertEqual([self.state_of("reader"), self.state_of("hook")], ["another history"] * 2)
+        self.call("outlet", "remove", "hook")
+        self.call("projection", "rebuild", "reader")
+        self.begin_history()
+
+    @step(1)
+    def restore(self, age):
+        """Goes back to the last backup or, if `age` is odd, to a moment before it."""
+        if self.backed_up is None:
+            self.backup()
+        moments, self.rules = self.backed_up
+        first, moment = self.nodes[0], moments[-1 - age % len(moments)]
+        self.lose_cluster()
+        words = ["restore", self.backups, "--data", first.data, "--json"]
+        done = run_troupe(*words, "--at", str(moment.time_ms)) if age % 2 else None
+        if done is None or "a later sweep" in done.err:
+            done, moment = run_troupe(*words), moments[-1]
+        self.assertEqual(done.code, DONE, done.err)
+        self.opened, self.swept = set(moment.opened), set(moment.swept)
+        self.has_held_runs = self.has_held_runs or done.answer.get("heldRuns", 0) > 0
+        self.check_files([*self.swept, *self.erased], "a restore has brought a value back", first.data)
+        self.go_on_from(first)
+
+    @step(1)
+    def recover(self, number):
+        """The survivor has all records, but the recovery cannot know that."""
+        survivor = self.nodes[number % len(self.nodes)]
+        self.settle()
+        self.wait("the replicas were equal", lambda: self.attempt("cluster", "check").code == DONE)
+        self.lose_cluster(survivor)
+        done = run_troupe("cluster", "recover", survivor.data)
+        self.assertEqual(done.code, DONE, done.err)
+        self.go_on_from(survivor)
+        self.client.wait_for("transfers", self.end_of_feed())
+        self.settle()

@@ -1,0 +1,59 @@
+#!/usr/bin/env python3
+"""Sequences of everything.py that once failed, and a short one from a new seed."""
+import random
+import unittest
+
+from everything import draw, play
+from everything_steps import Steps
+
+
+class Once(Steps):
+    def test_a_recovery_refunds_no_transfer_to_an_account_that_was_swept(self):
+        self.begin(3)
+        self.open()
+        self.delete(0)
+        self.recover(0)
+
+    def test_no_consumer_gets_an_erased_value_that_was_read_ahead(self):
+        self.begin(1)
+        self.open()
+        self.finish()
+        self.pause_outlet()
+        self.note(0)
+        self.wait("the outlet had read ahead", lambda: self.listed("hook").get("lag_events"))
+        self.erase(0)
+        self.assertEqual(len(self.erased), 1)
+        self.finish()
+
+    def test_a_sweep_waits_for_a_subscription_and_says_so(self):
+        self.begin(1)
+        self.call("outlet", "remove", "hook")
+        self.stop_reader()
+        self.note(0)
+        self.close(0)
+        self.owe()
+        self.assertRegex(self.attempt("sweep", "--now").err, "(?s)subscription reader has not handled.*is not complete")
+        self.start_reader()
+        self.wait("the sweep was complete", lambda: self.sweep() or self.swept)
+        self.assertNotIn("the subscription", self.missing())
+
+    def test_a_restore_keeps_the_rules_and_leaves_swept_records_out(self):
+        self.begin(1)
+        self.note(0)
+        self.backup()
+        self.close(0)
+        self.wait("the sweep was complete", lambda: self.sweep() or self.swept)
+        self.keep()
+        self.backup()
+        self.restore(0)
+
+
+class New(unittest.TestCase):
+    def test_a_new_seed(self):
+        seed = random.SystemRandom().randrange(1 << 32)
+        violation, played = play(draw(seed, 15), 1)
+        self.assertIsNone(violation, f"seed {seed}: everything.py --nodes 1 --steps '{'; '.join(played)}'")
+
+
+if __name__ == "__main__":
+    unittest.main()
