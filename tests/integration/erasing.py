@@ -158,10 +158,10 @@ class OnOneNode(unittest.TestCase):
 
     def test_no_two_entities_get_the_same_stand_in(self):
         self.start()
-        for id in "abcdefgh":
-            self.place(id, "42")
+        for number in range(40):
+            self.place(str(number), "42")
         self.erase("customer/42")
-        self.assertEqual(len({self.data(Order, id)[0].address for id in "abcdefgh"}), 8)
+        self.assertEqual(len({event.data.address for event in self.client.feed(Order, follow=False)}), 40)
 
     def test_one_person_leaves_an_entity_that_many_share(self):
         self.start()
