@@ -136,7 +136,9 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 
 bool ac_decision_is_bad_carry(struct ac_call *call, bool deletes, bool has_plans)
 {
-	if ((!deletes && !has_plans) || !rt_bytes_is(call->in.by, AC_RETENTION_BY)) {
+	/* A timer that an earlier release let a carry set has the same `by`. */
+	if ((!deletes && !has_plans) || call->firing != NULL ||
+		!rt_bytes_is(call->in.by, AC_RETENTION_BY)) {
 		return false;
 	}
 	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
