@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Everything at once: a random mix of commands, sagas, removals, restores and faults on real nodes.
 
-    tests/chaos/everything.py [--seed N] [--seconds N] [--nodes 1,3] [--length N] [--keep-going] [--strict]
+    tests/chaos/everything.py [--seed N] [--seconds N] [--nodes 1,3] [--length N] [--keep-going]
     tests/chaos/everything.py --nodes 3 --steps 'open; delete 0; recover 1'
 
 A seed gives a sequence of the steps of everything_steps.py, and everything_world.py checks the result. After a
@@ -71,10 +71,7 @@ def main():
     parser.add_argument("--patience", type=float, default=Steps.patience, help="seconds that each wait may take")
     parser.add_argument("--shrink", type=float, default=120, help="seconds for making a failing sequence shorter")
     parser.add_argument("--keep-going", action="store_true", help="go on after a violation")
-    parser.add_argument("--strict", action="store_true",
-                        help="an erasure also covers values that had expired, which a restore brings back")
     args = parser.parse_args()
-    Steps.strict = args.strict
     sizes, end = [int(size) for size in args.nodes.split(",")], time.monotonic() + args.seconds
     seed, violations = args.seed, 0
     while True:

@@ -18,8 +18,6 @@ def step(weight):
 
 
 class Steps(World):
-    strict = False
-
     def choose(self, type, number):
         ids = [id for id in self.live(type) if id != BANK]
         return ids[number % len(ids)] if ids else self.open()
@@ -111,7 +109,7 @@ class Steps(World):
             return
         counts = {name: len(events) for name, events in self.deliveries().items()}
         for value in (value for value, owner in self.planted.items() if owner == id):
-            if value in shown or self.strict:
+            if value in shown:  # An older restore point has the values that had expired (docs/backup.md).
                 self.erased.setdefault(value, counts)
         self.check_files(self.erased, "the erasure is complete, and a value is in a file")
         self.backup()
