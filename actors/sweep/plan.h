@@ -74,6 +74,7 @@ struct ac_plan {
 	} * stops;
 	struct ac_journals journals;
 	char awaited_why[RT_ERRINFO_TEXT];
+	char *missed_by; /* see Shard.missed_by; points into the request, or is NULL */
 	struct ac_subjects subjects;
 	struct ps_pid_table touched;
 	uint64_t patched; /* the newest patch that is for this request */

@@ -133,14 +133,15 @@ static void survey_note_stops(struct ac_plan *plan, uint64_t offset, const struc
 	}
 }
 
-/* Returns a process manager or an outlet that may need the entity's records so far, or NULL. */
+/* Returns a consumer that may need the entity's records so far, or NULL. */
 static const Troupe__Sweeps__Process *survey_find_holder(
-	const struct ac_plan *plan, struct rt_bytes type)
+	const struct ac_plan *plan, struct rt_bytes type, bool passed_over)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {
 		const Troupe__Sweeps__Process *process = plan->request->processes[i];
-		if (plan->stops[i].command != 0 ||
-			(plan->stops[i].event != 0 && process_follows(process, type))) {
+		if (!process->passed_over == !passed_over &&
+			(plan->stops[i].command != 0 ||
+				(plan->stops[i].event != 0 && process_follows(process, type)))) {
 			return process;
 		}
 	}
@@ -240,7 +241,7 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	struct rt_bytes type, id;
 	struct ac_pin pin;
 	ac_pid_split(record->pid, &type, &id);
-	const Troupe__Sweeps__Process *holder = survey_find_holder(plan, type);
+	const Troupe__Sweeps__Process *holder = survey_find_holder(plan, type, false);
 	if (holder != NULL) {
 		survey_spare_for(plan, record->pid, holder);
 		return RT_OK;
@@ -251,6 +252,8 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 			plan, record->pid, is_carry ? record->first_seq : UINT64_MAX, &pin));
 	}
 	if (pin.offset == 0) {
+		holder = survey_find_holder(plan, type, true);
+		plan->missed_by = holder != NULL ? holder->name : plan->missed_by;
 		entity->cut = cut;
 		entity->cut_seq = is_carry ? record->first_seq : 0;
 	} else if (!entity->is_awaited) {

@@ -413,6 +413,9 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 			run->plan.subjects.named};
 		report.pending_why = run->plan.pending_why;
 		report.awaited_why = run->plan.awaited_why;
+		if (run->plan.missed_by != NULL && run->plan.counts.events > 0) {
+			report.missed_by = run->plan.missed_by;
+		}
 		report.holders = run->plan.journals.named;
 		report.n_holders = run->plan.journals.named_count;
 		if (run->plan.journals.changed.offset != 0 &&

@@ -368,6 +368,9 @@ static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 				const bool valid =
 					pr_position_parse(position, process->offsets, count);
 				process->n_offsets = valid ? count : 0;
+				process->passed_over =
+					job->start.now && process->subscription != 0 &&
+					strcmp(listing->consumers[k]->state, "no worker") == 0;
 			}
 		}
 	}

@@ -61,6 +61,7 @@ class World(ClusterTest):
         """The consumers start with the first event. There is no backup of this cluster yet."""
         self.firsts = {name: len(events) for name, events in self.deliveries().items()}
         self.owed, self.moments, self.backed_up = set(), [], None
+        self.excused = set()  # the events that the operator was told the subscription may miss
         self.backups = os.path.join(self.directory, "backups-%d/" % time.time_ns())
         self.call("outlet", "add", "hook", "--to", self.receiver.url(), "--type", "wallet")
         self.start_program("reader")
@@ -99,6 +100,8 @@ class World(ClusterTest):
         result = run_troupe(*words, "--timeout", timeout, url=self.url, timeout=4 * self.patience)
         self.assertFalse(result.code != DONE and "is complete" in result.out,
                          f"troupe {words[0]} says complete, and exits with {result.code}")
+        if "subscription reader has no worker" in result.err:
+            self.excused |= self.owed - {(event.id, event.seq) for event in self.client.feed(Wallet, follow=False)}
         return result
 
     def command(self, id, name, **fields):
@@ -158,8 +161,9 @@ class World(ClusterTest):
         return events
 
     def missing(self):
+        owed = {"the subscription": self.owed - self.excused, "the outlet": self.owed}
         return {name: lacks for name, events in self.deliveries().items()
-                if (lacks := self.owed - {(event["id"], event["seq"]) for event in events[self.firsts[name]:]})}
+                if (lacks := owed[name] - {(event["id"], event["seq"]) for event in events[self.firsts[name]:]})}
 
     def check_deliveries(self):
         for name, events in self.deliveries().items():

@@ -28,12 +28,12 @@ class Once(Steps):
     def test_a_sweep_waits_for_a_subscription_and_says_so(self):
         self.begin(1)
         self.call("outlet", "remove", "hook")
-        self.stop_reader()
+        self.call("projection", "pause", "reader")
         self.note(0)
         self.close(0)
         self.owe()
         self.assertRegex(self.attempt("sweep", "--now").err, "(?s)subscription reader has not handled.*is not complete")
-        self.start_reader()
+        self.call("projection", "resume", "reader")
         self.wait("the sweep was complete", lambda: self.sweep() or self.swept)
         self.assertNotIn("the subscription", self.missing())
 

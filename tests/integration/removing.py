@@ -19,7 +19,7 @@ from node import Node, trouped, until  # noqa: E402
 from people import Person  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from safe import SafeNode, wire  # noqa: E402
-from troupe import Client, Delete, NotFound, process  # noqa: E402
+from troupe import Client, Delete, NotFound, Worker, process, subscription  # noqa: E402
 from troupe.testing import TestNode, given, project  # noqa: E402
 
 PLACES = ["id", "event", "reply", "tag", "metadata", "timer", "fired", "effect", "snapshot", "parked"]
@@ -231,6 +231,20 @@ class OnAFastClock(unittest.TestCase):
         until(self, lambda: run_troupe("sweep", "--now", url=self.node.url).code == DONE)
         self.assertEqual(seen, ["Noted", "Noted"])
         self.assertEqual(list(self.client.feed(Person, follow=False)), [])
+
+    def test_only_a_sweep_with_now_passes_over_a_subscription_without_a_worker(self):
+        self.start()
+        with contextlib.ExitStack() as stack:
+            self.node._start_worker(Worker(subscription(Person, name="late")(lambda events: None),
+                                           nodes=self.node.url), stack)
+            until(self, lambda: "running" in run_troupe("projection", "list", url=self.node.url).out)
+        until(self, lambda: "no worker" in self.call("projection", "list").out)
+        self.note("ann", 2)
+        self.client.send("ann", Person.leave())
+        self.node.advance(days=2)
+        until(self, lambda: "subscription late has not handled" in run_troupe("sweep", url=self.node.url).err)
+        self.assertEqual(len(list(self.client.feed(Person, follow=False))), 3)
+        self.assertIn("subscription late has no worker, and may miss events", self.call("sweep", "--now").err)
 
     def test_projections_forget_or_are_named(self):
         view = lambda name: os.path.join(self.directory, name)  # noqa: E731

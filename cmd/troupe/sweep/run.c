@@ -182,6 +182,12 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 		}
 		sweeping_fall_short(sweeping);
 	}
+	if (shard->missed_by[0] != '\0') {
+		tr_terminal_error(
+			"subscription %s has no worker, and may miss events that are removed "
+			"from shard %u",
+			shard->missed_by, shard->shard);
+	}
 	if (shard->counts->awaited > 0) {
 		tr_terminal_error("%s", shard->awaited_why);
 		sweeping_fall_short(sweeping);
