@@ -68,19 +68,33 @@ static bool carry_is_time(const json_t *value, uint64_t time_ms)
 	return is;
 }
 
-/* A state may have the time of its last event, in a field of its own or of an object in it. */
+/* The key counts too: a wrong command may well make `status` "Closed", or raise `count` to the sequence
+ * number. */
+static bool carry_notes_event(const char *key, const json_t *value, struct ac_carry_event last)
+{
+	const bool is_about_events = strcasestr(key, "event") != NULL;
+	const char *text = json_string_value(value);
+	const double number = text != NULL ? strtod(text, NULL) : json_number_value(value);
+	return carry_is_time(value, last.time_ms) ||
+	       (is_about_events && text != NULL && rt_bytes_is(last.name, text)) ||
+	       (fabs(number - (double)last.seq) < 1 &&
+		       (is_about_events || strcasestr(key, "seq") != NULL ||
+			       strcasestr(key, "version") != NULL ||
+			       strcasestr(key, "revision") != NULL));
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): the parser limits the depth */
-static bool carry_keeps(json_t *before, json_t *after, uint64_t time_ms)
+static bool carry_keeps(const char *name, json_t *before, json_t *after, struct ac_carry_event last)
 {
 	const char *key;
 	json_t *value;
 	if (!json_is_object(before) || !json_is_object(after)) {
-		return json_equal(before, after) || carry_is_time(after, time_ms);
+		return json_equal(before, after) || carry_notes_event(name, after, last);
 	}
 	bool keeps = true;
 	json_object_foreach(after, key, value)
 	{
-		keeps = keeps && carry_keeps(json_object_get(before, key), value, time_ms);
+		keeps = keeps && carry_keeps(key, json_object_get(before, key), value, last);
 	}
 	json_object_foreach(before, key, value)
 	{
@@ -89,15 +103,15 @@ static bool carry_keeps(json_t *before, json_t *after, uint64_t time_ms)
 	return keeps;
 }
 
-bool ac_carry_changes_state(
-	struct ac_call *call, struct rt_bytes before, struct rt_bytes after, uint64_t time_ms)
+bool ac_carry_changes_state(struct ac_call *call, struct rt_bytes before, struct rt_bytes after,
+	struct ac_carry_event last)
 {
 	struct rt_errinfo info = {0};
 	json_t *first = NULL, *second = NULL;
 	const bool differ = before.size > 0 && after.size > 0 &&
 			    pr_json_load(before, &first, &info) == RT_OK &&
 			    pr_json_load(after, &second, &info) == RT_OK &&
-			    !carry_keeps(first, second, time_ms);
+			    !carry_keeps("", first, second, last);
 	json_decref(first);
 	json_decref(second);
 	return differ && carry_fail(call, "changes the state");

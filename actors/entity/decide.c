@@ -304,9 +304,10 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 	const char *wrong = events == NULL ? "the command emitted too many events"
 					   : evolve_all(entity, call, decision->time_ms, events);
 	ac_memory_account(last);
-	if (before.size > 0 && wrong == NULL &&
-		ac_carry_changes_state(
-			call, before, ac_carry_save(entity, call), decision->time_ms)) {
+	if (before.size > 0 && wrong == NULL && decision->event_count > 0 &&
+		ac_carry_changes_state(call, before, ac_carry_save(entity, call),
+			(struct ac_carry_event){events[decision->event_count - 1].manifest,
+				entity->seq + decision->event_count, decision->time_ms})) {
 		entity->reload = true;
 		ac_answer(entity->shard->host, call);
 		ac_entity_update(entity);

@@ -317,6 +317,16 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 	ac_proxy_unask(proxy);
 }
 
+static struct ac_carry_event result_last_event(
+	const struct ac_proxy *proxy, struct rt_bytes outcome)
+{
+	struct fields fields, event;
+	(void)result_read_fields(outcome, OUTCOME_CODE, &fields);
+	(void)result_read_fields(fields.at[OUTCOME_EVENT].bytes, AC_EVENT_VERSION, &event);
+	return (struct ac_carry_event){event.at[AC_EVENT_NAME].bytes,
+		proxy->seq + fields.count[OUTCOME_EVENT], proxy->time_ms};
+}
+
 /* Takes the outcomes of a carry command and of the two requests for the state around it. */
 static void result_take_carry(struct ac_proxy *proxy, struct rt_bytes result)
 {
@@ -332,7 +342,7 @@ static void result_take_carry(struct ac_proxy *proxy, struct rt_bytes result)
 	} else if (result_read_fields(outcomes[0], OUTCOME_CODE, &before) &&
 		   result_read_fields(outcomes[2], OUTCOME_CODE, &after) &&
 		   ac_carry_changes_state(proxy->asked.first, before.at[OUTCOME_REPLY].bytes,
-			   after.at[OUTCOME_REPLY].bytes, proxy->time_ms)) {
+			   after.at[OUTCOME_REPLY].bytes, result_last_event(proxy, outcomes[1]))) {
 		struct ac_call *call = ac_calls_take(&proxy->asked);
 		ac_proxy_unassign(proxy); /* The worker has applied the events. */
 		ac_proxy_answer(proxy, call, false);
