@@ -105,6 +105,25 @@ static void describe_count_entity(
 	}
 }
 
+/* The tombstone's values may belong to somebody whom only its history names. Call it before the record
+ * is counted. */
+static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset,
+	const struct ps_record *record)
+{
+	if (offset < entity->ends && offset < entity->cut) {
+		if (entity->seq != 0) {
+			rt_bytes_free(entity->owners);
+			entity->owners = record->owners.size > 0 ? rt_bytes_dup(record->owners)
+								 : (struct rt_bytes){0};
+		}
+		ac_subjects_note_owners(&plan->subjects, record, &entity->owners);
+	} else if (offset == entity->ends && offset == entity->cut && entity->seq == 0 &&
+		   entity->owners.size > 0 &&
+		   (record->event_count > 1 || record->metadata.size > 0)) {
+		ac_removals_add_owners(plan, offset, entity->owners);
+	}
+}
+
 /* The node cannot tell which replies and refusals of a patched entity repeat what it has replaced. */
 static void describe_strip(
 	struct describing *describing, uint64_t offset, const struct ps_record *record)
@@ -135,6 +154,9 @@ static rt_err describe_command(
 		ps_sweep_range_remove(&describing->range, offset, offset);
 	} else {
 		describe_strip(describing, offset, record);
+	}
+	if (entity != NULL && entity->ends != 0 && record->event_count > 0 && plan->logs) {
+		describe_owners(plan, entity, offset, record);
 	}
 	if (is_cut && record->event_count > 0) {
 		describe_count_entity(plan, entity, offset);

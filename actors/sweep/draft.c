@@ -323,15 +323,18 @@ static void draft_note_kept_keys(struct ac_draft *draft)
 	}
 }
 
-/* The first record says whom the events before it had named. */
+/* The first record, or for a tombstone the log of removals, says whom the events before it had named. */
 static void draft_take_owners(struct ac_draft *draft, const struct ps_record *first)
 {
+	const struct ac_plan_touched *entity = ps_pid_table_find(&draft->plan->touched, draft->pid);
+	const struct rt_bytes owners =
+		entity != NULL && entity->owners.size > 0 ? entity->owners : first->owners;
 	uint64_t id_hash;
 	draft->has_expired = first->first_seq > 1 && first->boundary == PS_BOUNDARY_BEGINS;
-	(void)ac_owners_get(first->owners, "", &draft->original_hash);
+	(void)ac_owners_get(owners, "", &draft->original_hash);
 	for (size_t i = 0; i < draft->personal.count; i++) {
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
-		if (mark->by[0] != '\0' && ac_owners_get(first->owners, mark->by, &id_hash)) {
+		if (mark->by[0] != '\0' && ac_owners_get(owners, mark->by, &id_hash)) {
 			draft->owners[i].first = draft->owners[i].last =
 				ac_subjects_find(&draft->plan->subjects, mark, id_hash);
 			draft->owners[i].known = true;

@@ -80,6 +80,7 @@ void ac_plan_done(struct ac_plan *plan)
 	const struct ac_plan_touched *entity;
 	for (size_t cursor = 0; (entity = ps_pid_table_next(&plan->touched, &cursor)) != NULL;) {
 		free(entity->pin);
+		rt_bytes_free(entity->owners);
 	}
 	const struct ac_plan_entity *ruled;
 	for (size_t cursor = 0; (ruled = ps_pid_table_next(&plan->entities, &cursor)) != NULL;) {

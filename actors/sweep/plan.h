@@ -49,8 +49,10 @@ struct ac_plan_touched {
 		named; /* its last record with events, once one of them has named a subject; or 0 */
 	uint64_t checked;   /* its records up to this offset need no further patch */
 	struct ac_pin *pin; /* malloc'd if it has a run that has not ended; or NULL */
-	bool is_ours;       /* one of its patches is for this request's subjects or entity */
-	uint64_t events;    /* that this sweep changes */
+	struct rt_bytes
+		owners;  /* malloc'd, if only the log of removals says whose its tombstone is */
+	bool is_ours;    /* one of its patches is for this request's subjects or entity */
+	uint64_t events; /* that this sweep changes */
 	bool is_changed, is_spared;
 	bool was_changed; /* one of its records that name a subject has had some patch */
 };

@@ -195,6 +195,17 @@ void ac_removals_add_events(
 	}
 }
 
+void ac_removals_add_owners(struct ac_plan *plan, uint64_t offset, struct rt_bytes owners)
+{
+	Troupe__Removals__Entry part = TROUPE__REMOVALS__ENTRY__INIT;
+	Troupe__Removals__Owned owned = TROUPE__REMOVALS__OWNED__INIT, *list = &owned;
+	owned.offset = offset;
+	owned.owners = (ProtobufCBinaryData){owners.size, (uint8_t *)(uintptr_t)owners.data};
+	part.owned = &list;
+	part.n_owned = 1;
+	removals_extend_entry(plan, &part);
+}
+
 bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
 	Troupe__Removals__Entry part = TROUPE__REMOVALS__ENTRY__INIT;

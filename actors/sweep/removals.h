@@ -46,6 +46,8 @@ bool ac_removals_note_owner(struct ac_plan *plan, uint64_t offset, struct rt_byt
 /* Notes that the record's events go. `is_history` if the tombstone that follows them stays. */
 void ac_removals_add_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, bool is_history);
+/* Notes whose the tombstone at this offset is, as its history goes. */
+void ac_removals_add_owners(struct ac_plan *plan, uint64_t offset, struct rt_bytes owners);
 /* Notes that a patch goes. Returns false if it has to wait for the next sweep. */
 bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Completes plan->removals.rows. */

@@ -132,7 +132,9 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	ac_pid_split(record->pid, &type, &id);
 	const Troupe__Sweeps__Process *holder = ac_plan_find_holder(plan, type, false);
 	if (holder != NULL) {
-		ac_plan_spare_for(plan, record->pid, holder);
+		if (!ac_sweep_rewrites(plan->request)) { /* An erasure patches what stays. */
+			ac_plan_spare_for(plan, record->pid, holder);
+		}
 		return RT_OK;
 	}
 	RT_TRY(ac_journals_find_run(plan, record->pid, cut, &pin));
@@ -254,6 +256,40 @@ static rt_err survey_note_named(
 				 "of them");
 }
 
+static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals__Owned *owned)
+{
+	struct ps_record record;
+	struct rt_bytes bytes;
+	RT_TRY(ps_store_get(plan->store, plan->shard, owned->offset, &bytes, &plan->info));
+	rt_err err = ps_record_decode(bytes, &record);
+	record.owners = rt_bytes_of(owned->owners.data, owned->owners.len);
+	if (err == RT_OK && record.event_count > 0 &&
+		ac_subjects_are_named(&plan->subjects, &record)) {
+		struct ac_plan_touched *entity = ps_pid_table_put(&plan->touched, record.pid);
+		rt_bytes_free(entity->owners);
+		entity->owners = rt_bytes_dup(record.owners);
+		err = entity->named == 0 ? survey_note_named(plan, owned->offset, &record) : RT_OK;
+	}
+	rt_bytes_free(bytes);
+	return err;
+}
+
+/* Looks at the tombstones whose owners only the log of removals knows. */
+static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *record)
+{
+	struct rt_bytes rest = record->timers, packed;
+	struct ps_timer row;
+	rt_err err = RT_OK;
+	while (err == RT_OK && ps_timers_next(&rest, &packed, &row)) {
+		Troupe__Removals__Entry *entry = ac_removal_entry_of(&row);
+		for (size_t i = 0; err == RT_OK && entry != NULL && i < entry->n_owned; i++) {
+			err = survey_note_tombstone(plan, entry->owned[i]);
+		}
+		troupe__removals__entry__free_unpacked(entry, NULL);
+	}
+	return err;
+}
+
 /* The entity of an older patch has been stripped by now, unless no sweep has run since. */
 static rt_err survey_note_patch(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
@@ -315,6 +351,9 @@ static rt_err survey_take_record(
 		}
 		if (ac_sweep_is_for_journals(plan->request)) {
 			ac_journals_take(plan, record);
+		} else if (rt_bytes_is(record->pid, AC_REMOVAL_LOG_PID) &&
+			   plan->request->n_subjects + plan->request->n_owners > 0) {
+			return survey_note_entries(plan, record);
 		} else if (record->event_count > 0) {
 			RT_TRY(survey_note_events(plan, offset, record, type));
 			return ac_sweep_rewrites(plan->request)

@@ -62,6 +62,28 @@ class Marks(Case):
         self.assertRegex(self.data(Meter, "m")[-1].address, STAND_IN)
         self.assertEqual(self.data(Meter, "n")[-1].address, "Elm Street")
 
+    def test_a_tombstone_keeps_the_owner_of_its_history(self):
+        self.start(User, Meter)
+        for id, tenant in ("m", "5"), ("n", "6"):
+            self.client.send(tenant, User.register("mail"))
+            self.client.send(id, Meter.install(tenant))
+            self.client.send(id, Meter.remove(f"Elm Street {tenant}"))
+        self.call("sweep", "--now")
+        self.erase("user/5")
+        self.assertEqual([one.data.address[:7] for one in sorted(self.client.feed(Meter, follow=False),
+                                                                 key=lambda one: one.id)], ["erased-", "Elm Str"])
+
+    def test_an_erasure_does_not_fail_for_the_deleted_entity_of_somebody_else(self):
+        receiver = self.enterContext(Receiver())
+        self.start(User, Meter, options=["--shards", "1", "--effects-allow", receiver.destination])
+        self.call("outlet", "add", "hook", "--to", receiver.url(), "--type", "meter")
+        self.call("outlet", "pause", "hook")
+        self.client.send("5", User.register("mail"))
+        self.client.send("n", Meter.install("6"))
+        self.client.send("n", Meter.remove("Elm Street"))
+        self.assertNotIn("meter/n", self.call("erase", "user/5", "--find").err)
+        self.assertNotIn("meter/n", self.erase("user/5").err)
+
     def test_a_copy_belongs_to_the_owner_of_its_original(self):
         self.start(User)
         self.client.send("5", User.register("ann@example.com"))

@@ -95,6 +95,8 @@ class Carried:
 class Meter(Aggregate):
     total: int = 0
     changed: Optional[datetime] = None
+    version: int = 0
+    last_event: str = ""
 
     @command
     def install(self, tenant: str) -> Installed:
@@ -103,6 +105,10 @@ class Meter(Aggregate):
     @command
     def visit(self, address: str) -> Visited:
         return Visited(address)
+
+    @command
+    def remove(self, address: str) -> tuple[Visited, Delete]:
+        return Visited(address), Delete()
 
     @command
     def use(self, amount: int) -> Used:
@@ -117,7 +123,7 @@ class Meter(Aggregate):
         return Carried(0)
 
     def evolve(self, event: Installed | Visited | Used | Carried) -> None:
-        self.changed = self.context.time
+        self.changed, self.version, self.last_event = self.context.time, self.context.seq, type(event).__name__
         if isinstance(event, Used):
             self.total += event.amount
         elif isinstance(event, Carried):
