@@ -139,6 +139,11 @@ static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup 
 		span.log = scan->shard;
 		span.from = scan->has_patches ? 1 : scan->least + 1;
 		RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
+		/* The note follows the patches, and a patch builds on the earlier ones. */
+		if (span.from > 1 && scan->erasures->patches[scan->shard].count > 0) {
+			span.from = 1;
+			RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
+		}
 	}
 	return RT_OK;
 }

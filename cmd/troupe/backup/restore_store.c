@@ -1,0 +1,187 @@
+/* restore_store.c - copies the records of a cut into a store, and repeats the erasures on the way. */
+#include "cmd/troupe/backup/restore_store.h"
+
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "cmd/troupe/terminal.h"
+#include "runtime/base/assert.h"
+#include "sharding/replica/restart_mark.h"
+
+#define SAY_EVERY (1u << 20) /* records */
+
+/* A record that a later sweep has only erased lacks nothing that the restore should have. */
+static void restoring_note_sweep(struct tr_restoring *restoring, const struct tr_stored *stored)
+{
+	const struct ps_record *record = &stored->record;
+	uint64_t *needs = &restoring->needs[stored->shard];
+	const bool is_erased = record->patches > 0 || record->stripped != PS_STRIPPED_NOT;
+	if (record->needs_sweep > *needs &&
+		(!is_erased || record->timers.size > 0 || restoring->undoes_erasures)) {
+		*needs = record->needs_sweep;
+	}
+}
+
+static rt_err restoring_take(void *arg, const struct tr_stored *backed_up, struct rt_errinfo *info)
+{
+	struct tr_restoring *restoring = arg;
+	struct tr_stored erased = *backed_up, *stored = &erased;
+	restoring_note_sweep(restoring, backed_up);
+	RT_TRY(tr_erasures_apply(restoring->erasures, stored, info));
+	tr_held_timers_take(&restoring->held, stored);
+	if (restoring->accepts_loss) {
+		tr_lost_parts_take(&restoring->parts, &stored->record);
+	}
+	restoring->terms[stored->shard] = stored->record.term;
+	if (++restoring->records % SAY_EVERY == 0 && isatty(STDERR_FILENO)) {
+		tr_terminal_progress(
+			"shard %u, %" PRIu64 " records so far", stored->shard, restoring->records);
+		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
+	}
+	RT_TRY(ac_versions_store(&restoring->versions, restoring->store, &stored->record, info));
+	return ps_bulk_load_add(restoring->fill, stored->shard, stored->bytes, info);
+}
+
+/* Restores the whole meta log, whatever the restore point: a revoked token stays revoked, and the
+ * audit log keeps what led to the restore. */
+static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct tr_restoring *restoring = arg;
+	const struct tr_cut *cut = &restoring->cut;
+	uint32_t own = cut->backup->log_count - 1;
+	struct tr_stored stored = {.shard = own, .offset = offset, .bytes = bytes};
+	bool known = offset <= cut->backup->parts[cut->part].ends[own].first_asked;
+	restoring->err = tr_stored_decode(&stored, restoring->info);
+	if (restoring->err == RT_OK) {
+		restoring->terms[own] = stored.record.term;
+		bytes = tr_orders_rewind_progress(
+			known ? &cut->orders : NULL, &stored, &restoring->arena);
+		restoring->err = ps_bulk_load_add(restoring->fill, own, bytes, restoring->info);
+		rt_arena_reset(&restoring->arena);
+	}
+	return restoring->err == RT_OK;
+}
+
+/* Marks a log as committed, with node 1 as its only member, so that its earlier memberships are
+ * never read. */
+static rt_err restoring_mark(struct tr_restoring *restoring, uint32_t log)
+{
+	uint64_t last = ps_store_last_offset(restoring->store, log);
+	const struct sh_mark mark = {.floor = last,
+		.floor_term = restoring->terms[log],
+		.mark = last,
+		.base = {.index = last, .members = {.node = {1}, .count = 1, .voters = 1}}};
+	uint8_t keys[2][SH_KEY_BYTES], hard[SH_HARD_BYTES];
+	struct ps_meta_row rows[] = {
+		{sh_mark_hard_key(log, keys[0]), rt_bytes_of(hard, sizeof(hard))},
+		{sh_mark_key(log, keys[1]), {0}}};
+	sh_mark_hard_encode(mark.floor_term, 0, hard);
+	RT_TRY(sh_mark_encode(&mark, &rows[1].value));
+	rt_err err = ps_store_append(restoring->store, NULL, 0, rows, 2, restoring->info);
+	rt_bytes_free(rows[1].value);
+	return err;
+}
+
+/* Without the records that a later sweep has removed, the point may lack entities, the old events of
+ * others, and timers that were pending. */
+static rt_err restoring_check_sweeps(const struct tr_restoring *restoring)
+{
+	const struct tr_cut *cut = &restoring->cut;
+	for (uint32_t i = 0; !restoring->accepts_loss && i + 1 < cut->backup->log_count; i++) {
+		if (restoring->needs[i] > cut->ends[i]) {
+			return rt_errinfo_set(restoring->info, RT_E_INVAL,
+				"a later sweep, at %u:%" PRIu64
+				", had removed records of this point before they were backed up; "
+				"choose a later --at, or an earlier generation with --backup, or "
+				"restore without them with --accept-loss",
+				i, restoring->needs[i]);
+		}
+	}
+	return RT_OK;
+}
+
+bool tr_restoring_has_loss(const struct tr_restoring *restoring)
+{
+	bool has = false;
+	for (uint32_t i = 0; i + 1 < restoring->cut.backup->log_count; i++) {
+		has = has || restoring->needs[i] > restoring->cut.ends[i];
+	}
+	return has;
+}
+
+static bool restoring_is_erased(void *arg, struct rt_bytes pid)
+{
+	const struct tr_restoring *restoring = arg;
+	return tr_erasures_come_later(restoring->erasures, pid, restoring->cut.ends);
+}
+
+static rt_err restoring_read_own(
+	void *arg, ps_visit_fn *visit, void *visit_arg, struct rt_errinfo *info)
+{
+	struct ps_backup *backup = arg;
+	const struct ps_backup_span own = {
+		.log = backup->log_count - 1, .last = backup->part_count - 1, .from = 1};
+	return ps_backup_read(backup, &own, visit, visit_arg, info);
+}
+
+static rt_err restoring_copy(struct tr_restoring *restoring)
+{
+	struct ps_backup *backup = restoring->cut.backup;
+	struct rt_errinfo *info = restoring->info;
+	RT_TRY(tr_cut_make(&restoring->cut, info));
+	RT_TRY(restoring_check_sweeps(restoring));
+	RT_TRY(restoring_read_own(backup, restoring_take_own, restoring, info));
+	RT_TRY(restoring->err);
+	RT_TRY(ps_bulk_load_flush(restoring->fill, info));
+	for (uint32_t log = 0; log < backup->log_count; log++) {
+		RT_TRY(restoring_mark(restoring, log));
+	}
+	tr_held_timers_conclude(&restoring->held, restoring->cut.ends);
+	struct ps_backup *newest = restoring->erasures->newest;
+	const struct sh_restored restored = {restoring_is_erased, restoring, restoring->held.rows,
+		{newest != NULL ? restoring_read_own : NULL, newest}};
+	return sh_recover_restored(restoring->store, &restored, &restoring->recovered, info);
+}
+
+void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *options,
+	struct tr_cut cut, struct tr_erasures *erasures)
+{
+	const uint32_t logs = cut.backup->log_count;
+	*restoring = (struct tr_restoring){.cut = cut,
+		.terms = RT_MUST(calloc(logs, sizeof(*restoring->terms))),
+		.needs = RT_MUST(calloc(logs, sizeof(*restoring->needs))),
+		.erasures = erasures,
+		.accepts_loss = options->cluster.accept_loss,
+		.undoes_erasures = options->backup.undo_erasures};
+	restoring->cut.take = restoring_take;
+	restoring->cut.arg = restoring;
+	rt_arena_init(&restoring->arena, 0, 0);
+	tr_held_timers_init(&restoring->held, erasures);
+}
+
+rt_err tr_restoring_fill(struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info)
+{
+	const struct ps_store_options options = {.dir = dir,
+		.create = true,
+		.shard_count = restoring->cut.backup->log_count - 1,
+		.leave_tail = true};
+	RT_TRY(ps_store_open(&options, &restoring->store, info));
+	restoring->info = info;
+	restoring->fill = ps_bulk_load_new(restoring->store);
+	const rt_err err = restoring_copy(restoring);
+	ps_bulk_load_free(restoring->fill);
+	ps_store_close(restoring->store);
+	return err;
+}
+
+void tr_restoring_done(struct tr_restoring *restoring)
+{
+	tr_held_timers_done(&restoring->held);
+	tr_lost_parts_done(&restoring->parts);
+	tr_cut_done(&restoring->cut);
+	ac_versions_done(&restoring->versions);
+	rt_arena_done(&restoring->arena);
+	free(restoring->recovered.missing);
+	free(restoring->terms);
+	free(restoring->needs);
+}

@@ -1,0 +1,47 @@
+/*
+ * restore_store.h - fills a new store with a cut of a backup, and makes it the first node of a new
+ * cluster. The sweeps that the cut has are not applied yet.
+ *
+ * Threads: one thread.
+ */
+#ifndef CMD_TROUPE_BACKUP_RESTORE_STORE_H
+#define CMD_TROUPE_BACKUP_RESTORE_STORE_H
+
+#include "actors/entity/event_versions.h"
+#include "cmd/troupe/backup/cut.h"
+#include "cmd/troupe/backup/held_timers.h"
+#include "cmd/troupe/backup/lost_parts.h"
+#include "persistence/bulk_load.h"
+#include "sharding/node/recover.h"
+
+struct tr_restoring {
+	/* The outcome. */
+	struct tr_cut cut;
+	struct tr_erasures *erasures;
+	struct tr_held_timers held;
+	struct tr_lost_parts parts;
+	struct sh_recovered recovered;
+	uint64_t records;
+
+	struct ps_store *store;
+	struct ps_bulk_load *fill;
+	struct ac_versions versions;
+	struct rt_arena arena;
+	uint64_t *terms; /* of each log's last record */
+	uint64_t *needs; /* of each log: the newest sweep that has changed its records */
+	bool accepts_loss, undoes_erasures;
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+/* Only the backup and the point of `cut` are set. It borrows these and the erasures. */
+void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *options,
+	struct tr_cut cut, struct tr_erasures *erasures);
+/* Creates the store in `dir`, and closes it. Call it once. */
+RT_NODISCARD rt_err tr_restoring_fill(
+	struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info);
+/* Returns true if a later sweep had removed records of the cut before they were backed up. */
+bool tr_restoring_has_loss(const struct tr_restoring *restoring);
+void tr_restoring_done(struct tr_restoring *restoring);
+
+#endif
