@@ -201,7 +201,8 @@ void cs_admin_answered(struct cs *cs, const struct cs_answer *answer)
 		joined(cs, answer);
 	} else if (strcmp(cs->admin.name, "Join") == 0) {
 		/* There is no cluster yet; it is all that may be wrong. */
-		CS_CHECK(cs, !cs->faults, "a node may not join: %s", answer->error);
+		CS_CHECK(cs, !cs->faults || (cs->admin.is_new && cs->admin.joined == 0),
+			"a node may not join: %s", answer->error);
 		cs->admin.made--;
 	} else if (strcmp(cs->admin.name, "Move") != 0) {
 		bool removes = strcmp(cs->admin.name, "Remove") == 0;

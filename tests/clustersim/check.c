@@ -27,14 +27,14 @@ static void *grown(void *items, uint64_t need, uint64_t *cap, size_t size)
 }
 
 /* ---- the truth grows ---- */
-static bool is_true(const struct cs_truth *truth, uint64_t offset, struct rt_bytes bytes)
+bool cs_check_is_true(const struct cs_truth *truth, uint64_t offset, struct rt_bytes bytes)
 {
 	const struct cs_record *record = &truth->records[offset - 1];
 	return rt_bytes_equal(bytes, rt_bytes_of(record->bytes, record->size)) ||
 	       cs_sweeps_allow(truth, offset, bytes);
 }
 
-static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes bytes)
+void cs_check_add_truth(struct cs_node *node, uint32_t group, struct rt_bytes bytes)
 {
 	struct cs *cs = node->cs;
 	struct cs_truth *truth = &cs->truth[group];
@@ -46,8 +46,10 @@ static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes byte
 	uint8_t *copy = malloc(bytes.size);
 	RT_ASSERT(copy != NULL);
 	memcpy(copy, bytes.data, bytes.size);
-	truth->records[truth->count++] = (struct cs_record){
-		head.term, rt_hash(bytes.data, bytes.size), (uint32_t)bytes.size, copy, 0, 0, 0};
+	truth->records[truth->count++] = (struct cs_record){.term = head.term,
+		.hash = rt_hash(bytes.data, bytes.size),
+		.size = (uint32_t)bytes.size,
+		.bytes = copy};
 	cs->stats->commits++;
 	CS_TRACE(cs, "n%u g%u commits %" PRIu64 " of term %" PRIu64 " %.*s", node->id, group,
 		truth->count, head.term, (int)head.pid.size, (const char *)head.pid.data);
@@ -59,6 +61,15 @@ static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes byte
 	if (cs->runs != NULL) {
 		cs_runs_record(node, group, &head);
 	}
+}
+
+void cs_check_truth_done(struct cs_truth *truth)
+{
+	for (uint64_t i = 0; i < truth->count; i++) {
+		free(truth->records[i].bytes);
+	}
+	free(truth->records);
+	free(truth->leader_of);
 }
 
 static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uint64_t offset)
@@ -78,7 +89,7 @@ static bool disk_holds(const struct cs *cs, uint64_t id, uint32_t group, uint64_
 		return false;
 	}
 	struct rt_bytes bytes = mem_disk_record(node->disk, group, offset);
-	return bytes.data != NULL && is_true(&cs->truth[group], offset, bytes);
+	return bytes.data != NULL && cs_check_is_true(&cs->truth[group], offset, bytes);
 }
 
 /* In every majority of those that vote somebody has it. */
@@ -114,9 +125,9 @@ static void compare_commit(struct cs_node *node, uint32_t group, const struct sh
 			CS_CHECK(cs, offset == truth->count + 1,
 				"n%u g%u commits %" PRIu64 " after %" PRIu64, node->id, group,
 				offset, truth->count);
-			add_truth(node, group, bytes);
+			cs_check_add_truth(node, group, bytes);
 		}
-		CS_CHECK(cs, is_true(truth, offset, bytes),
+		CS_CHECK(cs, cs_check_is_true(truth, offset, bytes),
 			"STATE MACHINE SAFETY: n%u g%u has another record at %" PRIu64, node->id,
 			group, offset);
 	}

@@ -99,6 +99,11 @@
 	X(missed)       \
 	X(patches)      \
 	X(managed)      \
+	X(recoveries)   \
+	X(restores)     \
+	X(erased_again) \
+	X(held)         \
+	X(diverged)     \
 	X(transactions) \
 	X(discarded)    \
 	X(inherited)    \
@@ -291,6 +296,7 @@ struct cs_reader {
 	/* It was told of missed events up to this offset, and passes over removals until it is there. */
 	uint32_t missed_shard;
 	uint64_t missed_upto;
+	bool is_lost; /* its position is of a history that a disaster has ended */
 };
 struct cs_admin { /* One operator, one command at a time: client 0. */
 	const char *name;
@@ -304,6 +310,7 @@ struct cs_admin { /* One operator, one command at a time: client 0. */
 	} queue[16];
 	uint32_t queued;
 	uint32_t node; /* that the command is about */
+	bool is_new;   /* the cluster follows a disaster */
 	bool moved;    /* an operator has chosen who leads */
 };
 
@@ -314,6 +321,7 @@ struct cs_record {
 	uint8_t *bytes;
 	uint64_t range, end; /* the last SweepRange that describes it, and that one's SweepEnd */
 	uint8_t effect;      /* enum ps_sweep_effect of the sweeps so far */
+	bool is_erased;      /* a restore has patched or stripped it */
 };
 struct cs_truth {                  /* What is known for good of one group. */
 	struct cs_record *records; /* [0] is offset 1 */
@@ -376,15 +384,16 @@ struct cs {
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
 	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
-	bool night, swept, transacts, has_runs;
+	bool night, swept, transacts, has_runs, is_doomed;
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;
 	struct cs_wall wall;
 	struct cs_timed *timed;
-	struct cs_sweeps *sweeps;     /* NULL unless `swept` */
-	struct cs_together *together; /* NULL unless `transacts` */
-	struct cs_runs *runs;         /* NULL unless `has_runs` */
+	struct cs_sweeps *sweeps;       /* NULL unless `swept` */
+	struct cs_together *together;   /* NULL unless `transacts` */
+	struct cs_runs *runs;           /* NULL unless `has_runs` */
+	struct cs_disasters *disasters; /* NULL unless `is_doomed` */
 	struct ac_registry *registry;
 	bool faults, healed, quiet;
 	bool stores_failed;                       /* of any node, ever */
@@ -487,6 +496,10 @@ void cs_sweeps_shown(struct cs *cs, uint32_t reader, uint32_t shard, uint64_t of
 const char *cs_sweeps_finish(struct cs *cs);
 void cs_sweeps_end(struct cs *cs);
 
+/* ---- disasters.c (disasters.h) ---- */
+void cs_disasters_start(struct cs *cs); /* changes the shape */
+void cs_disasters_end(struct cs *cs);
+
 /* ---- together.c (together.h) ---- */
 void cs_together_start(struct cs *cs); /* changes the shape, and may set `swept` */
 /* The record has become the last of the shard's truth. */
@@ -561,6 +574,8 @@ void cs_reader_start(struct cs *cs);
 void cs_reader_due(struct cs *cs, const struct cs_event *event);
 void cs_reader_call(struct cs *cs, const struct cs_event *event);
 void cs_reader_page(struct cs *cs, const struct cs_event *event);
+/* A disaster has kept so many records of each shard. */
+void cs_reader_lose(struct cs *cs, const uint64_t *kept);
 /* NULL: all of them were shown all. Else who was not shown what. */
 const char *cs_reader_lacks(const struct cs *cs);
 void cs_reader_check(struct cs *cs); /* in the end: each event once */
@@ -576,6 +591,9 @@ void cs_admin_answered(struct cs *cs, const struct cs_answer *answer);
 bool cs_admin_idle(const struct cs *cs);
 
 /* ---- check.c ---- */
+void cs_check_add_truth(struct cs_node *node, uint32_t group, struct rt_bytes bytes);
+bool cs_check_is_true(const struct cs_truth *truth, uint64_t offset, struct rt_bytes bytes);
+void cs_check_truth_done(struct cs_truth *truth);
 void cs_check_node(struct cs_node *node);
 void cs_check_commits(struct cs_node *node); /* after each of its turns */
 /* Who serves a group; NULL: nobody, or more than one node. */

@@ -1,7 +1,8 @@
 /* clustersim: its command line is that of tests/support/seeds.h. With `day MINUTES` in front, each
  * seed is one long life (day.c); with `nights`, one night of the table of nights.c, by turns; with
  * `sweeps`, a world in which data is removed (sweeps.h); with `together`, one with transactions
- * (together.h); with `runs`, one with a process manager in workers (runs.h). */
+ * (together.h); with `runs`, one with a process manager in workers (runs.h); with `disasters`,
+ * one that is recovered or restored (disasters.h). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +17,7 @@
 #define FILTER_BYTES (32u * 1024u)
 
 static uint32_t minutes;
-static bool nights, sweeps, together, runs;
+static bool nights, sweeps, together, runs, disasters;
 
 static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_trace *trace)
 {
@@ -26,7 +27,8 @@ static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_t
 	cs->leaning = leaning;
 	cs->day.minutes = minutes;
 	cs->night = nights;
-	cs->swept = sweeps;
+	cs->swept = sweeps || disasters;
+	cs->is_doomed = disasters;
 	cs->transacts = together;
 	cs->has_runs = runs;
 	cs->stats = (struct cs_stats *)(void *)stats;
@@ -59,7 +61,8 @@ int main(int argc, char **argv)
 	sweeps = argc > 1 && strcmp(argv[1], "sweeps") == 0;
 	together = argc > 1 && strcmp(argv[1], "together") == 0;
 	runs = argc > 1 && strcmp(argv[1], "runs") == 0;
-	if (nights || sweeps || together || runs) {
+	disasters = argc > 1 && strcmp(argv[1], "disasters") == 0;
+	if (nights || sweeps || together || runs || disasters) {
 		argv[1] = argv[0];
 		return seeds_main(argc - 1, argv + 1, &program);
 	}

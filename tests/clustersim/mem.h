@@ -59,6 +59,8 @@ void mem_disk_run(struct mem_disk *disk); /* everything that is due */
 void mem_disk_crash(struct mem_disk *disk);
 /* Forgets everything, as if the folder had been deleted. Closed. */
 void mem_disk_erase(struct mem_disk *disk);
+/* Exchanges what two closed disks hold. */
+void mem_disk_swap(struct mem_disk *a, struct mem_disk *b);
 void mem_disk_stall(struct mem_disk *disk, uint64_t until_us);
 enum mem_break {
 	MEM_BREAK_WRITE, /* nothing of the next batch is there, or all of it is: nobody knows */

@@ -83,6 +83,22 @@ void mem_disk_free(struct mem_disk *disk)
 	free(disk);
 }
 
+static void take_contents(struct mem_disk *to, const struct mem_disk *from)
+{
+	to->exists = from->exists;
+	to->shard_count = from->shard_count;
+	to->log_count = from->log_count;
+	to->image = from->image;
+}
+
+void mem_disk_swap(struct mem_disk *a, struct mem_disk *b)
+{
+	const struct mem_disk first = *a, second = *b;
+	RT_ASSERT(a->store == NULL && b->store == NULL);
+	take_contents(a, &second);
+	take_contents(b, &first);
+}
+
 void mem_disk_stall(struct mem_disk *disk, uint64_t until_us)
 {
 	disk->stalled_until = until_us;

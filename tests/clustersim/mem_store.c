@@ -86,15 +86,6 @@ static rt_err copied(struct rt_bytes bytes, struct rt_bytes *out)
 }
 
 /* ---- the log ---- */
-/* A restore calls it, from a file that nodes use too. Without it the real store would be linked. */
-/* NOLINTNEXTLINE(readability-function-size): the store's shape */
-rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, size_t row_count,
-	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info)
-{
-	(void)store, (void)rows, (void)row_count, (void)meta, (void)meta_count;
-	return rt_errinfo_set(info, RT_E_INVAL, "a store in memory is written by its writer only");
-}
-
 rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps_visit_fn *visit,
 	void *arg, struct rt_errinfo *info)
 {

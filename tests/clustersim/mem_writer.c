@@ -1,6 +1,7 @@
 /* Group commit in virtual time: what queues during a sync is the next batch. */
 #include <stdlib.h>
 
+#include "persistence/checkpoint.h"
 #include "tests/clustersim/mem_inside.h"
 
 struct ps_writer {
@@ -207,7 +208,7 @@ static void push_meta(struct mem_ops *ops, uint32_t number, const struct ps_meta
 	op.row = (struct mem_row){(uint32_t)row->key.size, (uint32_t)row->value.size,
 		malloc(row->key.size + row->value.size + 1)};
 	RT_ASSERT(op.row.bytes != NULL);
-	memcpy(op.row.bytes, row->key.data, row->key.size + row->value.size);
+	(void)rt_bytes_put(rt_bytes_put(op.row.bytes, row->key), row->value);
 	mem_ops_push(ops, &op);
 }
 
@@ -329,6 +330,50 @@ void ps_erase_done(const struct ps_erase *erase, struct ps_store *store)
 	for (uint32_t i = 0; erase->err == RT_OK && i < erase->count; i++) {
 		store->shards[erase->shards[i]].wipes_done += erase->had[i];
 	}
+}
+
+/* Without a writer, as in a restore or a recovery, everything is durable at once. */
+/* NOLINTNEXTLINE(readability-function-size): the store's shape */
+rt_err ps_store_append(struct ps_store *base, const struct ps_log_row *rows, size_t row_count,
+	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info)
+{
+	struct mem_store *store = mem_store_of(base);
+	struct mem_ops ops = {0};
+	if (store->writer != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL, "the store has a writer");
+	}
+	for (const struct ps_log_row *row = rows; row != NULL && row < rows + row_count; row++) {
+		const bool wipes = row->kind == PS_ROW_WIPE;
+		RT_ASSERT(wipes || row->kind == PS_ROW_RECORD);
+		mem_ops_push(&ops, &(struct mem_op){.kind = wipes ? MEM_OP_WIPE : MEM_OP_RECORD,
+					   .shard = row->shard,
+					   .offset = row->offset,
+					   .record = wipes ? NULL : mem_record_new(row->record)});
+	}
+	for (size_t i = 0; i < meta_count; i++) {
+		push_meta(&ops, 0, &meta[i]);
+	}
+	for (uint32_t i = 0; i < ops.count; i++) {
+		show_row(store, &ops.items[i]);
+	}
+	mem_image_apply(store->disk, &ops, UINT32_MAX);
+	return RT_OK;
+}
+
+rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
+{
+	(void)info;
+	for (uint32_t i = 0; i < store->log_count; i++) {
+		store->shards[i].durable = store->shards[i].last;
+	}
+	return RT_OK;
+}
+
+rt_err ps_checkpoint_step(
+	struct ps_store *store, bool force, const _Atomic bool *stop, struct rt_errinfo *info)
+{
+	(void)store, (void)force, (void)stop, (void)info;
+	return RT_OK; /* There is no journal to empty. */
 }
 
 /* The batch becomes visible; a wipe makes it durable as well. */

@@ -417,7 +417,8 @@ static void open_parts(struct cs_node *node)
 static void dial_known(struct cs_node *node)
 {
 	struct rt_bytes row = {0};
-	if (ps_store_meta_get(node->store, rt_bytes_str("table"), &row, NULL) == RT_OK) {
+	if (ps_store_meta_get(node->store, rt_bytes_str("table"), &row, NULL) == RT_OK &&
+		row.size > 0) {
 		Troupe__Cluster__ClusterTable *table =
 			troupe__cluster__cluster_table__unpack(NULL, row.size, row.data);
 		CS_CHECK(node->cs, table != NULL, "n%u has kept a table that is none", node->id);
@@ -427,8 +428,8 @@ static void dial_known(struct cs_node *node)
 								 : node->waits_until;
 		}
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);
-		rt_bytes_free(row);
 	}
+	rt_bytes_free(row);
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		if ((node->joined_with >> id & 1) != 0) {
 			cs_net_want(node, id);

@@ -38,7 +38,7 @@ static void patched_done(struct patched *patched)
 }
 
 /* Returns the balance of the tally's present life. */
-static int64_t patch_model_replay(struct cs *cs, const struct cs_tally *tally)
+static int64_t patch_model_balance(struct cs *cs, const struct cs_tally *tally)
 {
 	int64_t balance = 0;
 	size_t first = tally->count;
@@ -63,6 +63,16 @@ static int64_t patch_model_replay(struct cs *cs, const struct cs_tally *tally)
 		patched_done(&one);
 	}
 	return balance;
+}
+
+void cs_patch_model_replay(struct cs *cs, struct cs_tally *tally)
+{
+	struct cs_tally_step step = tally->steps[tally->count - 1];
+	if (!step.deleted) {
+		step.balance = patch_model_balance(cs, tally);
+		RT_ARRAY_GROW(tally->steps, tally->cap, tally->count + 1);
+		tally->steps[tally->count++] = step;
+	}
 }
 
 void cs_patch_model_take(struct cs *cs, uint32_t shard, const struct ps_record *record)
@@ -95,12 +105,8 @@ void cs_patch_model_take(struct cs *cs, uint32_t shard, const struct ps_record *
 	}
 	free(before);
 	CS_FREE(patch);
-	struct cs_tally_step step = tally->steps[tally->count - 1];
-	if (!step.deleted) {
-		step.balance = patch_model_replay(cs, tally);
-		RT_ARRAY_GROW(tally->steps, tally->cap, tally->count + 1);
-		tally->steps[tally->count++] = step;
-	}
+	cs_patch_model_replay(cs, tally);
+	const struct cs_tally_step step = tally->steps[tally->count - 1];
 	CS_TRACE(cs, "%.*s is patched after its event %" PRIu64 ", and has %" PRId64,
 		RT_BYTES_ARG(record->pid), step.seq, step.balance);
 	cs->stats->patches++;

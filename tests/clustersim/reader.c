@@ -53,6 +53,32 @@ void cs_reader_start(struct cs *cs)
 	}
 }
 
+static void start_anew(struct cs_reader *reader)
+{
+	*reader = (struct cs_reader){
+		.id = reader->id, .node = 1, .number = reader->number, .wanders = reader->wanders};
+}
+
+/* A position past the truth is from a node whose store had failed, and may be in either history. */
+void cs_reader_lose(struct cs *cs, const uint64_t *kept)
+{
+	for (struct cs_reader *reader = cs->readers; reader < cs->readers + cs->shape.readers;
+		reader++) {
+		uint64_t position[CS_SHARDS] = {0};
+		bool is_unknown = false;
+		(void)pr_position_parse(reader->position, position, cs->shape.shards);
+		for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
+			reader->is_lost = reader->is_lost || position[shard] > kept[shard];
+			is_unknown = is_unknown || position[shard] > cs->truth[shard].count;
+		}
+		if (is_unknown) {
+			start_anew(reader);
+		}
+		reader->missed_upto = 0;
+		wait_until(cs, reader, cs->now + cs_below(cs, CS_MS(500)));
+	}
+}
+
 /* ---- asking ---- */
 /* A drained node leaves the cluster and ends, which it does not do here: it would go on with what
  * it had then. */
@@ -127,6 +153,7 @@ void cs_reader_call(struct cs *cs, const struct cs_event *event)
 	read.wait_ms = question->wait_ms;
 	read.notices = read.changes = reader->id > 0 && cs->swept;
 	read.since_ms = question->is_strict;
+	read.marked = cs->is_doomed;
 	read.limit = 1 + question->number % 7 * 20;
 	size_t size = troupe__read_feed__get_packed_size(&read);
 	struct call *call = calloc(1, sizeof(*call) + size);
@@ -261,12 +288,29 @@ static void take_page(struct cs *cs, struct cs_reader *reader, const struct page
 	cs->stats->pages++;
 }
 
+/* It asks with the same position until it is told that its history is gone. */
+static void take_lost(struct cs *cs, struct cs_reader *reader, const struct page *page)
+{
+	CS_TRACE(cs, "the lost reader %u at %s is answered code %u %s", reader->id,
+		reader->position, page->code, page->error);
+	if (page->code == TROUPE__CODE__CODE_GONE &&
+		!rt_bytes_has_prefix(rt_bytes_str(page->error), AC_MISSED_EVENTS)) {
+		start_anew(reader);
+		cs->stats->diverged++;
+	}
+	wait_until(cs, reader, cs->now + cs_below(cs, CS_MS(200)));
+}
+
 void cs_reader_page(struct cs *cs, const struct cs_event *event)
 {
 	const struct page *page = event->data;
 	struct cs_reader *reader = &cs->readers[page->question.reader];
 	if (page->question.number != reader->number) {
 		return; /* It has asked again since. */
+	}
+	if (reader->is_lost) {
+		take_lost(cs, reader, page);
+		return;
 	}
 	if (page->code == TROUPE__CODE__CODE_OK) {
 		take_page(cs, reader, page);
@@ -295,6 +339,9 @@ const char *cs_reader_lacks(const struct cs *cs)
 	static char text[100];
 	for (uint32_t i = 0; i < cs->shape.readers; i++) {
 		const struct cs_reader *reader = &cs->readers[i];
+		if (reader->is_lost) {
+			return "A READER GOES ON IN ANOTHER HISTORY";
+		}
 		for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
 			uint64_t next = next_events(cs, reader, shard, UINT64_MAX);
 			if (next != 0) {

@@ -229,8 +229,9 @@ bool cs_sweeps_allow(const struct cs_truth *truth, uint64_t offset, struct rt_by
 	const struct cs_record *known = &truth->records[offset - 1];
 	struct ps_record record;
 	return ps_record_decode(bytes, &record) == RT_OK &&
-	       (known->effect != PS_SWEEP_KEEPS || record.patches > 0) &&
-	       record.needs_sweep > offset && record.term == known->term &&
+	       (known->is_erased || ((known->effect != PS_SWEEP_KEEPS || record.patches > 0) &&
+					    record.needs_sweep > offset)) &&
+	       record.term == known->term &&
 	       (record.kind != PS_KIND_REMOVED || known->effect == PS_SWEEP_REMOVES);
 }
 
@@ -302,11 +303,34 @@ static void model_check_replica(
 	}
 }
 
+static void model_check_reads(struct cs *cs)
+{
+	while (cs->sweeps->reads_checked < cs->sweeps->read_count) {
+		model_check_read(cs, &cs->sweeps->reads[cs->sweeps->reads_checked++]);
+	}
+}
+
+void cs_sweep_model_forget(struct cs *cs)
+{
+	struct cs_sweeps *sweeps = cs->sweeps;
+	model_check_reads(cs);
+	for (struct cs_tally *tally = sweeps->tallies;
+		tally < sweeps->tallies + sweeps->tally_count; tally++) {
+		*tally = (struct cs_tally){.shard = tally->shard,
+			.steps = tally->steps,
+			.count = 1,
+			.cap = tally->cap,
+			.is_named = tally->is_named};
+	}
+	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
+		ps_patches_done(&sweeps->patches[shard]);
+		sweeps->patches[shard] = (struct ps_patches){0};
+	}
+}
+
 void cs_sweep_model_check(struct cs *cs)
 {
-	for (size_t i = 0; i < cs->sweeps->read_count; i++) {
-		model_check_read(cs, &cs->sweeps->reads[i]);
-	}
+	model_check_reads(cs);
 	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
 		const struct cs_node *leader = cs_check_leader(cs, shard);
 		const struct sh_raft_set *set =

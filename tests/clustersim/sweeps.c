@@ -155,8 +155,10 @@ static void operator_add_rewrite(struct cs *cs, uint32_t shard, Troupe__Sweeps__
 		}
 		troupe__sweeps__replacement__init(&memory->field);
 		memory->field.field = CS_TEXT("ref");
+		/* A deleted tally takes the poison untried, and a restore may bring it back. */
 		memory->field.value =
-			CS_TEXT(cs_chance(cs, 25) ? "\"" CS_TALLY_POISON "\"" : "\"redacted\"");
+			CS_TEXT(cs_chance(cs, 25) && !cs->is_doomed ? "\"" CS_TALLY_POISON "\""
+								    : "\"redacted\"");
 		memory->fields[0] = &memory->field;
 		start->redaction = &memory->redaction;
 		troupe__sweeps__redaction__init(start->redaction);
@@ -240,7 +242,7 @@ void cs_sweeps_start(struct cs *cs)
 	sweeps->idle_ms = cs_chance(cs, 30) ? 2000 + cs_below(cs, 5000) : 0;
 	sweeps->carries_wrongly = cs_chance(cs, 15);
 	cs->shape.disk.sweep_step_max = (uint32_t)CS_MS(cs->shape.calm ? 2 : 4u << cs_below(cs, 9));
-	sweeps->holds = cs_chance(cs, 30);
+	sweeps->holds = cs_chance(cs, 30) && !cs->is_doomed;
 	sweeps->rewrites = cs_chance(cs, 70);
 	sweeps->erases_last = sweeps->rewrites && cs_chance(cs, 50);
 	for (uint32_t i = 0; i < sweeps->tally_count; i++) {
@@ -260,7 +262,9 @@ void cs_sweeps_start(struct cs *cs)
 	sweeps_later(cs, CS_S(1), operator_act,
 		(uint32_t)(CS_MS(500 + cs_below(cs, 2500)) / cs->shape.shards));
 	if (!cs->shape.calm && cs_chance(cs, 40)) {
-		cs_at(cs, CS_S(4) + cs_below(cs, CS_S(6)),
+		cs_at(cs,
+			cs->is_doomed ? CS_S(2) + cs_below(cs, CS_S(2))
+				      : CS_S(4) + cs_below(cs, CS_S(6)),
 			(struct cs_event){.run = operator_pass_weeks});
 	}
 }

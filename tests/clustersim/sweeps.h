@@ -53,7 +53,8 @@ struct cs_sweeps {
 		bool found, answered;
 	} * reads;
 	size_t read_count, read_cap;
-	uint32_t asking; /* calls without a response */
+	size_t reads_checked; /* the earlier ones were asked before a disaster */
+	uint32_t asking;      /* calls without a response */
 	uint64_t keep_ms, idle_ms;
 	bool carries_wrongly;
 	bool holds; /* reader 0 feeds a process manager */
@@ -79,6 +80,8 @@ struct cs_sweeps {
 /* Returns NULL if the pid is not a tally's. */
 struct cs_tally *cs_tally_of(const struct cs *cs, struct rt_bytes pid);
 void cs_sweep_model_check(struct cs *cs); /* in the end */
+/* Checks the reads so far, and forgets all records, which are then taken again. */
+void cs_sweep_model_forget(struct cs *cs);
 
 /* ---- manager.c ---- */
 void cs_manager_handle(struct cs *cs, uint32_t shard, uint64_t offset);
@@ -97,6 +100,8 @@ void cs_removal_model_check_replica(struct cs *cs, const struct cs_node *node, u
 /* ---- patch_model.c ---- */
 /* Checks a patch that has become the last of the shard's truth, and gives its tally a step. */
 void cs_patch_model_take(struct cs *cs, uint32_t shard, const struct ps_record *record);
+/* Gives a tally that is not deleted a step, with the balance of its patched events. */
+void cs_patch_model_replay(struct cs *cs, struct cs_tally *tally);
 void cs_patch_model_check_removal(struct cs *cs, uint32_t shard, const struct ps_record *record);
 /* Checks a record as a replica has it in the end. */
 void cs_patch_model_check_record(

@@ -9,7 +9,7 @@
 
 #define FAULTS_AT    CS_MS(1500)
 #define HEAL_AFTER   CS_S(14)  /* the start, or the end of a day */
-#define HEAL_SOONER  CS_S(7)   /* in a world with transactions or runs */
+#define HEAL_SOONER  CS_S(7)   /* in a world with transactions, runs or a disaster */
 #define QUIET_AFTER  CS_S(2)   /* healing */
 #define BOUND        CS_S(60)  /* from quiet to all agree */
 #define RUNS_BOUND   CS_S(240) /* instead, as slow steps take turns under a limit */
@@ -155,7 +155,8 @@ static void fill_disk(struct cs *cs, struct cs_node *node)
 /* ---- phases ---- */
 static uint64_t heal_at(const struct cs *cs)
 {
-	return cs->lasts + (cs->transacts || cs->has_runs ? HEAL_SOONER : HEAL_AFTER);
+	return cs->lasts +
+	       (cs->transacts || cs->has_runs || cs->is_doomed ? HEAL_SOONER : HEAL_AFTER);
 }
 
 static void heal(struct cs *cs)
@@ -407,6 +408,9 @@ static void begin(struct cs *cs)
 	if (cs->has_runs) {
 		cs_runs_start(cs);
 	}
+	if (cs->is_doomed) {
+		cs_disasters_start(cs);
+	}
 	CS_TRACE(cs, "seed %" PRIu64 " is %s: %u nodes, %u replicas, %u shards, %u workers",
 		cs->seed, cs->shape.name, cs->shape.nodes, cs->shape.replication, cs->shape.shards,
 		cs->shape.workers);
@@ -437,7 +441,7 @@ static void end(struct cs *cs)
 {
 	cs_check_done(cs);
 	cs_reader_check(cs);
-	if (!cs->transacts && !cs->has_runs) { /* Such worlds have no accounts. */
+	if (!cs->transacts && !cs->has_runs && !cs->is_doomed) { /* They have no accounts. */
 		cs_history_check(cs);
 	}
 	cs_timed_check(cs);
@@ -449,6 +453,9 @@ static void end(struct cs *cs)
 	}
 	if (cs->has_runs) {
 		cs_runs_end(cs);
+	}
+	if (cs->is_doomed) {
+		cs_disasters_end(cs);
 	}
 	if (cs->day.minutes > 0) {
 		cs_day_check(cs);
@@ -465,11 +472,7 @@ static void end(struct cs *cs)
 	}
 	free(cs->heap);
 	for (uint32_t g = 0; g < CS_GROUPS; g++) {
-		for (uint64_t i = 0; i < cs->truth[g].count; i++) {
-			free(cs->truth[g].records[i].bytes);
-		}
-		free(cs->truth[g].records);
-		free(cs->truth[g].leader_of);
+		cs_check_truth_done(&cs->truth[g]);
 	}
 	free(cs->ops);
 	cs_timed_done(cs);

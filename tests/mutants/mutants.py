@@ -143,7 +143,7 @@ CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
 # Rules that only one kind of world exercises.
-OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs"}
+OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs", "Z": "disasters"}
 NOT_REPLICA = "test_(raft_|node|message|members|transport(?!_intake)|handshake|cluster|coordinator|allocate|reports)"
 
 
@@ -180,6 +180,9 @@ def lanes(args):
                                       "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         runs.programs = clusters.programs
         found.append(runs)
+        disasters = Lane("disasters", [], 600, ["disasters", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        disasters.programs = clusters.programs
+        found.append(disasters)
     return [lane for lane in found if lane.programs and lane.name not in args.without.split(",")]
 
 

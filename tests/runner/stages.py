@@ -171,6 +171,7 @@ def stage_compat(driver):
 # What: program, new seeds, seconds that they may take.
 SIMULATORS = {"groups": ("tests/sim/sim", 1000, 600), "clusters": ("tests/clustersim/clustersim", 500, 1200)}
 SWEPT_SEEDS = 300
+DISASTER_SEEDS = 200
 TOGETHER_SEEDS = 300
 RUN_SEEDS = 400
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
@@ -198,6 +199,8 @@ def simulate(driver, what, program, seeds, seconds):
         runs["sim of clusters: %d seeds with sweeps" % SWEPT_SEEDS] = driver.execute(sweeps, log + "sweeps", 600)
         failed_once = [binary, "sweeps", "-f", "tests/clustersim/sweep_seeds.txt"]
         runs["sim of clusters: seeds with sweeps that failed once"] = driver.execute(failed_once, log + "swept", 120)
+        lost = [binary, "disasters", jobs, "-s", str(driver.args.first_seed), "-n", str(DISASTER_SEEDS)]
+        runs["sim of clusters: %d seeds with disasters" % DISASTER_SEEDS] = driver.execute(lost, log + "lost", 600)
         together = [binary, "together", jobs, "-s", str(driver.args.first_seed), "-n", str(TOGETHER_SEEDS)]
         together += ["-f", "tests/clustersim/together_seeds.txt"]
         name = "sim of clusters: %d seeds with transactions" % TOGETHER_SEEDS

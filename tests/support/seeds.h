@@ -28,7 +28,7 @@
 #include "runtime/base/annot.h"
 
 #define SEEDS_RING     (8u * 1024u * 1024u)
-#define SEEDS_STATS    64u
+#define SEEDS_STATS    80u
 #define SEEDS_US(n)    ((uint64_t)(n)*UINT64_C(1000000))
 #define SEEDS_EXIT_BAD 3
 
