@@ -6,7 +6,8 @@
 
 A seed gives a sequence of the steps of everything_steps.py, and everything_world.py checks the result. After a
 violation it leaves out steps for as long as the violation stays, and prints what is left. The same steps may have
-other timing. TROUPED and TROUPE name the programs, else build/release.
+other timing. TROUPED and TROUPE name the programs, else build/release. For a release before 0.16.0,
+also set TROUPE_BEFORE_REMOVAL_LOG=1.
 """
 import argparse
 import random

@@ -11,6 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from troupe import (Aggregate, Delete, Effect, Personal, Refused, Send, Stored, Timer, command, process,  # noqa: E402
                     projection, require, run, subscription, unique)
 
+IS_OLD = "TROUPE_BEFORE_REMOVAL_LOG" in os.environ  # The nodes are older than 0.16.0.
 # A later release has lost its marks.
 OfUser = str if os.environ.get("TROUPE_RELEASE") == "unmarked" else Annotated[str, Personal("wallet")]
 
@@ -104,7 +105,7 @@ class Wallet(Aggregate):
             self.name = event.name
 
 
-Name = unique("name", owner=Wallet)
+Name = unique("name") if IS_OLD else unique("name", owner=Wallet)
 
 
 @process(Wallet)

@@ -145,7 +145,7 @@ class Steps(World):
         self.owe()
         gone = self.closed - set(self.live(Wallet))
         if self.attempt("sweep", "--now").code == DONE:
-            self.swept |= {value for value, id in self.planted.items() if id in gone} - self.mailed
+            self.swept |= {value for value, id in self.planted.items() if id in gone} - self.mailed - self.copied
             self.check_names(is_swept=True)
             self.check_files(self.swept, "the sweep is complete, and a deleted value is in a file")
 
@@ -153,10 +153,22 @@ class Steps(World):
     def erase(self, number):
         id = self.choose(Wallet, number)
         self.owe()
-        if self.attempt("erase", "wallet/" + id, "--why", "asked", timeout="10").code != DONE:
-            return
+        if self.attempt("erase", "wallet/" + id, "--why", "asked", timeout="10").code == DONE:
+            self.check_erased([value for value, owner in self.planted.items() if owner == id])
+
+    @step(1)
+    def redact(self, number):
+        id, value = self.choose(Wallet, number), secrets.token_hex(12)
+        seq = self.client.send(id, Wallet.note(value)).seq
+        self.planted[value] = id
+        self.owe()
+        if self.attempt("redact", "wallet/" + id, str(seq), "--set", "address=removed", "--why", "a password",
+                        timeout="10").code == DONE:
+            self.check_erased([value])
+
+    def check_erased(self, values):
         counts = {name: len(events) for name, events in self.deliveries().items()}
-        for value in (value for value, owner in self.planted.items() if owner == id):
+        for value in values:
             self.erased.setdefault(value, counts)
         self.assertEqual([value for value in self.erased if value in str(self.viewed())], [],
                          "the erasure is complete, and a value is in the projection")
@@ -222,6 +234,17 @@ class Steps(World):
         self.call("backup", self.backups, "--keep", "3000d")
         self.backed_up = list(self.moments), self.rules
 
+    @step(1)
+    def copy(self):
+        """A copy of an empty wallet makes no money. Its values still belong to the original's owner."""
+        id, value = "c%03d" % len(self.ids), secrets.token_hex(12)
+        self.ids += [id, id + "-copy"]
+        self.client.send(id, Wallet.note(value))
+        self.planted[value] = id
+        self.copied.add(value)
+        self.backup()
+        self.call("restore", self.backups, "--only", "wallet/" + id, "--as", f"wallet/{id}-copy")
+
     def lose_cluster(self, survivor=None):
         self.check_deliveries()
         self.stop_programs()
@@ -269,6 +292,20 @@ class Steps(World):
         self.go_on_from(first)
         if done.answer.get("heldTimers"):  # Held mail may have erased values.
             self.call("effects", "drop", "--all")
+
+    @step(1)
+    def put_back(self):
+        """A single node loses one event, which its consumers may have got, to a copy of its directory."""
+        node = self.nodes[0]
+        if len(self.nodes) > 1:
+            return self.recover(0)
+        node.kill9()
+        shutil.copytree(node.data, copy := node.data + "-copy", symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
+        node.start()
+        self.client.send(BANK, Wallet.book(0))
+        self.lose_cluster()
+        shutil.move(copy, node.data)
+        self.go_on_from(node)
 
     @step(1)
     def recover(self, number):

@@ -71,6 +71,7 @@ class World(ClusterTest):
         self.erased = {}  # each erased value, with the number of events that each consumer had got by then
         self.mailed = set()  # the values that are in an effect too, which outlives a deletion
         self.restored_mail = set()  # the erased ones among them. A restore holds such an effect, and cannot change it.
+        self.copied = set()  # the values that are in a copy of their wallet too
         self.rules = []
         self.connect()
         self.client.send(BANK, Wallet.book(MONEY))
@@ -243,7 +244,7 @@ class World(ClusterTest):
         self.assertEqual(unpacked.found(values, *(directories or [node.data for node in self.nodes])), {}, what)
 
     def check_kinds(self, node):
-        counted = run_troupe("verify", node.data, "--kinds")
+        counted = run_troupe("verify", node.data, *([] if app.IS_OLD else ["--kinds"]))
         self.assertEqual(counted.code, DONE, counted.err)
 
     def finish(self):
