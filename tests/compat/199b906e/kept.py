@@ -111,6 +111,11 @@ def goes_on(node: Any, packages: str, when: str) -> None:
             shop.stop()
 
 
+def journal_records(data: str) -> int:
+    """The release kept the results of steps there, and no command removed them."""
+    return int(next(kind["count"] for kind in kit.troupe("verify", data, "--kinds")[1] if kind["name"] == "$journal|*"))
+
+
 def workers(when: str, packages: str) -> None:
     if when == "restored":
         data = "restored"
@@ -118,6 +123,7 @@ def workers(when: str, packages: str) -> None:
     else:
         data = stores.unpack("sagas")
         stores.verify(data)
+        kit.check("the store has the old journal", journal_records(data) > 0)
     with kit.Node(data, *stores.WRITE_AND_VIEW) as node:
         kit.each([stores.check_events], "sagas", node)
         if when == "upgraded":
@@ -126,6 +132,9 @@ def workers(when: str, packages: str) -> None:
         if when == "upgraded":
             kit.each([stores.check_answers], "sagas", node)
             kit.each([stores.check_goes_on], node)
+            succeeds(node, "sweep", "--now")
+    if when == "upgraded":
+        kit.same("the records of the old journal after a sweep", journal_records(data), 0)
 
 
 @contextlib.contextmanager
