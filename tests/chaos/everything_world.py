@@ -72,6 +72,7 @@ class World(ClusterTest):
         self.mailed = set()  # the values that are in an effect too, which outlives a deletion
         self.restored_mail = set()  # the erased ones among them. A restore holds such an effect, and cannot change it.
         self.copied = set()  # the values that are in a copy of their wallet too
+        self.contradictions = []  # They are reported last, so that they hide no loss of data.
         self.rules = []
         self.connect()
         self.client.send(BANK, Wallet.book(MONEY))
@@ -129,8 +130,8 @@ class World(ClusterTest):
     def attempt(self, *words, timeout="30"):
         """Runs a command that may fall short, but must then not say the opposite."""
         result = run_troupe(*words, "--timeout", timeout, url=self.url, timeout=4 * self.patience)
-        self.assertFalse(result.code != DONE and "is complete" in result.out,
-                         f"troupe {words[0]} says complete, and exits with {result.code}")
+        if result.code != DONE and "is complete" in result.out:
+            self.contradictions.append(f"troupe {words[0]} says complete, and exits with {result.code}")
         return result
 
     def command(self, id, name, **fields):
@@ -259,3 +260,4 @@ class World(ClusterTest):
         self.wait("the projection had all events", lambda: self.help_stopped_consumers() or self.view_is_whole())
         self.check_deliveries()
         self.check_names()
+        self.assertEqual(self.contradictions, [])
