@@ -342,11 +342,13 @@ static void draft_take_owners(struct ac_draft *draft, const struct ps_record *fi
 	}
 }
 
-/* Projections may have the values of expired events, so they get a notice although nothing changes. */
+/* Projections may have the values of expired events, so they get a notice although nothing changes,
+ * unless they have got one since. */
 static void draft_note_expired(struct ac_draft *draft)
 {
 	const struct ac_plan_touched *entity = ps_pid_table_find(&draft->plan->touched, draft->pid);
-	if (!draft->has_expired || !draft->plan->logs || entity == NULL || entity->is_ours) {
+	if (!draft->has_expired || !draft->plan->logs || entity == NULL ||
+		entity->told > draft->first_offset) {
 		return;
 	}
 	for (size_t i = 0; i < draft->personal.count; i++) {

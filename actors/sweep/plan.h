@@ -53,6 +53,7 @@ struct ac_plan_touched {
 		owners;  /* malloc'd, if only the log of removals says whose its tombstone is */
 	bool is_ours;    /* one of its patches is for this request's subjects or entity */
 	uint64_t events; /* that this sweep changes */
+	uint64_t told;   /* the offset of the newest patch that is for this request */
 	bool is_changed, is_spared;
 	bool was_changed; /* one of its records that name a subject has had some patch */
 };

@@ -315,6 +315,7 @@ static rt_err survey_note_patch(
 		entity->patched = offset;
 		entity->patched_ms = record->time_ms;
 		entity->is_ours = entity->is_ours || is_ours;
+		entity->told = is_ours ? offset : entity->told;
 	}
 	return RT_OK;
 }

@@ -25,6 +25,16 @@ class Once(Steps):
         self.assertEqual(len(self.erased), 1)
         self.finish()
 
+    def test_a_second_erasure_tells_the_projection_of_values_that_have_expired_since_the_first(self):
+        self.begin(1)
+        self.note(0)
+        self.wait("the first erasure was complete", lambda: self.erase(0) or self.erased)
+        self.note(0)
+        self.keep()
+        self.wait("the note had expired", lambda: self.days(0) or self.sweep() or not any(
+            event.name == "Noted" for event in self.owe()))
+        self.wait("the second erasure was complete", lambda: self.erase(0) or len(self.erased) == 2)
+
     def test_a_sweep_waits_for_a_subscription_and_says_so(self):
         self.begin(1)
         self.call("outlet", "remove", "hook")
