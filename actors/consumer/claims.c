@@ -329,6 +329,41 @@ static bool claims_admit_new(const struct ac_consumers *host,
 	return true;
 }
 
+/* `claim` is NULL for a runner that has been admitted. `work` must cover what the projection follows now,
+ * or a token could take any name with a new version for its own types. */
+static bool claims_let_run(const Troupe__Consumer__Registration *entry, uint32_t runner,
+	const Troupe__Consumer__Release *claim)
+{
+	const Troupe__Consumer__Release *held = ac_newest_release(entry);
+	if (runner == 0 || entry->runner == 0 || (runner & AC_RUNNER_IS_NAMED) != 0 ||
+		(runner | AC_RUNNER_FLAGS) == (entry->runner | AC_RUNNER_FLAGS)) {
+		return true;
+	}
+	return (runner & AC_RUNNER_WORKS) != 0 &&
+	       (claim == NULL || held == NULL || claim->n_types == 0 ||
+		       (held->n_types > 0 && claims_common_types(held, claim) == held->n_types));
+}
+
+/* A token that only had the name because it came first loses its sessions. */
+static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer__Registration *key)
+{
+	struct ac_consumer *consumer;
+	struct ac_consumer_session *session, *next;
+	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
+		if (!ac_claims_is_of(consumer, key) || consumer->entry->runner == key->runner) {
+			continue;
+		}
+		consumer->entry->runner = key->runner;
+		consumer->dirty = true;
+		ac_consumers_wake(host);
+		TAILQ_FOREACH_SAFE (session, &consumer->sessions, in_consumer, next) {
+			if (!claims_let_run(consumer->entry, session->runner, NULL)) {
+				ac_consumer_session_end(session, "has no permission for this name");
+			}
+		}
+	}
+}
+
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call)
 {
@@ -344,6 +379,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		key.database = join->database;
 		key.generation = join->generation;
 		key.rebuilding = join->rebuilding;
+		key.runner = call->in.permissions;
 	} else if (ac_consumers_in_node(host, name) != NULL) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the name \"%s\" belongs to a process manager that the nodes run "
@@ -356,6 +392,15 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
 		if (!ac_claims_is_of(consumer, &key)) {
 			continue;
+		}
+		if (!claims_let_run(consumer->entry, key.runner, &claim)) {
+			(void)ac_consumers_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
+				"the token %s lacks the permission \"projection %s\", which it "
+				"needs "
+				"because a token with other permissions runs that name. Add the "
+				"permission, or choose another name",
+				by, name);
+			return NULL;
 		}
 		/* A worker that gets no events cannot mix anything up. */
 		const Troupe__Consumer__Release *holder =
@@ -374,6 +419,9 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found->created = host->calls;
 		found->process.start_now = join->start_now;
 		found->process.start_time_ms = join->start_time_ms;
+	}
+	if (found != NULL && key.runner != 0) {
+		claims_note_runner(host, &key);
 	}
 	return found;
 }
@@ -396,7 +444,8 @@ static bool claims_is_in_use(const struct ac_consumer *consumer)
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
 	if (!other->entry->projection || !claims_is_in_use(other) || ac_consumer_is_outlet(other) ||
-		ac_consumer_is_outlet(idle) || strcmp(other->entry->name, idle->entry->name) != 0) {
+		ac_consumer_is_outlet(idle) || strcmp(other->entry->name, idle->entry->name) != 0 ||
+		!claims_let_run(idle->entry, other->entry->runner, NULL)) {
 		return false;
 	}
 	/* The position of a subscription is lost with its entry, so only a higher version ends it. */

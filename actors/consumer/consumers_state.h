@@ -149,6 +149,7 @@ struct ac_consumer_session {
 	struct rt_bytes by;
 	struct ac_selection selection;
 	uint32_t release; /* number of the worker's release */
+	uint32_t runner;  /* see consumer_table.h */
 
 	struct ac_readers readers;
 	char *warning; /* a warning to send with the next Work */

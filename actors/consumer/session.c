@@ -195,6 +195,7 @@ static struct ac_consumer_session *session_new(
 	session->verify = true;
 	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
 	session->by = rt_bytes_dup(in->by);
+	session->runner = in->permissions;
 	ac_selection_init(&session->selection, join, session_permissions(consumer, in));
 	ac_readers_init(&session->readers, consumer->host->options.registry, session->join,
 		session->by, &session->warning);

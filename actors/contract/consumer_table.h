@@ -22,6 +22,12 @@
 #define AC_CONSUMERS_REREAD      "reread"
 #define AC_CONSUMERS_CURRENT     "current"
 #define AC_CONSUMER_TYPES_MAX    16u /* most aggregate types that a Join may name */
+/* A runner says what the token of a projection's worker may do (docs/security.md). The node puts it into
+ * the field `permissions` of a Join: 0 without a token, or else these flags below a hash of the token's
+ * permissions. */
+#define AC_RUNNER_IS_NAMED       1u /* it has the permission `projection NAME` */
+#define AC_RUNNER_WORKS          2u /* it has `work` for each type of the Join */
+#define AC_RUNNER_FLAGS          3u
 /* A Wait call asks whether a process manager has finished with certain events. If the caller may
  * not see other entities' ids and errors, the node puts this marker into the call's `position`
  * field, and the response then leaves those details out. */

@@ -677,6 +677,29 @@ class Tokens(Calls, unittest.TestCase):
                              if "$consumers/ship Pause" in event.payload["what"]])
         self.assertEqual(node.terminate(), 0, node.log())
 
+    def test_a_token_that_may_only_read_takes_over_no_projection_or_subscription(self):
+        node = self.enterContext(SafeNode(tls=False))
+        reader, twin, other, worker, stranger, named = (
+            self.enterContext(node.client(node.token(f"t{number}", *rights))) for number, rights in enumerate(
+                [["read"], ["read"], ["feed account"], ["feed account", "work account"], ["feed *", "work note"],
+                 ["feed account", "projection s*"]]))
+        for name, how in ("search", {"subscription": True}), ("sums", {"database": "d", "generation": 1}):
+            def join(client, name=name, how=how, **more):
+                return client.query(TYPE, name, "Join", {"kind": "KIND_PROJECTION", "types": ["account"], **how, **more})
+
+            session = join(reader).payload["session"]
+            self.assertEqual([join(one).code for one in (twin, other, worker, named)], [OK, FORBIDDEN, OK, OK])
+            self.assertEqual(reader.query(TYPE, name, "Poll", {"session": session}).code, NOT_FOUND)
+            refused = [join(reader), join(reader, version=2, generation=2), join(stranger),
+                       join(stranger, version=2, generation=2, types=["note"])]
+            self.assertEqual([one.code for one in refused], [FORBIDDEN] * 4)
+            self.assertIn(f'"projection {name}"', refused[0].error)
+        self.assertEqual(join(reader, database="its own").code, OK)
+        node.kill9()
+        node.start()
+        with node.client(node.token("later", "read")) as later:
+            self.assertEqual(until(self, lambda: join(later).code in (OK, FORBIDDEN) and join(later)).code, FORBIDDEN)
+
     def test_a_caller_neither_writes_a_journal_nor_learns_of_other_entities(self):
         node = self.enterContext(SafeNode(tls=False))
         self.client = self.enterContext(node.client(node.token("root", "admin")))

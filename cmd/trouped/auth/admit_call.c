@@ -365,7 +365,9 @@ static void admit_name_session_owner(const struct td_principal *principal, struc
  * that may run a process manager share its ids, which authorize.c has checked. */
 static void admit_mark_sender(const struct td_principal *principal, struct pr_call *in)
 {
-	in->permissions = 0;
+	in->permissions = principal != NULL && admit_is_consumers(in, "Join")
+				  ? td_authorize_runner(principal, in)
+				  : 0;
 	in->fingerprint = 0;
 	if (in->kind == TROUPE__KIND__KIND_COMMAND &&
 		(principal != NULL || in->content == AC_CONTENT_GIVEN) &&

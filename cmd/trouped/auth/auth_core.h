@@ -200,6 +200,8 @@ bool td_authorize_is_audited(const struct pr_call *in);
  * names. `missing` is as above. */
 bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
 	char missing[AC_PERMISSION_TEXT]);
+/* Returns the runner of a Join (actors/contract/consumer_table.h). */
+uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in);
 /* Returns true if the principal has a permission with this verb that covers the first `count` of
  * `parts`. */
 bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb,

@@ -346,6 +346,25 @@ static bool authorize_join(const struct check *check, bool is_process)
 	return met && authorize_verb(check, AC_MAY_FEED);
 }
 
+/* Whoever decides the commands of all followed types can do worse than take their events. */
+uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in)
+{
+	Troupe__Consumers__Join *join = authorize_parse(in, &troupe__consumers__join__descriptor);
+	if (join == NULL || join->kind != TROUPE__CONSUMERS__KIND__KIND_PROJECTION) {
+		troupe__consumers__join__free_unpacked(join, NULL);
+		return 0;
+	}
+	bool works = join->n_types > 0 || td_principal_has(principal->all, AC_MAY_WORK);
+	for (size_t i = 0; works && i < join->n_types; i++) {
+		const struct rt_bytes type = rt_bytes_str(join->types[i]);
+		works = td_principal_covers(principal, AC_MAY_WORK, &type, 1);
+	}
+	troupe__consumers__join__free_unpacked(join, NULL);
+	const bool is_named = td_principal_covers(principal, AC_MAY_PROJECTION, &in->id, 1);
+	return (principal->permissions | 1) * (AC_RUNNER_FLAGS + 1) + works * AC_RUNNER_WORKS +
+	       is_named * AC_RUNNER_IS_NAMED;
+}
+
 static bool authorize_consumer_command(const struct check *check)
 {
 	const struct pr_call *in = check->in;
