@@ -138,8 +138,10 @@ class World(ClusterTest):
         return self.wire.command("account", id, name, fields)
 
     def listed(self, name):
+        """The entry with a worker. A restore may bring back one for older tables."""
         listed = self.wire.query("$consumers", name, "List", {})
-        return next(iter(listed.payload.get("consumers", [])), {}) if listed.code == OK else {}
+        entries = listed.payload.get("consumers", []) if listed.code == OK else []
+        return max(entries, key=lambda entry: bool(entry["owners"]), default={})
 
     def state_of(self, name):
         return self.listed(name).get("state")
