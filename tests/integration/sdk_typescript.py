@@ -27,7 +27,8 @@ def setUpModule() -> None:
 def run_file(path: str, program: str = "node", **settings: str) -> None:
     with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
         done = subprocess.run([program, "--test-reporter=tap", path], cwd=folder, text=True, capture_output=True,
-                              env={**os.environ, "TROUPE": os.path.abspath(troupe()), **settings}, timeout=300)
+                              env={**os.environ, "TROUPE": os.path.abspath(troupe()), "TROUPE_STRICT": "1", **settings},
+                              timeout=300)
     if done.returncode != 0 or "\nok 1 " not in done.stdout:
         raise AssertionError(done.stdout + done.stderr)
 
@@ -59,6 +60,9 @@ class TypeScript(cluster.ClusterTest):
 
     def test_slips(self) -> None:
         run_file(f"{BUILT}/test/slips.test.js")
+
+    def test_programs_that_are_not_strict(self) -> None:
+        run_file(f"{BUILT}/test/lenient.test.js", TROUPE_STRICT="")
 
     def test_the_node_of_users_tests(self) -> None:
         run_file(f"{BUILT}/test/ephemeral.test.js", TROUPED=os.path.abspath(trouped()))

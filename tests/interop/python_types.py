@@ -41,7 +41,8 @@ def with_pydantic(version: str) -> str:
 class Python(unittest.TestCase):
     def succeeds(self, *command: str, cwd: Path = TESTS) -> str:
         done = subprocess.run(command, cwd=cwd, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env={
-            **os.environ, "PYTHONPATH": f"{ROOT}/sdk/python:{ROOT}/tests/integration", "PYTHONDONTWRITEBYTECODE": "1"})
+            **os.environ, "PYTHONPATH": f"{ROOT}/sdk/python:{ROOT}/tests/integration", "PYTHONDONTWRITEBYTECODE": "1",
+            "TROUPE_STRICT": "1"})
         self.assertEqual(done.returncode, 0, done.stdout)
         return done.stdout
 

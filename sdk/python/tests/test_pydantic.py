@@ -365,3 +365,24 @@ class FieldTypes(unittest.TestCase):
             old = v1.create_model("Old")
         self.assertRaisesRegex(TypeError, "Old is a model of Pydantic v1", keeping, old)
         self.assertRaisesRegex(TypeError, "Old is a model of Pydantic v1", codec, old)
+
+
+class Aliases(unittest.TestCase):
+    def test_a_data_class_of_pydantic_keeps_the_fields_that_have_aliases(self):
+        @pydantic.dataclasses.dataclass(config=ConfigDict(alias_generator=to_camel))
+        class Moved:
+            to_city: str = ""
+            in_days: int = 0
+
+        class Mover(Aggregate):
+            last: Moved = Moved()
+
+            @command
+            def move(self, where: Moved) -> Moved:
+                return where
+
+            def evolve(self, event: Moved) -> None:
+                self.last = event
+
+        moved = Moved(toCity="Ulm", inDays=2)
+        self.assertEqual(given(Mover).when(Mover.move(moved)).then(moved).state.last, moved)

@@ -276,7 +276,7 @@ class Slips(unittest.TestCase):
             @command
             def mixed(self) -> Iterator[Added]:
                 yield Added("tea")
-                return Added("gin")
+                return "gin"
 
             @command
             def wrong(self, how: int) -> Added:

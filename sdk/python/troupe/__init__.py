@@ -22,6 +22,7 @@ from ._results import Entity, EntityPage, Page, Position, Rows, Sent, Stored
 from ._run import Run, Send, Step
 from ._run_handle import AsyncRunHandle, RunFailed, RunOperation, RunStatus
 from ._schedules import Schedule
+from ._slips import strict
 from ._steps import Limit, StepFailed
 from ._subscription import Subscription, subscription
 from ._timers import Timer
@@ -37,5 +38,5 @@ __all__ = [
     "RunFailed", "RunHandle", "RunOperation", "RunStatus", "Schedule", "Send", "Sent", "Step", "StepFailed", "Stored",
     "Subscription", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unique", "Unknown", "Unreadable",
     "Worker", "command", "current_step", "event", "process", "projection", "query", "register_type", "require", "run",
-    "subscription", "unique",
+    "strict", "subscription", "unique",
 ]

@@ -432,7 +432,7 @@ class Schema:
             return self._model(cls, where)
         if dataclasses.is_dataclass(cls):
             return self.record(getattr(cls, "__name__"), members_of(cls), cls,
-                               dict if self._use is Use.UNVALIDATED else cls)
+                               dict if self._use is Use.UNVALIDATED else pydantic.by_names(cls))
         if leaf := pydantic.leaf(cls):
             return self._leaf(cls, leaf, where)
         pydantic.reject_v1(cls, where)

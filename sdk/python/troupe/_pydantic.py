@@ -85,6 +85,14 @@ def reject_decoding(notes: Any, where: str) -> None:
             raise TypeError(f"{where}: Pydantic's {cls.__name__} is not supported; {_DECODING[cls.__name__]}")
 
 
+def _alias_of(info: Any, where: str) -> str | None:
+    alias = info.validation_alias
+    found = next((one for one in getattr(alias, "choices", [alias]) if isinstance(one, str)), None)
+    if alias is not None and found is None:
+        raise TypeError(f"{where}: AliasPath is not supported; use a nested model")
+    return found
+
+
 def fields_of(cls: Any) -> list[Field]:
     """Raises TypeError if the model cannot be declared."""
     title, config = cls.__name__, cls.model_config
@@ -102,11 +110,7 @@ def fields_of(cls: Any) -> list[Field]:
     fields: dict[str, Field] = {}
     for name, info in cls.model_fields.items():
         reject_decoding(info.metadata, f"{title}.{name}")
-        alias = info.validation_alias
-        if alias is not None:
-            alias = next((one for one in getattr(alias, "choices", [alias]) if isinstance(one, str)), None)
-            if alias is None:
-                raise TypeError(f"{title}.{name}: AliasPath is not supported; use a nested model")
+        alias = _alias_of(info, f"{title}.{name}")
         key = alias or info.serialization_alias or name
         if key in fields:
             raise TypeError(f"{title}.{name}: {fields[key].name} has the same name in JSON, {key!r}")
@@ -145,6 +149,19 @@ def constructor(cls: Any) -> Callable[..., Any]:
             _set(instance, "__pydantic_private__", None)
         return instance
     return construct
+
+
+def by_names(cls: Any) -> Any:
+    """The constructor of a data class, for the names of its fields. Pydantic's data classes go by their aliases."""
+    if not getattr(cls, "__pydantic_complete__", True):
+        _library().dataclasses.rebuild_dataclass(cls, raise_errors=False)
+    if not getattr(cls, "__pydantic_config__", {}).get("validate_by_alias", True):
+        return cls
+    aliases = {name: _alias_of(info, f"{cls.__name__}.{name}")
+               for name, info in getattr(cls, "__pydantic_fields__", {}).items()}
+    if not any(aliases.values()):
+        return cls
+    return lambda **values: cls(**{aliases.get(name) or name: value for name, value in values.items()})
 
 
 def validator(hint: Any) -> Callable[[Any], Any]:

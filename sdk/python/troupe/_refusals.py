@@ -21,6 +21,7 @@ from ._scalars import dumps, loads, plain
 
 _TEXT_MAX = 396  # bytes that a node keeps of a worker's error text
 _REASON_MIN = 40  # bytes of a reason that are kept at the cost of fields
+_NO_KIND = "Refused"
 _SUFFIX = re.compile(r"(.*) \[(\w+) (\{.*\})\]", re.S)
 
 
@@ -79,9 +80,11 @@ def _split(text: str) -> tuple[str, str, dict[str, Any]]:
 def text_of(refusal: Refused) -> str:
     """Returns the error text that a worker sends."""
     reason, kind = reason_of(refusal), kind_of(refusal)
-    if not kind:  # A reason may quote the caller's input, which must not pass for a kind, even once it is cut.
-        return re.sub(r" \[(?=\w+ \{)", " [ ", reason) if " [" in reason else reason
-    start, fields = reason.encode(errors="backslashreplace"), written_fields(refusal)
+    start = reason.encode(errors="backslashreplace")
+    # A reason may quote the caller's input, which must not pass for a kind, even once it is cut.
+    if not kind and not (_split(reason)[1] or len(start) > _TEXT_MAX and b" [" in start):
+        return reason
+    kind, fields = kind or _NO_KIND, written_fields(refusal) if kind else {}
     while True:
         suffix = " [%s %s]" % (kind, as_object(fields).replace(" [", " \\u005b"))
         room = _TEXT_MAX - len(suffix.encode())
@@ -146,4 +149,5 @@ def rebuild(reason: str, kind: str, fields: dict[str, Any], origin: Any) -> Refu
 
 def parse(text: str, origin: Any = None) -> Refused:
     """Returns the refusal that `text_of` wrote. `origin` is the command's or query's function, if it is known."""
-    return rebuild(*_split(text), origin)
+    reason, kind, fields = _split(text)
+    return rebuild(reason, "" if kind == _NO_KIND and not fields else kind, fields, origin)

@@ -32,6 +32,7 @@ class Review:
         self._model, self._cls = model, model.cls
         self.slips: list[str] = []
         self.shared: dict[str, Watch] = {}  # by what is wrong if one changes
+        self.maybe_meant: set[str] = set()  # those of them that could be a counter or a registry
         evolve = reach_of(self._cls, *model.classes, attributes=["evolve"])
         for cls in dict.fromkeys(base for one in (self._cls, *model.state_classes) for base in one.__mro__[:-1]):
             if cls.__module__.partition(".")[0] not in ("troupe", "typing", "abc"):
@@ -62,14 +63,15 @@ class Review:
                       "give it a type hint to make it a field") + ", or the hint ClassVar if it is a constant"
             if is_mutable(value) or evolve.is_own_object(value) and name in evolve.attributes:
                 if not re.search("(?i)cache|memo", name):
-                    self._share(f"{where} is not a field, so all entities share it", value, advice)
+                    self.maybe_meant.add(self._share(f"{where} is not a field, so all entities share it", value, advice))
                 if not name.isupper():
                     self.slips.append(f"{where} is not a field, so all entities share it: {advice}")
             elif name in evolve.assigned and not hasattr(value, "__get__"):
                 self.slips.append(f"{where} is not a field, so no snapshot can be taken: {advice.partition(',')[0]}")
 
-    def _share(self, what: str, value: object, advice: str) -> None:
-        self.shared[f"{what}, and it was changed: {advice}"] = Watch([value])
+    def _share(self, what: str, value: object, advice: str) -> str:
+        self.shared[why := f"{what}, and it was changed: {advice}"] = Watch([value])
+        return why
 
     def _review_evolve(self, evolve: Reach) -> None:
         cls = self._cls

@@ -1,8 +1,9 @@
-"""Reports slips: user code that is probably a mistake but may be intended. A worker warns once; a test fails."""
+"""Reports slips: user code that is probably a mistake but may be intended. It gets one warning, unless `strict`."""
 from __future__ import annotations
 
 import contextlib
 import logging
+import os
 from collections.abc import Iterator
 from contextvars import ContextVar
 
@@ -10,22 +11,29 @@ log = logging.getLogger("troupe")
 __unittest = __tracebackhide__ = True
 _REPORTED_MAX = 1000
 _reported: set[str] = set()
-_strict = ContextVar("troupe_strict", default=False)
+_failing = ContextVar("troupe_failing", default=False)
+is_strict = os.environ.get("TROUPE_STRICT", "").strip().strip("\"'").lower() in ("1", "true", "yes", "on")
 
 
-def report(slip: str) -> None:
-    if _strict.get():
-        raise AssertionError(slip)
+def strict(on: bool = True) -> None:
+    """Makes probable mistakes fail tests and calls in this process, instead of being logged. So does TROUPE_STRICT=1."""
+    global is_strict
+    is_strict = on
+
+
+def report(slip: str, error: type[Exception] | None = None) -> None:
+    """In strict mode it raises `error`, or else fails a test."""
+    if is_strict and (error or _failing.get()):
+        raise (error or AssertionError)(slip)
     if slip not in _reported and len(_reported) < _REPORTED_MAX:
         _reported.add(slip)
         log.warning("%s", slip)
 
 
 @contextlib.contextmanager
-def strict() -> Iterator[None]:
-    """Within it `report` raises AssertionError."""
-    token = _strict.set(True)
+def in_test() -> Iterator[None]:
+    token = _failing.set(True)
     try:
         yield
     finally:
-        _strict.reset(token)
+        _failing.reset(token)

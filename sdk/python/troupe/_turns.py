@@ -61,6 +61,8 @@ def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
         result = handler.function(state, **arguments)
         if ask[0]:
             return (), reply_of(handler, result)
+        if type(result) is GeneratorType:
+            result = _drained(model, handler, result)
         if type(result) is Reply:
             return result.events, reply_of(handler, result.value)
         if type(result) in model.by_class and not handler.needs_reply:
@@ -70,28 +72,37 @@ def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
         context._ask = context._random = None
 
 
+def _drained(model: Model, handler: Handler, generator: Any) -> Any:
+    """What a command yields, followed by the events or the Reply that it returns."""
+    events: list[object] = []
+    try:
+        while True:
+            events.append(next(generator))
+    except StopIteration as end:
+        last = end.value
+    if type(last) is Reply:
+        return Reply(last.value, *events, *last.events)
+    more = list(last) if isinstance(last, (list, tuple, GeneratorType)) else [last]
+    if all(type(one) in model.by_class or type(one) in _PLANS for one in more):
+        return events + more
+    if last:
+        slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped unless it is an event or a Reply")
+    return events
+
+
 def _events_in(handler: Handler, result: Any) -> Sequence[object]:
     """Of what a command returned, which is no Reply."""
     if result is None:
         if handler.forgotten:
-            raise TypeError(handler.forgotten)
+            slips.report(handler.forgotten, TypeError)
         if not handler.may_return_none:
             slips.report(f"{handler.function.__qualname__} returned None, which its hint does not allow: return the "
                          "event, or add `| None` to the hint")
         return ()
-    events: list[object] = []
-    if type(result) is GeneratorType:
-        try:
-            while True:
-                events.append(next(result))
-        except StopIteration as end:
-            if end.value:
-                slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped: yield it")
-    else:
-        events += result if isinstance(result, Iterable) and not (
-            isinstance(result, (str, bytes, dict)) or hasattr(result, pydantic.MARK)) else [result]
+    events = list(result) if isinstance(result, Iterable) and not (
+        isinstance(result, (str, bytes, dict)) or hasattr(result, pydantic.MARK)) else [result]
     if not events and handler.forgotten:
-        raise TypeError(handler.forgotten)
+        slips.report(handler.forgotten, TypeError)
     if handler.needs_reply and not any(isinstance(one, Exception) for one in events):
         slips.report(f"{handler.function.__qualname__} has the return hint Reply but returned no Reply, so its "
                      "caller gets None: return Reply(value, *events)")
@@ -111,11 +122,14 @@ def check_evolved(state: Aggregate, returned: object) -> None:
 
 
 def check_shared(model: Model) -> None:
-    """Undoes a change of what all entities share, and raises."""
-    for why, watch in model.review.shared.items():
-        if watch.has_changed():
-            watch.undo()
+    """Undoes a change of what all entities share, and raises. One that may be meant stands, and is watched no more."""
+    review = model.review
+    for why in [why for why, watch in review.shared.items() if watch.has_changed()]:
+        if slips.is_strict or why not in review.maybe_meant:
+            review.shared[why].undo()
             raise RuntimeError(why)
+        del review.shared[why]
+        slips.report(why)
 
 
 def _undo(handler: Handler, watch: Watch, stores_nothing: bool) -> None:
@@ -350,8 +364,9 @@ class States:
     def _fail(self, key: int, model: Model, error: Exception, what: str, name: str = "") -> None:
         self._failures.log(f"{model.name}/{what}", error, model.name, name)
         self._drop(key)
-        for watch in model.review.shared.values():
-            watch.undo()
+        for why, watch in model.review.shared.items():
+            if slips.is_strict or why not in model.review.maybe_meant:
+                watch.undo()
 
     def _begin(self, key: int, model: Model, context: Context, snapshot: bytes | None) -> None:
         self._drop(key)

@@ -13,7 +13,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
-from typing import Union
+from typing import Any, Union
 
 from ._aggregate import Aggregate
 from ._client import AsyncClient
@@ -35,6 +35,7 @@ from ._unique import log_doubtful_owners
 
 Follower = Union[Process, Projection, Subscription]
 FOLLOWERS = Process, Projection, Subscription
+_JOIN_SECONDS = 2
 
 
 def _patience(given: float | None) -> float:
@@ -109,6 +110,9 @@ class Worker:
         Calls `ready` each time a node accepts the types. `ready` is delayed until the consumers with `start="now"`
         have joined, so they receive every event that is stored after that call.
         """
+        await self._serve(ready, lambda _: None)
+
+    async def _serve(self, ready: Callable[[], None], joined: Callable[[Follower], None]) -> None:
         welcomed = asyncio.Event()
         unjoined = {one for one in self._followers if one._start == "now"}
 
@@ -118,6 +122,7 @@ class Worker:
                 ready()
 
         def on_join(part: Follower) -> None:
+            joined(part)
             if part in unjoined:
                 unjoined.remove(part)
                 on_welcome()
@@ -145,19 +150,42 @@ class Worker:
         """Runs the worker for the duration of an `async with` block, which starts once a node has accepted the types.
 
         Raises `Unavailable` if no node has accepted them within `timeout` seconds. By default it waits indefinitely.
+        If the worker ends, the reason is logged, the block is cancelled, and the `async with` raises that reason.
         """
-        ready = asyncio.Event()
-        task = asyncio.create_task(self.serve(ready.set))
-        task.add_done_callback(lambda _: ready.set())
+        ready, complete, unjoined = asyncio.Event(), asyncio.Event(), set(self._followers)
+        block: asyncio.Task[Any] | None = None
+
+        def on_join(part: Follower) -> None:
+            unjoined.discard(part)
+            if not unjoined:
+                complete.set()
+
+        def on_end(_: object) -> None:
+            ready.set()
+            complete.set()
+            if block and not task.cancelled():
+                logging.getLogger("troupe").error("the worker has ended: %s", task.exception())
+                block.cancel()
+
+        task = asyncio.create_task(self._serve(ready.set, on_join))
+        task.add_done_callback(on_end)
         try:
             try:
                 await asyncio.wait_for(ready.wait(), timeout)
             except asyncio.TimeoutError:
                 urls = ", ".join(node.url for node in self._nodes)
                 raise Unavailable(f"no node has accepted this worker in {timeout:g} s; tried {urls}") from None
+            with contextlib.suppress(asyncio.TimeoutError):  # A projection may be waiting for its database.
+                await asyncio.wait_for(complete.wait(), _JOIN_SECONDS if unjoined else 0)
             if not task.done():
+                block = asyncio.current_task()
                 yield
+        except asyncio.CancelledError:
+            if not (block and task.done()) or task.cancelled():
+                raise
+            getattr(block, "uncancel", int)()  # It exists from Python 3.11 on.
         finally:
+            block = None
             await cancel(task)
         if not task.cancelled():
             task.result()

@@ -103,7 +103,7 @@ class Scenario(Generic[A]):
         self._model = model_of(aggregate)
         self._model.check_has_code()
         if self._model.review.slips:
-            raise AssertionError("\n".join(self._model.review.slips))
+            slips.report("\n".join(self._model.review.slips), AssertionError)
         self._outcome: _Outcome | None = None
         self._unseen = False
         self._steps = 0
@@ -336,9 +336,9 @@ class Scenario(Generic[A]):
 
     @contextlib.contextmanager
     def _checked(self) -> Iterator[None]:
-        """What a worker would warn of fails the test."""
+        """In strict mode, what a worker would warn of fails the test."""
         try:
-            with slips.strict():
+            with slips.in_test():
                 yield
         finally:
             try:
@@ -358,7 +358,7 @@ class Scenario(Generic[A]):
             outcome = _Outcome(copy.deepcopy(events), reply_to(message, reply), None, plans)
         except Refused as refusal:
             reply = b"" if refusal.reply is None else reply_of(handler, refusal.reply)
-            with slips.strict():
+            with slips.in_test():
                 outcome = _Outcome([], reply_to(message, reply), text := refusals.text_of(refusal))
                 if self._refused is None:
                     self._refused = refusal_of(message, text, reply)

@@ -151,7 +151,7 @@ export function checkFilters(aggregates: unknown, { id, tag, shards, part, parts
 /** @internal */
 export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
   try {
-    return schema.stringify(data);
+    return schema.writeToSend(schema.accept(data));
   } catch (error) {
     throw new BadRequest(textOf(error));
   }

@@ -48,6 +48,8 @@ export class Evolver {
   readonly #layoutOf: (state: Struct) => StateLayout;
   /** The text has nothing that could be a slip. */
   readonly #plain: boolean;
+  /** It may change the state, and return another one. */
+  readonly #mayDoBoth: boolean;
   #watched = WATCHED_EVENTS;
 
   constructor(
@@ -56,7 +58,8 @@ export class Evolver {
     form: Form,
     private readonly slip: (message: string) => void,
   ) {
-    const { writes, rebinds, discards } = (this.#habits = evolveHabits(handler));
+    const { writes, rebinds, discards, passesOn, returnsLiteral } = (this.#habits = evolveHabits(handler));
+    this.#mayDoBoth = passesOn || (writes && returnsLiteral);
     this.#layoutOf = layoutsOf(form);
     this.#plain = writes && rebinds === undefined && !discards;
   }
@@ -67,10 +70,12 @@ export class Evolver {
     const mayWatch = !this.#plain && handler.length > 0;
     const isWatched = mayWatch && (size === undefined || (size < LARGE_BYTES && this.#watched-- > 0));
     const before = isWatched ? copyAny(state, false) : undefined;
+    const fields = this.#mayDoBoth ? (before ?? { ...(state as Struct) }) : undefined;
     const result = handler(state, data, context);
-    if (typeof result === "object" && result !== null && result !== state && this.#isState(result as Struct, state))
+    if (typeof result === "object" && result !== null && result !== state && this.#isState(result as Struct, state)) {
+      if (fields) this.#checkKept(fields as Struct, state as Struct, result as Struct);
       state = { ...result };
-    else if (!this.#plain) this.#check(result, state, before);
+    } else if (!this.#plain) this.#check(result, state, before);
     if (this.shared) {
       const isLarge = (size ?? 0) >= LARGE_BYTES;
       unshare(
@@ -84,6 +89,14 @@ export class Evolver {
       );
     }
     return state;
+  }
+
+  /** Throws if the function has changed a field in place, and has returned a state with another value of it. */
+  #checkKept(before: Struct, state: Struct, result: Struct): void {
+    const differ = (one: unknown, other: unknown): boolean => changeIn(one, other) !== undefined;
+    const lost = Object.keys(state).find((key) => differ(state[key], before[key]) && differ(state[key], result[key]));
+    if (lost !== undefined)
+      throw new TypeError(`evolve.${this.name} changed ${lost}, and returned a state without that change: ${ADVICE}`);
   }
 
   /** Throws if the object is neither a state nor, as far as can be told, returned in passing. */

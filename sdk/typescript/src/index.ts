@@ -50,6 +50,7 @@ export type { RunHandle, RunOperation, RunState, RunStatus } from "./run-handle.
 export type { Schedule, ScheduleOptions, Schedules } from "./schedules.js";
 export { Mismatch, t } from "./schema.js";
 export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
+export { strict } from "./slips.js";
 export { shaped } from "./standard-shape.js";
 export { limit } from "./step.js";
 export type { Limit, LimitOptions, StepContext, StepOptions } from "./step.js";

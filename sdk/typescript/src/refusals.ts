@@ -20,6 +20,7 @@ interface Declared {
 }
 
 /** A node truncates a longer error text. */
+const NO_KIND = "Refused";
 const TEXT_MAX = 396;
 /** The part of the text that is always left for the reason. */
 const REASON_MIN = 40;
@@ -89,9 +90,11 @@ function split(text: string): { reason: string; kind: string; json: unknown } | 
 
 /** @internal The error text of a refusal. Throws a RangeError if its fields do not fit. */
 export function printRefusal(error: Refused): string {
-  const { kind, fields = {} } = error;
+  const { kind = NO_KIND, fields = {} } = error;
   const reason = error.message || "refused";
-  if (kind === undefined) return reason.replace(/ \[(?=\w+ \{)/g, " [ "); // It must not pass for a named one.
+  // A reason may quote the caller's input, which must not pass for a kind, even once it is cut.
+  if (error.kind === undefined && !(reason.includes(" [") && (split(reason) || bytesOf(reason).length > TEXT_MAX)))
+    return reason;
   const known = declared.get(kind);
   const json = known && error instanceof known.make ? known.schema.write(fields) : t.json.stringify(fields);
   const suffix = ` [${kind} ${json.replaceAll(" [", " \\u005b")}]`;
@@ -109,6 +112,7 @@ export function parseRefusal(text: string): Refused {
   const parts = split(text);
   if (!parts) return new Refused(text);
   const { reason, kind, json } = parts;
+  if (text.endsWith(` [${NO_KIND} {}]`)) return new Refused(reason);
   const known = declared.get(kind);
   try {
     // The class's own constructor would run the transforms of a library's schema a second time.

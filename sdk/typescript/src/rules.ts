@@ -207,16 +207,17 @@ class Deciding implements DecideContext, Deleter {
   }
 }
 
-function checked(schema: Schema, value: unknown, what: string, name: string): unknown {
+function checked(schema: Schema, value: unknown, what: string, name: string): { data: unknown; text: string } {
   try {
-    return schema.accept(value);
+    const data = schema.accept(value);
+    return { data, text: schema.writeToSend(data) };
   } catch (error) {
     throw new TypeError(`${what} ${name}: ${textOf(error)}`, { cause: error });
   }
 }
 
 function printReply(schema: Schema | undefined, reply: unknown, name: string): string {
-  if (schema) return schema.write(checked(schema, reply, "reply of", name));
+  if (schema) return checked(schema, reply, "reply of", name).text;
   if (reply !== undefined)
     throw new TypeError(
       `${name} returned a value, but "replies" has no ${name}; use emit for events, and refuse to reject the command`,
@@ -236,7 +237,7 @@ export class Rules {
   readonly personal: object[];
   /** Set by `unique`: the name of the owners' aggregate, or "" if it has none. */
   owner?: string;
-  /** In the definition. A worker warns of them, and the test kit fails. */
+  /** In the definition. A worker warns of them, and a strict test fails. */
   readonly slips: string[] = [];
   /** Where the slips of running functions go. */
   log: Logger | undefined;
@@ -317,8 +318,8 @@ export class Rules {
     }
   }
 
-  #slip(problem: string): void {
-    slip(`aggregate "${this.name}": ${problem}`, this.log);
+  #slip(problem: string, isCertain = false): void {
+    slip(`aggregate "${this.name}": ${problem}`, this.log, isCertain);
   }
 
   /** Code that names an aggregate does not depend on its functions. */
@@ -364,16 +365,15 @@ export class Rules {
 
   encode(name: string, given: unknown = {}, tags?: readonly string[]): Emitted {
     const type = this.events.find(name);
-    const { schema } = type.versions;
-    const data = checked(schema, given, "event", name);
-    return { type, data, text: schema.write(data), tags: tags ? TAGS.read(tags) : NO_TAGS };
+    const { data, text } = checked(type.versions.schema, given, "event", name);
+    return { type, data, text, tags: tags ? TAGS.read(tags) : NO_TAGS };
   }
 
   timer(name: string, when: Date | Duration, command: string, data: unknown = {}): Timer {
     return about(`timer ${show(name)}`, () => {
       const { schema, alone } = this.commands.find(command);
       if (alone === false) throw new TypeError(`${command} must not be sent alone, so a timer cannot send it`);
-      return timerOf(name, when, command, schema.stringify(data));
+      return timerOf(name, when, command, schema.writeToSend(schema.accept(data)));
     });
   }
 
@@ -416,7 +416,7 @@ export class Rules {
     const change = changeInFields(state as never, entity.state as never);
     if (change !== undefined) {
       const field = change.replace(/^\.([^.[]*).*/s, "$1");
-      this.#slip(`${ask.name} changed the state (field ${field}); only evolve may, so the change was dropped`);
+      this.#slip(`${ask.name} changed the state (field ${field}); only evolve may, so the change was dropped`, true);
     }
     return decision;
   }

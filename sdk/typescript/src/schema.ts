@@ -41,9 +41,9 @@ export type Form = Layout & {
 
 /**
  * @internal "lenient" drops unknown fields. "exact" rejects what JSON text would bring back as something else, such as
- * a Date in `t.json`.
+ * a Date in `t.json`. "sent" rejects what no node takes.
  */
-export type Mode = "lenient" | "exact" | undefined;
+export type Mode = "lenient" | "exact" | "sent" | undefined;
 type Read<T> = (value: unknown, mode?: Mode) => T;
 type Write = (value: unknown) => string;
 const plainly: Write = JSON.stringify;
@@ -85,6 +85,13 @@ export class Schema<T = unknown, In = T> {
   /** Validates a value and returns its JSON text. */
   stringify(value: In): string {
     return this.write(this.accept(value));
+  }
+
+  /** @internal Like `write`, for a node. */
+  writeToSend(value: T): string {
+    const text = this.write(value);
+    if (text.includes("\\ud")) this.read(value, "sent"); // Only a lone surrogate is escaped so.
+    return text;
   }
 
   /** Returns a schema for a field that may be omitted, in which case it is undefined. */
@@ -190,6 +197,12 @@ function isObject(value: unknown): value is Record<string, unknown> {
 
 const ESCAPED = /[^ !#-[\]-\ud7ff]/;
 
+function readText(value: unknown, mode?: Mode): string {
+  if (typeof value !== "string") return expected("text", value);
+  if (mode !== "sent" || !/\p{Surrogate}/u.test(value)) return value;
+  throw new Mismatch(`${show(value)} has half of a character, as slice() leaves it; repair it with toWellFormed()`);
+}
+
 function writeText(value: unknown): string {
   return ESCAPED.test(value as string) ? plainly(value) : `"${value as string}"`;
 }
@@ -245,7 +258,8 @@ function jsonOf(value: unknown, mode: Mode): unknown {
 
 function readJson(given: unknown, mode?: Mode): Json {
   const value = jsonOf(given, mode);
-  if (value === null || typeof value === "string" || typeof value === "boolean") return value;
+  if (value === null || typeof value === "boolean") return value;
+  if (typeof value === "string") return readText(value, mode);
   if (typeof value === "number") return readNumber(value);
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (value instanceof Numeral) return value.integer ?? readNumber(value);
@@ -269,7 +283,7 @@ function readRecord<T>(value: unknown, read: Read<T>, mode?: Mode): Record<strin
   const record = Object.create(null) as Record<string, T>;
   for (const key of Object.keys(value)) {
     try {
-      if (value[key] !== undefined) record[key] = read(value[key], mode);
+      if (value[key] !== undefined) record[readText(key, mode)] = read(value[key], mode);
     } catch (error) {
       throw Mismatch.at(`[${show(key)}]`, error);
     }
@@ -347,11 +361,7 @@ export function objectOf(fields: Fields): Schema {
 /** The schema builder, which has a member for each type that a field can have. */
 export const t = {
   /** A string. */
-  string: new Schema<string>(
-    { kind: "string" },
-    (value) => (typeof value === "string" ? value : expected("text", value)),
-    writeText,
-  ),
+  string: new Schema<string>({ kind: "string" }, readText, writeText),
   /** True or false. */
   boolean: new Schema<boolean>({ kind: "bool" }, (value) =>
     typeof value === "boolean" ? value : expected("true or false", value),

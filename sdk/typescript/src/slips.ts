@@ -1,13 +1,31 @@
-// Reports slips: user code that is probably a mistake but may be intended. A running program warns once; a test fails.
+// Reports slips: user code that is probably a mistake but may be intended. It gets one warning, unless `strict`.
 import { type Logger, standardError } from "./log.js";
 
 const REMEMBERED_MAX = 1000;
 const warned = new Set<string>();
 let collected: string[] | undefined;
+/** A test of the kit is running outside strict mode, so it fails only at what is certainly a mistake. */
+let tolerates = false;
+const STRICT = Symbol.for("troupe.strict"); // A process may have loaded the package twice.
+const host = globalThis as { [STRICT]?: boolean; process?: { env?: Record<string, string | undefined> } };
+
+/** Makes probable mistakes fail tests and calls in this process, instead of being logged. So does TROUPE_STRICT=1. */
+export function strict(on = true): void {
+  host[STRICT] = on;
+}
+
+const isStrict = (): boolean =>
+  host[STRICT] ?? /^\W*(?:1|true|yes|on)\W*$/i.test(host.process?.env?.TROUPE_STRICT ?? "");
+
+/** Throws in strict mode, and otherwise reports a slip. */
+export function doubt(message: string, make: (message: string) => Error = TypeError): void {
+  if (isStrict()) throw make(message);
+  slip(message);
+}
 
 /** Reports a slip: to whoever collects them, or else to the log, once for each message. */
-export function slip(message: string, log: Logger = standardError): void {
-  if (collected) collected.push(message);
+export function slip(message: string, log: Logger = standardError, isCertain = false): void {
+  if (collected && (isCertain || !tolerates)) collected.push(message);
   else if (!warned.has(message) && warned.size < REMEMBERED_MAX) {
     warned.add(message);
     log.warn(message);
@@ -25,12 +43,23 @@ export function collecting<T>(slips: string[], run: () => T): T {
   }
 }
 
-/** For the test kit: runs a synchronous function, and throws if it reports a slip. */
+/** Runs a synchronous function, and throws if it reports a slip. */
 export function strictly<T>(run: () => T): T {
   const slips: string[] = [];
   const result = collecting(slips, run);
   if (slips.length > 0) throw new TypeError([...new Set(slips)].join("\n"));
   return result;
+}
+
+/** For the test kit: as `strictly`, but outside strict mode it only warns of the slips that are not certain. */
+export function inTest<T>(run: () => T): T {
+  const outer = tolerates;
+  tolerates = !isStrict();
+  try {
+    return strictly(run);
+  } finally {
+    tolerates = outer;
+  }
 }
 
 /** What other libraries call our options, in small letters. */
@@ -87,8 +116,8 @@ function isNear(key: string, option: string): boolean {
 }
 
 /**
- * Checks an object of options. Throws a TypeError if it is no object, if a key is a near miss of an option that is
- * not given (`expectedVersion`, `idempotencyKey`), or if a key is among `misleading`. Any other unknown key is a slip.
+ * Checks an object of options. Throws a TypeError if it is no object, or if a key is among `misleading`. Any other
+ * unknown key is a slip, and in strict mode an error if it is a near miss of an option that is not given.
  */
 export function checkOptions(
   place: string,
@@ -106,8 +135,9 @@ export function checkOptions(
   for (const key in given) {
     if (known.includes(key) || given[key] === undefined) continue;
     const meant = known.find((option) => given[option] === undefined && isNear(key, option));
-    if (meant) throw new TypeError(`${place}: no option "${key}"; did you mean "${meant}"? (${there()})`);
-    if (misleading.includes(key)) throw new TypeError(`${place}: no option "${key}"; ${there()}`);
-    slip(`${place}: no option "${key}", so it has no effect; ${there()}`);
+    const problem = `${place}: no option "${key}"; ${meant ? `did you mean "${meant}"? (${there()})` : there()}`;
+    if (misleading.includes(key)) throw new TypeError(problem);
+    if (meant) doubt(problem);
+    else slip(`${place}: no option "${key}", so it has no effect; ${there()}`);
   }
 }

@@ -17,7 +17,7 @@ import type { Projection } from "./projection.js";
 import { parseRefusal, printRefusal } from "./refusals.js";
 import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
-import { checkOptions, strictly } from "./slips.js";
+import { checkOptions, doubt, inTest } from "./slips.js";
 import { type Requested, requested } from "./testing-effects.js";
 import type { ScenarioPart, Stamp } from "./testing-together.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
@@ -98,16 +98,17 @@ const NOTHING: Result = { events: [], fired: [], effects: [], reply: undefined, 
 
 const inspected = new WeakMap<Rules, string[]>();
 
-/** Fails at the slips that a worker would warn of when it starts. */
+const failure = (message: string): Error => new assert.AssertionError({ message });
+
+/** Reports the slips that a worker would warn of when it starts. */
 function checkDefinition(rules: Rules | undefined): void {
   if (!rules) return;
   const slips = inspected.get(rules) ?? inspectCode(rules).slips;
   inspected.set(rules, slips);
-  if (slips.length > 0) assert.fail(slips.join("\n"));
+  if (slips.length > 0) doubt(slips.join("\n"), failure);
 }
 
-const check = (place: string, options: unknown, known: string[]): void =>
-  strictly(() => checkOptions(place, options, known));
+const check = (place: string, options: unknown, known: string[]): void => inTest(() => checkOptions(place, options, known));
 
 /** The time and the metadata that an event gets in this setting. */
 const stampOf = ({ timeMs, metadata }: Setting) => ({ timeMs, metadata: parseMetadata(printMetadata(metadata)) });
@@ -142,7 +143,7 @@ function replay(rules: Rules, id: string, history: readonly Stored[], from: Snap
   }));
   for (const { name, version, text, timeMs } of history.slice(from.seq)) {
     for (const one of [entity, twin])
-      strictly(() => rules.evolve(one, rules.events.find(name), rules.upcast(name, version, text), timeMs));
+      inTest(() => rules.evolve(one, rules.events.find(name), rules.upcast(name, version, text), timeMs));
     try {
       twin.state = rules.state.parse(rules.printState(twin.state));
     } catch (error) {
@@ -402,7 +403,7 @@ export class Scenario<T extends Types> {
     if (this.#pending.isDeleted) throw new NotFound("the entity was deleted");
     const decide = (): Result & Plans & { deletes: boolean } => {
       const entity = replay(rules, id, this.#history, from);
-      const decision = strictly(() => rules.decide(entity, ask, timeMs));
+      const decision = inTest(() => rules.decide(entity, ask, timeMs));
       if (decision instanceof BadRequest) throw decision;
       const events = decision.events.map(({ type: { name, versions }, data, text, tags }) => {
         same(versions.schema.parse(text), data, `${name} does not survive its encoding`);
@@ -500,7 +501,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   protected override goOn(): void {
     const { command, refusal } = this.#result;
     if (command && refusal !== undefined && !this.#refusalSeen)
-      assert.fail(`${command} was refused: ${refusal}; if that is expected, call .refuses() before the next step`);
+      doubt(`${command} was refused: ${refusal}; if that is expected, call .refuses() before the next step`, failure);
   }
 
   #accepted(): Result {

@@ -132,7 +132,7 @@ test("both clients give the same results and errors", () =>
       });
       await assert.rejects(one.send(shelf, id, "Say", { why: "no [Short {}]" }), {
         name: "Refused",
-        message: "no [ Short {}]",
+        message: "no [Short {}]",
       });
       const put = (options: web.SendOptions) => one.send(shelf, id, "Put", { n: 2n ** 60n + 1n }, options);
       const sent = await put({ commandId: "é 1" });

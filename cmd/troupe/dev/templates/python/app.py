@@ -2,7 +2,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from troupe import Aggregate, Timer, command, query, require, run
+from troupe import Aggregate, Timer, command, query, require, run, strict
+
+strict()  # Probable mistakes fail tests and calls, instead of being logged.
 
 
 @dataclass

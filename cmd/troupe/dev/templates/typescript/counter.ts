@@ -1,4 +1,6 @@
-import { aggregate, refuse, t } from "troupe";
+import { aggregate, refuse, strict, t } from "troupe";
+
+strict(); // Probable mistakes fail tests and calls, instead of being logged.
 
 /** A counter that clears itself after a day without an addition. */
 export const counter = aggregate("counter", {
