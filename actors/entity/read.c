@@ -25,6 +25,7 @@ static void read_init_patches(struct ac_read *read, const struct ac_shard *shard
 	const bool is_trial = hold->hash == hash && hold->trial.size > 0;
 	read->swept = sweeps.newest;
 	read->patched = sweeps.patched;
+	read->committed = shard->committed;
 	if (sweeps.patched <= sweeps.applied && !is_trial) {
 		return;
 	}
@@ -59,14 +60,17 @@ static rt_err read_load_patches(struct ac_read *read, struct ps_store *store)
 	return err;
 }
 
-/* If a sweep applies a patch that the read does not know, only some pages may have it. */
+/* A patch that the read does not know must not be mixed in. A sweep may have applied it to only some
+ * pages, and an event that follows it does not fit the events from before it. */
 static rt_err read_apply_patches(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;
 	const struct ps_sweep_status sweeps = ps_sweep_status_of(store, load->shard);
 	struct rt_bytes changed;
-	if (sweeps.patched != read->patched && sweeps.newest != read->swept) {
-		return rt_errinfo_set(&load->info, RT_E_AGAIN, "a sweep is changing events");
+	const bool has_newer =
+		load->record_count > 0 && load->offsets[load->record_count - 1] > read->committed;
+	if (sweeps.patched != read->patched && (sweeps.newest != read->swept || has_newer)) {
+		return rt_errinfo_set(&load->info, RT_E_AGAIN, "events are being changed");
 	}
 	for (size_t i = 0; read->patches != NULL && i < load->record_count; i++) {
 		RT_TRY(ps_patches_apply(&read->patches->list, load->offsets[i], load->records[i],

@@ -29,6 +29,7 @@ struct ac_read {
 	struct ac_deleted deleted;
 	bool end_is_known;       /* `deleted` has been looked up */
 	uint64_t swept, patched; /* the shard's newest sweep and patch when the read began */
+	uint64_t committed;      /* and its newest record */
 	struct ac_read_patches *patches; /* NULL if the entity can have no pending patch */
 	void (*done)(struct ac_read *read);
 };

@@ -180,7 +180,8 @@ def lanes(args):
                                       "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         runs.programs = clusters.programs
         found.append(runs)
-        disasters = Lane("disasters", [], 600, ["disasters", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        disasters = Lane("disasters", [], 600, ["disasters", "-f", "tests/clustersim/disaster_seeds.txt",
+                                                "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         disasters.programs = clusters.programs
         found.append(disasters)
     return [lane for lane in found if lane.programs and lane.name not in args.without.split(",")]

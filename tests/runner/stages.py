@@ -200,6 +200,7 @@ def simulate(driver, what, program, seeds, seconds):
         failed_once = [binary, "sweeps", "-f", "tests/clustersim/sweep_seeds.txt"]
         runs["sim of clusters: seeds with sweeps that failed once"] = driver.execute(failed_once, log + "swept", 120)
         lost = [binary, "disasters", jobs, "-s", str(driver.args.first_seed), "-n", str(DISASTER_SEEDS)]
+        lost += ["-f", "tests/clustersim/disaster_seeds.txt"]
         runs["sim of clusters: %d seeds with disasters" % DISASTER_SEEDS] = driver.execute(lost, log + "lost", 600)
         together = [binary, "together", jobs, "-s", str(driver.args.first_seed), "-n", str(TOGETHER_SEEDS)]
         together += ["-f", "tests/clustersim/together_seeds.txt"]
