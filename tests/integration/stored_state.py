@@ -3,6 +3,7 @@
 
 YEAR_STEP_DAYS=1 lets the year pass day by day, which takes some minutes.
 """
+import contextlib
 import os
 import re
 import sys
@@ -56,8 +57,11 @@ async def billing(event: Stored[Used], run: Run):
 class Year(Case):
     def measure(self, data):
         usage = self.call("usage", "--json").answer
-        sizes = [os.path.getsize(os.path.join(directory, name))
-                 for directory, _, names in os.walk(data) for name in names]
+        sizes = []
+        for directory, _, names in os.walk(data):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):  # A compaction has just removed it.
+                    sizes.append(os.path.getsize(os.path.join(directory, name)))
         own = [one for one in usage["types"] if one["type"] in ("cluster", "process") or "." in one["type"]]
         return {"bytes of records": sum(one["bytes"] for one in usage["types"]),
                 "bytes of the meta group": sum(one["bytes"] for one in own),
