@@ -43,8 +43,8 @@ struct pr_status_fields {
 	/* catalog, sessions and workerTypes */
 	char bytes, bytesMax, types, typesMax, usedPercent, fullest, memoryBytes, releases,
 		connectedMs, entities, turns, unfit, lastUnfit, withoutWorkerMs, waitingCalls,
-		unservedCalls, lastUnservedAgoMs, lastUnserved, defects, lastDefect, release, label,
-		code, firstSeenMs;
+		unservedCalls, lastUnservedAgoMs, lastUnserved, defects, lastDefect, differences,
+		lastDifferenceAgoMs, lastDifference, retirements, release, label, code, firstSeenMs;
 	/* threads */
 	char entityBytes, commands, queries, refused, repeated, events, recoveries, takenOver,
 		passivated, snapshots, idLookups, sweepsMissed, leaderless, groups, followers,

@@ -19,7 +19,7 @@ struct release {
 	struct release *next; /* of all, to free them */
 	struct release *twin; /* the first one with the same messages, which may be this one */
 	uint64_t messages_hash;
-	uint32_t snapshot_version;
+	_Atomic uint32_t snapshot_version, retirements;
 	_Atomic uint64_t unchecked_entry; /* its last one in the catalog */
 	/* Of a twin: another release may have payloads of this message that this one misreads. */
 	_Atomic bool may_misread[AC_MESSAGE_KINDS][AC_RELEASE_MESSAGES];
@@ -242,11 +242,18 @@ bool ac_event_reader_reads(struct ac_event_reader *reader, const struct ac_regis
 }
 
 /* ---- snapshots ---- */
+uint32_t ac_release_retirements(const struct ac_type *type)
+{
+	const struct release *release = release_of(ac_release_of(type));
+	return release != NULL ? release->retirements : 0;
+}
+
 /* The events count too: a snapshot must not hide one from a program that does not know it. */
 uint32_t ac_release_snapshot_version(const struct ac_type *type)
 {
 	const Troupe__Work__Type *declared = type->declaration;
-	uint64_t sum = rt_hash_mix(declared->snapshot_version);
+	uint64_t sum = rt_hash_mix(
+		declared->snapshot_version + ((uint64_t)ac_release_retirements(type) << 32));
 	for (size_t i = 0; i < declared->n_events; i++) {
 		const Troupe__Work__EventType *event = declared->events[i];
 		sum += rt_hash_mix(rt_hash(event->name, strlen(event->name)) + event->version +
@@ -280,7 +287,7 @@ bool ac_release_takes_snapshot(const struct ac_type *type, uint32_t version)
 	for (const struct release *each = reader != NULL ? reader->lineage->newest : NULL;
 		each != NULL; each = release_of(each->base.older)) {
 		if (each->snapshot_version == version) {
-			return release_extends(type, each->base.type);
+			return reader->retirements == 0 && release_extends(type, each->base.type);
 		}
 	}
 	return false;
@@ -361,6 +368,7 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	release->base.checked_ms = checked_ms;
 	release->lineage = lineage;
 	release->messages_hash = release_hash_messages(type->declaration);
+	release->retirements = ac_release_retirements(type); /* if it was dropped before */
 	release->snapshot_version = ac_release_snapshot_version(type);
 	release->twin = release;
 	for (struct release *each = older; each != NULL; each = release_of(each->base.older)) {
@@ -398,6 +406,10 @@ void ac_releases_enter(const struct ac_registry *registry, const struct ac_type 
 	if (release == NULL || release->base.dropped) {
 		release = release_add(ac_catalog_releases(registry), lineage, type,
 			entry != NULL ? entry->time_ms : 0);
+	}
+	if (entry != NULL && entry->retirements > release->retirements) {
+		release->retirements = entry->retirements;
+		release->snapshot_version = ac_release_snapshot_version(type);
 	}
 	if (entry == NULL &&
 		ac_registry_known(registry, rt_bytes_str(type->aggregate->name)) == type) {

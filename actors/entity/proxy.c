@@ -113,6 +113,7 @@ void ac_proxy_unassign(struct ac_proxy *proxy)
 	ac_proxy_unask(proxy);
 	ac_assignment_release(&proxy->assignment);
 	proxy->begun = proxy->whole = proxy->outrun = false;
+	proxy->had_snapshot = proxy->is_sampled = false;
 	ac_proxy_set_phase(proxy, AC_PROXY_IDLE);
 }
 

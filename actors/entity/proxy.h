@@ -74,12 +74,15 @@ struct ac_proxy {
 	uint64_t seq; /* sequence number of the worker's state, including history in flight */
 	struct ac_history *history; /* set while the history is being read and sent page by page */
 	struct ac_turn *turn;
-	uint64_t time_ms; /* timestamp of the commands in the turn in flight */
-	bool begun;       /* the worker has created the state */
-	bool whole;       /* the whole history has been sent */
-	bool outrun;      /* the entity has since received copied events that the worker lacks */
-	bool restoring;   /* the turn in flight carries a snapshot */
-	bool replays;     /* the newest snapshot is unusable, so all events are replayed */
+	uint64_t time_ms;  /* timestamp of the commands in the turn in flight */
+	bool begun;        /* the worker has created the state */
+	bool whole;        /* the whole history has been sent */
+	bool outrun;       /* the entity has since received copied events that the worker lacks */
+	bool restoring;    /* the turn in flight carries a snapshot */
+	bool had_snapshot; /* the worker's state began with one */
+	bool is_sampled;   /* the state has been offered for a check */
+	uint32_t retirements; /* of the release, when the state began */
+	bool replays;         /* the newest snapshot is unusable, so all events are replayed */
 	/* The turn in flight has only a carry command, between two requests for the state. */
 	bool compares;
 	bool stops_early; /* the worker has left out some of these three, so it gets the command alone */

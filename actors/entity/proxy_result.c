@@ -365,6 +365,23 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	ac_proxy_broken(proxy, why);
 }
 
+/* The version is read first, so that a state from before a retirement never gets the later one. */
+static void result_take_state(struct ac_proxy *proxy, const struct fields *fields)
+{
+	const struct ac_proxies *proxies = &proxy->shard->host->proxies;
+	if (fields->count[RESULT_SNAPSHOT] > 0) {
+		const uint32_t version = ac_release_snapshot_version(proxy->assignment.type);
+		proxy->replays = false;
+		if (proxy->retirements == ac_release_retirements(proxy->assignment.type)) {
+			ac_snapshot_keep(proxy->entity, fields->at[RESULT_SNAPSHOT].bytes, version);
+		}
+	}
+	if (proxies->sample != NULL && proxy->seq > 0) {
+		proxies->sample(proxies->sample_arg, proxy, !proxy->is_sampled);
+		proxy->is_sampled = true;
+	}
+}
+
 static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 {
 	struct fields fields;
@@ -388,10 +405,8 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 	} else {
 		proxy->begun = true;
 		result_take_outcomes(proxy, result);
-		if (fields.count[RESULT_SNAPSHOT] > 0 && proxy->whole && proxy->entity != NULL) {
-			proxy->replays = false;
-			ac_snapshot_keep(proxy->entity, fields.at[RESULT_SNAPSHOT].bytes,
-				ac_release_snapshot_version(proxy->assignment.type));
+		if (proxy->whole && proxy->entity != NULL) {
+			result_take_state(proxy, &fields);
 		}
 	}
 }

@@ -344,6 +344,7 @@ static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 		bytes += record.size;
 	}
 	proxy->restoring = read->load.has_snapshot && first_seq == 0;
+	proxy->had_snapshot = proxy->had_snapshot || proxy->restoring;
 	proxy->whole = !read->load.more || proxy->seq == proxy->upto_seq;
 	if (proxy->whole && proxy->entity != NULL && proxy->seq < proxy->entity->seq) {
 		history_has_gap(proxy);

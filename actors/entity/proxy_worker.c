@@ -307,5 +307,10 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 		proxy->entity->type = assignment.type;
 		proxy->entity->aggregate = ac_type_aggregate(assignment.type);
 	}
+	const uint32_t retirements = ac_release_retirements(proxy->assignment.type);
+	if (proxy->retirements != retirements && (proxy->begun || proxy->history != NULL)) {
+		ac_proxy_restart_state(proxy);
+	}
+	proxy->retirements = retirements;
 	return !proxy_is_fatal(proxy);
 }

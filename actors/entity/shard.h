@@ -53,14 +53,18 @@ struct ac_counters {
 };
 
 /* A shard thread's proxies, which represent states that live in workers (proxy.h). */
+struct ac_proxy;
 struct ac_proxies {
 	/* The node's sessions; the only field to set before ac_proxies_init. */
 	struct ac_sessions *sessions;
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
 	struct rt_timer sweep; /* retries the parked proxies; runs only while there are some */
 	struct pr_buffer turn; /* scratch buffer in which a turn is built */
-	bool given;            /* true if turns were enqueued and wait for ac_sessions_flush */
-	bool closing;          /* the node is stopping, so calls no longer wait for a worker */
+	/* If set, it sees each entity with events that has had a turn; `has_loaded` at its first one. */
+	void (*sample)(void *arg, const struct ac_proxy *proxy, bool has_loaded);
+	void *sample_arg;
+	bool given;   /* true if turns were enqueued and wait for ac_sessions_flush */
+	bool closing; /* the node is stopping, so calls no longer wait for a worker */
 };
 void ac_proxies_init(struct ac_proxies *proxies);
 /* Sends the calls that have collected in proxies to the workers, as turns. Call it when the thread

@@ -66,6 +66,7 @@ struct ac_session {
 		const struct ac_type *type;
 		/* The value of sessions->choices when this session was last chosen for the type. */
 		uint64_t chosen;
+		_Atomic uint32_t samples[2]; /* taken of states without and with a snapshot */
 	} types[];
 };
 
@@ -74,8 +75,8 @@ struct ac_type_status {
 	struct ac_type_status *next;
 	uint64_t served_ms; /* when the type's last worker left, or when this struct was created */
 	uint32_t waiting;   /* number of calls that wait for a worker */
-	uint64_t unserved, unserved_ms, defects;
-	char unserved_why[RT_ERRINFO_TEXT], defect_why[256];
+	uint64_t unserved, unserved_ms, defects, differences, difference_ms;
+	char unserved_why[RT_ERRINFO_TEXT], defect_why[256], difference_why[400];
 	char type[];
 };
 

@@ -11,6 +11,8 @@
 #include "runtime/base/hash.h"
 
 #define RELEASES_SHOWN 16u    /* of a type in the status, beside those that have workers */
+#define SAMPLES        2u     /* of a worker's first states of a type */
+#define SAMPLES_SAVED  8u     /* of those that begin with a snapshot */
 #define BACKOFF_MS     60000u /* after a call has ended three workers; it doubles */
 #define BACKOFF_MAX_MS (64u * BACKOFF_MS)
 
@@ -152,6 +154,41 @@ static uint32_t type_status_count_workers(
 	return count;
 }
 
+bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_snapshot)
+{
+	struct ac_served *served = assignment->session->types;
+	while (served->type != assignment->type) {
+		served++;
+	}
+	_Atomic uint32_t *taken = &served->samples[has_snapshot];
+	const uint32_t most = has_snapshot ? SAMPLES_SAVED : SAMPLES;
+	return *taken < most && (*taken)++ < most;
+}
+
+bool ac_sessions_run_only(struct ac_sessions *sessions, const struct ac_type *type)
+{
+	const struct ac_release *release = ac_release_of(type);
+	uv_mutex_lock(&sessions->mutex);
+	const uint32_t all =
+		type_status_count_workers(sessions, ac_type_aggregate(type)->name, NULL);
+	const bool only = all > 0 && release != NULL &&
+			  all == type_status_count_workers(sessions, "", release);
+	ac_sessions_unlock(sessions);
+	return only;
+}
+
+void ac_sessions_note_difference(
+	struct ac_sessions *sessions, const struct ac_type *type, const char *why)
+{
+	uv_mutex_lock(&sessions->mutex);
+	struct ac_type_status *status =
+		type_status_of(sessions, rt_bytes_str(ac_type_aggregate(type)->name));
+	status->differences++;
+	status->difference_ms = rt_clock_now_ms();
+	snprintf(status->difference_why, sizeof(status->difference_why), "%s", why);
+	ac_sessions_unlock(sessions);
+}
+
 static void type_status_print_releases(const struct ac_sessions *sessions,
 	const struct ac_release *release, uint32_t most, struct pr_buffer *out)
 {
@@ -169,6 +206,7 @@ static void type_status_print_releases(const struct ac_sessions *sessions,
 		pr_json_text(out, PR_FIELD(code), declared->code);
 		pr_json_uint(out, PR_FIELD(firstSeenMs), release->checked_ms);
 		pr_json_uint(out, PR_FIELD(workers), workers);
+		pr_json_uint(out, PR_FIELD(retirements), ac_release_retirements(release->type));
 		pr_buffer_str(out, "}");
 	}
 }
@@ -189,6 +227,10 @@ static void type_status_print(struct ac_sessions *sessions, const char *name, st
 	pr_json_text(out, PR_FIELD(lastUnserved), status->unserved_why);
 	pr_json_uint(out, PR_FIELD(defects), status->defects);
 	pr_json_text(out, PR_FIELD(lastDefect), status->defect_why);
+	pr_json_uint(out, PR_FIELD(differences), status->differences);
+	pr_json_uint(out, PR_FIELD(lastDifferenceAgoMs),
+		status->differences > 0 ? now_ms - status->difference_ms : 0);
+	pr_json_text(out, PR_FIELD(lastDifference), status->difference_why);
 }
 
 void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,

@@ -137,6 +137,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has quarantined an entity."
           runbook: docs/operate.md#troupequarantined
+      - alert: TroupeStatesDiffer
+        expr: max by (job) (troupe_trouble{kind="states_differ"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "Workers of {{ $labels.job }} have had states that their events do not give."
+          runbook: docs/operate.md#troupestatesdiffer
       - alert: TroupeEntitiesLocked
         expr: max by (job) (troupe_trouble{kind="entities_locked"}) == 1
         for: 1m

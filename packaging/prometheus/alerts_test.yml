@@ -433,6 +433,21 @@ tests:
               summary: "An outlet of troupe does not publish its events."
               runbook: docs/operate.md#troupeoutletstuck
 
+  - name: states differ
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="states_differ"}
+        values: 0x5 1x30
+    alert_rule_test:
+      - {alertname: TroupeStatesDiffer, eval_time: 4m}
+      - alertname: TroupeStatesDiffer
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "Workers of troupe have had states that their events do not give."
+              runbook: docs/operate.md#troupestatesdiffer
+
   - name: a sweep is stuck
     interval: 1m
     input_series:

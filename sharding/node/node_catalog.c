@@ -54,6 +54,8 @@ struct catalog_job {
 	uint64_t entries;              /* the catalog's length when the decision was made */
 	const struct ac_type *show;    /* a release to record again as the one that is shown */
 	const struct ac_type *drop;    /* is to be dropped */
+	const struct ac_type *retire;  /* a release whose number of retirements is to rise */
+	uint32_t retirements;
 	const Troupe__Work__Hello *hello;
 	struct sh_check check; /* the last one */
 	const struct ac_release *checked_against;
@@ -168,6 +170,7 @@ static void catalog_job_written(struct ac_call *call)
 {
 	struct catalog_job *job = (struct catalog_job *)call;
 	job->show = NULL;
+	job->retire = call->out.code == TROUPE__CODE__CODE_OK ? NULL : job->retire;
 	if (call->out.code == TROUPE__CODE__CODE_OK ||
 		call->out.code == TROUPE__CODE__CODE_CONFLICT) {
 		catalog_job_read(job);
@@ -186,6 +189,7 @@ static void catalog_job_write(struct catalog_job *job, const struct ac_type *typ
 	entry.by = by;
 	entry.time_ms = rt_clock_wall_ms();
 	entry.dropped = type == job->drop;
+	entry.retirements = job->retirements;
 	declared.catalog = &entry;
 	rt_bytes_free(job->payload);
 	job->payload = pr_pack(&declared.base);
@@ -484,6 +488,15 @@ static bool catalog_job_is_entered(
 	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 
+/* To an older node the entry only repeats the shown release. */
+static bool catalog_job_may_retire(struct catalog_job *job)
+{
+	const struct ac_registry *registry = job->node->registry;
+	return job->retire != NULL && ac_release_retirements(job->retire) < job->retirements &&
+	       ac_catalog_state_of(registry, job->retire, &job->entries) == AC_CATALOG_SHOWN &&
+	       ac_catalog_may_repeat(registry, job->retire);
+}
+
 static void catalog_job_has_read(struct ac_call *call)
 {
 	struct catalog_job *job = (struct catalog_job *)call;
@@ -504,6 +517,8 @@ static void catalog_job_has_read(struct ac_call *call)
 	} else if (job->show != NULL && catalog_job_is_entered(job, job->show, false) &&
 		   ac_catalog_may_repeat(node->registry, job->show)) {
 		catalog_job_write(job, job->show);
+	} else if (catalog_job_may_retire(job)) {
+		catalog_job_write(job, job->retire);
 	} else {
 		catalog_job_declare(job);
 	}
@@ -543,6 +558,11 @@ void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 {
 	catalog_job_start(
 		(struct catalog_job){.node = node, .drop = type, .declared = done, .arg = arg});
+}
+
+void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count)
+{
+	catalog_job_start((struct catalog_job){.node = node, .retire = type, .retirements = count});
 }
 
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg)

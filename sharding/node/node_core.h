@@ -167,6 +167,8 @@ void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
 /* Records in the catalog that this release is dropped. `done` is as for sh_catalog_declare. */
 void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
+/* Is an ac_retire_snapshots (actors/checks/state_checks.h). Any thread may call it. */
+void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
 /* Reads the cluster's current catalog. `done` runs once, on any thread; sure is false if the
  * catalog could not be read. */
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "actors/checks/state_checks.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
 #include "runtime/base/assert.h"
@@ -158,6 +159,8 @@ rt_err sh_region_open(
 	region->sweeps =
 		ac_sweeps_new(&(struct ac_sweeps_options){&region->host, options->shard_count,
 			sh_shard_of_hash, sh_time_port.is_open, options->submit, options->arg});
+	region->checks =
+		ac_state_checks_new(&region->host, options->submit, options->retire, options->arg);
 	region->together = ac_together_new(
 		&(struct ac_together_options){&region->host, options->shard_count, sh_shard_of_hash,
 			sh_time_port.is_open, region_locks_loaded, options->submit, options->arg});
@@ -187,6 +190,7 @@ void sh_region_free(struct sh_region *region)
 		ac_consumers_free(region->groups[i].consumers);
 	}
 	ac_sweeps_free(region->sweeps);
+	ac_state_checks_free(region->checks);
 	ac_together_free(region->together);
 	sh_rounds_done(&region->rounds);
 	sh_outgoing_done(&region->outgoing);
@@ -249,6 +253,7 @@ void sh_region_end_polls(struct sh_region *region)
 {
 	region_goes_on(region, SH_CLOSING);
 	region->host.proxies.closing = true;
+	ac_state_checks_stop(region->checks);
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_sweeps_leave(region->sweeps, &region->groups[i].shard);
 		ac_stream_cut(&region->groups[i].shard, "the node is shutting down");
@@ -300,6 +305,7 @@ void sh_region_stop(struct sh_region *region)
 	rt_timer_stop(region->host.thread, &region->coord.timer);
 	sh_fetches_stop(region);
 	ac_together_stop(region->together);
+	ac_state_checks_stop(region->checks);
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_sweeps_leave(region->sweeps, &region->groups[i].shard);
 		ac_shard_done(&region->groups[i].shard);

@@ -524,6 +524,7 @@ struct sh_region {
 	struct sh_space space;
 	struct sh_coord coord;
 	struct ac_sweeps *sweeps;
+	struct ac_state_checks *checks;
 	struct ac_together *together;
 	size_t snapshot_bytes; /* snapshots.c: of all groups */
 };

@@ -14,9 +14,9 @@
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full", "node_down",
 	"node_slow", "overloaded", "process_stopped", "worker_missing", "calls_unserved",
-	"projection_stuck", "outlet_stuck", "quarantined", "entities_locked", "timers_stuck",
-	"effects_unsent", "effects_parked", "sweep_stuck", "certificate_ending", "token_expiring",
-	"clock_off", "versions_differ", "catalog_filling"};
+	"projection_stuck", "outlet_stuck", "quarantined", "states_differ", "entities_locked",
+	"timers_stuck", "effects_unsent", "effects_parked", "sweep_stuck", "certificate_ending",
+	"token_expiring", "clock_off", "versions_differ", "catalog_filling"};
 
 #define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
 
@@ -26,8 +26,9 @@ void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, cons
 	va_start(args, format);
 	char *text = rt_text_vformat(format, args);
 	va_end(args);
-	/* Each node has another example of an unserved call, in parentheses. */
-	size_t compared = kind == TD_CALLS_UNSERVED ? strcspn(text, "(") : strlen(text) + 1;
+	/* Each node has another example of an unserved call or a state, in parentheses. */
+	size_t compared = kind == TD_CALLS_UNSERVED || kind == TD_STATES_DIFFER ? strcspn(text, "(")
+										: strlen(text) + 1;
 	for (uint32_t i = 0; i < list->count && i < ALIKE_WITHIN; i++) {
 		if (strncmp(list->items[i].text, text, compared) == 0) {
 			free(text);

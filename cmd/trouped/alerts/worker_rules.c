@@ -15,7 +15,8 @@
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
 #define UNOWNED_MS     3000u /* likewise, for a consumer, whose lease has had to end before */
 #define PAUSED_MS      600000u
-#define UNSERVED_MS    8000u /* since the last call that failed; longer than a call waits */
+#define UNSERVED_MS    8000u    /* since the last call that failed; longer than a call waits */
+#define DIFFERS_MS     3600000u /* since the last state that differed */
 #define WAITING_CHECKS 3u
 #define EXCERPT_BYTES  400u
 
@@ -87,6 +88,14 @@ static void worker_rules_check_type(
 			worker_rules_excerpt(type, fail ? PR_FIELD(lastUnserved) : "",
 				"the reason is shown once a call has timed out")
 				.text);
+	}
+	if (td_count_of(type, PR_FIELD(differences)) > 0 &&
+		td_count_of(type, PR_FIELD(lastDifferenceAgoMs)) < DIFFERS_MS) {
+		td_alert_list_add(out, TD_STATES_DIFFER,
+			"The type %s has had wrong states (%s); make evolve depend only on "
+			"the state and the event, and check what was decided since the deploy: "
+			"troupe release list",
+			word.text, worker_rules_excerpt(type, PR_FIELD(lastDifference), "").text);
 	}
 }
 

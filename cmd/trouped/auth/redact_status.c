@@ -71,6 +71,8 @@ static const struct {
 	{"catalog_filling", NULL, AC_MAY_STATUS},
 	{"calls_unserved", "Calls wait or fail, since no connected worker can read them",
 		AC_MAY_EVENTS},
+	{"states_differ", "A state in a worker has differed from a replay of its events",
+		AC_MAY_EVENTS},
 	{"process_stopped", "A process manager has stopped or is stalled", AC_MAY_PROCESS},
 	{"projection_stuck", "A projection has stopped, is stalled or lacks events",
 		AC_MAY_PROJECTION},

@@ -98,6 +98,8 @@ static const struct family families[] = {
 		"Calls that wait here for a worker that can read them.")},
 	{FAMILY("type_unserved_calls_total", types, unservedCalls,
 		"Calls that failed here because no worker could read them.")},
+	{FAMILY("type_differences_total", types, differences,
+		"Sampled states that differed from a replay of their events.")},
 	{FAMILY("type_defects_total", types, defects,
 		"Calls that failed because of a bug in a worker.")},
 
