@@ -59,26 +59,6 @@ static void start_anew(struct cs_reader *reader)
 		.id = reader->id, .node = 1, .number = reader->number, .wanders = reader->wanders};
 }
 
-/* A position past the truth is from a node whose store had failed, and may be in either history. */
-void cs_reader_lose(struct cs *cs, const uint64_t *kept)
-{
-	for (struct cs_reader *reader = cs->readers; reader < cs->readers + cs->shape.readers;
-		reader++) {
-		uint64_t position[CS_SHARDS] = {0};
-		bool is_unknown = false;
-		(void)pr_position_parse(reader->position, position, cs->shape.shards);
-		for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
-			reader->is_lost = reader->is_lost || position[shard] > kept[shard];
-			is_unknown = is_unknown || position[shard] > cs->truth[shard].count;
-		}
-		if (is_unknown) {
-			start_anew(reader);
-		}
-		reader->missed_upto = 0;
-		wait_until(cs, reader, cs->now + cs_below(cs, CS_MS(500)));
-	}
-}
-
 /* ---- asking ---- */
 /* A drained node leaves the cluster and ends, which it does not do here: it would go on with what
  * it had then. */
@@ -203,6 +183,39 @@ static void skip_removed(struct cs *cs, struct cs_reader *reader, uint32_t shard
 			cs_sweeps_skipped(cs, reader->id, shard, at);
 			reader->taken[shard]++;
 		}
+	}
+}
+
+/* A restore may bring back the removed events that the reader has passed since its last one. */
+static void settle_removed(struct cs *cs, struct cs_reader *reader, uint32_t shard, uint64_t upto)
+{
+	const uint64_t next = next_events(cs, reader, shard, upto + 1);
+	if (upto > reader->seen[shard] && (next == 0 || next > upto)) {
+		skip_removed(cs, reader, shard, upto + 1);
+		reader->seen[shard] = upto;
+	}
+}
+
+/* A position past the truth is from a node whose store had failed, and may be in either history. */
+void cs_reader_lose(struct cs *cs, const uint64_t *kept)
+{
+	for (struct cs_reader *reader = cs->readers; reader < cs->readers + cs->shape.readers;
+		reader++) {
+		uint64_t position[CS_SHARDS] = {0};
+		bool is_unknown = false;
+		(void)pr_position_parse(reader->position, position, cs->shape.shards);
+		for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
+			reader->is_lost = reader->is_lost || position[shard] > kept[shard];
+			is_unknown = is_unknown || position[shard] > cs->truth[shard].count;
+		}
+		for (uint32_t shard = 0; !reader->is_lost && shard < cs->shape.shards; shard++) {
+			settle_removed(cs, reader, shard, position[shard]);
+		}
+		if (is_unknown) {
+			start_anew(reader);
+		}
+		reader->missed_upto = 0;
+		wait_until(cs, reader, cs->now + cs_below(cs, CS_MS(500)));
 	}
 }
 
