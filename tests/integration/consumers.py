@@ -685,7 +685,8 @@ class Tokens(Calls, unittest.TestCase):
                  ["feed account", "projection s*"]]))
         for name, how in ("search", {"subscription": True}), ("sums", {"database": "d", "generation": 1}):
             def join(client, name=name, how=how, **more):
-                return client.query(TYPE, name, "Join", {"kind": "KIND_PROJECTION", "types": ["account"], **how, **more})
+                return client.query(TYPE, name, "Join",
+                                    {"kind": "KIND_PROJECTION", "types": ["account"], **how, **more})
 
             session = join(reader).payload["session"]
             self.assertEqual([join(one).code for one in (twin, other, worker, named)], [OK, FORBIDDEN, OK, OK])

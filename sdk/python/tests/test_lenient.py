@@ -7,8 +7,8 @@ from typing import Iterator, Optional
 import test_slips
 from bed import Bed
 from test_slips import INTERNAL, OK, Added, Base, Cart
-from troupe import (Aggregate, BadRequest, Delete, Forbidden, Refused, Reply, Send, Stored, Timer, Worker, _slips, command,
-                    process, strict)
+from troupe import (Aggregate, BadRequest, Delete, Forbidden, Refused, Reply, Send, Stored, Timer, Worker, _slips,
+                    command, process, strict)
 from troupe.testing import given
 
 

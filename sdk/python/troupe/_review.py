@@ -63,7 +63,8 @@ class Review:
                       "give it a type hint to make it a field") + ", or the hint ClassVar if it is a constant"
             if is_mutable(value) or evolve.is_own_object(value) and name in evolve.attributes:
                 if not re.search("(?i)cache|memo", name):
-                    self.maybe_meant.add(self._share(f"{where} is not a field, so all entities share it", value, advice))
+                    what = f"{where} is not a field, so all entities share it"
+                    self.maybe_meant.add(self._share(what, value, advice))
                 if not name.isupper():
                     self.slips.append(f"{where} is not a field, so all entities share it: {advice}")
             elif name in evolve.assigned and not hasattr(value, "__get__"):

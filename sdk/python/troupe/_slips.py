@@ -16,7 +16,7 @@ is_strict = os.environ.get("TROUPE_STRICT", "").strip().strip("\"'").lower() in 
 
 
 def strict(on: bool = True) -> None:
-    """Makes probable mistakes fail tests and calls in this process, instead of being logged. So does TROUPE_STRICT=1."""
+    """Makes probable mistakes fail tests and calls in this process; else they are logged. So does TROUPE_STRICT=1."""
     global is_strict
     is_strict = on
 

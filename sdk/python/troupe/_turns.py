@@ -86,7 +86,8 @@ def _drained(model: Model, handler: Handler, generator: Any) -> Any:
     if all(type(one) in model.by_class or type(one) in _PLANS for one in more):
         return events + more
     if last:
-        slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped unless it is an event or a Reply")
+        slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped unless it is an "
+                     "event or a Reply")
     return events
 
 
