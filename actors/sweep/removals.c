@@ -216,7 +216,8 @@ bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct p
 	}
 	Troupe__Patch *patch = ps_patch_unpack(record);
 	removals_raise(plan, TROUPE__REMOVALS__LOSS__LOSS_PATCH, record->pid, offset);
-	if (patch != NULL && patch->n_records > 0 && !patch->follows_deletion) {
+	/* One without records counts too: a restore holds the timers of its entity. */
+	if (patch != NULL && !patch->follows_deletion) {
 		bare.records = patch->records;
 		bare.n_records = patch->n_records;
 		const struct rt_bytes packed = pr_pack(&bare.base);

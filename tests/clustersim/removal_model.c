@@ -49,10 +49,7 @@ static bool removal_has_entry(const struct cs_truth *truth, uint64_t offset, uin
 void cs_removal_model_check_entry(struct cs *cs, uint32_t shard, uint64_t offset)
 {
 	const struct ps_record record = removal_record(&cs->truth[shard], offset);
-	Troupe__Patch *patch = record.kind == PS_KIND_PATCH ? ps_patch_unpack(&record) : NULL;
-	const bool needs =
-		patch != NULL ? patch->n_records > 0 : record.boundary == PS_BOUNDARY_ENDS;
-	troupe__patch__free_unpacked(patch, NULL);
+	const bool needs = record.kind == PS_KIND_PATCH || record.boundary == PS_BOUNDARY_ENDS;
 	CS_CHECK(cs, !needs || removal_has_entry(&cs->truth[shard], offset, ac_id_hash(record.pid)),
 		"THE LOG OF REMOVALS LACKS %u:%" PRIu64, shard, offset);
 }
@@ -89,7 +86,12 @@ void cs_removal_model_check_replica(struct cs *cs, const struct cs_node *node, u
 	struct ps_pid_table names = {.entry_size = sizeof(struct rt_bytes)};
 	struct ps_timer row;
 	for (uint64_t at = ps_store_index_watermark(node->store, shard); at > 0; at--) {
-		if (!removal_row(truth, at, &row) || ps_pid_table_find(&names, row.name) != NULL) {
+		if (!removal_row(truth, at, &row)) {
+			continue;
+		}
+		if (ps_pid_table_find(&names, row.name) != NULL) {
+			CS_CHECK(cs, rt_bytes_is(row.name, "horizons"),
+				"A LATER ENTRY REPLACES THE REMOVALS of %u:%" PRIu64, shard, at);
 			continue;
 		}
 		(void)ps_pid_table_put(&names, row.name);

@@ -169,7 +169,8 @@ def lanes(args):
                                        "-j", str(args.jobs)])
         clusters.programs = [Program("tests/clustersim/main.c", "tests/clustersim/clustersim")]
         found.append(clusters)
-        sweeps = Lane("sweeps", [], 600, ["sweeps", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        sweeps = Lane("sweeps", [], 600, ["sweeps", "-f", "tests/clustersim/sweep_seeds.txt",
+                                          "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         sweeps.programs = clusters.programs
         found.append(sweeps)
         together = Lane("together", [], 600, ["together", "-f", "tests/clustersim/together_seeds.txt",
