@@ -34,6 +34,7 @@ struct ac_state_checks {
 	struct rt_timer timer;
 	struct sample {
 		const struct ac_type *type;
+		uint64_t worker; /* Its successor takes samples of its own. */
 		char id[PR_ID_MAX + 1];
 	} samples[SAMPLES_MAX]; /* the first one is being checked */
 	uint32_t count;
@@ -96,7 +97,8 @@ static bool checks_are_meaningful(const struct ac_state_checks *checks)
 {
 	const struct ac_type *type = checks->samples[0].type;
 	return ac_release_retirements(type) == checks->retirements &&
-	       ac_sessions_run_only(checks->host->proxies.sessions, type);
+	       ac_sessions_run_only(
+		       checks->host->proxies.sessions, type, checks->samples[0].worker);
 }
 
 static void checks_begin(struct rt_thread *thread, struct rt_timer *timer)
@@ -218,6 +220,7 @@ static void checks_sample(void *arg, const struct ac_proxy *proxy, bool has_load
 	struct sample *sample = &checks->samples[checks->count++];
 	ac_pid_split(ac_entity_pid(proxy->entity), &type, &id);
 	sample->type = assignment->type;
+	sample->worker = ac_assignment_worker(assignment);
 	snprintf(sample->id, sizeof(sample->id), "%.*s", RT_BYTES_ARG(id));
 	if (checks->count == 1) {
 		rt_timer_start(checks->port.thread, &checks->timer, DELAY_MS);

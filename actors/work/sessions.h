@@ -135,8 +135,10 @@ void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, co
 void ac_session_defect(struct ac_session *session, const struct ac_call *call);
 /* For actors/checks/state_checks.h. Returns true for the first few states that a worker loads. */
 bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_snapshot);
-/* Returns true if the type has workers, and all of them run this release. */
-bool ac_sessions_run_only(struct ac_sessions *sessions, const struct ac_type *type);
+uint64_t ac_assignment_worker(const struct ac_assignment *assignment);
+/* Returns true if that worker is still there, and all workers of the type run this release. */
+bool ac_sessions_run_only(
+	struct ac_sessions *sessions, const struct ac_type *type, uint64_t worker);
 void ac_sessions_note_difference(
 	struct ac_sessions *sessions, const struct ac_type *type, const char *why);
 /* Records that this command has crashed or hung three workers of the release `type`. Timers,

@@ -154,6 +154,11 @@ static uint32_t type_status_count_workers(
 	return count;
 }
 
+uint64_t ac_assignment_worker(const struct ac_assignment *assignment)
+{
+	return assignment->session->id;
+}
+
 bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_snapshot)
 {
 	struct ac_served *served = assignment->session->types;
@@ -165,13 +170,18 @@ bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_sn
 	return *taken < most && (*taken)++ < most;
 }
 
-bool ac_sessions_run_only(struct ac_sessions *sessions, const struct ac_type *type)
+bool ac_sessions_run_only(struct ac_sessions *sessions, const struct ac_type *type, uint64_t worker)
 {
 	const struct ac_release *release = ac_release_of(type);
+	const struct ac_session *session;
+	bool is_there = false;
 	uv_mutex_lock(&sessions->mutex);
+	TAILQ_FOREACH (session, &sessions->all, place) {
+		is_there = is_there || session->id == worker;
+	}
 	const uint32_t all =
 		type_status_count_workers(sessions, ac_type_aggregate(type)->name, NULL);
-	const bool only = all > 0 && release != NULL &&
+	const bool only = is_there && release != NULL &&
 			  all == type_status_count_workers(sessions, "", release);
 	ac_sessions_unlock(sessions);
 	return only;
