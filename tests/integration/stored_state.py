@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""All that a node stores is in the table of docs/storage.md, and none of it grows by itself.
+"""All that a node stores is in the table of docs/storage.md, and only the log of removals grows for ever.
 
 YEAR_STEP_DAYS=1 lets the year pass day by day, which takes some minutes.
 """
@@ -20,6 +20,7 @@ from troupe import Run, Stored, process  # noqa: E402
 MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "storage.md")
 STEP_DAYS = int(os.environ.get("YEAR_STEP_DAYS", "13"))
 QUARTER_DAYS = 91
+SHARDS, BYTES_OF_A_REMOVAL, BYTES_OF_A_SWEEP = 4, 20, 120
 
 
 class Table(unittest.TestCase):
@@ -57,15 +58,18 @@ async def billing(event: Stored[Used], run: Run):
 class Year(Case):
     def measure(self, data):
         usage = self.call("usage", "--json").answer
-        sizes = []
+        sizes = {}
         for directory, _, names in os.walk(data):
             for name in names:
                 with contextlib.suppress(FileNotFoundError):  # A compaction has just removed it.
-                    sizes.append(os.path.getsize(os.path.join(directory, name)))
+                    sizes[name] = os.path.getsize(os.path.join(directory, name))
         own = [one for one in usage["types"] if one["type"] in ("cluster", "process") or "." in one["type"]]
-        return {"bytes of records": sum(one["bytes"] for one in usage["types"]),
+        removals = sum(one["bytes"] for one in usage["types"] if one["type"] == "$removals")
+        manifest = sum(size for name, size in sizes.items() if name.startswith("MANIFEST"))
+        return {"bytes of records": sum(one["bytes"] for one in usage["types"]) - removals,
                 "bytes of the meta group": sum(one["bytes"] for one in own),
-                "bytes of files": sum(sizes), "files": len(sizes)}
+                "bytes of files": sum(sizes.values()) - manifest, "files": len(sizes),
+                "bytes of the log of removals": removals, "bytes of the manifest": manifest}
 
     def is_swept(self, day):
         status = self.call("query", "$sweeps/all", "Status").answer["reply"]
@@ -93,6 +97,10 @@ class Year(Case):
         before, last = ({what: sum(one[what] for one in quarter) / len(quarter) for what in quarter[0]}
                         for quarter in quarters[2:])
         print(*(f"{what}: {before[what]:.0f}, then {last[what]:.0f}" for what in last), sep="\n")
+        # These two grow by design: the log for ever, and RocksDB's manifest until it is rewritten at 16 MiB.
+        growth = last.pop("bytes of the log of removals") - before["bytes of the log of removals"]
+        self.assertLess(growth / len(quarters[-1]), 20 * BYTES_OF_A_REMOVAL + SHARDS * BYTES_OF_A_SWEEP)
+        del last["bytes of the manifest"]
         # Small table files are merged in waves, which only a daily step averages out.
         limits = {**dict.fromkeys(last, 1.1), "files": 1.1 if STEP_DAYS == 1 else 1.5}
         self.assertEqual([what for what in last if last[what] > limits[what] * before[what]], [])
