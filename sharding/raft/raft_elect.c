@@ -296,6 +296,17 @@ static bool removal_is_current(const struct sh_raft *raft, uint64_t index)
 		       sh_members_find(&committed->members, raft->settings.node) < 0);
 }
 
+/* A failed transfer may leave this node one term ahead of the leader that then removes it. It would never
+ * believe that leader, which sends it nothing else. A refusal makes the leader begin a newer term. */
+static void tell_newer_term(struct sh_raft *raft, const struct sh_raft_message *m)
+{
+	const uint64_t newer = raft->term;
+	if (raft->role == SH_PRE_CANDIDATE && m->round == raft->round &&
+		m->stamp == raft->round_at && m->term < newer) {
+		answer_vote(raft, m, newer, false);
+	}
+}
+
 /* Believed only as the answer to the campaign under way: an older message may be about a removal
  * after which this node was added again. A node that has not asked does so now, with a pre-vote,
  * which disturbs no leader [D 9.6]. */
@@ -310,6 +321,7 @@ void sh_core_on_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	if (raft->role != SH_PRE_CANDIDATE || m->round != raft->round ||
 		m->stamp != raft->round_at || m->term < raft->term ||
 		!removal_is_current(raft, m->index)) {
+		tell_newer_term(raft, m);
 		return;
 	}
 	sh_core_follow(raft, raft->term, 0, 0);
