@@ -27,6 +27,8 @@ rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto, stru
 		.sweep = ps_sweep_status_of(store, shard).applied};
 	RT_TRY(ps_store_read_span(store, &span, log_hash_add, out, info));
 	const struct ps_sweep_status after = ps_sweep_status_of(store, shard);
-	out->sweeping = after.newest > out->sweep || after.needed > out->sweep;
+	/* A sweep that a current log needs but lacks was lost in a restore, and will never come. */
+	out->sweeping =
+		after.newest > out->sweep || (after.needed > out->sweep && !after.is_current);
 	return RT_OK;
 }

@@ -1,6 +1,7 @@
 /* Threads: one. */
 #include "persistence/db.h"
 #include "persistence/reader.h"
+#include "persistence/sweep.h"
 #include "runtime/base/hash.h"
 #include "tests/unit/persistence/world.h"
 
@@ -643,6 +644,19 @@ static void equal_logs_have_equal_hashes(void **state)
 	}
 }
 
+static void a_sweep_that_a_restore_has_lost_hinders_no_comparison(void **state)
+{
+	struct world *world = *state;
+	struct ps_log_hash got;
+	world_open(world);
+	world->store->shards[0].sweep.needed = 30;
+	for (int is_current = 0; is_current < 2; is_current++) {
+		ps_sweep_set_current(world->store, 0, is_current);
+		assert_err(ps_store_hash(world->store, 0, UINT64_MAX, &got, NULL), RT_OK);
+		assert_int_equal(got.sweeping, !is_current);
+	}
+}
+
 static void refuses_a_second_owner(void **state)
 {
 	struct world *world = *state;
@@ -736,6 +750,7 @@ int main(void)
 		TEST(makes_64_shards_when_nobody_says_how_many),
 		TEST(the_log_of_the_cluster_is_one_more),
 		TEST(equal_logs_have_equal_hashes),
+		TEST(a_sweep_that_a_restore_has_lost_hinders_no_comparison),
 		TEST(refuses_a_second_owner),
 		TEST(makes_no_store_unless_told),
 		TEST(counts_what_is_stored),
