@@ -248,6 +248,21 @@ class WithSqlite(Projected):
         await seen.reached(at, 60)
         self.assertEqual(self.rows(), of(1, 1))
 
+    async def test_a_rebuild_ends_the_one_that_another_cluster_has_left(self) -> None:
+        seen = self.seen()
+        with Node(args=["--shards", "4"]) as earlier:
+            async with await self.work(self.source, seen, nodes=earlier.url), troupe.AsyncClient(earlier.url) as client:
+                for _ in range(2):
+                    await seen.reached((await client.send("e1", self.source.add(9))).position, 60)
+        with seen._open() as tables:
+            tables.rebuild(ordered=True)
+        at = await self.add(1)
+        await self.work(seen)
+        await self.logged("its tables belong to the cluster")
+        await self.verb("rebuild")
+        await seen.reached(at, 60)
+        self.assertEqual(self.rows(), of(1, 1))
+
     async def test_a_worker_of_another_cluster_leaves_the_tables_alone(self) -> None:
         seen = self.seen()
         await self.work(seen)

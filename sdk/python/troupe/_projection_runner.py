@@ -227,6 +227,8 @@ class _Session(Consumer):
             arguments, reply = json.loads(order.arguments or "{}"), {}
             if order.verb in ("rebuild", "take-over"):
                 if order.verb == "rebuild":
+                    if foreign and tables.read()[0]["next"]:  # The other cluster's rebuild will never end.
+                        tables.abort()
                     tables.rebuild(ordered=True)
                 tables.belong_to(runner.cluster or "", take=True)
             elif foreign and order.verb != "parked":

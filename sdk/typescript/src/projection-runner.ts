@@ -228,13 +228,15 @@ class Writing extends Consumer {
   protected override async order({ ticket, verb, arguments: text }: Order, session: Session): Promise<void> {
     const { generations } = this.runner;
     const fields = JSON.parse(text || "{}") as Record<string, number | undefined>;
-    const { live } = (await generations.read()).state;
+    const { live, next } = (await generations.read()).state;
     const tables = new Tables(generations, live);
     let reply = {};
     const { foreign, cluster = "" } = this.runner;
     if (verb === "rebuild" || verb === "take-over") {
       const why = foreign || this.#gone;
       if (why) await this.#challenge(why);
+      // The other cluster's rebuild will never end.
+      if (verb === "rebuild" && foreign && next) await generations.abort();
       if (verb === "rebuild") await generations.rebuild(true);
       await generations.belongTo(cluster, true);
     } else if (foreign && verb !== "parked") throw new Error(foreign);

@@ -4,7 +4,6 @@
     check.py [PREFIX] [--all] [COMMIT...]
 """
 import concurrent.futures
-import filecmp
 import functools
 import json
 import os
@@ -78,15 +77,20 @@ def run_typescript(path, settings):
     return re.findall(r"^(ok|not ok) \d+ - (.*)", said, re.M), said
 
 
+def has_all_lines(twin, path):
+    lines = iter(twin.read_text().splitlines() if twin.exists() else [])
+    return all(line in lines for line in path.read_text().splitlines())
+
+
 def jobs_of(commit, folder, later, everything):
-    """Leaves out the files that today's tests, or those of a later release, have unchanged."""
+    """Leaves out the files that today's tests, or those of a later release, have unchanged or only extended."""
     with tarfile.open(HERE / f"{commit}.tar.gz") as archive:
         archive.extractall(folder)
     for name in "tests", "docs", "proto", "build":
         os.symlink(ROOT / name, folder / name)
     paths = [*folder.glob("sdk/python/tests/test_*.py"), *folder.glob("sdk/typescript/test/*.test.ts")]
     paths = [path for path in sorted(paths) if path.name != "cluster.test.ts" and (everything or not any(
-        (twin := other / path.relative_to(folder)).exists() and filecmp.cmp(path, twin, False) for other in later))]
+        has_all_lines(other / path.relative_to(folder), path) for other in later))]
     if any(path.suffix == ".ts" for path in paths):
         compiled = compile_typescript(folder / "sdk/typescript")
         yield "typescript", lambda: ([("ok", "the compiler has run"), *compiled[0]], compiled[1])
