@@ -312,7 +312,7 @@ class Steps(World):
         """The survivor has all records, but the recovery cannot know that."""
         survivor = self.nodes[number % len(self.nodes)]
         self.settle()
-        self.wait("the replicas were equal", lambda: self.attempt("cluster", "check").code == DONE)
+        self.check_replicas()
         self.lose_cluster(survivor)
         done = run_troupe("cluster", "recover", survivor.data)
         self.assertEqual(done.code, DONE, done.err)

@@ -84,7 +84,8 @@ class World(ClusterTest):
         self.client = self.enterContext(Client(self.url, timeout=self.patience))
         self.wire = self.enterContext(RetryingClient(self.url, deadline_s=self.patience))
         self.start_program("worker")
-        self.wait("the worker has joined", lambda: self.state_of("payments") == "running")
+        self.wait("the worker has joined", lambda: self.state_of("payments") == "running" or
+                  (self.has_held_runs and self.state_of("payments") == "stopped"))
 
     def begin_history(self):
         """The consumers start with the first event. There is no backup of this cluster yet."""
@@ -96,7 +97,9 @@ class World(ClusterTest):
         self.start_program("reader")
         self.wait("the subscription runs", lambda: self.state_of("reader") == "running")
         self.wait("the projection has joined", lambda: self.state_of("view") not in (None, "no worker"))
-        self.call("projection", "rebuild", "view", "--wait")
+        # It is refused while a rebuild from before the disaster comes to its end.
+        self.wait("the projection was rebuilt",
+                  lambda: self.attempt("projection", "rebuild", "view", "--wait").code == DONE)
         self.note_moment()
 
     def note_moment(self):
@@ -250,6 +253,12 @@ class World(ClusterTest):
         counted = run_troupe("verify", node.data, *([] if app.IS_OLD else ["--kinds"]))
         self.assertEqual(counted.code, DONE, counted.err)
 
+    def check_replicas(self):
+        try:
+            until(self, lambda: self.attempt("cluster", "check").code == DONE, self.patience)
+        except AssertionError:
+            self.call("cluster", "check")  # It says where they differ.
+
     def finish(self):
         self.start_program("reader")
         self.call("outlet", "resume", "hook")
@@ -262,4 +271,5 @@ class World(ClusterTest):
         self.wait("the projection had all events", lambda: self.help_stopped_consumers() or self.view_is_whole())
         self.check_deliveries()
         self.check_names()
+        self.check_replicas()
         self.assertEqual(self.contradictions, [])
