@@ -97,7 +97,7 @@ class Files(unittest.TestCase):
 
     def test_stores_of_every_earlier_format_are_kept(self) -> None:
         rows = dict(re.findall(r"^\| [\d.]+ \| (\w+) \| (\d+) \| \w", text("docs/storage.md"), re.M))
-        self.assertEqual(set(rows), set(os.listdir(os.path.join(ROOT, "tests/compat"))))
+        self.assertEqual(set(rows), set(os.listdir(os.path.join(ROOT, "tests/compat"))) - {"suites"})
         now, = found(r"^#define PS_STORE_FORMAT +(\d+)", "persistence/store.h")
         self.assertLessEqual(set(range(1, int(now))), set(map(int, rows.values())))
 
