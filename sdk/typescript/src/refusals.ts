@@ -19,8 +19,9 @@ interface Declared {
   make: new (reason: string, fields: never) => Refused;
 }
 
-/** A node truncates a longer error text. */
+/** The kind in the text of a plain refusal whose reason could be mistaken for a named one. */
 const NO_KIND = "Refused";
+/** A node truncates a longer error text. */
 const TEXT_MAX = 396;
 /** The part of the text that is always left for the reason. */
 const REASON_MIN = 40;
