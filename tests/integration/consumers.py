@@ -679,7 +679,7 @@ class Tokens(Calls, unittest.TestCase):
 
     def test_a_token_that_may_only_read_takes_over_no_projection_or_subscription(self):
         node = self.enterContext(SafeNode(tls=False))
-        reader, twin, other, worker, stranger, named = (
+        reader, twin, other, worker, unrelated, named = (
             self.enterContext(node.client(node.token(f"t{number}", *rights))) for number, rights in enumerate(
                 [["read"], ["read"], ["feed account"], ["feed account", "work account"], ["feed *", "work note"],
                  ["feed account", "projection s*"]]))
@@ -691,8 +691,8 @@ class Tokens(Calls, unittest.TestCase):
             session = join(reader).payload["session"]
             self.assertEqual([join(one).code for one in (twin, other, worker, named)], [OK, FORBIDDEN, OK, OK])
             self.assertEqual(reader.query(TYPE, name, "Poll", {"session": session}).code, NOT_FOUND)
-            refused = [join(reader), join(reader, version=2, generation=2), join(stranger),
-                       join(stranger, version=2, generation=2, types=["note"])]
+            refused = [join(reader), join(reader, version=2, generation=2), join(unrelated),
+                       join(unrelated, version=2, generation=2, types=["note"])]
             self.assertEqual([one.code for one in refused], [FORBIDDEN] * 4)
             self.assertIn(f'"projection {name}"', refused[0].error)
         self.assertEqual(join(reader, database="its own").code, OK)
