@@ -19,6 +19,9 @@ from troupe import Run, Stored, process  # noqa: E402
 
 MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "storage.md")
 STEP_DAYS = int(os.environ.get("YEAR_STEP_DAYS", "13"))
+# Of each step. The daily step needs more, or RocksDB's manifest, which grows with each sweep until it is rewritten at
+# 16 MiB, would be half of the store.
+ORDERS = 300 if STEP_DAYS == 1 else 20
 QUARTER_DAYS = 91
 SHARDS, BYTES_OF_A_REMOVAL, BYTES_OF_A_SWEEP = 4, 20, 120
 
@@ -58,18 +61,16 @@ async def billing(event: Stored[Used], run: Run):
 class Year(Case):
     def measure(self, data):
         usage = self.call("usage", "--json").answer
-        sizes = {}
+        sizes = []
         for directory, _, names in os.walk(data):
             for name in names:
                 with contextlib.suppress(FileNotFoundError):  # A compaction has just removed it.
-                    sizes[name] = os.path.getsize(os.path.join(directory, name))
+                    sizes.append(os.path.getsize(os.path.join(directory, name)))
         own = [one for one in usage["types"] if one["type"] in ("cluster", "process") or "." in one["type"]]
         removals = sum(one["bytes"] for one in usage["types"] if one["type"] == "$removals")
-        manifest = sum(size for name, size in sizes.items() if name.startswith("MANIFEST"))
-        return {"bytes of records": sum(one["bytes"] for one in usage["types"]) - removals,
+        return {"bytes of records": sum(one["bytes"] for one in usage["types"]),
                 "bytes of the meta group": sum(one["bytes"] for one in own),
-                "bytes of files": sum(sizes.values()) - manifest, "files": len(sizes),
-                "bytes of the log of removals": removals, "bytes of the manifest": manifest}
+                "bytes of files": sum(sizes), "files": len(sizes), "bytes of the log of removals": removals}
 
     def is_swept(self, day):
         status = self.call("query", "$sweeps/all", "Status").answer["reply"]
@@ -84,7 +85,7 @@ class Year(Case):
         self.call("keep", "meter", "28d", "--carry", "Carry", "--idle", "42d")
         quarters = [[], [], [], []]
         for day in range(0, 4 * QUARTER_DAYS, STEP_DAYS):
-            for number in range(20):
+            for number in range(ORDERS):
                 order = f"order-{day:03}-{number:02}"
                 for command in Meter.install(str(number)), Meter.visit("Elm Street"), Meter.use(1):
                     self.client.send(order, command)
@@ -93,14 +94,13 @@ class Year(Case):
             today = int(self.node.advance(days=STEP_DAYS).timestamp()) // 86400
             until(self, lambda: self.is_swept(today))  # noqa: B023
             quarters[day // QUARTER_DAYS].append(self.measure(data))
-        self.assertEqual(self.client.state(Meter, "total").total, 20 * sum(map(len, quarters)))
+        self.assertEqual(self.client.state(Meter, "total").total, ORDERS * sum(map(len, quarters)))
         before, last = ({what: sum(one[what] for one in quarter) / len(quarter) for what in quarter[0]}
                         for quarter in quarters[2:])
         print(*(f"{what}: {before[what]:.0f}, then {last[what]:.0f}" for what in last), sep="\n")
-        # These two grow by design: the log for ever, and RocksDB's manifest until it is rewritten at 16 MiB.
+        # The log is permanent. It is part of the records and the files, and has a limit of its own.
         growth = last.pop("bytes of the log of removals") - before["bytes of the log of removals"]
-        self.assertLess(growth / len(quarters[-1]), 20 * BYTES_OF_A_REMOVAL + SHARDS * BYTES_OF_A_SWEEP)
-        del last["bytes of the manifest"]
+        self.assertLess(growth / len(quarters[-1]), ORDERS * BYTES_OF_A_REMOVAL + SHARDS * BYTES_OF_A_SWEEP)
         # Small table files are merged in waves, which only a daily step averages out.
         limits = {**dict.fromkeys(last, 1.1), "files": 1.1 if STEP_DAYS == 1 else 1.5}
         self.assertEqual([what for what in last if last[what] > limits[what] * before[what]], [])
