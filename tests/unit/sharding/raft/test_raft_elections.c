@@ -403,6 +403,23 @@ static void a_removed_member_is_told_when_it_campaigns(void **state)
 	bed_free(bed);
 }
 
+static void a_removed_member_is_told_although_its_term_is_newer(void **state)
+{
+	(void)state;
+	struct bed *bed = bed_with_a_removed_member();
+	const struct sh_raft_message take_over = {
+		.type = SH_MSG_TIMEOUT_NOW, .from = 1, .to = 4, .term = bed_term(bed, 1)};
+	assert_err(bed_say(bed, &take_over, NULL), RT_OK);
+	bed_run(bed, 200);
+	assert_int_equal(bed_term(bed, 4), bed_term(bed, 1) + 1);
+	bed_heal(bed);
+	bed->nodes[1].timers = bed->nodes[4].timers = true;
+	bed_run(bed, 20000);
+	assert_true(bed_raft(bed, 4)->removed);
+	assert_true(bed_leads(bed, 1));
+	bed_free(bed);
+}
+
 /* It may have been added again since an older answer was written. */
 static void removal_is_believed_only_as_the_answer_to_the_own_campaign(void **state)
 {
@@ -454,6 +471,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_majority_is_more_than_half),
 		cmocka_unit_test(a_removed_member_is_told_at_once),
 		cmocka_unit_test(a_removed_member_is_told_when_it_campaigns),
+		cmocka_unit_test(a_removed_member_is_told_although_its_term_is_newer),
 		cmocka_unit_test(removal_is_believed_only_as_the_answer_to_the_own_campaign),
 		cmocka_unit_test(a_vote_not_given_yet_is_given_in_the_running_term),
 	};
