@@ -97,10 +97,14 @@ class World(ClusterTest):
         self.start_program("reader")
         self.wait("the subscription runs", lambda: self.state_of("reader") == "running")
         self.wait("the projection has joined", lambda: self.state_of("view") not in (None, "no worker"))
-        # It is refused while a rebuild from before the disaster comes to its end.
-        self.wait("the projection was rebuilt",
-                  lambda: self.attempt("projection", "rebuild", "view", "--wait").code == DONE)
+        self.wait("the projection was rebuilt", self.rebuilds_view)
         self.note_moment()
+
+    def rebuilds_view(self):
+        """It is refused while a rebuild from before the disaster comes to its end."""
+        answer = self.attempt("projection", "rebuild", "view", "--wait")
+        self.assertNotIn("a worker of another cluster", answer.err)
+        return answer.code == DONE
 
     def note_moment(self):
         let_the_clock_move()

@@ -252,7 +252,7 @@ class _Session(Consumer):
 
         try:
             if order.verb in ("rebuild", "take-over") and (foreign or self.gone):
-                await runner.challenge(foreign or self.gone or "")
+                await runner.challenge(foreign or self.gone or "", self.plan.generation)
             reply, self._parked = await self._runner.live.call(obey)
             self.report(order.ticket, DONE, more=wire.text(6, json.dumps(reply)) + wire.number(7, self._parked))
         except Exception as error:
@@ -305,7 +305,7 @@ class _Runner:
                 await self.live.call(lambda tables: tables.belong_to(cluster))
                 self._owner = cluster
 
-    async def challenge(self, why: str) -> None:
+    async def challenge(self, why: str, generation: Json) -> None:
         """Raises if a worker of another cluster writes the tables. Such a worker removes this note at once."""
         await self.live.call(lambda tables: tables.note_gone(why))
         for session in self._sessions:
@@ -313,7 +313,10 @@ class _Runner:
         # Other workers of this cluster put the note back, so one look at the end could miss its removal.
         for _ in range(round(_CHALLENGE_SECONDS / _CHALLENGE_LOOK_SECONDS)):
             await asyncio.sleep(_CHALLENGE_LOOK_SECONDS)
-            if not (await self.live.call(Tables.read))[0].get("gone"):
+            state = (await self.live.call(Tables.read))[0]
+            if not state.get("gone") and state["live"] != generation:  # The end of a rebuild removes the note too.
+                raise Refused(f"a rebuild of {self.projection.name} is ending; try again if it is still needed")
+            if not state.get("gone"):
                 raise Refused(f"a worker of another cluster writes the tables of {self.projection.name}; stop it "
                               "first, or give the workers of this cluster another database")
 

@@ -172,7 +172,11 @@ class Writing extends Consumer {
     for (let waited = 0; waited < CHALLENGE_MS; waited += CHALLENGE_LOOK_MS) {
       await pause(CHALLENGE_LOOK_MS, this.#ending.signal);
       this.#ending.signal.throwIfAborted();
-      if ((await this.runner.generations.read()).state.gone) continue;
+      const { gone, live } = (await this.runner.generations.read()).state;
+      if (gone) continue;
+      // The end of a rebuild removes the note too.
+      if (this.plan.generation.place || live.generation !== this.plan.generation.generation)
+        throw new Error(`a rebuild of ${this.name} is ending; try again if it is still needed`);
       throw new Error(
         `a worker of another cluster writes the tables of ${this.name}; stop it first, or give the workers of this ` +
           "cluster another database",
