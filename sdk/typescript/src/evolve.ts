@@ -91,12 +91,12 @@ export class Evolver {
     return state;
   }
 
-  /** Throws if the function has changed a field in place, and has returned a state with another value of it. */
+  /** Reports if the function has changed a field in place, and has returned a state with another value of it. */
   #checkKept(before: Struct, state: Struct, result: Struct): void {
     const differ = (one: unknown, other: unknown): boolean => changeIn(one, other) !== undefined;
     const lost = Object.keys(state).find((key) => differ(state[key], before[key]) && differ(state[key], result[key]));
     if (lost !== undefined)
-      throw new TypeError(`evolve.${this.name} changed ${lost}, and returned a state without that change: ${ADVICE}`);
+      this.slip(`evolve.${this.name} changed ${lost}, and returned a state without that change: ${ADVICE}`);
   }
 
   /** Throws if the object is neither a state nor, as far as can be told, returned in passing. */

@@ -43,11 +43,18 @@ test("a command that changes the state fails its test", () => {
   assert.throws(() => given(walk).when("Cheat"), /changed the state/);
 });
 
-test("an evolve that changes the state and returns another one is an error", () => {
+test("an evolve that changes the state and returns another one is reported", () => {
   const book = (state: State, n: number) => ((state.total += n), { total: n });
   const went = { Went: { n: 5 } };
   const wrong = make((state, { n }) => book(state, n));
+  strict();
   assert.throws(() => given(wrong, went).when("Go", { n: 7 }), /changed total, and returned a state without/);
+  strict(false);
+  const meant = make((state, { n }) => {
+    state.total += n;
+    return { total: Math.min(state.total, 10) };
+  });
+  given(meant, went).when("Go", { n: 7 }).hasState({ total: 10 });
   const both = make((state, { n }) => {
     state.total += n;
     return { ...state };
