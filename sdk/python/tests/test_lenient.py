@@ -101,6 +101,21 @@ class Lenient(unittest.TestCase):
         given(Closing).when(Closing.close(2)).then(Added("tea"), Added("gin"), Delete())
         given(Closing).when(Closing.count()).then(Added("tea"), Added("gin")).then_reply(2)
 
+    def test_an_event_that_is_yielded_and_returned_is_stored_once(self):
+        class Echoing(Cart):
+            @command
+            def echo(self, as_list: bool) -> Iterator[Added]:
+                yield (event := Added("tea"))
+                return [event] if as_list else event
+
+            @command
+            def count(self) -> Reply[int, Added]:
+                yield (event := Added("tea"))
+                return Reply(1, event)
+
+        for sent in Echoing.echo(False), Echoing.echo(True), Echoing.count():
+            given(Echoing).when(sent).then(Added("tea"))
+
 
 NONE: list[str] = []
 

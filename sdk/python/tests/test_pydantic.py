@@ -1,5 +1,6 @@
 """Pydantic v2 models as commands, events, replies and state. Needs no node; `make interop` installs Pydantic."""
 import copy
+import dataclasses
 import enum
 import json
 import re
@@ -386,3 +387,24 @@ class Aliases(unittest.TestCase):
 
         moved = Moved(toCity="Ulm", inDays=2)
         self.assertEqual(given(Mover).when(Mover.move(moved)).then(moved).state.last, moved)
+
+    def test_a_data_class_that_takes_the_names_of_its_fields_gets_them(self):
+        @pydantic.dataclasses.dataclass(config=ConfigDict(alias_generator=to_camel))
+        class Aliased:
+            to_city: str = ""
+
+        @dataclasses.dataclass
+        class Plain(Aliased):
+            in_days: int = 0
+
+        @pydantic.dataclasses.dataclass(config=ConfigDict(populate_by_name=True))
+        class Nested:
+            city: str = pydantic.Field("", validation_alias=pydantic.AliasPath("to", "city"))
+
+        for value in Plain(to_city="Ulm", in_days=2), Nested(city="Ulm"):
+            class Mover(Aggregate):
+                @command
+                def move(self) -> type(value):
+                    return value  # noqa: B023
+
+            given(Mover).when(Mover.move()).then(value)

@@ -153,12 +153,15 @@ def constructor(cls: Any) -> Callable[..., Any]:
 
 def by_names(cls: Any) -> Any:
     """The constructor of a data class, for the names of its fields. Pydantic's data classes go by their aliases."""
-    if not getattr(cls, "__pydantic_complete__", True):
-        _library().dataclasses.rebuild_dataclass(cls, raise_errors=False)
-    if not getattr(cls, "__pydantic_config__", {}).get("validate_by_alias", True):
+    init = next(base for base in cls.__mro__ if "__init__" in vars(base))
+    if "__pydantic_fields__" not in vars(init):
         return cls
-    aliases = {name: _alias_of(info, f"{cls.__name__}.{name}")
-               for name, info in getattr(cls, "__pydantic_fields__", {}).items()}
+    if not getattr(init, "__pydantic_complete__", True):
+        _library().dataclasses.rebuild_dataclass(init, raise_errors=False)
+    config = getattr(init, "__pydantic_config__", {})
+    if config.get("populate_by_name") or config.get("validate_by_name"):
+        return cls
+    aliases = {name: _alias_of(info, f"{cls.__name__}.{name}") for name, info in init.__pydantic_fields__.items()}
     if not any(aliases.values()):
         return cls
     return lambda **values: cls(**{aliases.get(name) or name: value for name, value in values.items()})

@@ -73,18 +73,19 @@ def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
 
 
 def _drained(model: Model, handler: Handler, generator: Any) -> Any:
-    """What a command yields, followed by the events or the Reply that it returns."""
+    """What a command yields, followed by the further events or the Reply that it returns."""
     events: list[object] = []
     try:
         while True:
             events.append(next(generator))
     except StopIteration as end:
         last = end.value
+    yielded = set(map(id, events))
     if type(last) is Reply:
-        return Reply(last.value, *events, *last.events)
+        return Reply(last.value, *events, *(one for one in last.events if id(one) not in yielded))
     more = list(last) if isinstance(last, (list, tuple, GeneratorType)) else [last]
     if all(type(one) in model.by_class or type(one) in _PLANS for one in more):
-        return events + more
+        return events + [one for one in more if id(one) not in yielded]
     if last:
         slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped unless it is an "
                      "event or a Reply")
