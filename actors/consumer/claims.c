@@ -365,7 +365,7 @@ static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer
 }
 
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
-	const Troupe__Consumers__Join *join, struct ac_call *call)
+	const Troupe__Consumers__Join *join, struct ac_call *call, bool is_first_try)
 {
 	const Troupe__Consumer__Release claim = claims_release_of(join);
 	Troupe__Consumer__Registration key = TROUPE__CONSUMER__REGISTRATION__INIT;
@@ -420,7 +420,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found->process.start_now = join->start_now;
 		found->process.start_time_ms = join->start_time_ms;
 	}
-	if (found != NULL && key.runner != 0) {
+	/* Only once, or two Joins that wait for the entry to be saved would change it in turn. */
+	if (found != NULL && key.runner != 0 && is_first_try) {
 		claims_note_runner(host, &key);
 	}
 	return found;

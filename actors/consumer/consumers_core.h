@@ -92,7 +92,7 @@ uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
 /* Returns the consumer for a Join, and creates it if necessary. Returns NULL, with the call failed,
  * if the name is taken or the registry is full. */
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
-	const Troupe__Consumers__Join *join, struct ac_call *call);
+	const Troupe__Consumers__Join *join, struct ac_call *call, bool is_first_try);
 /* Records the release of an admitted Join, and returns its number. */
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join);
 /* Returns the release that the workers run, or else the one that would be preferred. */

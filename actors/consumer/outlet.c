@@ -107,7 +107,7 @@ static struct ac_consumer *outlet_new(struct ac_consumer_waiter *waiter,
 		return NULL;
 	}
 	struct ac_consumer *consumer =
-		ac_claims_admit(waiter->host, waiter->name, join, waiter->call);
+		ac_claims_admit(waiter->host, waiter->name, join, waiter->call, true);
 	if (consumer != NULL) {
 		const struct rt_bytes packed = pr_pack(&outlet->base);
 		ac_subscription_begin(consumer, join,

@@ -305,14 +305,16 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 			!ac_subscription_check(waiter->host, join, call))) {
 		return true;
 	}
-	if (waiter->stage == 0) {
+	const bool is_first_try = waiter->stage == 0;
+	if (is_first_try) {
 		struct ac_consumer_session *replaced = session_lookup(waiter, join->replaces);
 		if (replaced != NULL) {
 			ac_consumer_session_end(replaced, NULL);
 		}
 		waiter->stage = 1;
 	}
-	struct ac_consumer *consumer = ac_claims_admit(waiter->host, waiter->name, join, call);
+	struct ac_consumer *consumer =
+		ac_claims_admit(waiter->host, waiter->name, join, call, is_first_try);
 	if (consumer == NULL) {
 		return true;
 	}

@@ -701,6 +701,15 @@ class Tokens(Calls, unittest.TestCase):
         with node.client(node.token("later", "read")) as later:
             self.assertEqual(until(self, lambda: join(later).code in (OK, FORBIDDEN) and join(later)).code, FORBIDDEN)
 
+    def test_two_permitted_tokens_join_at_the_same_time(self):
+        node = self.enterContext(SafeNode(tls=False))
+        clients = [self.enterContext(node.client(node.token(f"t{number}", feed, "projection search")))
+                   for number, feed in enumerate(["feed account", "feed *"] * 3)]
+        join = {"kind": "KIND_PROJECTION", "types": ["account"], "subscription": True}
+        with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+            for _ in range(5):
+                self.assertEqual(set(pool.map(lambda one: one.query(TYPE, "search", "Join", join).code, clients)), {OK})
+
     def test_a_caller_neither_writes_a_journal_nor_learns_of_other_entities(self):
         node = self.enterContext(SafeNode(tls=False))
         self.client = self.enterContext(node.client(node.token("root", "admin")))
