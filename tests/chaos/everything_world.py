@@ -73,6 +73,7 @@ class World(ClusterTest):
         self.restored_mail = set()  # the erased ones among them. A restore holds such an effect, and cannot change it.
         self.copied = set()  # the values that are in a copy of their wallet too
         self.contradictions = []  # They are reported last, so that they hide no loss of data.
+        self.addCleanup(self.assertEqual, self.contradictions, [])  # for tests that do not finish
         self.rules = []
         self.connect()
         self.client.send(BANK, Wallet.book(MONEY))

@@ -20,7 +20,7 @@ static struct ps_record decoded(struct rt_bytes bytes)
 }
 
 /* Returns how many records the disk has in common with the truth. */
-static uint64_t rewind_common(const struct cs *cs, uint32_t shard)
+uint64_t cs_disaster_model_common(const struct cs *cs, uint32_t shard)
 {
 	const struct mem_disk *disk = cs->nodes[1].disk;
 	uint64_t count = 0;
@@ -139,7 +139,8 @@ void cs_disaster_model_rewind(struct cs *cs, const struct cs_restored *restored)
 	uint64_t kept[CS_GROUPS] = {0};
 	const bool had_faults = cs->faults;
 	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
-		kept[shard] = restored != NULL ? restored->ends[shard] : rewind_common(cs, shard);
+		kept[shard] = restored != NULL ? restored->ends[shard]
+					       : cs_disaster_model_common(cs, shard);
 	}
 	cs_reader_lose(cs, kept);
 	cs_sweep_model_forget(cs);

@@ -152,10 +152,15 @@ static void disaster_recover(struct cs *cs, struct cs_node *survivor)
 	sh_self_encode(&self, row);
 	const struct ps_meta_row meta = {rt_bytes_str("self"), rt_bytes_of(row, sizeof(row))};
 	MUST_WORK(cs, ps_store_append(store, NULL, 0, &meta, 1, &info), &info);
-	uint64_t records = 0;
+	uint64_t records = 0, committed[CS_GROUPS] = {0};
+	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
+		committed[shard] = cs_disaster_model_common(cs, shard);
+	}
 	MUST_WORK(cs, sh_recover(store, true, &recovered, &info), &info);
 	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
 		records += ps_store_last_offset(store, shard);
+		CS_CHECK(cs, cs_disaster_model_common(cs, shard) >= committed[shard],
+			"A RECOVERY LOSES RECORDS of shard %u that its node had", shard);
 	}
 	CS_CHECK(cs, records >= recovered.records, "A RECOVERY LOSES RECORDS that it has counted");
 	ps_store_close(store);

@@ -15,6 +15,8 @@ struct cs_restored {
 	const char *report;        /* tr_erasures_report, as JSON */
 };
 
+/* Returns how many of the committed records the disk of node 1 has. */
+uint64_t cs_disaster_model_common(const struct cs *cs, uint32_t shard);
 /* Checks the disk of node 1 against the truth, and takes the truth and its models back to that disk.
  * `restored` is NULL after a recovery. */
 void cs_disaster_model_rewind(struct cs *cs, const struct cs_restored *restored);
