@@ -40,6 +40,7 @@ struct ac_state_checks {
 	uint32_t count;
 	uint64_t sample_at_ms, began_ms, retire_at_ms, retire_every_ms;
 	const struct ac_type *retired; /* most recently */
+	uint32_t retired_to;           /* the number of its retirements that was asked for */
 
 	struct ac_request *request;
 	enum check_stage stage;
@@ -106,6 +107,13 @@ static void checks_begin(struct rt_thread *thread, struct rt_timer *timer)
 	struct ac_state_checks *checks = RT_CONTAINER(timer, struct ac_state_checks, timer);
 	(void)thread;
 	checks->began_ms = checks_now_ms(checks);
+	/* The meta group may have had no leader. */
+	if (checks->retired != NULL && checks->began_ms >= checks->retire_at_ms &&
+		ac_release_retirements(checks->retired) < checks->retired_to) {
+		checks->retire_at_ms = checks->began_ms + checks->retire_every_ms;
+		checks->retire_every_ms *= 2;
+		checks->retire(checks->port.arg, checks->retired, checks->retired_to);
+	}
 	checks->retirements = ac_release_retirements(checks->samples[0].type);
 	checks->has_differed = false;
 	if (checks_are_meaningful(checks)) {
@@ -145,7 +153,8 @@ static void checks_retire(struct ac_state_checks *checks)
 		checks->retire_every_ms = is_soon ? 2 * checks->retire_every_ms : RETIRE_MS;
 		checks->retire_at_ms = now_ms + checks->retire_every_ms;
 		checks->retired = type;
-		checks->retire(checks->port.arg, type, checks->retirements + 1);
+		checks->retired_to = checks->retirements + 1;
+		checks->retire(checks->port.arg, type, checks->retired_to);
 	}
 }
 

@@ -90,6 +90,8 @@ RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
 /* Returns true if the catalog has capacity to enter an existing release again, which makes that
  * release the shown one (as in a rollback). */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);
+/* The same for an entry that retires snapshots. It leaves room for the release that ends the trouble. */
+bool ac_catalog_may_retire(const struct ac_registry *registry, const struct ac_type *type);
 /* Appends a JSON object with the catalog's size, and with the limit that is closest to being
  * reached. */
 void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out);

@@ -200,15 +200,15 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 	return err;
 }
 
-/* A rollback is to be shown even when the type has used its share, but not without end.
- * The token's share may be crossed by one entry. */
-bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type)
+/* The token's share may be crossed by one entry. */
+static bool limits_may_add(
+	const struct ac_registry *registry, const struct ac_type *type, uint64_t type_bytes_max)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	const struct ac_catalog_sums *sums = limits_sum(catalog);
 	uint32_t index = limits_index(registry, type);
 	bool may = index != UINT32_MAX && sums->bytes < registry->budget_bytes &&
-		   sums->type_bytes[index] < 2 * registry->budget_bytes / TYPE_PARTS;
+		   sums->type_bytes[index] < type_bytes_max;
 	const char *by = ac_catalog_first_token(catalog, type);
 	size_t at = by != NULL ? limits_find_token(sums, rt_bytes_str(by)) : sums->token_count;
 	if (may && at < sums->token_count) {
@@ -217,6 +217,17 @@ bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_t
 	}
 	pthread_mutex_unlock(&catalog->mutex);
 	return may;
+}
+
+/* A rollback is to be shown even when the type has used its share, but not without end. */
+bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type)
+{
+	return limits_may_add(registry, type, 2 * registry->budget_bytes / TYPE_PARTS);
+}
+
+bool ac_catalog_may_retire(const struct ac_registry *registry, const struct ac_type *type)
+{
+	return limits_may_add(registry, type, registry->budget_bytes / TYPE_PARTS / 2);
 }
 
 /* ---- the status ---- */

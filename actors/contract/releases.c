@@ -11,6 +11,8 @@
 struct lineage {
 	_Atomic(struct release *) newest;
 	_Atomic(struct release *) last_unchecked;
+	/* It is of all releases, because those with the same `evolve` share their snapshots. */
+	_Atomic uint32_t retirements;
 };
 
 struct release {
@@ -18,8 +20,7 @@ struct release {
 	struct lineage *lineage;
 	struct release *next; /* of all, to free them */
 	struct release *twin; /* the first one with the same messages, which may be this one */
-	uint64_t messages_hash;
-	_Atomic uint32_t snapshot_version, retirements;
+	uint64_t messages_hash, evolve_hash;
 	_Atomic uint64_t unchecked_entry; /* its last one in the catalog */
 	/* Of a twin: another release may have payloads of this message that this one misreads. */
 	_Atomic bool may_misread[AC_MESSAGE_KINDS][AC_RELEASE_MESSAGES];
@@ -245,21 +246,31 @@ bool ac_event_reader_reads(struct ac_event_reader *reader, const struct ac_regis
 uint32_t ac_release_retirements(const struct ac_type *type)
 {
 	const struct release *release = release_of(ac_release_of(type));
-	return release != NULL ? release->retirements : 0;
+	return release != NULL ? release->lineage->retirements : 0;
 }
 
 /* The events count too: a snapshot must not hide one from a program that does not know it. */
-uint32_t ac_release_snapshot_version(const struct ac_type *type)
+static uint64_t release_hash_evolve(const Troupe__Work__Type *declared)
 {
-	const Troupe__Work__Type *declared = type->declaration;
-	uint64_t sum = rt_hash_mix(
-		declared->snapshot_version + ((uint64_t)ac_release_retirements(type) << 32));
+	uint64_t sum = 0;
 	for (size_t i = 0; i < declared->n_events; i++) {
 		const Troupe__Work__EventType *event = declared->events[i];
 		sum += rt_hash_mix(rt_hash(event->name, strlen(event->name)) + event->version +
 				   ((uint64_t)event->evolve_code << 32));
 	}
-	return (uint32_t)(sum >> 32) | 1u << 31;
+	return sum;
+}
+
+static uint32_t release_snapshot_version(const struct ac_type *type, uint64_t evolve_hash)
+{
+	const uint64_t own = type->declaration->snapshot_version +
+			     ((uint64_t)ac_release_retirements(type) << 32);
+	return (uint32_t)((rt_hash_mix(own) + evolve_hash) >> 32) | 1u << 31;
+}
+
+uint32_t ac_release_snapshot_version(const struct ac_type *type)
+{
+	return release_snapshot_version(type, release_hash_evolve(type->declaration));
 }
 
 /* Does the reader apply every event that the writer knows with the same code? */
@@ -286,8 +297,8 @@ bool ac_release_takes_snapshot(const struct ac_type *type, uint32_t version)
 	}
 	for (const struct release *each = reader != NULL ? reader->lineage->newest : NULL;
 		each != NULL; each = release_of(each->base.older)) {
-		if (each->snapshot_version == version) {
-			return reader->retirements == 0 && release_extends(type, each->base.type);
+		if (release_snapshot_version(each->base.type, each->evolve_hash) == version) {
+			return release_extends(type, each->base.type);
 		}
 	}
 	return false;
@@ -314,6 +325,7 @@ void ac_releases_forget(struct ac_releases *releases)
 	for (struct release *release = releases->all; release != NULL; release = release->next) {
 		release->lineage->newest = NULL;
 		release->lineage->last_unchecked = NULL;
+		release->lineage->retirements = 0;
 		atomic_store(release->base.type->release, NULL);
 	}
 }
@@ -368,8 +380,7 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	release->base.checked_ms = checked_ms;
 	release->lineage = lineage;
 	release->messages_hash = release_hash_messages(type->declaration);
-	release->retirements = ac_release_retirements(type); /* if it was dropped before */
-	release->snapshot_version = ac_release_snapshot_version(type);
+	release->evolve_hash = release_hash_evolve(type->declaration);
 	release->twin = release;
 	for (struct release *each = older; each != NULL; each = release_of(each->base.older)) {
 		release->twin =
@@ -384,8 +395,8 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	}
 	release->next = releases->all;
 	releases->all = release;
+	atomic_store(type->release, &release->base); /* first: readers of `newest` follow it */
 	lineage->newest = release;
-	atomic_store(type->release, &release->base);
 	return release;
 }
 
@@ -407,9 +418,8 @@ void ac_releases_enter(const struct ac_registry *registry, const struct ac_type 
 		release = release_add(ac_catalog_releases(registry), lineage, type,
 			entry != NULL ? entry->time_ms : 0);
 	}
-	if (entry != NULL && entry->retirements > release->retirements) {
-		release->retirements = entry->retirements;
-		release->snapshot_version = ac_release_snapshot_version(type);
+	if (entry != NULL && entry->retirements > lineage->retirements) {
+		lineage->retirements = entry->retirements;
 	}
 	if (entry == NULL &&
 		ac_registry_known(registry, rt_bytes_str(type->aggregate->name)) == type) {

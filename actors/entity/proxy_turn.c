@@ -172,13 +172,13 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 }
 
 /* A part that takes a lock ends its turn, because later calls would be decided on its events. A carry has
- * a turn of its own. */
+ * a turn of its own, on a state that was replayed. */
 static bool turn_has_ended(const struct ac_proxy *proxy)
 {
 	const struct ac_part *part = proxy->asked.count > 0 ? proxy->asked.last->part : NULL;
-	return (part != NULL && !part->is_last) ||
-	       (proxy->asked.count > 0 &&
-		       (proxy->compares || ac_carry_is_command(proxy->calls.first)));
+	return (part != NULL && !part->is_last) || (proxy->asked.count > 0 && proxy->compares) ||
+	       ((proxy->asked.count > 0 || proxy->had_snapshot) &&
+		       ac_carry_is_command(proxy->calls.first));
 }
 
 static void turn_put_state_ask(const struct ac_proxy *proxy, struct pr_buffer *text)

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
@@ -312,5 +313,12 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 		ac_proxy_restart_state(proxy);
 	}
 	proxy->retirements = retirements;
+	/* A carry makes the state permanent, so it must not rest on a snapshot that no check has seen. */
+	if (ac_carry_is_command(search.call) && (proxy->had_snapshot || !proxy->begun)) {
+		proxy->replays = true;
+		if (proxy->had_snapshot) {
+			ac_proxy_restart_state(proxy);
+		}
+	}
 	return !proxy_is_fatal(proxy);
 }

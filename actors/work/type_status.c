@@ -5,6 +5,7 @@
 #include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
 #include "proto/status_fields.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
@@ -77,6 +78,9 @@ void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, co
 
 void ac_session_defect(struct ac_session *session, const struct ac_call *call)
 {
+	if (call->in.kind == TROUPE__KIND__KIND_STATE && call->in.trace.maker == PR_TRACE_NODE) {
+		return; /* Only the check of a state has failed, and no caller. */
+	}
 	struct rt_bytes name = call->in.name.size > 0 ? call->in.name : rt_bytes_str("the state");
 	uv_mutex_lock(&session->sessions->mutex);
 	struct ac_type_status *status = type_status_of(session->sessions, call->in.type);
@@ -167,7 +171,11 @@ bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_sn
 	}
 	_Atomic uint32_t *taken = &served->samples[has_snapshot];
 	const uint32_t most = has_snapshot ? SAMPLES_SAVED : SAMPLES;
-	return *taken < most && (*taken)++ < most;
+	/* Nothing can be checked while a deploy is under way, so the samples wait for its end. */
+	return *taken < most &&
+	       ac_sessions_run_only(
+		       assignment->session->sessions, assignment->type, assignment->session->id) &&
+	       (*taken)++ < most;
 }
 
 bool ac_sessions_run_only(struct ac_sessions *sessions, const struct ac_type *type, uint64_t worker)

@@ -488,13 +488,27 @@ static bool catalog_job_is_entered(
 	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 
-/* To an older node the entry only repeats the shown release. */
+/* The entry repeats the shown release, which is all that it means to an older node. */
 static bool catalog_job_may_retire(struct catalog_job *job)
 {
 	const struct ac_registry *registry = job->node->registry;
-	return job->retire != NULL && ac_release_retirements(job->retire) < job->retirements &&
-	       ac_catalog_state_of(registry, job->retire, &job->entries) == AC_CATALOG_SHOWN &&
-	       ac_catalog_may_repeat(registry, job->retire);
+	if (job->retire == NULL || ac_release_retirements(job->retire) >= job->retirements) {
+		return false;
+	}
+	const struct ac_type *shown = ac_registry_known(registry, catalog_name_of(job->retire));
+	if (shown == NULL ||
+		ac_catalog_state_of(registry, shown, &job->entries) != AC_CATALOG_SHOWN) {
+		return false;
+	}
+	if (!ac_catalog_may_retire(registry, shown)) {
+		rt_log(RT_LOG_WARN, "workers",
+			"type %s: the catalog is too full to retire its snapshots; raise its "
+			"snapshot_version",
+			ac_type_aggregate(shown)->name);
+		return false;
+	}
+	job->retire = shown;
+	return true;
 }
 
 static void catalog_job_has_read(struct ac_call *call)

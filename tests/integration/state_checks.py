@@ -20,6 +20,11 @@ from troupe import Aggregate, command, query, run
 class Bought:
     pass
 
+@dataclass
+class Carried:
+    points: int
+    kept: set[str]
+
 class Card(Aggregate, name="%s"):
     kept: set[str] = set()
     points: int = 0
@@ -28,11 +33,18 @@ class Card(Aggregate, name="%s"):
     def buy(self) -> Bought:
         return Bought()
 
+    @command
+    def carry(self) -> Carried:
+        return Carried(self.points, self.kept)
+
     @query
     def show(self) -> int:
         return self.points
 
-    def evolve(self, event: Bought) -> None:
+    def evolve(self, event: Bought | Carried) -> None:
+        if isinstance(event, Carried):
+            self.points, self.kept = event.points, set(event.kept)
+            return
         self.kept.add(str(self.context.seq))
         self.points += %s
 
@@ -114,6 +126,28 @@ class StateChecks(ClusterTest):
         for node in self.nodes:
             node.restart()
         self.assertEqual(self.points(), {2 * EVENTS})
+
+    def test_the_next_release_brings_no_retired_snapshot_back(self):
+        self.begin(1, {"file.py": RATES["file.py"]})
+        self.deploy(2)
+        until(self, lambda: self.client.query("file-py", "a", "Show", {}).payload == 2 * EVENTS)
+        with open(os.path.join(self.directory, "app-file.py"), "w") as file:
+            file.write((PYTHON % ("file-py", RATES["file.py"])).replace("return self.points", "return -self.points"))
+        self.deploy(2)
+        self.assertEqual(self.points(), {-2 * EVENTS})
+
+    def test_a_carry_stores_no_state_of_an_old_snapshot(self):
+        self.begin(1, {"file.py": RATES["file.py"]})
+        self.deploy(2)
+        self.client.query("file-py", "a", "Show", {})
+        self.assertEqual(run_troupe("keep", "file-py", "1s", "--carry", "Carry", url=self.url).code, 0)
+
+        def carried():
+            run_troupe("sweep", "--now", url=self.url)
+            events = [one for id in "abc" for one in run_troupe("events", "file-py/" + id, url=self.url).lines]
+            points = [one["data"]["points"] for one in events if one["event"] == "Carried"]
+            return len(points) >= 3 and set(points)
+        self.assertEqual(until(self, carried), {2 * EVENTS})
 
     def test_an_evolve_that_is_not_deterministic_is_named_and_a_sound_one_is_not(self):
         self.begin(1, {"sound.py": "1", "sound.mjs": "1", **CHANCES})

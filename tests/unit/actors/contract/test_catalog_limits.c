@@ -180,6 +180,19 @@ static void one_token_cannot_fill_the_catalog_with_rollbacks(void **state)
 	assert_true(repeat("job", 0, 50));
 }
 
+static void retirements_leave_room_for_the_next_release(void **state)
+{
+	(void)state;
+	unsigned count = 0;
+	assert_true(hello("", "job", 0, 1));
+	while (ac_catalog_may_retire(registry, ac_registry_known(registry, rt_bytes_str("job")))) {
+		assert_true(repeat("job", 0, 1));
+		count++;
+	}
+	assert_true(count > 0);
+	assert_true(hello("", "job", 1, 1));
+}
+
 static void one_token_cannot_take_all_names_and_dropped_ones_are_free(void **state)
 {
 	(void)state;
@@ -282,6 +295,7 @@ int main(void)
 		CASE(a_type_that_has_used_its_share_shuts_out_no_other),
 		CASE(one_token_cannot_fill_the_catalog_with_many_types),
 		CASE(one_token_cannot_fill_the_catalog_with_rollbacks),
+		CASE(retirements_leave_room_for_the_next_release),
 		CASE(one_token_cannot_take_all_names_and_dropped_ones_are_free),
 		CASE(a_drop_returns_the_share_at_once_and_the_memory_at_the_next_start),
 		CASE(events_of_a_dropped_release_stay_readable_after_a_start),
