@@ -8,6 +8,7 @@
  * position.
  */
 #include "actors/consumer/consumers_core.h"
+#include "actors/contract/sweep_calls.h"
 #include "proto/buffer_fields.h"
 #include "proto/position.h"
 #include "runtime/base/array.h"
@@ -91,7 +92,7 @@ static void projection_note_beginning(struct ac_consumer *consumer, const char *
 	if (position[0] == '\0' && ac_consumer_is_listed(consumer)) {
 		ac_stream_accept_removals(consumer);
 	} else if (position[0] != '\0' && !ac_consumer_is_listed(consumer)) {
-		consumer->entry->since_ms = 1;
+		consumer->entry->created_ms = consumer->entry->since_ms = 1;
 	}
 }
 
@@ -430,6 +431,9 @@ void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_
 		consumer->entry->name, consumer->entry->subscription != NULL ? "skips" : "parks",
 		pending->event.shard, (unsigned long long)pending->event.offset, label);
 	pending->projection.park = true;
+	if (ac_event_is_notice(pending->event.manifest) && !ac_consumer_is_outlet(consumer)) {
+		consumer->entry->has_skipped = consumer->dirty = true;
+	}
 	consumer->failing--;
 	ac_consumer_wake(consumer);
 }

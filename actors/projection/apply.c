@@ -333,6 +333,17 @@ static rt_err project_record(struct ac_projection_apply *apply, const struct rec
 	return err;
 }
 
+static bool record_has_notice_at(const struct record *record, uint32_t index)
+{
+	bool has = false;
+	for (size_t i = 0; i < record->count; i++) {
+		has = has ||
+		      ((index == AC_PROJECTION_WHOLE_RECORD || index == record->events[i].index) &&
+			      ac_event_is_notice(rt_bytes_str(record->events[i].manifest)));
+	}
+	return has;
+}
+
 /* Counts one more failure of the record. RETRY, or STOP if nothing more can be done. */
 static enum ac_projection_result apply_failed(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool can_park)
@@ -350,7 +361,8 @@ static enum ac_projection_result apply_failed(struct ac_projection_apply *apply,
 		apply->retry_ms = waits_ms[attempts - 1];
 		return AC_PROJECTION_RETRY;
 	}
-	if (apply->projection->on_poison == TROUPE_STOP) {
+	/* Past a parked notice, the view would count as free of what was removed. */
+	if (apply->projection->on_poison == TROUPE_STOP || record_has_notice_at(record, index)) {
 		return AC_PROJECTION_STOP;
 	}
 	ac_projection_poisons_give_up(&apply->poisons);

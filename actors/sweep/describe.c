@@ -88,10 +88,14 @@ static bool describe_is_waste(
 		       ac_plan_is_old_journal(plan, offset, record));
 }
 
-static void describe_count_entity(
-	struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset)
+static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *entity,
+	uint64_t offset, const struct ps_record *record)
 {
 	if (offset == entity->ends) {
+		/* A projection that was rebuilt since the deletion has read the tombstone's events. */
+		if (record->event_count > 1) {
+			ac_removals_note_type(plan, entity->pid, false);
+		}
 		plan->frees_ids = true;
 		/* `troupe sweep --free` asks about one id. */
 		plan->counts.tombstones +=
@@ -119,7 +123,7 @@ static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity,
 		ac_subjects_note_owners(&plan->subjects, record, &entity->owners);
 	} else if (offset == entity->ends && offset == entity->cut && entity->seq == 0 &&
 		   entity->owners.size > 0 &&
-		   (record->event_count > 1 || record->metadata.size > 0)) {
+		   (record->event_count > 1 || record->metadata.size + record->answer.size > 0)) {
 		ac_removals_add_owners(plan, offset, entity->owners);
 	}
 }
@@ -159,7 +163,7 @@ static rt_err describe_command(
 		describe_owners(plan, entity, offset, record);
 	}
 	if (is_cut && record->event_count > 0) {
-		describe_count_entity(plan, entity, offset);
+		describe_count_entity(plan, entity, offset, record);
 		ac_removals_add_events(plan, offset, record, entity->ends != 0);
 		plan->counts.events += record->event_count - (offset == entity->ends);
 	}

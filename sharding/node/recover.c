@@ -290,7 +290,8 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	kept->term = recovery->groups[shards].term;
 	RT_TRY(sh_catalog_rows_records(recovery->store, kept, info));
 	RT_TRY(sh_access_records(recover_access_source(recovery), SH_TRAIL_KEPT_BYTES, kept, info));
-	RT_TRY(sh_tables_records(recovery->store, positions, kept, info));
+	RT_TRY(sh_tables_records(recovery->store, positions,
+		recovery->restored != NULL ? recovery->restored->untold : NULL, kept, info));
 	for (uint32_t i = 0; i < positions->count; i++) {
 		sh_positions_record(positions, i, kept);
 	}

@@ -40,6 +40,7 @@ struct sh_recovered {
  * RT_E_NOTFOUND. Returns RT_E_CORRUPT, with the shard in info, if a replica is damaged. */
 RT_NODISCARD rt_err sh_recover(struct ps_store *store, bool accept_missing,
 	struct sh_recovered *out, struct rt_errinfo *info);
+struct ps_pid_table;
 struct sh_restored {
 	bool (*is_erased)(void *arg, struct rt_bytes pid); /* see recover_runs.h */
 	void *arg;
@@ -47,6 +48,7 @@ struct sh_restored {
 	/* The meta group's log of a later backup, for the tokens, the audit trail and the receipts. Its
 	 * `read` is NULL if there is none. */
 	struct sh_meta_source later;
+	const struct ps_pid_table *untold; /* see recover_tables.h */
 };
 /* Like sh_recover with accept_missing, for a restored backup. */
 RT_NODISCARD rt_err sh_recover_restored(struct ps_store *store, const struct sh_restored *restored,

@@ -5,11 +5,14 @@
 
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/stored_state.h"
+#include "actors/contract/sweep_calls.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/text.h"
 
 #define REGISTRY AC_CONSUMER_TABLE_TYPE "|" AC_CONSUMER_REGISTRY_ID
+#define REMOVALS AC_CONSUMER_TABLE_TYPE "|" AC_REMOVALS_ID
 
 struct rows {
 	const char *pid;
@@ -18,7 +21,22 @@ struct rows {
 	Troupe__Consumer__Row **at;
 	uint32_t count, cap;
 	const struct sh_positions *positions;
+	const struct ps_pid_table *untold;
 };
+
+static bool tables_is_untold(const struct rows *rows, const Troupe__Consumer__Registration *entry)
+{
+	bool is = false;
+	for (size_t i = 0; rows->untold != NULL && i < entry->n_releases; i++) {
+		const Troupe__Consumer__Release *release = entry->releases[i];
+		is = is || (release->n_types == 0 && rows->untold->count > 0);
+		for (size_t k = 0; k < release->n_types; k++) {
+			is = is || ps_pid_table_find(
+					   rows->untold, rt_bytes_str(release->types[k])) != NULL;
+		}
+	}
+	return is;
+}
 
 /* A process manager without a checkpoint may have lost its first position, which its worker sets again
  * when it registers. A pause ends with the recovery. */
@@ -33,9 +51,13 @@ static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row 
 			: NULL;
 	const bool has = position != NULL ? position->has_progress || entry->copy_of[0] != '\0'
 					  : entry != NULL && entry->projection;
-	if (position != NULL && entry->paused) {
-		entry->paused = false;
-		row->value.len = troupe__consumer__registration__pack(entry, row->value.data);
+	if (has) {
+		entry->paused = entry->paused && position == NULL;
+		entry->has_skipped =
+			entry->has_skipped || (entry->projection && tables_is_untold(rows, entry));
+		const struct rt_bytes packed = pr_pack(&entry->base);
+		free(row->value.data);
+		row->value = (ProtobufCBinaryData){packed.size, (uint8_t *)(uintptr_t)packed.data};
 	}
 	troupe__consumer__registration__free_unpacked(entry, NULL);
 	return has;
@@ -82,10 +104,36 @@ static bool tables_take(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
+/* The meta log of the chosen run may be older than the erasure. */
+static void tables_note_untold(struct rows *rows)
+{
+	const struct rt_bytes *type;
+	for (size_t cursor = 0; (type = ps_pid_table_next(rows->untold, &cursor)) != NULL;) {
+		Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
+		uint64_t time_ms = rt_clock_wall_ms();
+		uint8_t time[8];
+		row.key = rt_text_format("%c%.*s", AC_REMOVAL_CHANGED, RT_BYTES_ARG(*type));
+		for (uint32_t i = 0; i < rows->count; i++) {
+			const ProtobufCBinaryData *old = &rows->at[i]->value;
+			if (strcmp(rows->at[i]->key, row.key) == 0 && old->len >= sizeof(time) &&
+				rt_get_le(old->data, sizeof(time)) > time_ms) {
+				time_ms = rt_get_le(old->data, sizeof(time));
+			}
+		}
+		rt_put_le(time, time_ms, sizeof(time));
+		row.value = (ProtobufCBinaryData){sizeof(time), time};
+		tables_put(rows, pr_copy(&row.base, NULL));
+		free(row.key);
+	}
+}
+
 static rt_err tables_copy(
 	struct ps_store *store, struct rows rows, struct sh_meta_log *log, struct rt_errinfo *info)
 {
 	rt_err err = sh_meta_log_read(store, tables_take, &rows, info);
+	if (rows.untold != NULL && strcmp(rows.pid, REMOVALS) == 0) {
+		tables_note_untold(&rows);
+	}
 	for (uint32_t i = 0; i < rows.count; i++) {
 		const struct ps_event_out event = {.manifest = rt_bytes_str("Stored"),
 			.version = 1,
@@ -104,12 +152,13 @@ static rt_err tables_copy(
 }
 
 rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
-	struct sh_meta_log *log, struct rt_errinfo *info)
+	const struct ps_pid_table *untold, struct sh_meta_log *log, struct rt_errinfo *info)
 {
 	for (const struct ac_stored_kind *kind = ac_stored_kinds; kind->name != NULL; kind++) {
 		const struct rows rows = {.pid = kind->name,
 			.keeps = strcmp(kind->name, REGISTRY) == 0 ? tables_keep_consumer : NULL,
-			.positions = positions};
+			.positions = positions,
+			.untold = untold};
 		RT_TRY(kind->recovery == AC_RECOVERY_ROWS ? tables_copy(store, rows, log, info)
 							  : RT_OK);
 	}

@@ -11,10 +11,13 @@
 #ifndef SHARDING_NODE_RECOVER_TABLES_H
 #define SHARDING_NODE_RECOVER_TABLES_H
 
+#include "persistence/pid_table.h"
 #include "sharding/node/recover_positions.h"
 
-/* Appends a record for each row to the meta group's new log. */
+/* Appends a record for each row to the meta group's new log. `untold` may be NULL. Its keys are the
+ * types in which a restore has repeated an erasure whose notice lies after the restore point. The
+ * projections that follow one are listed as not told, until they are rebuilt. */
 RT_NODISCARD rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
-	struct sh_meta_log *log, struct rt_errinfo *info);
+	const struct ps_pid_table *untold, struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

@@ -211,7 +211,11 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 	scan.is_newest = !scan.has_read_meta;
 	rt_err err = erasures_scan_backup(&scan, backup, point, &info);
 	tr_erase_again_prepare(&erasures->again);
-	err = err == RT_OK ? erasures_draft(&scan, backup, &info) : err;
+	/* The owner of a value may be named only after the chosen run. */
+	const bool goes_on = newest == RT_OK && erasures->newest != NULL &&
+			     erasures->newest->parts[0].number == backup->parts[0].number;
+	err = err == RT_OK ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
+			   : err;
 	if (err != RT_OK || newest != RT_OK) {
 		tr_terminal_error(
 			"erasures and redactions may be undone by this restore, because a part of "
@@ -292,6 +296,20 @@ bool tr_erasures_come_later(
 {
 	const struct erasures_entity *entity = ps_pid_table_find(&erasures->entities, pid);
 	return entity != NULL && (entity->patched > ends[entity->shard] || entity->is_named);
+}
+
+void tr_erasures_list_later_types(
+	const struct tr_erasures *erasures, const uint64_t *ends, struct ps_pid_table *out)
+{
+	const struct erasures_entity *entity;
+	for (size_t cursor = 0;
+		(entity = ps_pid_table_next(&erasures->entities, &cursor)) != NULL;) {
+		struct rt_bytes type, id;
+		if (entity->is_restored && tr_erasures_come_later(erasures, entity->pid, ends)) {
+			ac_pid_split(entity->pid, &type, &id);
+			(void)ps_pid_table_put(out, type);
+		}
+	}
 }
 
 bool tr_erasures_concern(const struct tr_erasures *erasures, struct rt_bytes pid)

@@ -138,9 +138,14 @@ static rt_err restoring_copy(struct tr_restoring *restoring)
 	}
 	tr_held_timers_conclude(&restoring->held, restoring->cut.ends);
 	struct ps_backup *newest = restoring->erasures->newest;
+	struct ps_pid_table untold = {.entry_size = sizeof(struct rt_bytes)};
+	tr_erasures_list_later_types(restoring->erasures, restoring->cut.ends, &untold);
 	const struct sh_restored restored = {restoring_is_erased, restoring, restoring->held.rows,
-		{newest != NULL ? restoring_read_own : NULL, newest}};
-	return sh_recover_restored(restoring->store, &restored, &restoring->recovered, info);
+		{newest != NULL ? restoring_read_own : NULL, newest}, &untold};
+	const rt_err err =
+		sh_recover_restored(restoring->store, &restored, &restoring->recovered, info);
+	ps_pid_table_clear(&untold);
+	return err;
 }
 
 void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *options,

@@ -17,12 +17,15 @@ static bool cured;
 static const struct troupe_column columns[] = {{"id", TROUPE_TEXT, TROUPE_KEY},
 	{"sum", TROUPE_INTEGER, TROUPE_ADD}, {"events", TROUPE_INTEGER, TROUPE_ADD}, {0}};
 static const struct troupe_table tables[] = {{"sums", columns, NULL}, {0}};
-static const char *const types[] = {"account", NULL};
+static const char *const types[] = {"account", TROUPE_DELETED, NULL};
 
 static bool project(const struct troupe_view_event *event, struct troupe_tx *tx)
 {
 	const Account__MoneyDeposited *deposited = (const void *)event->message;
 	calls++;
+	if (strcmp(event->manifest, TROUPE_DELETED) == 0) {
+		return troupe_tx_fail(tx, "a mistake in the handler");
+	}
 	const struct troupe_value row[] = {
 		troupe_text(event->id), troupe_integer(deposited->amount), troupe_integer(1)};
 	bool good = troupe_tx_put(tx, 0, row);
@@ -286,6 +289,17 @@ static void parks_one_event_of_a_record(void **state)
 	end(&bed);
 }
 
+static void a_notice_that_fails_is_not_parked(void **state)
+{
+	(void)state;
+	struct bed bed;
+	begin(&bed, TROUPE_PARK);
+	event(&bed, 0, 1, 0, "")->manifest = rt_bytes_str(TROUPE_DELETED);
+	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_STOP);
+	check_parked(&bed, "");
+	end(&bed);
+}
+
 static void an_event_that_recovers_is_not_parked(void **state)
 {
 	(void)state;
@@ -466,6 +480,7 @@ int main(void)
 		cmocka_unit_test(applies_a_page_in_one_transaction),
 		cmocka_unit_test(passes_over_what_the_filter_leaves_out),
 		cmocka_unit_test(parks_one_event_among_others),
+		cmocka_unit_test(a_notice_that_fails_is_not_parked),
 		cmocka_unit_test(parks_one_event_of_a_record),
 		cmocka_unit_test(an_event_that_recovers_is_not_parked),
 		cmocka_unit_test(stops_or_is_skipped_when_it_must_not_park),
