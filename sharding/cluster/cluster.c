@@ -419,7 +419,9 @@ static bool decide_remove(const Troupe__Cluster__ClusterState *state,
 	}
 	if (member->state == SH_NODE_UP) {
 		return troupe_refuse(out,
-			"node %" PRIu64 " is up and cannot be removed: drain it instead",
+			"node %" PRIu64
+			" is up and cannot be removed: drain it instead. One that has "
+			"just failed counts as up until --dead-after has passed",
 			command->node);
 	}
 	if (member->state == SH_NODE_DRAINING && !refuse_holder(state, command->node, out)) {

@@ -470,7 +470,9 @@ static void removes_the_dead_and_the_drained_only(void **unused)
 	(void)unused;
 	given_nodes(4);
 	remove_node(2);
-	troupe_then_refused(t, "node 2 is up and cannot be removed: drain it instead");
+	troupe_then_refused(t,
+		"node 2 is up and cannot be removed: drain it instead. One that has just failed "
+		"counts as up until --dead-after has passed");
 	place(0, 1, NODES(1, 2, 3));
 	set_alive(2, false);
 	remove_node(2);
