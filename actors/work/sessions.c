@@ -250,7 +250,9 @@ void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const cha
 	session->unfit_why = RT_MUST(strdup(text));
 	ac_sessions_unlock(session->sessions);
 	if (first) {
-		rt_log(RT_LOG_WARN, "work", "worker %s cannot serve %s", session->name, text);
+		/* The reason may quote a value, and no erasure reaches the log. */
+		rt_log(RT_LOG_WARN, "work", "worker %s cannot serve %.*s/%.*s; the status says why",
+			session->name, RT_BYTES_ARG(type), RT_BYTES_ARG(id));
 	}
 }
 
