@@ -1,6 +1,7 @@
 /* carry.c - compares the states before and after a carry command. */
 #include "actors/entity/carry.h"
 
+#include <ctype.h>
 #include <math.h>
 
 #include "actors/contract/stored_state.h"
@@ -68,19 +69,30 @@ static bool carry_is_time(const json_t *value, uint64_t time_ms)
 	return is;
 }
 
+/* Finds "version" in lastVersion, last_version and lastversion, but not in conversions. */
+static bool carry_has_word(const char *key, const char *word)
+{
+	key += strncasecmp(key, "last", 4) == 0 ? 4 : 0;
+	for (const char *at = key; (at = strcasestr(at, word)) != NULL; at++) {
+		if (at == key || isupper((unsigned char)at[0]) || !isalpha((unsigned char)at[-1])) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* The key counts too: a wrong command may well make `status` "Closed", or raise `count` to the sequence
  * number. */
 static bool carry_notes_event(const char *key, const json_t *value, struct ac_carry_event last)
 {
-	const bool is_about_events = strcasestr(key, "event") != NULL;
+	const bool is_about_events = carry_has_word(key, "event");
 	const char *text = json_string_value(value);
 	const double number = text != NULL ? strtod(text, NULL) : json_number_value(value);
 	return carry_is_time(value, last.time_ms) ||
 	       (is_about_events && text != NULL && rt_bytes_is(last.name, text)) ||
 	       (fabs(number - (double)last.seq) < 1 &&
-		       (is_about_events || strcasestr(key, "seq") != NULL ||
-			       strcasestr(key, "version") != NULL ||
-			       strcasestr(key, "revision") != NULL));
+		       (is_about_events || carry_has_word(key, "seq") ||
+			       carry_has_word(key, "version") || carry_has_word(key, "revision")));
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): the parser limits the depth */

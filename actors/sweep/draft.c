@@ -330,7 +330,11 @@ static void draft_take_owners(struct ac_draft *draft, const struct ps_record *fi
 	const struct rt_bytes owners =
 		entity != NULL && entity->owners.size > 0 ? entity->owners : first->owners;
 	uint64_t id_hash;
-	draft->has_expired = first->first_seq > 1 && first->boundary == PS_BOUNDARY_BEGINS;
+	/* The reply in a tombstone may repeat a value of the history that went. */
+	draft->has_expired =
+		first->first_seq > 1 &&
+		(first->boundary == PS_BOUNDARY_BEGINS ||
+			(first->boundary == PS_BOUNDARY_ENDS && first->answer.size > 0));
 	(void)ac_owners_get(owners, "", &draft->original_hash);
 	for (size_t i = 0; i < draft->personal.count; i++) {
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];

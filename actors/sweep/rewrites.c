@@ -227,7 +227,8 @@ static void rewrite_page_read(struct ac_read *read)
 	} else if (rewrites->drafted.patch.size == 0) {
 		rewrite_end(rewrites);
 	} else {
-		(is_deleted ? rewrite_write : rewrite_try)(rewrites);
+		const bool only_lists = rewrites->options.plan->request->lists;
+		(is_deleted || only_lists ? rewrite_write : rewrite_try)(rewrites);
 	}
 }
 

@@ -44,6 +44,13 @@ class Marks(Case):
             self.erase("user/2")
             self.assertEqual(self.data(unmarked, "b")[0].address, "Oak Street")
 
+    def test_find_counts_the_events_without_a_worker(self):
+        self.start()
+        with self.worker(User):
+            self.client.send("5", User.register("mail"))
+        self.assertEqual(self.call("erase", "user/5", "--find", "--json").answer["entities"],
+                         [{"entity": "user/5", "events": 1}])
+
     def test_the_owner_outlives_the_event_that_names_it(self):
         self.start(User, Meter)
         self.client.send("5", User.register("mail"))
@@ -72,6 +79,18 @@ class Marks(Case):
         self.erase("user/5")
         self.assertEqual([one.data.address[:7] for one in sorted(self.client.feed(Meter, follow=False),
                                                                  key=lambda one: one.id)], ["erased-", "Elm Str"])
+
+    def test_a_tombstone_with_only_a_reply_keeps_its_owner_too(self):
+        self.start(User, Meter)
+        self.client.send("5", User.register("mail"))
+        self.client.send("m", Meter.install("5"))
+        self.client.send("m", Meter.give_up("Elm Street"), command_id="last")
+        self.call("sweep", "--now")
+        repeat = lambda: self.attempt("send", "meter/m", "GiveUp", '{"address":"Elm Street"}',  # noqa: E731
+                                      "--command-id", "last").out
+        self.assertIn("Elm Street", repeat())
+        self.erase("user/5")
+        self.assertNotIn("Elm Street", repeat())
 
     def test_an_erasure_does_not_fail_for_the_deleted_entity_of_somebody_else(self):
         receiver = self.enterContext(Receiver())

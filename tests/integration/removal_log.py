@@ -6,11 +6,11 @@ import sys
 import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from tenants import STAND_IN, Case, Meter, Node, User, totals, until  # noqa: E402
+from tenants import STAND_IN, Case, Meter, Node, Used, User, totals, until  # noqa: E402
 from cli import REFUSED  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from removing import rows  # noqa: E402
-from troupe import NotFound, subscription  # noqa: E402
+from troupe import Aggregate, NotFound, command, subscription  # noqa: E402
 
 
 class LateConsumers(Case):
@@ -156,6 +156,34 @@ class Restores(Case):
         self.assertEqual((said["erased"], said["deletedLater"]), (1, ["user/5"]))
         self.assertRegex(self.client.state(User, "5").mail, STAND_IN)
         self.assertEqual(self.client.state(User, "6").mail, "secret-6")
+
+    def test_a_value_whose_owner_a_later_run_names_is_erased_again(self):
+        self.start(Meter, User)
+        self.client.send("5", User.register("mail"))
+        self.client.send("m", Meter.visit("secret-5"))
+        self.call("backup", self.backups)
+        self.client.send("m", Meter.install("5"))
+        self.call("backup", self.backups)
+        self.call("delete", "meter/m", "--why", "gone", "--now")
+        self.erase("user/5")
+        self.call("backup", self.backups)
+        self.restore("--backup", "1", parts=[Meter], lacks=["secret-5"])
+        self.assertRegex(self.data(Meter, "m")[0].address, STAND_IN)
+
+    def test_a_tombstone_without_its_history_is_erased_again(self):
+        self.start(Meter, User)
+        self.client.send("5", User.register("mail"))
+        for id, tenant in ("m", "5"), ("n", "6"):
+            self.client.send(id, Meter.install(tenant))
+            self.client.send(id, Meter.remove(f"secret-{tenant}"))
+        self.call("sweep", "--now")
+        self.call("backup", self.backups, "--keep", "900d")
+        self.call("sweep", "--free", "meter/m")
+        self.erase("user/5")
+        self.call("backup", self.backups, "--keep", "900d", "--full")
+        self.restore("--backup", "1", parts=[Meter], lacks=["secret-5"])
+        self.assertEqual(sorted(one.data.address[:7] for one in self.client.feed(Meter, follow=False)),
+                         ["erased-", "secret-"])
 
     def test_values_that_had_expired_before_the_erasure_are_erased_too(self):
         self.start(Meter)
@@ -354,6 +382,24 @@ class DeletedIds(Case):
         self.call("keep", "meter", "90d", "--carry", "Reset")
         until(self, lambda: "changes the state; nothing was stored" in self.attempt("sweep", "--now").err)
         self.assertEqual((self.client.state(Meter, "m").total, self.client.send("m", Meter.use(1)).seq), (7, 2))
+
+    def test_a_counter_whose_name_only_contains_version_is_part_of_the_state(self):
+        class Funnel(Aggregate):
+            conversions: int = 0
+
+            @command
+            def convert(self) -> Used:
+                return Used(1)
+
+            def evolve(self, event: Used) -> None:
+                self.conversions += 1
+
+        with self.worker(Funnel):
+            self.client.send("f", Funnel.convert())
+            self.node.advance(days=30)
+            self.call("keep", "funnel", "90d", "--carry", "Convert")
+            until(self, lambda: "changes the state; nothing was stored" in self.attempt("sweep", "--now").err)
+            self.assertEqual(self.client.state(Funnel, "f").conversions, 1)
 
 
 class Copies(Case):

@@ -13,8 +13,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import unpacked  # noqa: E402
 from cli import DONE, run_troupe  # noqa: E402
 from node import Node, trouped, until  # noqa: E402
-from troupe import (Aggregate, Client, Delete, Effect, Personal, Stored, Timer, Worker, command,  # noqa: E402
-                    projection, unique)
+from troupe import (Aggregate, Client, Delete, Effect, Personal, Reply, Stored, Timer, Worker,  # noqa: E402
+                    command, projection, unique)
 from troupe.testing import TestNode  # noqa: E402
 
 STAND_IN = r"^erased-\d+-\d+$"
@@ -109,6 +109,10 @@ class Meter(Aggregate):
     @command
     def remove(self, address: str) -> tuple[Visited, Delete]:
         return Visited(address), Delete()
+
+    @command
+    def give_up(self, address: str) -> Reply[str, Delete]:
+        return Reply(address, Delete())
 
     @command
     def use(self, amount: int) -> Used:

@@ -4,6 +4,7 @@
 #include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
+#include "actors/contract/removal_log.h"
 #include "actors/sweep/draft.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/pack.h"
@@ -31,6 +32,7 @@ void tr_erase_again_init(struct tr_erase_again *again, uint64_t after_ms, uint32
 	again->plan = (struct ac_plan){.registry = again->registry,
 		.shard_count = shard_count,
 		.request = &again->request,
+		.touched.entry_size = sizeof(struct ac_plan_touched),
 		.now_ms = rt_clock_wall_ms(),
 		.logs = true};
 }
@@ -191,12 +193,35 @@ struct again_entity {
 	bool has_ended;
 };
 
+/* A tombstone whose owners only the log of removals knows. */
+struct again_owned {
+	struct rt_bytes offset, owners;
+};
+
 struct again_pass {
 	struct tr_erase_again *again;
 	const struct tr_erase_again_shard *shard;
-	struct ps_pid_table entities;
-	bool drafts; /* false in the first pass, which finds the entities */
+	struct ps_pid_table entities, owned;
+	bool drafts; /* false in the first passes, which find the entities */
 };
+
+static void again_note_owned(struct again_pass *pass, const struct ps_record *record)
+{
+	struct rt_bytes rest = record->timers, packed;
+	struct ps_timer row;
+	while (ps_timers_next(&rest, &packed, &row)) {
+		Troupe__Removals__Entry *entry = ac_removal_entry_of(&row);
+		for (size_t i = 0; entry != NULL && i < entry->n_owned; i++) {
+			const Troupe__Removals__Owned *one = entry->owned[i];
+			struct again_owned *owned = ps_pid_table_put(
+				&pass->owned, rt_bytes_of(&one->offset, sizeof(one->offset)));
+			rt_bytes_free(owned->owners);
+			owned->owners =
+				rt_bytes_dup(rt_bytes_of(one->owners.data, one->owners.len));
+		}
+		troupe__removals__entry__free_unpacked(entry, NULL);
+	}
+}
 
 static void again_give_up(struct again_entity *entity, const struct rt_errinfo *why)
 {
@@ -230,9 +255,18 @@ static bool again_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct again_pass *pass = arg;
 	struct ps_record record;
-	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0) {
+	if (ps_record_decode(bytes, &record) != RT_OK) {
 		return true;
 	}
+	if (!pass->drafts && rt_bytes_is(record.pid, AC_REMOVAL_LOG_PID)) {
+		again_note_owned(pass, &record);
+	}
+	if (record.event_count == 0) {
+		return true;
+	}
+	const struct again_owned *owned =
+		ps_pid_table_find(&pass->owned, rt_bytes_of(&offset, sizeof(offset)));
+	record.owners = owned != NULL ? owned->owners : record.owners;
 	struct again_entity *entity = ps_pid_table_find(&pass->entities, record.pid);
 	if (!pass->drafts && entity == NULL &&
 		ac_subjects_are_named(&pass->again->plan.subjects, &record)) {
@@ -241,7 +275,13 @@ static bool again_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 		pass->shard->found(pass->shard->arg, entity->pid, 0);
 	} else if (pass->drafts && entity != NULL && entity->draft != NULL && !entity->restarts &&
 		   !entity->has_ended && offset >= entity->from) {
+		/* Lent for this record alone: the next entity with this id has other owners. */
+		struct ac_plan_touched *touched =
+			ps_pid_table_put(&pass->again->plan.touched, record.pid);
+		touched->owners = record.owners;
+		touched->told = UINT64_MAX; /* A restore has no projections to tell. */
 		again_draft(pass, entity, offset, bytes, record.boundary == PS_BOUNDARY_ENDS);
+		touched->owners = (struct rt_bytes){0};
 	}
 	return true;
 }
@@ -279,14 +319,21 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 {
 	const struct ps_backup_span span = {
 		.log = shard->shard, .last = shard->backup->part_count - 1, .from = 1};
-	struct again_pass pass = {
-		.again = again, .shard = shard, .entities.entry_size = sizeof(struct again_entity)};
+	struct again_pass pass = {.again = again,
+		.shard = shard,
+		.entities.entry_size = sizeof(struct again_entity),
+		.owned.entry_size = sizeof(struct again_owned)};
+	const struct again_owned *owned;
 	struct again_entity *entity;
 	rt_err err = RT_OK;
 	again->plan.shard = shard->shard;
 	for (bool more = again->plan.subjects.by_key.count > 0; err == RT_OK && more;
 		pass.drafts = true) {
 		err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
+		if (err == RT_OK && !pass.drafts && pass.owned.count > 0) {
+			/* Each entry came after its tombstone. */
+			err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
+		}
 		more = !pass.drafts && pass.entities.count > 0;
 		for (size_t cursor = 0; pass.drafts && (entity = ps_pid_table_next(&pass.entities,
 								&cursor)) != NULL;) {
@@ -296,6 +343,10 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 	for (size_t cursor = 0; (entity = ps_pid_table_next(&pass.entities, &cursor)) != NULL;) {
 		ac_draft_free(entity->draft);
 	}
+	for (size_t cursor = 0; (owned = ps_pid_table_next(&pass.owned, &cursor)) != NULL;) {
+		rt_bytes_free(owned->owners);
+	}
 	ps_pid_table_clear(&pass.entities);
+	ps_pid_table_clear(&pass.owned);
 	return err;
 }
