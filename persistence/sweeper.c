@@ -8,17 +8,16 @@
 #include "persistence/checkpoint.h"
 #include "persistence/merge.h"
 #include "persistence/sweep_apply.h"
+#include "persistence/sweep_pace.h"
 #include "persistence/sweep_rows.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define IDLE_MS      250u
-#define WAIT_MS      10u /* for the checkpointer */
-#define RETRY_MS     5000u
-#define PAUSE_FACTOR 9u    /* times the duration of a step */
-#define BUSY_RECORDS 1000u /* appended in a second */
+#define IDLE_MS  250u
+#define WAIT_MS  10u /* for the checkpointer */
+#define RETRY_MS 5000u
 /* A purge waits for the sweeps of further shards: this long, and as long as the last purge took. */
-#define QUIET_MS     1000u
+#define QUIET_MS 1000u
 
 struct ps_sweeper {
 	struct ps_store *store;
@@ -99,9 +98,9 @@ static void sweeper_rest(struct ps_sweeper *sweeper, uint64_t began_ms, uint64_t
 {
 	const uint64_t now_ms = rt_clock_now_ms(), took_ms = now_ms - began_ms;
 	const uint64_t records = sweeper->store->counts.appended_records - appended;
-	const uint64_t until_ms = now_ms + PAUSE_FACTOR * took_ms;
-	while (records * 1000 > BUSY_RECORDS * (took_ms + 1) && rt_clock_now_ms() < until_ms &&
-		!sweeper_has_urgent(sweeper) && sweeper_pause(sweeper, WAIT_MS)) {
+	const uint64_t until_ms = now_ms + ps_sweep_pause_ms(took_ms, records);
+	while (rt_clock_now_ms() < until_ms && !sweeper_has_urgent(sweeper) &&
+		sweeper_pause(sweeper, WAIT_MS)) {
 	}
 }
 

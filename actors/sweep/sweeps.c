@@ -15,6 +15,7 @@
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
 #include "actors/timers/timers.h"
+#include "persistence/sweep_pace.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -22,12 +23,10 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define POLL_MS       50u
-#define CALL_MS       30000u
-#define ROUNDS_MAX    8u /* of patches, while new events keep naming the subjects */
-#define FINDINGS_MAX  100u
-#define PAUSE_FACTOR  9u    /* times the duration of a step, while the thread is busy */
-#define BUSY_COMMANDS 1000u /* in a second */
+#define POLL_MS      50u
+#define CALL_MS      30000u
+#define ROUNDS_MAX   8u /* of patches, while new events keep naming the subjects */
+#define FINDINGS_MAX 100u
 
 enum run_stage {
 	RUN_WAITING,
@@ -167,9 +166,8 @@ static void run_worked(struct ps_job *job)
 				      ? 50
 				      : (uint32_t)(50 * run->plan.next / (run->plan.committed + 1));
 	run->percent = (run->stage == RUN_READING ? 0 : 50) + half;
-	const bool is_busy =
-		(run_commands(run) - run->step_commands) * 1000 > BUSY_COMMANDS * (took_ms + 1);
-	sweeps_wake(run->sweeps, is_busy ? PAUSE_FACTOR * took_ms : 0);
+	sweeps_wake(
+		run->sweeps, ps_sweep_pause_ms(took_ms, run_commands(run) - run->step_commands));
 }
 
 static void run_submit_step(struct run *run)

@@ -9,6 +9,7 @@
 #include "cmd/troupe/backup/call_group.h"
 #include "cmd/troupe/backup/keep.h"
 #include "cmd/troupe/backup/list.h"
+#include "cmd/troupe/backup/throttle.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
@@ -24,27 +25,11 @@
 
 #define TICK_MS     2u /* longer than one tick of the records' timestamps */
 #define SAY_MS      1000u
-#define LOOK_MS     100u /* shortest interval for measuring the node's CPU use */
-#define REST_MOST   7.0  /* ratio of pause to work while the node is busy */
-#define BUSY_SHARE  0.2  /* share of its cores from which a node counts as busy */
-#define SENT_COSTS  1.6  /* a page's total CPU cost, relative to reading it */
-#define REST_MAX_MS 1000u
 #define PAGE_RECORD 1u /* fields of a Page */
 #define PAGE_BUSY   2u
 #define PAGE_PAGES  3u
 #define PAGE_SWEEP  4u
 #define PARTS_MAX   4u /* that one run adds while sweeps overtake it */
-
-/* What a page says of its node. */
-struct load_sample {
-	uint64_t node, busy_us, pages_us, at_ns;
-};
-
-struct throttle {
-	struct load_sample last;
-	double rest; /* for each second of work */
-	double owed_ms;
-};
 
 struct backup_job {
 	const struct tr_options *options;
@@ -62,7 +47,7 @@ struct backup_job {
 	} * asked; /* of each log, in this round */
 	uint64_t time_ms;
 	uint64_t left, said_ms; /* records */
-	struct throttle throttle;
+	struct tr_throttle throttle;
 	bool continues; /* the part before this one was overtaken */
 	bool overtaken; /* the part may lack records, and the sweep that has removed them */
 };
@@ -176,36 +161,18 @@ static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_
 
 /* ---- throttling ---- */
 
-static void throttle_look(struct throttle *throttle, const struct load_sample *now)
-{
-	const struct load_sample *last = &throttle->last;
-	bool same = last->at_ns != 0 && now->node == last->node && now->busy_us >= last->busy_us;
-	if (same && now->at_ns - last->at_ns < LOOK_MS * RT_NS_PER_MS) {
-		return;
-	}
-	if (same) {
-		double others_us = (double)(now->busy_us - last->busy_us) -
-				   SENT_COSTS * ((double)now->pages_us - (double)last->pages_us);
-		double share = others_us * 1e3 / (double)(now->at_ns - last->at_ns) / BUSY_SHARE;
-		throttle->rest = REST_MOST * (share < 0 ? 0 : share < 1 ? share * share : 1);
-	}
-	throttle->last = *now;
-}
-
 static void backup_job_rest(struct backup_job *job, uint64_t began_ns)
 {
-	struct throttle *throttle = &job->throttle;
 	uint64_t now_ms = rt_clock_now_ms();
 	if (now_ms >= job->said_ms + SAY_MS && isatty(STDERR_FILENO)) {
 		tr_terminal_progress("%" PRIu64 " records to go", job->left);
 		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
 		job->said_ms = now_ms;
 	}
-	throttle->owed_ms += throttle->rest * (double)(rt_clock_now_ns() - began_ns) / 1e6;
-	if (throttle->owed_ms >= 1 && !job->options->backup.no_throttle) {
-		uv_sleep(throttle->owed_ms < REST_MAX_MS ? (unsigned)throttle->owed_ms
-							 : REST_MAX_MS);
-		throttle->owed_ms = 0;
+	const unsigned pause_ms =
+		tr_throttle_pause_ms(&job->throttle, rt_clock_now_ns() - began_ns);
+	if (pause_ms > 0 && !job->options->backup.no_throttle) {
+		uv_sleep(pause_ms);
 	}
 }
 
@@ -238,7 +205,7 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	const uint8_t *begin = rest.data, *end = begin;
 	struct rt_errinfo info = {0};
 	struct pr_field field;
-	struct load_sample load_sample = {.node = answer->node, .at_ns = rt_clock_now_ns()};
+	struct tr_load_sample load_sample = {.node = answer->node, .at_ns = rt_clock_now_ns()};
 	uint64_t from = *at;
 	while (pr_field_next(&rest, &field) == 1) {
 		bool is_record = field.number == PAGE_RECORD && field.wire == PR_WIRE_BYTES;
@@ -263,7 +230,7 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	if (rest.size > 0 || *at == from || *at > job->ends[log].offset + 1) {
 		return tr_client_malformed();
 	}
-	throttle_look(&job->throttle, &load_sample);
+	tr_throttle_look(&job->throttle, &load_sample);
 	return tr_backup_end(
 		ps_backup_add(job->backup, log, rt_bytes_of(begin, (size_t)(end - begin)), &info),
 		&info);
@@ -441,7 +408,7 @@ enum tr_exit tr_backup(const struct tr_options *options)
 		.ends = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.ends))),
 		.asked = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.asked))),
 		.said_ms = rt_clock_now_ms(),
-		.throttle.rest = REST_MOST};
+		.throttle = tr_throttle_begin()};
 	enum tr_exit code = job.client != NULL ? backup_job_run(&job) : TR_USAGE;
 	if (code == TR_DONE) {
 		code = tr_keep_finish(options, job.backup, &job.plan);
