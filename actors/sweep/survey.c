@@ -22,14 +22,20 @@ static uint64_t survey_ago_ms(const struct ac_plan *plan, uint64_t ms)
 
 /* ---- entities ---- */
 
+static bool survey_is_only(const struct ac_plan *plan, struct rt_bytes pid)
+{
+	return rt_bytes_is(pid, plan->request->entity);
+}
+
+/* The entity that a sweep is for belongs to every part. */
 static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
 {
-	return plan->mask == 0 ||
+	return plan->mask == 0 || survey_is_only(plan, pid) ||
 	       ((rt_hash_mix(rt_hash(pid.data, pid.size) + 1) ^ plan->request->id) & plan->mask) ==
 		       0;
 }
 
-/* Keeps half of the entities. The ids of consecutive sweeps select all parts in turn. */
+/* Keeps half of the entities. The ids of the daily sweeps are consecutive, and select all parts in turn. */
 static void survey_halve(struct ac_plan *plan)
 {
 	struct ps_pid_table all = plan->entities;
@@ -59,11 +65,6 @@ static const Troupe__Sweeps__Rule *survey_rule_of(const struct ac_plan *plan, st
 		}
 	}
 	return NULL;
-}
-
-static bool survey_is_only(const struct ac_plan *plan, struct rt_bytes pid)
-{
-	return rt_bytes_is(pid, plan->request->entity);
 }
 
 /* A schedule would create the entity again. The id of an idle entity is meant to be used again, so its
