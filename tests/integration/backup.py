@@ -9,6 +9,7 @@ import json
 import os
 import random
 import shutil
+import ssl
 import struct
 import subprocess
 import sys
@@ -511,6 +512,21 @@ class AnotherFuture(Case):
             self.assertIn("Revoke", str(client.events(*TRAIL)))
         with again.client(fired) as client:
             self.assertEqual(client.command("account", "bob", "Open").code, wire.UNAUTHENTICATED)
+
+    def test_clients_keep_their_ca_only_if_the_old_authority_is_put_back(self) -> None:
+        old = self.node = self.enterContext(SafeNode(args=SMALL))
+        token = old.token("admin", "admin")
+        subprocess.run([troupe(), "backup", self.place], env=old.environment(token), check=True, capture_output=True)
+
+        def ask_with_old_ca(data: str) -> int:
+            with SafeNode(data=data) as node, wire.TroupeClient(node.host, node.port, token=token, ca=old.ca) as client:
+                until(self, lambda: client.command("account", "ann", "Open").code == wire.OK)
+                return int(client.query("account", "ann", "Balance").code)
+        self.assertRaises(ssl.SSLCertVerificationError, ask_with_old_ca, self.restore()[0])
+        data, _ = self.restore()
+        subprocess.run(["install", "-D", "-m", "600", old.data + "/tls/authority.pem", data + "/tls/authority.pem"],
+                       check=True)
+        self.assertEqual(ask_with_old_ca(data), wire.OK)
 
     def test_new_command_ids_are_soon_not_looked_up_on_disk_and_old_ones_are_known(self) -> None:
         self.open(*SMALL)

@@ -11,6 +11,7 @@ import glob
 import itertools
 import os
 import shutil
+import signal
 import struct
 import subprocess
 import tempfile
@@ -205,6 +206,26 @@ class Retention(Days):
     def test_only_a_backup_that_needs_it_has_format_2(self) -> None:
         runs = [self.take(*flags) for flags in ((), ("--keep", "35d", "--moved"), ("--full",), ())]
         self.assertEqual([Path(run["file"]).read_bytes()[16] for run in runs], [1, 1, 2, 2])
+
+
+class Sweeps(Days):
+    def test_a_run_that_a_sweep_overtakes_is_followed_by_another(self) -> None:
+        """The run stops when it creates its file: it knows where the logs end, and has read no record."""
+        trigger = Path(self.folder, "trigger")
+        trigger.touch()
+        stops = dict(os.environ, LD_PRELOAD=LIBRARIES.name + "/fsfault.so", FS_FAULT="open:stop",
+                     FS_MATCH=self.place + "/unfinished", FS_TRIGGER=str(trigger))
+        run = self.enterContext(subprocess.Popen([troupe(), "backup", self.place, "--url", self.node.url], env=stops,
+                                                 stdout=subprocess.DEVNULL))
+        self.addCleanup(run.kill)
+        self.assertTrue(os.WIFSTOPPED(os.waitpid(run.pid, os.WUNTRACED)[1]))
+        self.run_it("delete", f"account/{self.ann}", "--why", "closed", "--now", says=".*")
+        trigger.unlink()
+        run.send_signal(signal.SIGCONT)
+        self.assertEqual((run.wait(60), numbers(self.place)), (DONE, [1, 2]))
+        self.run_it("restore", self.place, "--data", self.folder + "/first", "--backup", "1", code=USAGE,
+                    says="--accept-loss")
+        self.assertEqual(self.restored_events(), [])
 
 
 class Encryption(Days):

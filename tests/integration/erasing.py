@@ -28,7 +28,8 @@ from node import Node, trouped, until  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from removing import places_in, rows  # noqa: E402
 from safe import SafeNode  # noqa: E402
-from troupe import Aggregate, Changed, Client, Error, Gone, Personal, Worker, command, event, process  # noqa: E402
+from troupe import (Aggregate, Changed, Client, Error, Gone, Personal, Worker, command, event, process,  # noqa: E402
+                    subscription)
 from troupe.testing import TestNode, given, project  # noqa: E402
 
 STAND_IN = r"^erased-\d+-\d+$"
@@ -281,6 +282,21 @@ class OnOneNode(unittest.TestCase):
         self.call("delete", "order/b", "--why", "x", "--now")
         self.assertEqual(sorted(listed()), ["hoard", "parcels"])
 
+    def test_a_notice_names_the_events_and_fields_and_for_an_erasure_the_person(self):
+        notices = []
+        self.start(lambda: subscription(Order, name="told", changed=lambda notice: notices.append(notice.data))(
+            lambda events: None))
+        self.client.send("a", Order.place("42", "Elm Street 1", []))
+        self.client.send("a", Order.count())
+        self.client.send("a", Order.ship())
+        self.node.wait_until_idle()
+        self.erase("customer/42")
+        self.call("redact", "order/a", "3", "--set", "address=x", "--why", "x")
+        until(self, lambda: len(notices) == 2)
+        self.assertEqual([(list(one.seqs), sorted(one.fields), list(one.subjects)) for one in notices],
+                         [([1, 3], ["Placed.address", "Shipped.address"], ["customer/42"]),
+                          ([3], ["Shipped.address"], [])])
+
     def test_marks_count_for_events_and_versions_that_were_stored_before(self):
         def release(made):
             class Card(Aggregate):
@@ -514,6 +530,18 @@ class InACluster(cluster.ClusterTest):
         node.restart()
         self.call("erase", "owner/7", "--why", "x")
         self.assertRegex(self.call("events", "meter/m7").answer["data"]["name"], STAND_IN)
+
+    def test_a_mark_for_nobody_ends_the_mark_of_an_earlier_build(self):
+        node, = self.start(1, "--module", work_module.module("tests/fixtures/meter"))
+        self.send("meter/m7", "Assign", {"owner": 7, "name": "Ann", "phones": ["555"]})
+        until(self, lambda: run_troupe("events", "troupe.consumers/marks", url=self.url).lines)
+        node.args[node.args.index("--module") + 1] = work_module.module(
+            "tests/fixtures/meter", "-DNAME_SUBJECT=TROUPE_PERSONAL_NOBODY")
+        node.restart()
+        self.call("erase", "owner/7", "--why", "x")
+        erased = self.call("events", "meter/m7").answer["data"]
+        self.assertEqual(erased["name"], "Ann")
+        self.assertRegex(erased["phones"][0], STAND_IN)
 
     def test_c_in_a_worker(self):
         node, = self.start(1)

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """An erasure knows whose data a record is, and leaves a receipt (docs/removing.md)."""
+import itertools
 import os
 import sys
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -27,6 +30,12 @@ def parcel(mark):
         def evolve(self, event: Sent) -> None:
             pass
     return Parcel
+
+
+@dataclass
+class Addressed:
+    user: str
+    address: Annotated[str, Personal("user", by="user")]
 
 
 class Marks(Case):
@@ -167,6 +176,63 @@ class PendingWork(Case):
             self.assertNotIn("ann@", text)
 
 
+class IncompleteErasures(Case):
+    def test_nothing_changes_without_a_worker_that_tries_the_change_out(self):
+        self.start()
+        with self.worker(User):
+            self.client.send("5", User.register("ann@example.com"))
+        self.assertIn("user/5: it is not changed: the change cannot be tried out",
+                      self.erase("user/5", code=REFUSED).err)
+        self.assertEqual(self.data(User, "5")[0].mail, "ann@example.com")
+        with self.worker(User):
+            self.erase("user/5")
+        self.assertRegex(self.data(User, "5")[0].mail, STAND_IN)
+
+    def test_an_outlet_is_named_until_its_delivery_has_ended(self):
+        may_respond = threading.Event()
+        receiver = self.enterContext(Receiver(lambda request: may_respond.wait() and 200))
+        self.addCleanup(may_respond.set)
+        self.start(User, options=["--effects-allow", receiver.destination])
+        self.call("outlet", "add", "hook", "--to", receiver.url(), "--type", "user")
+        self.client.send("5", User.register("ann@example.com"))
+        receiver.wait(1)
+        until(self, lambda: "outlet hook may still get the old values" in (
+            result := self.attempt("erase", "user/5", "--why", "x", "--timeout", "1")).err and result.code == REFUSED)
+        may_respond.set()
+        self.assertIn("outlet hook may have published the old values", self.erase("user/5").err)
+
+    def test_an_erasure_gives_up_while_new_events_bring_the_data_back(self):
+        """The trial of each change makes another entity of the person, in the other of two workers."""
+        ids, source_runs = itertools.count(), threading.Event()
+        helper = self.enterContext(ThreadPoolExecutor())  # The client warns of calls from a worker's thread.
+
+        def send_to_new_entity(type):
+            self.client.send(str(next(ids)), type.send("5", "Elm Street"))
+
+        def echoing(name, other):
+            class Echo(Aggregate, name=name):
+                @command
+                def send(self, user: str, address: str) -> Addressed:
+                    return Addressed(user, address)
+
+                def evolve(self, event: Addressed) -> None:
+                    if event.address != "Elm Street" and source_runs.is_set():
+                        helper.submit(send_to_new_entity, types[other]).result()
+            return Echo
+
+        types = {"ping": echoing("ping", "pong"), "pong": echoing("pong", "ping")}
+        self.start(options=["--shards", "1"])
+        for type in types.values():
+            self.enterContext(self.worker(type))
+        send_to_new_entity(types["ping"])
+        source_runs.set()
+        self.assertIn("new events keep bringing the data back", self.erase("user/5", code=REFUSED).err)
+        self.assertIn("Elm Street", self.call("feed").out)
+        source_runs.clear()
+        self.erase("user/5")
+        self.assertNotIn("Elm Street", self.call("feed").out)
+
+
 class UniqueValues(Case):
     def register(self, id, mail):
         self.client.together((id, User.register(mail)), Email.claim(mail, id))
@@ -254,6 +320,22 @@ class Receipts(Case):
         self.assertEqual([(one["why"], one["complete"], one["events"], one["left"]) for one in receipts],
                          [("ticket 7", False, 3, ["timers"]), ("ticket 7", True, 0, [])])
         self.assertEqual(self.call("erase", "user/6", "--find").out, "No event names them.\n")
+
+    def test_receipts_survive_a_recovery_and_name_nobody(self):
+        self.start(User)
+        self.client.send("987654321", User.register("ann@example.com"))
+        self.erase("user/987654321")
+        receipts = lambda: self.call("erase", "user/987654321", "--find", "--json").answer["receipts"]  # noqa: E731
+        before = receipts()
+        self.assertEqual(len(before), 1)
+        stored = self.call("events", "troupe.removals/erasures").out
+        self.assertEqual(("ticket 7" in stored, "987654321" in stored), (True, False))
+        self.call("backup", self.backups)
+        self.restore()
+        self.restored.terminate()
+        self.call("cluster", "recover", self.restored.data)
+        self.restored.start()
+        self.assertEqual(receipts(), before)
 
     def test_the_audit_log_has_removals_and_their_outcomes_without_tokens(self):
         self.start(User)

@@ -4,13 +4,15 @@ import os
 import shutil
 import sys
 import unittest
+from dataclasses import dataclass
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from tenants import STAND_IN, Case, Meter, Node, Used, User, totals, until  # noqa: E402
-from cli import REFUSED  # noqa: E402
+from cli import REFUSED, USAGE  # noqa: E402
+from customers import Member  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from removing import rows  # noqa: E402
-from troupe import Aggregate, NotFound, command, subscription  # noqa: E402
+from troupe import Aggregate, NotFound, command, process, subscription  # noqa: E402
 
 
 class LateConsumers(Case):
@@ -252,6 +254,64 @@ class Restores(Case):
         self.call("timers", "user/5", "--release", "hello")
         until(self, lambda: self.client.state(User, "5").greetings == before + 1)
 
+    def test_a_held_effect_is_parked_until_a_retry_sends_it_with_the_old_values(self):
+        receiver = self.enterContext(Receiver())
+        self.start(User)  # Effects wait, because their destination is not allowed yet.
+        for id in "56":
+            self.client.send(id, User.register(f"secret-{id}"))
+            self.client.send(id, User.post(receiver.url()))
+        self.call("backup", self.backups)
+        self.erase("user/5", code=REFUSED)
+        self.call("backup", self.backups, "--full")
+        self.options += ["--effects-allow", receiver.destination]
+        self.assertEqual(self.restore("--backup", "1", parts=[User]).answer["heldTimers"], 1)
+        self.assertIn(b"secret-6", receiver.wait(1)[0].body)
+        parked, = until(self, lambda: self.call("effects", "list", "--parked", "--json").lines)
+        self.assertIn("held by a restore", str(parked))
+        self.assertEqual(len(receiver.requests), 1)
+        self.call("effects", "retry", parked["key"])
+        self.assertIn(b"secret-5", receiver.wait(2)[1].body)
+
+    def test_an_erasure_that_left_an_entity_alone_is_repeated_only_in_part(self):
+        self.start(Meter, Member)
+        self.client.send("ann", Member.register("ann@example.com"))  # Its evolve fails on a stand-in.
+        for id in "gone", "kept":
+            self.client.send(id, Meter.install("5"))
+            self.client.send(id, Meter.visit(f"secret-{id}"))
+        self.call("backup", self.backups)
+        self.call("delete", "meter/gone", "--why", "gone", "--now")
+        self.erase("user/5", "member/ann", code=REFUSED)
+        self.call("backup", self.backups, "--full")
+        said = self.restore("--backup", "1", parts=[Meter], lacks=["secret-kept"]).err
+        self.assertIn("repeated only in part; run them again", said)
+        self.assertEqual(self.data(Meter, "gone")[1].address, "secret-gone")
+        self.erase("user/5")
+        self.assertRegex(self.data(Meter, "gone")[1].address, STAND_IN)
+
+    def test_a_copy_refuses_an_event_above_256_kib(self):
+        @dataclass
+        class Filled:
+            text: str
+
+        class Page(Aggregate):
+            @command
+            def fill(self, size: int) -> Filled:
+                return Filled("x" * size)
+
+            def evolve(self, event: Filled) -> None:
+                pass
+
+        self.start(Page)
+        self.client.send("fits", Page.fill(255 * 1024))
+        self.client.send("large", Page.fill(1))
+        self.client.send("large", Page.fill(256 * 1024 - len('{"text":""}')))  # Only its names are too much.
+        self.call("backup", self.backups)
+        self.call("restore", self.backups, "--only", "page/fits", "--as", "page/first")
+        self.assertEqual(self.data(Page, "first"), self.data(Page, "fits"))
+        said = self.call("restore", self.backups, "--only", "page/large", "--as", "page/second", code=USAGE).err
+        self.assertRegex(said, "event 2 of page/large has .* at most 262144")
+        self.assertEqual(self.data(Page, "second"), [])
+
     def test_a_transaction_that_lacks_a_part_is_named(self):
         self.start(Meter)
         self.client.together(("a", Meter.use(-5)), ("b", Meter.use(5)))
@@ -264,6 +324,33 @@ class Restores(Case):
         view = os.path.join(self.directory, "view")  # A new projection does not wait for the sweep that was lost.
         with self.worker(totals(view)):
             until(self, lambda: len(rows(view, "SELECT id FROM used") or []) == 3)
+
+    def test_a_process_manager_is_not_paused_any_more(self):
+        seen = []
+
+        @process(User, name="greeter")
+        async def greeter(event, send):
+            seen.append(event.id)
+
+        self.start(User, greeter)
+        self.call("process", "pause", "greeter")
+        self.client.send("5", User.register("mail"))
+        self.call("backup", self.backups)
+        self.assertEqual(seen, [])
+        self.restore(parts=[User, greeter])
+        until(self, lambda: seen == ["5"])
+
+    def test_the_effect_of_a_deleted_entity_is_still_sent(self):
+        receiver = self.enterContext(Receiver())
+        self.start(User)  # The effect waits, because only the restored node allows its destination.
+        self.client.send("5", User.register("mail"))
+        self.client.send("5", User.post(receiver.url()))
+        self.call("delete", "user/5", "--why", "she asked", "--now")
+        self.call("backup", self.backups)
+        self.assertEqual(receiver.requests, [])
+        self.options += ["--effects-allow", receiver.destination]
+        self.restore()
+        self.assertIn(b"mail", receiver.wait(1)[0].body)
 
     def test_settings_rules_and_consumers_survive_a_compacted_meta_log(self):
         self.start(Meter)

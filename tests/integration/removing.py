@@ -203,6 +203,35 @@ class OnAFastClock(unittest.TestCase):
         self.call("sweep")
         self.assertEqual([entity.id for entity in self.client.entities(Person)], ["bob"])
 
+    def test_neither_a_carry_nor_a_pending_timer_keeps_an_idle_entity(self):
+        self.start()
+        self.note("ann")
+        self.client.send("ann", Person.remind("much later", 400 * 86400))
+        self.call("keep", "person", "40d", "--carry", "Carry", "--idle", "30d")
+        self.node.advance(days=20)
+        until(self, lambda: self.seqs("ann") == [1, 2])
+        self.node.advance(days=11)
+        until(self, lambda: not list(self.client.entities(Person)))
+
+    def test_events_live_for_the_period_and_take_their_command_ids_but_no_timer_along(self):
+        def after(days):
+            self.node.advance(days=days)
+            until(self, lambda: run_troupe("sweep", "--now", url=self.node.url).code == DONE)
+            return [(one["seq"], one.get("by", "")) for one in self.call("events", "person/ann").lines]
+
+        self.start()
+        self.client.send("ann", Person.note("old"), command_id="note")
+        self.client.send("ann", Person.remind("much later", 400 * 86400))
+        self.call("keep", "person", "40d", "--carry", "Carry")
+        self.assertEqual(after(9), [(1, "")])
+        for days in 2, 28:
+            self.assertEqual(after(days), [(1, ""), (2, "$retention")])
+        for days in 2, 100:  # An entity without new events is carried once.
+            self.assertEqual(after(days), [(2, "$retention")])
+        self.assertEqual(self.client.send("ann", Person.note("old"), command_id="note").seq, 3)
+        self.node.advance(days=300)
+        until(self, lambda: self.client.query("ann", Person.notes()) == 3)
+
     def test_keep_checks_what_it_is_given(self):
         self.start()
         for words, why in ((["person"], "such as 90d"), (["person", "90"], "DURATION"),

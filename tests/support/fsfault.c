@@ -10,6 +10,7 @@
  *                     short: half is written (write only)
  *                     slow: it is done FS_SLOW_MS later, and the trigger file grows by a byte
  *                     kill: SIGKILL instead of the call; killed: SIGKILL right after it
+ *                     stop: SIGSTOP before the call, which is done after SIGCONT
  *              after  the first so many - 1 matching calls are left alone
  *              ppm    of a million later ones so many are hit; all when missing or 0
  * FS_MATCH   only files whose path has this in it
@@ -54,6 +55,7 @@ enum mode {
 	KILL,
 	KILLED,
 	SLOW,
+	STOP,
 	MODES
 };
 
@@ -73,7 +75,7 @@ static long slow_ms;
 
 static const char *const op_names[OPS] = {"sync", "write", "open", "rename", "alloc"};
 static const char *const mode_names[MODES] = {
-	"pass", "EIO", "ENOSPC", "late", "lie", "short", "kill", "killed", "slow"};
+	"pass", "EIO", "ENOSPC", "late", "lie", "short", "kill", "killed", "slow", "stop"};
 
 static int find(const char *const *names, int count, const char *word)
 {
@@ -168,6 +170,10 @@ static enum mode judge(enum op op, int fd, const char *path)
 	}
 	if (mode == KILL) {
 		raise(SIGKILL);
+	}
+	if (mode == STOP) {
+		raise(SIGSTOP);
+		mode = PASS;
 	}
 	if (mode == SLOW) {
 		dawdle();
