@@ -320,7 +320,13 @@ rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_e
 	}
 	serve->ticket = NULL;
 	if (err == RT_OK && count > 0 && replica->install == NULL && !sh_replica_inert(replica)) {
-		send_chunk(replica, serve, records, count);
+		/* A read ends with the record that crosses its limit, and a message before it. */
+		uint32_t fitting = 1;
+		for (size_t bytes = records[0].size;
+			fitting < count && (bytes += records[fitting].size) <= SH_MESSAGE_BYTES;) {
+			fitting++;
+		}
+		send_chunk(replica, serve, records, fitting);
 	}
 	return RT_OK;
 }

@@ -186,9 +186,12 @@ static void port_send(void *arg, const struct sh_message *message)
 	struct replicabed_message *item = calloc(1, sizeof(*item));
 	item->message = *message;
 	struct rt_bytes *records = count == 0 ? NULL : calloc(count, sizeof(*records));
+	size_t bytes = 0;
 	for (uint32_t i = 0; i < count; i++) {
 		records[i] = copy_of(message->records[i]);
+		bytes += records[i].size;
 	}
+	assert_true(count <= 1 || bytes <= SH_MESSAGE_BYTES); /* or it could not be encoded */
 	item->message.records = records;
 	struct replicabed_message **at = &bed->sent;
 	while (*at != NULL) {
