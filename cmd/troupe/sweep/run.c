@@ -515,7 +515,10 @@ static enum tr_exit sweeping_await(struct sweeping *sweeping, const Troupe__Swee
 		code = TR_UNAVAILABLE;
 	}
 	const bool is_complete = code == TR_DONE && sweeping->code == TR_DONE;
-	const char *what = !rewrites ? "sweep" : start->redaction != NULL ? "redaction" : "erasure";
+	const bool is_part = sweeping->partial && start->entity[0] == '\0';
+	const char *what = !rewrites                  ? (is_part ? "sweep of this part" : "sweep")
+			   : start->redaction != NULL ? "redaction"
+						      : "erasure";
 	if (is_complete && !start->dry_run && !sweeping->options->json) {
 		printf("The %s is complete on every node. %s\n", what,
 			rewrites ? "Take a backup now, so that a restore repeats it."
