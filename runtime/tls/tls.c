@@ -324,6 +324,9 @@ rt_err rt_tls_set(
 		context = tls_context();
 		err = tls_fill(context, &parts, info);
 	}
+	if (err == RT_OK && settings->takes_servers) {
+		(void)SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER);
+	}
 	if (err == RT_OK) {
 		const struct rt_certificate_info first_expiring =
 			tls_find_first_expiring(context, &parts);

@@ -50,6 +50,8 @@ struct rt_tls_settings {
 	/* The fingerprint of a trusted CA whose certificate the peer sends in its chain, or
 	 * NULL. */
 	const char *fingerprint;
+	/* A client proves itself with a server's certificate, which need not have clientAuth. */
+	bool takes_servers;
 };
 
 /* Creates an empty configuration, with which no stream can be opened until rt_tls_set succeeds.

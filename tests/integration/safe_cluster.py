@@ -89,7 +89,8 @@ class Company:
     def sign(self, name: str) -> tuple[str, str]:
         """The files of certificate and key."""
         return self.make(name, "-days", "90", "-CA", self.ca, "-CAkey", self.key, "-addext",
-                         "basicConstraints=CA:FALSE", "-addext", "subjectAltName=IP:127.0.0.1")
+                         "basicConstraints=CA:FALSE", "-addext", "subjectAltName=IP:127.0.0.1",
+                         "-addext", "extendedKeyUsage=serverAuth")  # as from a public authority
 
     def options(self, name: str) -> list[str]:
         pem, key = self.sign(name)

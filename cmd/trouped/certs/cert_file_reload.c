@@ -88,7 +88,7 @@ static rt_err cert_files_install(struct td_certs *certs, struct rt_tls *trial,
 	if (!fit && certs->config->writes) {
 		rt_log(RT_LOG_WARN, "tls",
 			"other nodes would reject this certificate: %s. It must be signed by a CA "
-			"in --tls-ca, and be valid for both servers and clients",
+			"in --tls-ca, and be valid for servers",
 			why);
 	}
 	certs->fit = fit && certs->config->writes;
@@ -104,7 +104,8 @@ rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info)
 	}
 	struct rt_tls_settings settings = {.chain = certs->seen[TD_CERTS_CHAIN],
 		.key = certs->seen[TD_CERTS_KEY],
-		.trust = certs->seen[TD_CERTS_TRUST]};
+		.trust = certs->seen[TD_CERTS_TRUST],
+		.takes_servers = true}; /* The identity key proves who is a member. */
 	struct rt_tls *trial = RT_MUST(rt_tls_new());
 	char *top = NULL;
 	/* Without --tls-ca other nodes have to be of the same authority as this one. */
