@@ -2,6 +2,7 @@
 #include "proto/token.h"
 
 #include <ctype.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "runtime/base/assert.h"
@@ -71,4 +72,18 @@ const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])
 	}
 	out[PR_TOKEN_CHARS] = '\0';
 	return NULL;
+}
+
+size_t pr_token_length(struct rt_bytes text)
+{
+	const size_t prefix = sizeof(PR_TOKEN_PREFIX) - 1, shortest = prefix + PR_TOKEN_DIGITS / 3;
+	size_t size = prefix;
+	if (text.size < shortest ||
+		strncasecmp((const char *)text.data, PR_TOKEN_PREFIX, prefix) != 0) {
+		return 0;
+	}
+	while (size < text.size && isxdigit(text.data[size])) {
+		size++;
+	}
+	return size >= shortest ? size : 0;
 }

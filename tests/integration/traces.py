@@ -82,7 +82,7 @@ class Collector(http.server.ThreadingHTTPServer):
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         self.test, self.status, self.open = test, 200, threading.Event()
-        self.limit = 1 << 20
+        self.limit, self.reply = 1 << 20, b""
         self.reply_headers: dict[str, str] = {}
         self.posts: list[tuple[str, Any, bytes]] = []
         self.spans: list[Span] = []
@@ -115,9 +115,10 @@ class Receiver(http.server.BaseHTTPRequestHandler):
         if status == 200:
             self.server.spans += spans_of(body)
         self.send_response(status)
-        for name, value in {"Content-Length": "0", **self.server.reply_headers}.items():
+        for name, value in {"Content-Length": str(len(self.server.reply)), **self.server.reply_headers}.items():
             self.send_header(name, value)
         self.end_headers()
+        self.wfile.write(self.server.reply)
 
     def log_message(self, *_: Any) -> None:
         pass
@@ -250,6 +251,23 @@ class Exported(unittest.TestCase):
         self.assertIn("user or password", str(failed.body))
         self.assertTrue(collector.of(trace, 3)["alarm Call"].failed)
         self.assertNotRegex(b"".join(body for _, _, body in collector.posts), b"hush|user or password")
+
+    def test_a_token_in_a_path_or_an_id_reaches_no_span(self) -> None:
+        collector, trace, token = Collector(self), new_trace(), "troupe_" + "5ec2e7" * 8
+        web = self.start(collector.url)
+        web.post(f"/v1/account/{token}/Open", {}, traceparent=trace)
+        collector.of(trace, 2)
+        sent = b"".join(body for _, _, body in collector.posts)
+        self.assertEqual((sent.count(b"5ec2e7"), sent.count(b"troupe_***")), (0, 2))
+
+    def test_spans_that_are_rejected_in_a_success_are_counted_and_said(self) -> None:
+        collector = Collector(self)
+        collector.reply = b"\x0a\x0b\x08\x01\x12\x07too old"
+        web = self.start(collector.url)
+        web.get("/v1/types", traceparent=new_trace())
+        until(self, lambda: web.get("/v1/status")["traces"] == {"sent": 0, "dropped": 1, "failing": False})
+        self.assertIn("has rejected 1 spans so far: too old", self.node.log())
+        self.assertNotIn("created faster", self.node.log())
 
     def test_retry_after_is_obeyed_to_the_end(self) -> None:
         collector = Collector(self)

@@ -2,7 +2,6 @@
  * denials, so these are written once a second, deduplicated, and limited by a budget: in the long
  * run they add at most four entries a second. Unauthenticated clients have a separate budget, so
  * they cannot crowd out the denials of valid tokens. */
-#include <ctype.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -35,16 +34,10 @@
 void td_audit_sanitize(struct rt_bytes text, char *out, size_t capacity)
 {
 	const size_t prefix = sizeof(PR_TOKEN_PREFIX) - 1;
-	const size_t shortest = prefix + 16; /* of what is taken for a token, or most of one */
 	size_t at = 0;
 	while (text.size > 0 && at + prefix + 4 < capacity) {
-		size_t size = 0;
-		if (text.size >= shortest &&
-			strncasecmp((const char *)text.data, PR_TOKEN_PREFIX, prefix) == 0) {
-			for (size = prefix; size < text.size && isxdigit(text.data[size]); size++) {
-			}
-		}
-		if (size >= shortest) {
+		size_t size = pr_token_length(text);
+		if (size > 0) {
 			at += (size_t)snprintf(out + at, capacity - at, PR_TOKEN_PREFIX "...");
 		} else if ((size = pr_utf8_length(text)) == 0 || text.data[0] < ' ' ||
 			   text.data[0] == 0x7f) {

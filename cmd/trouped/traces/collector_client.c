@@ -9,6 +9,7 @@
 
 #include "cmd/trouped/traces/otlp_encode.h"
 #include "persistence/store.h"
+#include "proto/field.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/descriptors.h"
@@ -20,6 +21,7 @@
 #define POST_MS           10000L /* as OpenTelemetry's own exporters */
 #define POLL_MS           100
 #define RETRY_AFTER_MAX_S 3600
+#define RESPONSE_BYTES    65536u
 #define GRPC_PORT         "4317"
 #define GRPC_HINT         "Troupe sends OTLP over HTTP, which collectors accept on port 4318"
 #define TOKEN             "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -232,10 +234,12 @@ static rt_err collector_trust(struct td_collector *collector, struct rt_errinfo 
 /* ---- life ---- */
 
 /* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
-static size_t collector_discard(char *data, size_t size, size_t count, void *arg)
+static size_t collector_keep_response(char *data, size_t size, size_t count, void *arg)
 {
-	(void)data;
-	(void)arg;
+	struct pr_buffer *response = arg;
+	if (response->size < RESPONSE_BYTES) {
+		pr_buffer_add(response, data, size * count);
+	}
 	return size * count;
 }
 
@@ -278,7 +282,8 @@ rt_err td_collector_init(struct td_collector *collector, const struct td_traces_
 	RT_TRY(collector_describe(collector, options->instance, info));
 	curl_easy_setopt(easy, CURLOPT_HTTPHEADER, collector->headers);
 	curl_easy_setopt(easy, CURLOPT_USERAGENT, "troupe");
-	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, collector_discard);
+	curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, collector_keep_response);
+	curl_easy_setopt(easy, CURLOPT_WRITEDATA, &collector->response);
 	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, collector_open_socket);
 	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_FUNCTION, collector_begin_lookup);
 	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_DATA, collector);
@@ -300,6 +305,7 @@ void td_collector_done(struct td_collector *collector)
 	}
 	pr_buffer_clear(&collector->resource);
 	pr_buffer_clear(&collector->request);
+	pr_buffer_clear(&collector->response);
 }
 
 /* ---- sending ---- */
@@ -337,6 +343,23 @@ static void collector_explain_failure(struct td_collector *collector, CURLcode c
 	snprintf(collector->why, sizeof(collector->why), "%.150s%s", cause, hint);
 }
 
+/* Reads ExportTraceServiceResponse: its field 1 has the number of rejected spans, and then the reason. */
+static void collector_take_partial_success(struct td_collector *collector)
+{
+	struct rt_bytes rest = rt_bytes_of(collector->response.data, collector->response.size);
+	struct rt_bytes partial = {0}, why = {0};
+	struct pr_field field;
+	if (pr_item_next(&rest, 1, &partial) != 1) {
+		return;
+	}
+	while (pr_field_next(&partial, &field) == 1) {
+		collector->rejected = field.number == 1 ? field.value : collector->rejected;
+		why = field.number == 2 ? field.bytes : why;
+	}
+	snprintf(collector->why, sizeof(collector->why), "%.*s",
+		RT_BYTES_ARG(rt_text_truncate(why, sizeof(collector->why) - 1)));
+}
+
 static rt_err collector_judge_response(struct td_collector *collector)
 {
 	long status = 0;
@@ -353,6 +376,7 @@ static rt_err collector_judge_response(struct td_collector *collector)
 		: collector->grpc_port ? "; port " GRPC_PORT " is for gRPC. " GRPC_HINT
 				       : "");
 	if (status >= 200 && status < 300 && !grpc) {
+		collector_take_partial_success(collector);
 		return RT_OK;
 	}
 	/* No others may be repeated, says OTLP. */
@@ -372,6 +396,8 @@ rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans)
 	struct pr_buffer *request = &collector->request;
 	collector->retry_after_ms = 0;
 	collector->starved = false;
+	collector->rejected = 0;
+	pr_buffer_clear(&collector->response);
 	request->size = 0;
 	request->failed = false;
 	collector->why[0] = '\0';

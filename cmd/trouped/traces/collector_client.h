@@ -18,8 +18,9 @@ struct td_collector {
 	CURL *easy;
 	struct curl_slist *headers;
 	char *shown; /* the URL without its query, for the log */
-	struct pr_buffer resource, request;
-	char why[CURL_ERROR_SIZE]; /* why the last POST failed */
+	struct pr_buffer resource, request, response;
+	uint64_t rejected;         /* spans of the last POST, although it succeeded */
+	char why[CURL_ERROR_SIZE]; /* why the last POST failed, or spans were rejected */
 	uint32_t retry_after_ms;   /* the Retry-After of the last response */
 	bool grpc_port;            /* the URL has port 4317, on which collectors expect gRPC */
 	bool starved;              /* the last POST could not get a file descriptor */

@@ -15,6 +15,7 @@
 
 #define EVERY_MS     500u
 #define PAUSE_MAX_MS 8000u
+#define SAY_EVERY_MS 600000u
 #define CLOSE_MS     1000u
 #define DUE_BYTES    (TD_TRACES_BYTES / 4) /* go without waiting for their time */
 #define POST_BYTES   ((size_t)512 * 1024)  /* nginx takes bodies of 1 MiB by default */
@@ -42,11 +43,19 @@ void td_export_add(struct td_traces *traces, struct rt_bytes span)
 static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 {
 	const struct td_collector *collector = &traces->collector;
+	const uint64_t rejected = collector->rejected < count ? collector->rejected : count;
+	traces->rejected += rejected;
+	if (rejected > 0 && rt_clock_now_ms() >= traces->say_rejected_ms) {
+		traces->say_rejected_ms = rt_clock_now_ms() + SAY_EVERY_MS;
+		rt_log(RT_LOG_WARN, "traces", "%s has rejected %" PRIu64 " spans so far: %s",
+			collector->shown, traces->rejected, collector->why);
+	}
 	uv_mutex_lock(&traces->lock);
+	traces->dropped += rejected;
 	bool failed_before = traces->failing;
 	traces->failing = err != RT_OK;
 	if (err != RT_E_AGAIN) {
-		*(err == RT_OK ? &traces->sent : &traces->dropped) += count;
+		*(err == RT_OK ? &traces->sent : &traces->dropped) += count - rejected;
 		traces->sending.count -= count;
 	}
 	uint64_t dropped = traces->dropped;
@@ -60,13 +69,13 @@ static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 		rt_log(RT_LOG_INFO, "traces",
 			"%s accepts spans again; %" PRIu64 " spans were lost so far",
 			collector->shown, dropped);
-	} else if (err == RT_OK && dropped > 0 && !traces->said_full) {
+	} else if (err == RT_OK && dropped > traces->rejected && !traces->said_full) {
 		rt_log(RT_LOG_WARN, "traces",
 			"spans are created faster than %s accepts them, so some are dropped; "
 			"sample fewer requests",
 			collector->shown);
 	}
-	traces->said_full = traces->said_full || dropped > 0;
+	traces->said_full = traces->said_full || dropped > traces->rejected;
 }
 
 /* What could not be sent before goes first. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "proto/buffer_fields.h"
+#include "proto/token.h"
 #include "proto/utf8.h"
 #include "runtime/base/clock.h"
 
@@ -41,8 +42,18 @@ enum {
 
 static uint8_t *otlp_text(uint8_t *at, unsigned number, struct rt_bytes text, size_t most)
 {
+	const size_t prefix = sizeof(PR_TOKEN_PREFIX) - 1, whole = text.size;
 	text.size = text.size < most ? text.size : most;
 	uint8_t *end = pr_bytes_put(at, number, text);
+	/* A caller may have put a token into a path or an id. */
+	for (size_t i = 0; i + prefix < text.size; i++) {
+		const size_t size = (text.data[i] | 0x20) == PR_TOKEN_PREFIX[0]
+					    ? pr_token_length(rt_bytes_of(text.data + i, whole - i))
+					    : 0;
+		for (size_t k = i + prefix; k < i + size && k < text.size; k++) {
+			(end - text.size)[k] = '*';
+		}
+	}
 	if (!pr_utf8_valid(text)) {
 		for (uint8_t *each = end - text.size; each < end; each++) {
 			*each = *each >= 0x80 || *each == 0 ? '?' : *each;

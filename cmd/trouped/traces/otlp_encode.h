@@ -3,7 +3,8 @@
  * as protobuf.
  *
  * Limits:   strings are truncated to TD_OTLP_TEXT bytes. Invalid UTF-8 is replaced by '?', because
- *           a collector would reject the whole request for one such byte.
+ *           a collector would reject the whole request for one such byte. The digits of a token are
+ *           replaced by '*'.
  */
 #ifndef CMD_TROUPED_TRACES_OTLP_ENCODE_H
 #define CMD_TROUPED_TRACES_OTLP_ENCODE_H
