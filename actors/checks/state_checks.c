@@ -158,21 +158,28 @@ static void checks_retire(struct ac_state_checks *checks)
 	}
 }
 
-static void checks_conclude(struct ac_state_checks *checks, json_t *second)
+static void checks_report(struct ac_state_checks *checks, const char *what, const char *fault)
 {
 	const struct sample *sample = &checks->samples[0];
-	const bool is_repeatable = json_equal(checks->replayed, second);
 	char why[TEXT_BYTES];
-	snprintf(why, sizeof(why), "field %.64s of %s/%.100s after event %" PRIu64 " %s",
-		checks_find_field(checks->replayed, is_repeatable ? checks->state : second),
-		ac_type_aggregate(sample->type)->name, sample->id, checks->seq,
+	snprintf(why, sizeof(why), "%.72s of %s/%.100s after event %" PRIu64 " %s", what,
+		ac_type_aggregate(sample->type)->name, sample->id, checks->seq, fault);
+	rt_log(RT_LOG_WARN, "workers", "%s", why);
+	ac_sessions_note_difference(checks->host->proxies.sessions, sample->type, why);
+}
+
+static void checks_conclude(struct ac_state_checks *checks, json_t *second)
+{
+	const bool is_repeatable = json_equal(checks->replayed, second);
+	char field[72];
+	snprintf(field, sizeof(field), "field %.64s",
+		checks_find_field(checks->replayed, is_repeatable ? checks->state : second));
+	checks_report(checks, field,
 		is_repeatable
 			? "differs from a replay: evolve computes something else than when the "
 			  "state was built"
 			: "differs between two replays: evolve reads a clock or draws random "
 			  "numbers, or the workers differ");
-	rt_log(RT_LOG_WARN, "workers", "%s", why);
-	ac_sessions_note_difference(checks->host->proxies.sessions, sample->type, why);
 	if (is_repeatable) {
 		checks_retire(checks);
 	}
@@ -204,6 +211,12 @@ static void checks_answered(void *owner, const struct ac_call *call)
 	struct ac_state_checks *checks = owner;
 	struct rt_errinfo info = {0};
 	json_t *answer = NULL;
+	/* Its snapshots stay, since nothing else lets it serve. */
+	if (call->out.code == TROUPE__CODE__CODE_QUARANTINED && checks->stage != CHECK_STATE &&
+		checks_are_meaningful(checks)) {
+		checks_report(checks, "the state",
+			"cannot be replayed: evolve fails on one of its events");
+	}
 	if (call->out.code != TROUPE__CODE__CODE_OK || !checks_are_meaningful(checks) ||
 		pr_json_load(call->out.payload, &answer, &info) != RT_OK) {
 		checks_end(checks);

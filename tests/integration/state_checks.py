@@ -149,6 +149,13 @@ class StateChecks(ClusterTest):
             return len(points) >= 3 and set(points)
         self.assertEqual(until(self, carried), {2 * EVENTS})
 
+    def test_a_history_that_no_longer_replays_is_named_and_its_error_is_not_logged(self):
+        self.begin(1, {"file.py": '[1, 1][int(open("rate").read()) if self.context.seq == 1 else 0]'})
+        self.deploy(2)
+        until(self, lambda: self.points() == {EVENTS} and self.alerts())
+        self.assertIn("cannot be replayed", self.alerts()[0])
+        self.assertNotIn("IndexError", self.nodes[0].log())
+
     def test_an_evolve_that_is_not_deterministic_is_named_and_a_sound_one_is_not(self):
         self.begin(1, {"sound.py": "1", "sound.mjs": "1", **CHANCES})
         until(self, lambda: self.points() and len(self.alerts()) >= len(CHANCES))
