@@ -51,6 +51,14 @@ groups:
         annotations:
           summary: "A node of {{ $labels.job }} does not respond."
           runbook: docs/operate.md#troupenodedown
+      - alert: TroupeRedundancyLow
+        expr: max by (job) (troupe_trouble{kind="redundancy_low"}) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shards of {{ $labels.job }} have too few replicas, or depend on one zone."
+          runbook: docs/operate.md#trouperedundancylow
       - alert: TroupeReplicaBehind
         expr: sum by (job, peer) (troupe_replicas_behind) > 0
         for: 5m

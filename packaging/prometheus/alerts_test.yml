@@ -433,6 +433,21 @@ tests:
               summary: "An outlet of troupe does not publish its events."
               runbook: docs/operate.md#troupeoutletstuck
 
+  - name: low redundancy
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="redundancy_low"}
+        values: 0x5 1x30
+    alert_rule_test:
+      - {alertname: TroupeRedundancyLow, eval_time: 14m}
+      - alertname: TroupeRedundancyLow
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "Shards of troupe have too few replicas, or depend on one zone."
+              runbook: docs/operate.md#trouperedundancylow
+
   - name: states differ
     interval: 1m
     input_series:

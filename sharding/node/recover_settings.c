@@ -12,7 +12,8 @@
 	((settings)->replication = (from)->replication, (settings)->moves_max = (from)->moves_max, \
 		(settings)->dead_after_ms = (from)->dead_after_ms)
 
-static void settings_take_event(Troupe__Cluster__Configure *settings, const struct ps_event *event)
+static void settings_take_event(
+	Troupe__Cluster__KeptSettings *settings, const struct ps_event *event)
 {
 	const ProtobufCMessageDescriptor *descriptor = NULL;
 	for (const struct troupe_event_type *type = sh_cluster_aggregate.events; type->name != NULL;
@@ -31,7 +32,12 @@ static void settings_take_event(Troupe__Cluster__Configure *settings, const stru
 		SETTINGS_TAKE(settings, (const Troupe__Cluster__ClusterConfigured *)message);
 	} else if (descriptor == &troupe__cluster__cluster_state__descriptor) {
 		SETTINGS_TAKE(settings, (const Troupe__Cluster__ClusterState *)message);
+		settings->had_peers |=
+			((const Troupe__Cluster__ClusterState *)message)->next_node > 2;
 	}
+	settings->had_peers |= descriptor == &troupe__cluster__node_joined__descriptor &&
+			       ((const Troupe__Cluster__NodeJoined *)message)->member != NULL &&
+			       ((const Troupe__Cluster__NodeJoined *)message)->member->node > 1;
 	protobuf_c_message_free_unpacked(message, NULL);
 }
 
@@ -51,10 +57,14 @@ static bool settings_take_record(void *settings, uint64_t offset, struct rt_byte
 
 rt_err sh_settings_find(struct ps_store *store, struct rt_bytes *out, struct rt_errinfo *info)
 {
-	Troupe__Cluster__Configure settings = TROUPE__CLUSTER__CONFIGURE__INIT;
+	Troupe__Cluster__KeptSettings settings = TROUPE__CLUSTER__KEPT_SETTINGS__INIT;
 	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(store);
+	struct sh_coordinator_options earlier = {0};
+	sh_settings_apply(store, &earlier);
+	settings.had_peers = earlier.had_peers;
 	if (table != NULL) {
 		SETTINGS_TAKE(&settings, table->state);
+		settings.had_peers |= table->state->next_node > 2;
 	}
 	troupe__cluster__cluster_table__free_unpacked(table, NULL);
 	RT_TRY(sh_meta_log_read(store, settings_take_record, &settings, info));
@@ -68,10 +78,11 @@ void sh_settings_apply(struct ps_store *store, struct sh_coordinator_options *op
 	if (ps_store_meta_get(store, rt_bytes_str(SH_SETTINGS_KEY), &row, NULL) != RT_OK) {
 		return;
 	}
-	Troupe__Cluster__Configure *kept =
-		pr_validate_unpack(&troupe__cluster__configure__descriptor, NULL, row);
+	Troupe__Cluster__KeptSettings *kept =
+		pr_validate_unpack(&troupe__cluster__kept_settings__descriptor, NULL, row);
 	if (kept != NULL) {
 		options->moves_max = kept->moves_max;
+		options->had_peers = kept->had_peers;
 		if (options->replication == 0 || options->replication == SH_CLUSTER_REPLICATION) {
 			options->replication = kept->replication;
 		}
@@ -80,6 +91,6 @@ void sh_settings_apply(struct ps_store *store, struct sh_coordinator_options *op
 			options->dead_after_ms = kept->dead_after_ms;
 		}
 	}
-	troupe__cluster__configure__free_unpacked(kept, NULL);
+	troupe__cluster__kept_settings__free_unpacked(kept, NULL);
 	rt_bytes_free(row);
 }

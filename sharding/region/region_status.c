@@ -93,6 +93,48 @@ static uint32_t region_status_copies_wanted(const struct sh_region *region)
 	return nodes < state->replication ? nodes : state->replication;
 }
 
+static bool region_status_is_zone_bound(
+	const Troupe__Cluster__ClusterState *state, const Troupe__Cluster__Placement *placement)
+{
+	bool is = false;
+	for (size_t i = 0; i < placement->n_replicas; i++) {
+		const Troupe__Cluster__Member *one = sh_cluster_node(state, placement->replicas[i]);
+		size_t together = 0;
+		for (size_t k = 0; one != NULL && k < placement->n_replicas; k++) {
+			const Troupe__Cluster__Member *other =
+				sh_cluster_node(state, placement->replicas[k]);
+			together += other != NULL && sh_cluster_same_zone(one, other);
+		}
+		is = is || 2 * together >= placement->n_replicas;
+	}
+	return is;
+}
+
+/* The leader of the meta group counts for all shards. A cluster that has always had one node is meant to
+ * be so. */
+static void region_status_add_redundancy(const struct sh_region *region, struct pr_buffer *out)
+{
+	const struct sh_coordinator_options *coordinator = region->options.coordinator;
+	const Troupe__Cluster__ClusterState *state =
+		region->report.table != NULL ? region->report.table->state : NULL;
+	uint32_t few = 0, bound = 0;
+	bool counts = false;
+	for (uint32_t i = 0; coordinator != NULL && state != NULL && i < region->count; i++) {
+		const struct sh_group *group = &region->groups[i];
+		counts = counts || (group->shard.index == region->options.shard_count &&
+					   sh_raft_leads(sh_replica_raft(group->replica)) &&
+					   (state->next_node > 2 || coordinator->had_peers));
+	}
+	for (size_t i = 0; counts && i < state->n_placements; i++) {
+		const Troupe__Cluster__Placement *placement = state->placements[i];
+		few += placement->n_replicas < state->replication;
+		bound +=
+			placement->n_replicas >= 3 && region_status_is_zone_bound(state, placement);
+	}
+	pr_json_uint(out, PR_FIELD(shortOfReplicas), few);
+	pr_json_uint(out, PR_FIELD(zoneBound), bound);
+}
+
 void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 {
 	struct followers followers = {0};
@@ -109,6 +151,7 @@ void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 	pr_json_uint(out, PR_FIELD(count), region->count);
 	pr_json_uint(out, PR_FIELD(led), led);
 	pr_json_uint(out, PR_FIELD(underReplicated), under);
+	region_status_add_redundancy(region, out);
 	pr_json_uint(out, PR_FIELD(unreadable), unreadable);
 	pr_json_uint(out, PR_FIELD(held), region->calls.held_count);
 	pr_json_uint(out, PR_FIELD(commits), region->counts.commits);

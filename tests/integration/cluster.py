@@ -154,6 +154,10 @@ class ClusterTest(unittest.TestCase):
     def member(self, status, node):
         return next((m for m in status["nodes"] if m["name"] == node.name), None)
 
+    def groups_sum(self, field):
+        return sum(thread["groups"][field] for node in self.nodes if node.running()
+                   for thread in run_troupe("status", "--json", url=node.url).answer["threads"])
+
     def check(self):
         """All replicas hold the same."""
         result = self.call("cluster", "check")

@@ -37,10 +37,12 @@ class Changes(ClusterTest):
         self.add("n3", args=["--zone", "b"])
         self.wait_even(3)
         self.assertRegex(self.call("cluster", "status").out, r"(?s) ZONE .* b +tcp:.*depend on one zone +0-meta")
+        wait_until(lambda: self.groups_sum("zoneBound") == SHARDS + 1)
         self.add("n4", args=["--zone", "c"])
         self.wait_status(lambda status: all(group["target"][1:] == [3, 4] and not group["moving"]
                                             for group in status["groups"]), "each zone had one replica")
         self.assertNotIn("depend on", self.call("cluster", "status").out)
+        wait_until(lambda: self.groups_sum("zoneBound") == 0)
         other = 3 - self.status()["groups"][0]["target"][0]
         self.call("cluster", "move", "0", "n%d" % other)
         self.assertEqual(self.call("query", "cluster/cluster", "State").answer["reply"]["placements"][0]["replicas"],

@@ -129,6 +129,22 @@ class Recovery(ClusterTest):
     def test_one_in_a_worker_too(self) -> None:
         self.processes_go_on(in_worker=True)
 
+    def test_only_a_cluster_that_has_had_several_nodes_is_short_of_replicas(self):
+        first = self.add("n1")
+        self.wait_even(1)
+        self.assertEqual(self.groups_sum("shortOfReplicas"), 0)
+        second = self.add("n2")
+        self.wait_even(2)
+        for _ in range(2):  # The second recovery knows it only from the first.
+            wait_until(lambda: self.groups_sum("shortOfReplicas") == SHARDS + 1)
+            for node in first, second:
+                node.kill9()
+            self.recover(first)
+            first.start()
+        wait_until(lambda: self.groups_sum("shortOfReplicas") == SHARDS + 1)
+        self.call("cluster", "configure", "--replication", "1", url=first.url)
+        wait_until(lambda: self.groups_sum("shortOfReplicas") == 0)
+
     def test_where_there_is_no_data(self):
         self.assertEqual(run_troupe("cluster", "recover", os.path.join(self.directory, "none")).code, USAGE)
 

@@ -22,6 +22,7 @@
 #define CAPACITY_CHECKS   30u
 #define TIMER_CHECKS      6u
 #define BLIND_CHECKS      2u
+#define PLACED_CHECKS     120u /* the nodes of a new cluster join one by one */
 #define PAUSED_CHECKS     600u
 /* Consecutive checks without the symptom before an alert ends. */
 #define IDLE_CHECKS       30u
@@ -59,6 +60,36 @@ static void sustained_leaders(struct td_sustained_rules *rules, const json_t *st
 			"reached; fix the other alerts first, and look for the cause in the log: "
 			"journalctl -e -u trouped",
 			subject->on);
+	}
+}
+
+/* ---- redundancy ---- */
+
+/* While a node cannot be reached, its own alert says what to do. */
+static void sustained_redundancy(struct td_sustained_rules *rules, const json_t *threads,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	unsigned long long few = 0, bound = 0;
+	for (size_t i = 0; subject->cut_off[0] == '\0' && i < json_array_size(threads); i++) {
+		const json_t *groups =
+			json_object_get(json_array_get(threads, i), PR_FIELD(groups));
+		few += td_count_of(groups, PR_FIELD(shortOfReplicas));
+		bound += td_count_of(groups, PR_FIELD(zoneBound));
+	}
+	if (td_sustained_for(&rules->short_of_replicas, few > 0, PLACED_CHECKS)) {
+		td_alert_list_add(out, TD_REDUNDANCY_LOW,
+			"Shards have fewer replicas than configured, so one failure may stop them "
+			"or "
+			"lose data; let further nodes join, or if the cluster is to stay this "
+			"small: "
+			"troupe cluster configure --replication %u",
+			subject->nodes);
+	}
+	if (td_sustained_for(&rules->zone_bound, bound > 0, PLACED_CHECKS)) {
+		td_alert_list_add(out, TD_REDUNDANCY_LOW,
+			"Shards would lose their majority with one zone; add nodes so that there "
+			"are "
+			"three zones; to see the nodes' zones: troupe cluster status");
 	}
 }
 
@@ -328,6 +359,7 @@ void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *st
 {
 	const json_t *views = json_object_get(status, PR_FIELD(projections));
 	sustained_leaders(rules, status, subject, out);
+	sustained_redundancy(rules, json_object_get(status, PR_FIELD(threads)), subject, out);
 	sustained_syncs(rules, json_object_get(status, PR_FIELD(store)), subject, out);
 	sustained_threads(rules, status, subject, out);
 	sustained_busy(rules, busy, subject, out);

@@ -35,7 +35,7 @@ struct td_timer_totals {
 struct td_sustained_rules {
 	bool led; /* all shards have had a leader at some time since the node started */
 	uint32_t leaderless, slow, idle, silent, busy, calm, large, failing, late;
-	uint32_t effects_wait;
+	uint32_t effects_wait, short_of_replicas, zone_bound;
 	struct td_timer_totals timers;
 	unsigned long long syncs, sync_ns, sync_ms, turned_away, busy_rate;
 	struct td_view_streaks views[TD_SUSTAINED_VIEWS];

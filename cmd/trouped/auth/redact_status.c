@@ -61,6 +61,7 @@ static const struct {
 	{"majority_lost", NULL, AC_MAY_STATUS},
 	{"disk_full", NULL, AC_MAY_STATUS},
 	{"node_down", NULL, AC_MAY_STATUS},
+	{"redundancy_low", NULL, AC_MAY_STATUS},
 	{"node_slow", NULL, AC_MAY_STATUS},
 	{"overloaded", NULL, AC_MAY_STATUS},
 	{"worker_missing", NULL, AC_MAY_STATUS},

@@ -159,6 +159,19 @@ static void a_disk_is_slow_by_its_syncs_however_rare(void **state)
 	assert_int_equal(sync_for(1, 1), 0);
 }
 
+static void low_redundancy_is_said_once_a_cluster_has_had_time_to_form(void **state)
+{
+	const char *few = "{'threads':[{'groups':{}},{'groups':{'shortOfReplicas':5}}]}";
+	(void)state;
+	subject.nodes = 2;
+	assert_int_equal(said_at(few), 120);
+	expect(TD_REDUNDANCY_LOW, "--replication 2");
+	assert_int_equal(said_at("{'threads':[{'groups':{'zoneBound':1}}]}"), 120);
+	expect(TD_REDUNDANCY_LOW, "one zone");
+	strcpy(subject.cut_off, "n2");
+	assert_int_equal(said_at(few), NEVER);
+}
+
 static void bursts_are_no_overload(void **state)
 {
 	uint64_t busy = 0;
@@ -455,6 +468,7 @@ int main(void)
 		CASE(a_shell_reads_every_word_back),
 		CASE(elections_and_starts_are_no_lost_majority),
 		CASE(a_disk_is_slow_by_its_syncs_however_rare),
+		CASE(low_redundancy_is_said_once_a_cluster_has_had_time_to_form),
 		CASE(bursts_are_no_overload),
 		CASE(memory_is_short_near_its_limit),
 		CASE(a_view_stands_still_only_if_it_has_work_and_could_do_it),
