@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The Python package as users get it, in empty environments outside of the checkout. Needs PyPI.
 
-The tutorial of docs/python.md is typed as printed, against a node on free ports.
+The tutorial of docs/python.md is typed as printed, with `troupe dev` on free ports.
 """
 import contextlib
 import os
@@ -12,8 +12,9 @@ from pathlib import Path
 from shlex import quote
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
-from manual import Command, Page, Reader, Staying, commands  # noqa: E402
-from node import ROOT, Node, trouped  # noqa: E402
+from manual import Command, Reader  # noqa: E402
+from node import ROOT, trouped  # noqa: E402
+from tutorial import supply_download, type_page  # noqa: E402
 
 
 class Installed(unittest.TestCase):
@@ -26,20 +27,9 @@ class Installed(unittest.TestCase):
         self.reader.type("unset PYTHONPATH; export " + " ".join(quote(f"{name}={kept[name]}") for name in kept))
 
     def test_the_tutorial_with_the_wheel(self) -> None:
-        reader, node = self.reader, self.enterContext(Node())
-        reader.type("export TROUPE_URL=" + node.url)
-        for language, content, name in Page("docs/python.md").blocks:
-            if name:
-                Path(reader.type("pwd")[1][0], name).write_text(content)
-                continue
-            self.assertIn(language, ("sh", "console"))
-            for command in commands(content.replace("127.0.0.1:7480", "%s:%d" % node.http)):
-                if command.text.endswith(" &"):
-                    command.text = command.text[:-2]
-                    reader.begin(command)
-                    reader.wait(Staying.has_shown)
-                else:
-                    reader.do(command)
+        reader = self.reader
+        supply_download(reader, "*.whl", "troupe_runtime-{version}-py3-none-linux_{machine}.whl")
+        type_page(reader, "docs/python.md")
         reader.do(Command(None, "mypy --strict trial.py wallet.py && python trial.py && python wallet.py"))
         reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))

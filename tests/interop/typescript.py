@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The TypeScript package as users get it, in empty folders outside of the checkout. Needs the npm registry.
 
-The tutorial of docs/typescript.md is typed as printed, against a node on free ports. better-sqlite3 is compiled
+The tutorial of docs/typescript.md is typed as printed, with `troupe dev` on free ports. better-sqlite3 is compiled
 once, into build/interop. node:sqlite needs Node.js 22.13: NEWER_NODE names one if `node` is older.
 """
 import contextlib
@@ -15,10 +15,11 @@ from pathlib import Path
 from shlex import quote
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
-from manual import Page, Reader, Staying, commands  # noqa: E402
-from node import ROOT, Node  # noqa: E402
+from manual import Page, Reader  # noqa: E402
+from node import ROOT  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from sdk_typescript import run_file, run_with_node  # noqa: E402
+from tutorial import supply_download, type_page  # noqa: E402
 
 INSTALL = ("npm", "install", "--no-audit", "--no-fund")
 
@@ -50,26 +51,13 @@ class Installed(unittest.TestCase):
 
     def test_the_tutorial_with_the_tarball(self) -> None:
         reader = self.enterContext(contextlib.closing(Reader(self, str(self.home), ROOT, [])))
-        node = self.enterContext(Node())
         # The home is empty, but npm reaches its registry as it does for the user.
         kept = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
         kept |= {f"npm_config_{name}": do(self.home, "npm", "config", "get", name) for name in ("userconfig", "cache")}
-        kept |= {"npm_config_update_notifier": "false", "TROUPE_URL": node.url}
+        kept |= {"npm_config_update_notifier": "false"}
         reader.type("export " + " ".join(quote(f"{name}={value}") for name, value in kept.items()))
-        for language, content, name in Page("docs/typescript.md").blocks:
-            if name:
-                Path(reader.type("pwd")[1][0], name).write_text(content)
-                continue
-            if language == "ts":  # a fragment in the reference
-                continue
-            self.assertIn(language, ("sh", "console"))
-            for command in commands(content.replace("127.0.0.1:7480", "%s:%d" % node.http)):
-                if command.text.endswith(" &"):
-                    command.text = command.text[:-2]
-                    reader.begin(command)
-                    reader.wait(Staying.has_shown)
-                else:
-                    reader.do(command)
+        supply_download(reader, "*.tgz", "troupe-{version}-linux-{machine}.npm.tgz")
+        type_page(reader, "docs/typescript.md")
         reader.finish()
 
     def test_the_package_from_git(self) -> None:

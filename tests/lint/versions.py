@@ -17,8 +17,6 @@ PLACES = {
     "sdk/typescript/package.json": r'^  "version": "' + NUMBER,
     "packaging/container/kubernetes.yaml": r"/troupe:" + NUMBER,
     "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
-    "docs/python.md": r"troupe_runtime-" + NUMBER,
-    "docs/typescript.md": r"troupe-" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,
 }
 
