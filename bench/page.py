@@ -59,18 +59,22 @@ def table(lines: list[Line]) -> str:
     return _table(HEAD, [_cells(parts) for parts in _measured(lines).values()])
 
 
+def _peer_title(peer_name: str) -> str:
+    name, *details = peer_name.split(", ")
+    return name.capitalize().replace("sql", "SQL") + "".join(f" ({detail})" for detail in details)
+
+
 def short(lines: list[Line], method: str) -> str:
-    """Returns the table of the README."""
+    """Returns the table of the README. It has ratios, because each row measures its peer anew, and several rows
+    have one node as their peer."""
     rows = _measured(lines)
 
     def cells(name: str) -> Cells:
         first = rows[name][0]
-        beside = [f"{line['peer_name'].partition(', ')[0].capitalize().replace('sql', 'SQL')}"
-                  f"{''.join(f' ({more})' for more in line['peer_name'].split(', ')[1:])}: {number(line['peer'])}"
-                  for line in rows[name] if "ratio" in line]
+        beside = [f"{line['ratio']:.2f} x {_peer_title(line['peer_name'])}" for line in rows[name] if "ratio" in line]
         return [SHORT[name], f"{number(first['ours'])} {first['unit']}", "; ".join(beside)]
 
-    return _table(["durable commands", "Troupe", "for comparison"], [cells(name) for name in SHORT if name in rows]) + \
+    return _table(["durable commands", "Troupe", "ratio"], [cells(name) for name in SHORT if name in rows]) + \
         f"\n{method}\n"
 
 

@@ -54,8 +54,6 @@ class Runs:
                 self.problems[probe] = f"{probe.split('.')[0]}: {error}"
                 return
         result = {"others": watch.others, "load": watch.load, "took": watch.seconds, **result}
-        if result.get("count"):  # Of everything that worked for this figure: server, client, driver.
-            result["cpu_us"] = watch.ours * watch.seconds * CORES * 1e6 / result["count"]
         self.results.setdefault(probe, {})[number] = result
         note(f"  {probe:24} {result.get('value', 0):>14,.2f} {result.get('unit', ''):12}"
              f" others {result['others']:4.0%}  load {result['load']:.1f}  {watch.seconds:.0f} s")
@@ -167,13 +165,6 @@ def machine_text(runs):
         if series:
             texts.append(f"{text}: {statistics.median(series.values()):,.0f}/s,"
                          f" p50 {statistics.median(runs.series((probe, 'p50_us')).values()):.0f} us")
-    spent = {name: runs.series((probe, "cpu_us")) for name, probe in (
-        ("Troupe", "rpc.many256"), ("redis, 256 conn.", "redis.many256"),
-        ("postgresql", "postgres.many64"))}
-    if any(spent.values()):
-        texts.append("CPU of server and client per command: " + ", ".join(
-            f"{name} {statistics.median(series.values()):.1f} us"
-            for name, series in spent.items() if series))
     return texts
 
 

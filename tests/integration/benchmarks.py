@@ -74,7 +74,7 @@ class Pages(unittest.TestCase):
         self.assertEqual(page.between(page.PAGE, page.WORKERS)[1].splitlines()[2:], [
             "| `workers.c` | t | 6 u | 3.00 x redis, 64 conn. |"])
         self.assertEqual(page.between(page.README, page.BEGIN)[1].splitlines()[2:], [
-            "| 256 callers, the C client | 9,000 u | Redis (64 conn.): 2 |", "", "how."])
+            "| 256 callers, the C client | 9,000 u | 4500.00 x Redis (64 conn.) |", "", "how."])
         self.assertEqual(sorted(os.listdir(page.PLOTS)), ["entities.svg", "nodes.svg", "restart.svg"])
         for name in os.listdir(page.PLOTS):
             self.assertTrue(ElementTree.parse(f"{page.PLOTS}/{name}").findall("{*}polyline"))
