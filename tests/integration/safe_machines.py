@@ -92,6 +92,9 @@ class ThreeMachines(unittest.TestCase):
         lines, printed, tokens = typed_lines(), "", {}
         self.assertLessEqual(len(lines), 10)
         for name, line in lines:
+            if line.startswith("trouped "):  # The callers below use the examples in place of a worker.
+                self.assertTrue(line.endswith(" --examples no"), line)
+                line = line.removesuffix(" --examples no")
             if "INVITATION" in line:
                 self.assertEqual(printed.split()[:1] + printed.split()[1::2], ["trouped", "--join", "--invite"])
                 self.assertIn(line.split()[2], printed)
