@@ -177,6 +177,7 @@ class Watched(cluster.ClusterTest):
 
         for words, node, code, said in (
                 ("projection swap-back orders", writer, USAGE, "runs in workers, which support only"),
+                ("projection drop-old orders", writer, USAGE, "take-over"),
                 ("projection remove account_list", viewer, USAGE, "only a worker's projection can be"),
                 ("projection remove orders", writer, REFUSED, "worker"),
                 ("projection pause fulfil", viewer, USAGE, 'no projection "fulfil"'),

@@ -130,8 +130,8 @@ static void verbs_for_workers(
 	if (verb == end) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the projection %s runs in workers, which support only the operations "
-			"status, "
-			"pause, resume, skip, rebuild, abort, parked, redrive, drop and remove",
+			"status, pause, resume, skip, rebuild, abort, take-over, parked, redrive, "
+			"drop and remove",
 			name);
 		return;
 	}
