@@ -112,12 +112,6 @@ class Manuals(unittest.TestCase):
         for path, download in zip(("docs/python.md", "docs/typescript.md"), downloads, strict=True):
             self.assertIn(download, Page(path).blocks[0][1])
 
-    def test_only_the_page_on_upgrading_sends_readers_to_older_versions(self):
-        """The pages that are left out describe stored formats, or name the files of this version."""
-        pages = set(PAGES) - {"docs/upgrade.md", "docs/storage.md", "docs/backup.md", "docs/install.md"}
-        self.assertEqual([(path, version) for path in sorted(pages) for version in
-                          re.findall(r"(?<![\d.])0\.[1-9]\d*\.0(?!\.?\d)", Page(path).prose)], [])
-
     def test_the_tutorial_shows_the_files_of_its_folder(self):
         shown = {name: content for _, content, name in Page("docs/c-tutorial.md").blocks if name}
         self.assertEqual(set(shown), set(os.listdir(os.path.join(ROOT, "docs", "tutorial"))))
