@@ -110,10 +110,10 @@ export class Closures {
     };
   }
 
-  /** The texts of the loaded files whose URLs pass the test. */
-  sources(test: (url: string) => boolean): string[] {
+  /** The loaded files whose URLs pass the test. */
+  sources(test: (url: string) => boolean): [url: string, text: string][] {
     const wanted = [...this.#urls].filter(([, url]) => url && test(url));
-    return wanted.map(([scriptId]) => this.#post("Debugger.getScriptSource", { scriptId }).scriptSource);
+    return wanted.map(([scriptId, url]) => [url, this.#post("Debugger.getScriptSource", { scriptId }).scriptSource]);
   }
 
   #fetch(remote: Remote | undefined): unknown {

@@ -1,9 +1,8 @@
 // Hashes functions together with the helpers, constants and classes that they reach, to detect changes of that code.
 //
 // A digest is the same in every process and directory, and ignores comments and formatting. It leaves out library
-// internals, variables that the code itself changes, and variables that hold a time, a host name or a random value. If
-// the runtime does not expose closures, a function that refers to anything outside itself is represented by all source
-// files of the program.
+// internals, variables that the code itself changes, and times, host names and random values, which would make each
+// worker a release of its own. If the runtime hides closures, the program's source files stand for outer variables.
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { hostname } from "node:os";
@@ -76,7 +75,7 @@ export class Code {
   readonly #written = new Map<unknown, Set<string | symbol>>();
   /** The packages that are not libraries. */
   readonly #own = new Set([""]);
-  #volatile: Set<string> | undefined;
+  #files: { url: string; text: string; volatile: Set<string> }[] | undefined;
 
   private constructor() {}
 
@@ -158,19 +157,22 @@ export class Code {
     return this.#written.get(owner)?.has(key) ?? false;
   }
 
-  /** Whether a value comes from the clock, the host or chance: it looks so, and the program sets that name so. */
-  #isVolatile(key: string | symbol, value: unknown): boolean {
+  /** Whether a value looks as if from the clock, the host or chance, and is set so. `url` reads it as a variable. */
+  #isVolatile(key: string | symbol, value: unknown, url?: string): boolean {
     const time = tagOf(value) === "Date" ? (value as Date).getTime() : value;
     if (typeof time === "number" && time >= performance.timeOrigin - 1000 && time <= Date.now()) return true;
+    if (typeof time === "number" && time > 1e9 && time % 60_000 === 0) return false; // A clock is hardly ever so round.
     const text = typeof time === "string" || typeof time === "number" || typeof time === "bigint" ? String(time) : "";
     const isOdd = text.length >= 10 || text.includes(String(process.pid)) || text.includes(hostname());
     if (typeof key !== "string" || !(isOdd || ArrayBuffer.isView(value))) return false;
-    this.#volatile ??= new Set(
-      (this.#closures?.sources((url) => this.#own.has(packageOf(url))) ?? []).flatMap((source) =>
-        Array.from(source.matchAll(VOLATILE), (match) => match[1]),
-      ),
-    );
-    return this.#volatile.has(key);
+    this.#files ??= (this.#closures?.sources((one) => this.#own.has(packageOf(one))) ?? []).map(([url, text]) => {
+      return { url, text, volatile: new Set(Array.from(text.matchAll(VOLATILE), (match) => match[1])) };
+    });
+    // Other files have no say about a constant of the reader's own file, unless it is a copy: `const id = config.id`.
+    const home = this.#files.find((file) => file.url === url);
+    const isOwn = home?.text.split(`const ${key} = `, 2).at(1)?.split(/[;\n]/, 1)[0].includes(key) === false;
+    if (!this.#files.some((file) => (!isOwn || file === home) && file.volatile.has(key))) return false;
+    return text.length < 10 || text === hostname() || !this.#files.some((file) => file.text.includes(text));
   }
 
   #partsOf(value: object): unknown[] {
@@ -219,7 +221,8 @@ export class Code {
       const { owner, key, value: item } = reference;
       const write = this.#writeOf(reference);
       if (write) this.#written.set(write.owner, (this.#written.get(write.owner) ?? new Set()).add(write.key));
-      if (!this.#isWritten(owner, key) && !this.#isVolatile(key, item)) parts.push(key, item);
+      const url = typeof owner === "string" ? this.#look(value).url : undefined;
+      if (!this.#isWritten(owner, key) && !this.#isVolatile(key, item, url)) parts.push(key, item);
     }
     const { prototype } = value as { prototype?: unknown };
     if (isObject(prototype)) parts.push(...this.#propertiesOf(prototype, ["constructor"]));

@@ -134,3 +134,31 @@ test("without an inspector a corrected helper still changes the digest", () => {
   assert.equal(run(write(files)), before);
   assert.ok(run(write(files, ["PERCENT = 3", "PERCENT = 4"])) !== before);
 });
+
+const JOBS = `export const old = () => { const cutoff = Date.now() - 86400e3; return cutoff; };`;
+const digestAlone = (main: string, other: string, edit?: string[]) => {
+  const print = `console.log((await import("${DIST}/digest.js")).digest(root));`;
+  const files = { "main.mjs": `import "./jobs.mjs"; ${main}\n${print}`, "jobs.mjs": JOBS, "other.mjs": other };
+  return run(write(files, edit));
+};
+
+test("a name that other code sets from the clock hides no constant", () => {
+  for (const [main, other] of [
+    [`const cutoff = 2026 / 7; const root = () => cutoff;`, ""],
+    [`${JOBS} const cutoff = new Date("2026-06-01"), root = () => cutoff;`, ""],
+    [`import { tax } from "./other.mjs"; const root = () => tax;`, `export const tax = { cutoff: "2026-06-01" };`],
+  ])
+    assert.ok(digestAlone(main, other) !== digestAlone(main, other, ["2026", "2025"]), main);
+});
+
+test("values of the process stay out of a digest, in whichever file they are made", () => {
+  const other = `
+    import { randomBytes, randomUUID } from "node:crypto";
+    export const instance = randomUUID(), secret = randomBytes(8);
+    export const config = { owner: "worker-" + process.pid, cutoff: new Date(Date.now() - 86400e3) };`;
+  const main = `
+    import { instance, secret, config } from "./other.mjs";
+    const cutoff = config.cutoff;
+    const schema = { instance: "text" }, seed = Math.random(), root = () => [instance, secret, config, seed, cutoff];`;
+  assert.equal(digestAlone(main, other), digestAlone(main, other));
+});
