@@ -176,3 +176,16 @@ class Digests(unittest.TestCase):
         first = digests({}, *run)
         self.assertEqual(digests({"  # the first": "\n"}, *run, seed=2), first)
         self.assertIn("Added", changed(first, digests({"27": "0"}, *run)))
+
+    def test_a_variable_that_another_module_changes_hides_no_constant_of_the_same_name(self) -> None:
+        evolve = ("        self.total = pricing.rate() + reset()\nRATE = {}\n"
+                  "def reset():\n    global RATE\n    RATE.clear()\n")
+        first, second = (digests({BRANCHES: evolve, "def unused": f"rate = (lambda RATE: lambda: RATE)({n})\ndef f"})
+                         for n in "12")
+        self.assertIn("Paid", changed(first, second))
+
+    def test_a_branch_behind_super_or_a_compound_test_counts_for_every_event(self) -> None:
+        evolve = ("        super().evolve(event)\ndef evolve(self, event):\n"
+                  "    if isinstance(event, Paid) and self.total:\n        self.total = {}\nBase.evolve = evolve\n")
+        first, second = (digests({BRANCHES: evolve.format(n)}) for n in "12")
+        self.assertEqual(changed(first, second), "Added Closed Paid code")

@@ -78,7 +78,7 @@ def reach_of(*roots: object, attributes: Iterable[str] = ()) -> Reach:
 
 
 def _digest(roots: tuple[object, ...], evolve: tuple[type, type] | None) -> bytes:
-    mutated: set[str] = set()
+    mutated: set[tuple[str, int]] = set()
     while True:  # A variable may turn out to be a cache after its value has been read.
         walk = _Walk(roots, mutated)
         text = walk.run(evolve)
@@ -117,10 +117,11 @@ def _inputs(nodes: Iterable[ast.AST]) -> list[str]:
 
 
 class _Walk:
-    def __init__(self, roots: tuple[object, ...], mutated: set[str]) -> None:
+    def __init__(self, roots: tuple[object, ...], mutated: set[tuple[str, int]]) -> None:
         self._roots = roots
         self._packages = set(map(_package, roots)) - {"builtins", "functools", "troupe"}  # own, even if installed
-        self.mutated = set(mutated)  # variables that the code itself changes: caches and counters
+        # Caches and counters: a variable's name, with the id of its container or of the globals that rebind it.
+        self.mutated = set(mutated)
         self._every_member = False  # Reflection can reach any.
         self._attributes: set[str] = set()
         self.reach = Reach([], self._attributes, set(), set(), False, self._is_own_object)
@@ -195,9 +196,12 @@ class _Walk:
             home = next((one for one in homes if name in file_of(one.get("__file__") or "", one).assignments), names)
             assigned = file_of(home.get("__file__") or "", home).assignments.get(name, [])
             mentioned = _mentions(assigned) - ({"time"} if type(value).__name__ == "time" else set())  # datetime.time
-            if name in self.mutated or name in ("__file__", "__name__") or VOLATILE & mentioned:
+            if self._is_mutated(name, value, names, home) or name in ("__file__", "__name__") or VOLATILE & mentioned:
                 return "runtime" + dump(assigned) + self._inputs_of(name, assigned, home)
         return self._value(value)
+
+    def _is_mutated(self, name: str, *owners: object) -> bool:
+        return any((name, id(owner)) in self.mutated for owner in owners)
 
     def _inputs_of(self, name: str, assigned: list[ast.AST], home: dict[str, Any]) -> str:
         if (id(home), name) in self._expanded:
@@ -335,7 +339,8 @@ class _Walk:
         text += self._values([function.__defaults__, function.__kwdefaults__])
         for name in sorted(names):
             if name in cells:
-                text += f" {name}=" + ("runtime" if name in self.mutated else self._value(cells[name]))
+                is_mutated = self._is_mutated(name, cells[name], function.__globals__)
+                text += f" {name}=" + ("runtime" if is_mutated else self._value(cells[name]))
             elif name in function.__globals__:
                 text += f" {name}={self._variable(name, function.__globals__)}"
         return text
@@ -365,7 +370,7 @@ class _Walk:
         elif isinstance(node, ast.Subscript) and not isinstance(node.ctx, ast.Load):
             changed = node.value
         elif isinstance(node, (ast.Global, ast.Nonlocal)):
-            self.mutated.update(set(node.names) & outer)
+            self.mutated.update((name, id(function.__globals__)) for name in set(node.names) & outer)
         elif isinstance(node, ast.Import):
             return "".join(self._import(function, name, 0) for one in node.names
                            for name in self._parts(one.name.split(".")))
@@ -376,8 +381,8 @@ class _Walk:
                            [module, *(f"{module}.{one.name}".lstrip(".") for one in node.names)])
         self._attributes.update(getattr(node, "kwd_attrs", ()))  # of a class pattern
         if isinstance(changed, ast.Name) and changed.id in outer:
-            if isinstance({**function.__globals__, **cells_of(function)}.get(changed.id), CONTAINERS):
-                self.mutated.add(changed.id)
+            if isinstance(value := {**function.__globals__, **cells_of(function)}.get(changed.id), CONTAINERS):
+                self.mutated.add((changed.id, id(value)))
         return ""
 
     def _parts(self, names: list[str]) -> list[str]:

@@ -106,6 +106,7 @@ class _Unknown(Exception):
 class Slice(ast.NodeTransformer):
     """`body` is that of a function without the branches that an event of class `cls` cannot take.
 
+    Only a test that is a plain `isinstance`, comparison of classes or class pattern removes a branch.
     `position` is that of the event among the parameters. `calls` has the functions that the event is passed on to,
     each with the event's position there; their names are taken out of `body`. `owner` is the class of `self`.
     """
@@ -186,35 +187,16 @@ class Slice(ast.NodeTransformer):
         except TypeError:
             raise _Unknown from None
 
-    def _truth(self, node: Any) -> bool | None:
-        """None: it depends on more than the class."""
-        if isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not):
-            truth = self._truth(node.operand)
-            return None if truth is None else not truth
-        if isinstance(node, ast.BoolOp):
-            for truth in map(self._truth, node.values):
-                if truth is None or truth == isinstance(node.op, ast.Or):
-                    return truth
-            return isinstance(node.op, ast.And)
-        try:
-            return bool(self._value(node))
-        except _Unknown:
-            return None
-
     def _may_match(self, pattern: Any) -> bool:
-        kind = type(pattern).__name__
-        if kind == "MatchOr":
-            return any(map(self._may_match, pattern.patterns))
-        if kind == "MatchAs" and pattern.pattern:
-            return self._may_match(pattern.pattern)
         try:
-            return kind != "MatchClass" or self._is_a(pattern.cls)
+            return type(pattern).__name__ != "MatchClass" or self._is_a(pattern.cls)
         except _Unknown:
             return True
 
     def visit_If(self, node: ast.If) -> Any:
-        truth = self._truth(node.test)
-        if truth is None:
+        try:
+            truth = self._value(node.test)
+        except _Unknown:
             return ast.If(self.visit(copy.deepcopy(node.test)), self._block(node.body), self._block(node.orelse))
         return self._block(node.body if truth else node.orelse)
 
@@ -227,13 +209,10 @@ class Slice(ast.NodeTransformer):
         called: Any = node.func
         if position is None or any(isinstance(one, ast.Starred) for one in node.args):
             return self.generic_visit(node)
-        bases = self._owner.__mro__
         if isinstance(called, ast.Name):
             function = self._names.get(called.id)
-        elif isinstance(called, ast.Attribute) and self._self and dump(called.value) in (_SUPER, _name(self._self)):
-            if dump(called.value) == _SUPER:
-                bases = bases[bases.index(self._names["__class__"]) + 1:]
-            function = next((vars(base)[called.attr] for base in bases if called.attr in vars(base)), None)
+        elif isinstance(called, ast.Attribute) and getattr(called.value, "id", None) == self._self:
+            function = next((vars(one)[called.attr] for one in self._owner.__mro__ if called.attr in vars(one)), None)
             position += 1
         else:
             function = None
@@ -246,13 +225,6 @@ class Slice(ast.NodeTransformer):
 @functools.lru_cache(maxsize=64)
 def _bindings(tree: ast.AST) -> Counter[str]:
     return Counter(name for node in ast.walk(tree) for name in bound_by(node))
-
-
-def _name(name: str) -> str:
-    return dump(ast.Name(name, ast.Load()))
-
-
-_SUPER = dump(ast.Call(ast.Name("super", ast.Load()), [], []))
 
 
 def bound_by(node: ast.AST) -> list[str]:
