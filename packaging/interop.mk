@@ -21,6 +21,7 @@ interop: sdk interop-metrics interop-kafka
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
 	$(Q)python3 tests/interop/express.py
+	$(Q)$(PYTHON) tests/interop/missed_changes.py
 	$(Q)$(PYTHON) tests/interop/pekko_import.py
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
