@@ -43,6 +43,16 @@ struct pr_page {
 	bool more;
 };
 
+/* The `from_seq` with which a backward read begins at the entity's newest event. */
+#define PR_SEQ_NEWEST (UINT64_MAX / 2)
+#define PR_NO_BACKWARDS \
+	"reading backwards needs nodes of version 0.17.0 or later; upgrade them first"
+/* Returns false if the response to a backward read is from a node that has read forwards. */
+static inline bool pr_page_is_backward(const struct pr_page *page, uint64_t from_seq)
+{
+	return page->next_seq == 0 || page->next_seq < from_seq;
+}
+
 /* Decodes a page's own fields and counts its events, without decoding them. Returns false if the
  * page is malformed. */
 RT_NODISCARD bool pr_page_read(struct rt_bytes page, struct pr_page *out);

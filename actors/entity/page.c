@@ -155,6 +155,28 @@ void ac_page_join(struct ac_page *page, const struct ac_page *other)
 	ac_page_add_packed(page, rt_bytes_of(other->bytes, other->size), other->count);
 }
 
+void ac_page_reverse(struct ac_page *page, uint64_t upto_seq)
+{
+	struct rt_bytes rest = rt_bytes_of(page->bytes, page->size);
+	uint8_t *reversed = RT_MUST(malloc(page->size + 1));
+	size_t size = 0;
+	struct pr_event event;
+	page->count = 0;
+	while (pr_page_next(&rest, &event) == 1 && event.seq <= upto_seq) {
+		const size_t end = page->size - rest.size;
+		memcpy(reversed + rest.size, page->bytes + size, end - size);
+		size = end;
+		page->count++;
+	}
+	if (size > 0) {
+		memcpy(page->bytes, reversed + page->size - size, size);
+	}
+	free(reversed);
+	page->size = size;
+	page->more = page->count == page->limit && upto_seq > page->limit;
+	page->next_seq = page->more ? upto_seq - page->limit : 0;
+}
+
 void ac_page_answer(struct ac_page *page, struct ac_call *call)
 {
 	struct pr_page rest = {

@@ -61,6 +61,10 @@ void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,
 void ac_page_join(struct ac_page *page, const struct ac_page *other);
 /* Appends `count` events that are already packed, each as field 1 of an EventPage. */
 void ac_page_add_packed(struct ac_page *page, struct rt_bytes events, uint32_t count);
+/* Turns the ascending events of one entity into a page of a backward read: drops the events after
+ * `upto_seq`, reverses the others, and sets `next_seq` and `more`. The page must have been read from
+ * `limit` events before `upto_seq`, so that fewer events mean that there are no older ones. */
+void ac_page_reverse(struct ac_page *page, uint64_t upto_seq);
 /* Completes the page and moves it into the call's response. */
 void ac_page_answer(struct ac_page *page, struct ac_call *call);
 

@@ -182,9 +182,9 @@ static bool read_take_last(struct ac_read *read, uint64_t offset, struct rt_byte
 		!rt_bytes_equal(record.pid, read->load.pid)) {
 		return false;
 	}
+	read->last_seq = record.first_seq + record.event_count - 1;
 	if (record.boundary == PS_BOUNDARY_ENDS) {
-		read->deleted = (struct ac_deleted){
-			record.time_ms, record.first_seq + record.event_count - 1, offset};
+		read->deleted = (struct ac_deleted){record.time_ms, read->last_seq, offset};
 	}
 	return true;
 }
@@ -251,10 +251,25 @@ static void read_find_end(struct ac_read *read, struct ps_store *store)
 
 /* ---- pages ---- */
 
+static rt_err read_skip_to_newest(struct ac_read *read, struct ps_store *store)
+{
+	struct ps_load *load = &read->load;
+	const uint32_t count = read->newest_count;
+	RT_TRY(read_look_up_end(read, store));
+	read->end_is_known = true;
+	read->newest_count = 0;
+	load->upto_seq = load->upto_seq < read->last_seq ? load->upto_seq : read->last_seq;
+	load->from_seq = load->upto_seq > count ? load->upto_seq - count + 1 : 1;
+	return RT_OK;
+}
+
 static void read_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_read *read = (struct ac_read *)job;
 	read->load.err = read_load_patches(read, store);
+	if (read->load.err == RT_OK && read->newest_count != 0) {
+		read->load.err = read_skip_to_newest(read, store);
+	}
 	if (read->load.err != RT_OK) {
 		return;
 	}

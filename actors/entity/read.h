@@ -25,6 +25,10 @@ struct ac_read {
 	/* If not 0, the first page starts after the newest snapshot that had been taken by this
 	 * Unix time. */
 	uint64_t at_time_ms;
+	/* If not 0, only this many events are read: the newest ones up to load.upto_seq. The first
+	 * page sets load.from_seq to the first of them, and lowers load.upto_seq to the last. */
+	uint32_t newest_count;
+	uint64_t last_seq; /* of the entity, once its end has been looked up; 0 without events */
 	/* Set with the first page. If the entity is deleted, the page is not to be used. */
 	struct ac_deleted deleted;
 	bool end_is_known;       /* `deleted` has been looked up */

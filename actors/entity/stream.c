@@ -33,6 +33,7 @@ struct ac_waiter {
 	uint64_t started_ms;
 	uint64_t term; /* of the shard when reading began */
 	uint32_t resets;
+	bool backwards;     /* KIND_EVENTS: the newest events up to upto_seq, newest first */
 	bool stale;         /* served by a shard that does not lead */
 	bool waiting, wake; /* wake: an event came while it was reading */
 	struct rt_timer timer;
@@ -127,6 +128,24 @@ static bool is_overtaken(struct ac_waiter *waiter)
 	return true;
 }
 
+/* A backward page is read forwards, and then reversed. If its events are too large, the newest ones
+ * are missing, and fewer events are read instead. */
+static void finish_backwards(struct ac_waiter *waiter, bool is_full)
+{
+	struct ac_page *page = &waiter->page;
+	const uint64_t upto_seq = waiter->read.load.upto_seq;
+	if (is_full && page->next_seq <= upto_seq && page->limit > 1) {
+		const uint32_t half = page->limit / 2;
+		const uint32_t limit = page->count > 0 && page->count < half ? page->count : half;
+		ac_page_done(page);
+		ac_page_init(page, waiter->call->in.json, limit);
+		stream_start(waiter);
+		return;
+	}
+	ac_page_reverse(page, upto_seq);
+	finish_events(waiter);
+}
+
 static void events_read(struct ac_waiter *waiter)
 {
 	struct ac_read *read = &waiter->read;
@@ -135,6 +154,9 @@ static void events_read(struct ac_waiter *waiter)
 	uint64_t offset;
 	struct rt_bytes record;
 	bool has_space = true;
+	if (waiter->backwards && waiter->page.count == 0) {
+		waiter->page.next_seq = read->load.from_seq;
+	}
 	while (has_space && ac_read_next(read, &cursor, &offset, &record)) {
 		struct ps_record head;
 		if (ps_record_decode(record, &head) != RT_OK) {
@@ -147,6 +169,10 @@ static void events_read(struct ac_waiter *waiter)
 	}
 	if (has_space && read->load.more) {
 		ac_read_from(read, waiter->shard->host, read->load.next_seq);
+		return;
+	}
+	if (waiter->backwards) {
+		finish_backwards(waiter, !has_space);
 		return;
 	}
 	waiter->page.more = !has_space;
@@ -458,6 +484,7 @@ static void stream_start(struct ac_waiter *waiter)
 	waiter->read.done = stream_page_read;
 	waiter->read.load.from_seq = waiter->from_seq != 0 ? waiter->from_seq : 1;
 	waiter->read.load.upto_seq = waiter->upto_seq;
+	waiter->read.newest_count = waiter->backwards ? waiter->page.limit : 0;
 	waiter->read.load.want_snapshot =
 		waiter->from_seq == 0 && ac_type_aggregate(waiter->type)->restore != NULL;
 	if (waiter->at_time_ms != 0) {
@@ -478,10 +505,14 @@ static const char *read_events_request(struct ac_waiter *waiter)
 	}
 	waiter->from_seq = request->from_seq == 0 ? 1 : request->from_seq;
 	waiter->wait_ms = request->wait_ms < WAIT_MAX_MS ? request->wait_ms : WAIT_MAX_MS;
+	waiter->backwards = request->backwards;
+	waiter->upto_seq = request->backwards ? request->from_seq : UINT64_MAX;
 	ac_page_init(&waiter->page, waiter->call->in.json, request->limit);
 	troupe__read_events__free_unpacked(request, NULL);
 	waiter->page.next_seq = waiter->from_seq;
-	return NULL;
+	return waiter->backwards && waiter->wait_ms > 0
+		       ? "field backwards: cannot be combined with wait_ms"
+		       : NULL;
 }
 
 static const char *read_state_request(struct ac_waiter *waiter)

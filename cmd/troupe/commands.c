@@ -18,8 +18,11 @@ const struct tr_command tr_commands[] = {
 		2, 3, TR_FLAG_CLIENT | TR_FLAG_READ, tr_query},
 	{"events", "TYPE/ID", "read an entity's events",
 		"Prints one line per event, oldest first.\n"
-		"  troupe events account/alice --from 3 --follow\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_READ,
+		"  troupe events account/alice --from 3 --follow\n"
+		"  troupe events account/alice --backwards --limit 10\n",
+		1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_READ |
+			TR_FLAG_BACKWARDS,
 		tr_events},
 	{"state", "TYPE/ID", "show an entity's state",
 		"Shows the current state, or with --at the state after an event or at a time.\n"

@@ -39,6 +39,8 @@ const struct tr_flag tr_flags[] = {
 		"where to start: an entry's number, a time, an age (2h, 7d), or \"end\" for new "
 		"entries only (default: the first entry)"},
 	{"limit", TR_NUMBER, AT(limit), TR_FLAG_LIMIT, "N", "stop after N events"},
+	{"backwards", TR_SWITCH, AT(backwards), TR_FLAG_BACKWARDS, NULL,
+		"print the newest event first, or with --from that event, and then older ones"},
 	{"follow", TR_SWITCH, AT(follow), TR_FLAG_FOLLOW, NULL,
 		"keep printing new events until interrupted"},
 	{"stale", TR_SWITCH, AT(stale), TR_FLAG_READ, NULL,

@@ -91,7 +91,7 @@ struct tr_options {
 	struct tr_at at;
 	struct tr_part part;
 	struct tr_shards only; /* the shards that a feed is limited to */
-	bool follow, deletions;
+	bool follow, deletions, backwards;
 	bool stale;
 	struct tr_after after;
 	bool watch, json, wait, all, force, dry_run;
@@ -224,6 +224,7 @@ struct tr_command {
 #define TR_FLAG_OUTLET    UINT64_C(0x400000000)  /* --to --type --event --tag and others */
 #define TR_FLAG_RUNS      UINT64_C(0x800000000)  /* --state --entity --limit */
 #define TR_FLAG_START     UINT64_C(0x2000000000) /* --after NAME */
+#define TR_FLAG_BACKWARDS UINT64_C(0x4000000000)
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)      /* its options, and arguments after "--" */
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)       /* --wait DURATION */

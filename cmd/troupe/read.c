@@ -182,6 +182,7 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	feed.limit = events.limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
 	feed.wait_ms = events.wait_ms = options->follow ? FOLLOW_WAIT_MS : 0;
 	events.from_seq = reading->next_seq;
+	events.backwards = options->backwards;
 	feed.position = reading->position;
 	feed.type = cmd_text_field(options->type);
 	feed.tag = cmd_text_field(options->tag);
@@ -206,7 +207,12 @@ static enum tr_exit cli_read_take_page(struct reading *reading, const struct tro
 {
 	struct rt_bytes body = tr_payload(answer);
 	struct pr_page page;
-	if (!pr_page_read(body, &page) || !print_page(reading, body, &page)) {
+	const bool is_page = pr_page_read(body, &page);
+	if (is_page && reading->options->backwards &&
+		!pr_page_is_backward(&page, reading->next_seq)) {
+		return TR_FAIL(TR_USAGE, PR_NO_BACKWARDS);
+	}
+	if (!is_page || !print_page(reading, body, &page)) {
 		return tr_client_malformed();
 	}
 	reading->next_seq = page.next_seq;
@@ -293,7 +299,11 @@ static enum tr_exit read_all(struct reading *reading)
 enum tr_exit tr_events(const struct tr_options *options)
 {
 	struct tr_entity entity;
-	struct reading reading = {.options = options, .next_seq = 1};
+	struct reading reading = {
+		.options = options, .next_seq = options->backwards ? PR_SEQ_NEWEST : 1};
+	if (options->backwards && options->follow) {
+		return TR_FAIL(TR_USAGE, "--backwards cannot be combined with --follow");
+	}
 	if (options->from != NULL && !cmd_text_number(options->from, &reading.next_seq)) {
 		return TR_FAIL(TR_USAGE, "--from: expected a sequence number, found \"%s\"",
 			options->from);

@@ -434,6 +434,9 @@ class InACluster(cluster.ClusterTest):
         node.start()
         start_worker(self, self.url)
         self.assertEqual(self.call("query", "person/ann", "Notes").answer, {"seq": 4, "reply": 3})
+        for flags, seqs in ((), [4]), (("--limit", "1"), [4]), (("--from", "3"), []):
+            self.assertEqual([line["seq"] for line in self.call("events", "person/ann", "--backwards", *flags).lines],
+                             seqs)
         backup = os.path.join(self.directory, "backup")
         self.call("backup", backup)
         self.call("restore", backup, "--only", "person/ann", "--as", "person/copy")

@@ -70,6 +70,9 @@ class TypeScript(cluster.ClusterTest):
     def test_deletion_erasure_and_retention(self) -> None:
         run_file(f"{BUILT}/test/removing.test.js", TROUPED=os.path.abspath(trouped()))
 
+    def test_deletions_in_feeds_and_backward_reads(self) -> None:
+        run_with_node(f"{BUILT}/test/feeds.test.js")
+
     def test_subscriptions(self) -> None:
         run_file(f"{BUILT}/test/subscription.test.js", TROUPED=os.path.abspath(trouped()))
 

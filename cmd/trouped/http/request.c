@@ -473,6 +473,7 @@ static struct td_request *request_new(struct td_http_conn *conn)
 	request->preconditions = (struct td_preconditions){0};
 	request->from = NULL;
 	request->announces = false;
+	request->deletions = false;
 	request->json = request->shows_events = false;
 	request->positions.looking = NULL;
 	request->positions.seeks_end = false;

@@ -131,6 +131,7 @@ struct td_request {
 	bool is_head;   /* a HEAD request: the response has no body */
 	/* The stream sends a "caught-up" event when it reaches the feed's end. */
 	bool announces;
+	bool deletions; /* the feed has an event for each deleted entity */
 	/* The position at which a stream starts; NULL for the feed's end. */
 	const char *from;
 	/* The state of a server-sent event stream, or NULL for an ordinary response. */

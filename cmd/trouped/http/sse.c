@@ -55,6 +55,7 @@ void td_sse_fetch(struct td_request *request)
 	read.tag = cmd_text_field(feed->tag);
 	read.max_bytes = PAGE_BYTES;
 	read.marked = true;
+	read.notices = request->deletions;
 	read.limit = stream->begun ? 0 : 1;
 	read.wait_ms = stream->begun ? STREAM_WAIT_MS : 0;
 	size_t size = troupe__read_feed__get_packed_size(&read);

@@ -137,19 +137,21 @@ class Client:
         """
         return self._wait(lambda client: client.state(type, id, at=at, stale=stale, after=after, timeout=timeout))
 
-    def events(self, type: Source, id: Id, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
-               after: Position | str = "", timeout: float | None = None) -> Iterator[Stored[Any]]:
-        """Iterates over an entity's events in order, starting at the sequence number `from_seq`.
+    def events(self, type: Source, id: Id, *, from_seq: int | None = None, follow: bool = False, stale: bool = False,
+               after: Position | str = "", timeout: float | None = None,
+               backwards: bool = False) -> Iterator[Stored[Any]]:
+        """Iterates over an entity's events in order, starting at the sequence number `from_seq` (default: 1).
 
+        With `backwards`, it goes from newer events to older ones, and starts at the newest by default.
         With `follow`, the iterator waits for new events and resumes after any outage. `stale` and `after` work as in
         `query`, but `stale` cannot be combined with `follow`. The iterator raises `Timeout` if it has waited `timeout`
         seconds for the next event.
         """
-        pages = self._started().client._event_pages(type, id, from_seq, follow, stale, after)
+        pages = self._started().client._event_pages(type, id, from_seq, follow, stale, after, backwards)
         return self._flat(Interest([type]), timed(pages, timeout))
 
     def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: Id = "",
-             part: int = 0, parts: int = 0, shards: Iterable[int] = (),
+             part: int = 0, parts: int = 0, shards: Iterable[int] = (), deletions: bool = False,
              timeout: float | None = None) -> Iterator[Stored[Any]]:
         """Iterates over the events of all entities of the given types, or of all types if none is given.
 
@@ -157,20 +159,22 @@ class Client:
         earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
         resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
         give them all the same `parts` and each a different `part`, counted from 0. The iterator raises `Timeout` if
-        it has waited `timeout` seconds for the next event.
+        it has waited `timeout` seconds for the next event. With `deletions`, it also yields an event with the `name`
+        "$Deleted" and the `data` None for each deleted entity, whatever `tag` is.
         """
-        interest = Interest(types, tag)
+        interest = Interest(types, tag, deletions=deletions)
         pages = self._started().client._feed_pages(interest, position, follow, id, part, parts, shards)
         return self._flat(interest, timed(pages, timeout))
 
     def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
-             id: Id = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
+             id: Id = "", part: int = 0, parts: int = 0, shards: Iterable[int] = (),
+             deletions: bool = False) -> Page:
         """Returns one page of about `limit` events of the feed. See `feed` for the other arguments.
 
         If there are no events yet, the call waits up to `wait` seconds (at most 60) for some.
         """
         return self._wait(lambda client: client.page(*types, position=position, wait=wait, limit=limit, tag=tag,
-                                                     id=id, part=part, parts=parts, shards=shards))
+                                                     id=id, part=part, parts=parts, shards=shards, deletions=deletions))
 
     def entities(self, type: Source, *, prefix: str = "", after: Id | None = None) -> Iterator[Entity]:
         """Iterates over the entities of a type that have events, in the byte order of their ids as text.

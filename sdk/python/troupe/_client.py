@@ -20,7 +20,7 @@ from . import _wire as wire
 from ._aggregate import Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._calls import Calls
 from ._credentials import Address, Authority, Credentials
-from ._errors import BY_CODE, Busy, Error, Refused, Timeout, Unavailable, Unknown
+from ._errors import BY_CODE, BadRequest, Busy, Error, Refused, Timeout, Unavailable, Unknown
 from ._feed import Interest, Source, name_of, only_shards, read_page
 from ._link import Nodes, addresses
 from ._model import model_of
@@ -37,6 +37,8 @@ T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
 log = logging.getLogger("troupe")
 _POLL = 20
+_NEWEST = (1 << 63) - 1  # the sequence number at which a backward read begins
+_BACKWARD_PAGE = 200  # events; its caller usually wants only a few
 
 
 def reply_to(message: Command[Any] | Query[Any] | None, payload: bytes) -> Any:
@@ -263,18 +265,21 @@ class AsyncClient:
         state.context.time_ms = epoch_ms(at if isinstance(at, datetime) else datetime.now(timezone.utc))
         return state
 
-    def events(self, type: Source, id: Id, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
-               after: Position | str = "", timeout: float | None = None) -> AsyncIterator[Stored[Any]]:
-        """Iterates over an entity's events in order, starting at the sequence number `from_seq`.
+    def events(self, type: Source, id: Id, *, from_seq: int | None = None, follow: bool = False, stale: bool = False,
+               after: Position | str = "", timeout: float | None = None,
+               backwards: bool = False) -> AsyncIterator[Stored[Any]]:
+        """Iterates over an entity's events in order, starting at the sequence number `from_seq` (default: 1).
 
+        With `backwards`, it goes from newer events to older ones, and starts at the newest by default.
         With `follow`, the iterator waits for new events and resumes after any outage. `stale` and `after` work as in
         `query`, but `stale` cannot be combined with `follow`. The iterator raises `Timeout` if it has waited `timeout`
         seconds for the next event.
         """
-        return _flat(Interest([type]), timed(self._event_pages(type, id, from_seq, follow, stale, after), timeout))
+        pages = self._event_pages(type, id, from_seq, follow, stale, after, backwards)
+        return _flat(Interest([type]), timed(pages, timeout))
 
     def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: Id = "",
-             part: int = 0, parts: int = 0, shards: Iterable[int] = (),
+             part: int = 0, parts: int = 0, shards: Iterable[int] = (), deletions: bool = False,
              timeout: float | None = None) -> AsyncIterator[Stored[Any]]:
         """Iterates over the events of all entities of the given types, or of all types if none is given.
 
@@ -282,20 +287,22 @@ class AsyncClient:
         earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
         resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
         give them all the same `parts` and each a different `part`, counted from 0. The iterator raises `Timeout` if
-        it has waited `timeout` seconds for the next event.
+        it has waited `timeout` seconds for the next event. With `deletions`, it also yields an event with the `name`
+        "$Deleted" and the `data` None for each deleted entity, whatever `tag` is.
         """
-        interest = Interest(types, tag)
+        interest = Interest(types, tag, deletions=deletions)
         return _flat(interest, timed(self._feed_pages(interest, position, follow, id, part, parts, shards), timeout))
 
     async def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
-                   id: Id = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
+                   id: Id = "", part: int = 0, parts: int = 0, shards: Iterable[int] = (),
+                   deletions: bool = False) -> Page:
         """Returns one page of about `limit` events of the feed. See `feed` for the other arguments.
 
         If there are no events yet, the call waits up to `wait` seconds (at most 60) for some.
         """
         if not 0 <= wait <= 60:
             raise ValueError(f"wait: expected 0 to 60 seconds, found {wait}")
-        interest = Interest(types, tag)
+        interest = Interest(types, tag, deletions=deletions)
         filter = interest.filter + wire.number(4, limit) + _narrowed(id, part, parts, shards)
         page = await self._page(filter, position, wait, insist=False)
         return Page(list(map(interest.decode, page.events)), page.position, page.more)
@@ -466,16 +473,23 @@ class AsyncClient:
             page = await self._page(filter, page.position, _POLL if follow else 0, follow)
             yield page
 
-    async def _event_pages(self, type: Source, id: Id, seq: int, follow: bool, stale: bool,
-                           after: Position | str) -> AsyncIterator[Page]:
+    async def _event_pages(self, type: Source, id: Id, seq: int | None, follow: bool, stale: bool,
+                           after: Position | str, backwards: bool) -> AsyncIterator[Page]:
         _type_first(type, id)
         if follow and stale:
             raise ValueError("`stale` cannot be combined with `follow`: a stale read does not wait for events")
+        if follow and backwards:
+            raise ValueError("`backwards` cannot be combined with `follow`")
+        if seq is None:
+            seq = _NEWEST if backwards else 1
         wait, more = _POLL if follow else 0, True
+        how = wire.number(2, _BACKWARD_PAGE) + wire.number(4, 1) if backwards else wire.number(3, wait * 1000)
         while more or follow:
-            body = _call(name_of(type), id, "", wire.number(1, seq) + wire.number(3, wait * 1000))
+            body = _call(name_of(type), id, "", wire.number(1, seq) + how)
             page = await self._read(wire.EVENTS, body + _reading(stale, after), wait, follow)
-            seq, more = page.events[-1].seq + 1 if page.events else seq, page.more
+            if backwards and page._next_seq >= max(seq, 1):
+                raise BadRequest("reading backwards needs nodes of version 0.17.0 or later; upgrade them first")
+            seq, more = page._next_seq if page.events else seq, page.more
             yield page
 
 

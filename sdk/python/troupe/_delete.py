@@ -7,7 +7,7 @@ from typing import final
 from . import _wire as wire
 
 DELETED = "$Deleted"
-"""The name of the last event of a deleted entity, which only projections that forget get."""
+"""The name of the last event of a deleted entity, which readers get only if they ask for it."""
 CHANGED = "$Changed"
 """The name of the notice that events of an entity were erased or redacted."""
 DELETED_EVENT = wire.blob(2, wire.text(1, DELETED))  # as a field of an Outcome of work.proto

@@ -11,6 +11,7 @@ from . import _hints as hints
 from . import _metadata
 from . import _wire as wire
 from ._aggregate import Aggregate
+from ._delete import DELETED
 from ._errors import Unreadable
 from ._model import Model, model_of
 from ._results import Page, Position, Stored
@@ -25,7 +26,7 @@ def name_of(source: Source) -> str:
 
 def read_page(payload: bytes) -> Page:
     """The data of its events are still bytes."""
-    packed, position, _, more = wire.parse(payload, [wire.MANY, b"", 0, 0])
+    packed, position, next_seq, more = wire.parse(payload, [wire.MANY, b"", 0, 0])
     events = []
     for one in packed:
         (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
@@ -34,7 +35,9 @@ def read_page(payload: bytes) -> Page:
                              Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode(),
                              "", by.decode(), trace.decode(), _metadata.decode(metadata),
                              together.decode(), together_events))
-    return Page(events, position.decode(), bool(more))
+    page = Page(events, position.decode(), bool(more))
+    page._next_seq = next_seq
+    return page
 
 
 def only_shards(shards: Iterable[int]) -> bytes:
@@ -59,8 +62,10 @@ class Interest:
     With `batched`, that parameter is a list of events.
     """
 
-    def __init__(self, sources: Iterable[Source], tag: str = "", function: Any = None, batched: bool = False) -> None:
+    def __init__(self, sources: Iterable[Source], tag: str = "", function: Any = None, batched: bool = False,
+                 deletions: bool = False) -> None:
         self._sources, self.tag, self._function, self._batched = list(sources), tag, function, batched
+        self._deletions = bool(deletions)
         if not isinstance(tag, (str, type(None))):
             raise TypeError(f"tag: expected one tag as text, found {tag!r:.80}")
         for source in self._sources:
@@ -75,7 +80,8 @@ class Interest:
     def filter(self) -> bytes:
         """Fields of ReadFeed."""
         field = 2 if len(self.models) == 1 else 11
-        return b"".join(wire.text(field, name) for name in self.models) + wire.text(3, self.tag)
+        types = b"".join(wire.text(field, name) for name in self.models)
+        return types + wire.text(3, self.tag) + wire.number(13, self._deletions)
 
     @functools.cached_property
     def _wanted(self) -> set[tuple[str, str]] | None:
@@ -125,6 +131,8 @@ class Interest:
         return self._wanted is None or (event.type, event.name) in self._wanted or not self.models[event.type]
 
     def decode(self, event: Stored[bytes]) -> Stored[Any]:
+        if event.name == DELETED:
+            return _with_data(event, None)
         model = self.models.get(event.type)
         try:
             if event.data.startswith(b'{"unreadable":"') and (model or self._function):

@@ -96,6 +96,7 @@ class Page:
     events: list[Stored[Any]]
     position: str
     more: bool
+    _next_seq = 0  # of a page of one entity's events
 
 
 class Entity(NamedTuple):

@@ -12,12 +12,13 @@ export type {
   Target,
   Types,
 } from "./aggregate.js";
-export type { CallOptions } from "./calls.js";
+export type { CallOptions, WithDeletions } from "./calls.js";
 export type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
 export * from "./errors.js";
 export { Client } from "./http-client.js";
 export type {
   ClientOptions,
+  Deletion,
   EventsOptions,
   FeedEvent,
   FeedOptions,

@@ -1,9 +1,10 @@
 // The options and results of a client's calls, and the checks that the Node.js client and the browser client share.
 import { type Aggregate, type Target, type Types, nameOf } from "./aggregate.js";
 import { BadRequest } from "./errors.js";
-import type { StoredEvent } from "./events.js";
+import type { Envelope, StoredEvent } from "./events.js";
 import { textOf } from "./log.js";
 import type { Metadata } from "./metadata.js";
+import { whole } from "./options.js";
 import type { Position } from "./position.js";
 import { type Schema, show, t } from "./schema.js";
 import { checkOptions } from "./slips.js";
@@ -59,8 +60,10 @@ export interface StateOptions extends ReadOptions {
 
 /** The options of `Client.events`. */
 export interface EventsOptions extends ReadOptions {
-  /** The sequence number of the first event to read. Default: 1. */
+  /** The sequence number of the first event to read. Default: 1, or with `backwards` the newest event. */
   from?: number | undefined;
+  /** If true, reads from newer events to older ones. Leave the loop when you have enough. */
+  backwards?: boolean | undefined;
   /** If true, waits for new events instead of ending after the newest, and keeps retrying during an outage. */
   follow?: boolean | undefined;
 }
@@ -81,6 +84,11 @@ export interface FeedOptions extends CallOptions {
   part?: number | undefined;
   /** The number of partitions that the feed is split into. */
   parts?: number | undefined;
+}
+
+/** The option of `Client.feed` with which it also yields a `Deletion` for each deleted entity, whatever `tag` is. */
+export interface WithDeletions {
+  deletions: boolean | undefined;
 }
 
 /** The options of `Client.view`. */
@@ -109,6 +117,11 @@ export type FeedEvent<A extends Target = string> = StoredEvent<A extends Aggrega
   position: string;
 };
 
+/** The last event of a deleted entity, which a feed yields with the option `deletions`. */
+export type Deletion = Omit<Envelope, "name"> & { name: "$Deleted"; data: undefined; position: string };
+
+/** @internal The events in a page of a backward read, whose caller usually wants only a few. */
+export const BACKWARD_PAGE = 200;
 /** @internal The names of `CallOptions`. */
 export const CALL = ["timeoutMs", "signal", "traceparent"];
 /** A read that passed over one of these would give other events or another state than its caller means. */
@@ -130,6 +143,12 @@ export function checkCallOptions(
   } catch (error) {
     throw new BadRequest(textOf(error));
   }
+}
+
+/** @internal The sequence number at which `events` begins. */
+export function firstSeqOf({ from, backwards, follow }: EventsOptions): number {
+  if (backwards && follow) throw new BadRequest("backwards cannot be combined with follow");
+  return whole("from", from ?? (backwards ? Number.MAX_SAFE_INTEGER : 1));
 }
 
 /** @internal On the wire an empty filter is none, and the feed would have the events of all. */

@@ -1,14 +1,14 @@
 // `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { CALL, checkCallOptions, checkFilters, payloadOf, rulesOf } from "./calls.js";
-import type { CallOptions, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
-import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions } from "./calls.js";
+import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf, payloadOf, rulesOf } from "./calls.js";
+import type { CallOptions, Deletion, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
+import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions, WithDeletions } from "./calls.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
 import type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
 import { allEntities, pageRequest } from "./entities.js";
 import { BadRequest, Forbidden, Refused, Timeout, TooLarge, TroupeError } from "./errors.js";
-import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
+import { DELETED, type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
 import { noteCluster } from "./history.js";
 import { Lane } from "./lane.js";
@@ -48,8 +48,8 @@ const OPTIONS = {
   together: [...CALL, "commandId", "dependsOn", "settled", "metadata"],
   query: READ,
   state: [...READ, "atSeq", "atTime"],
-  events: [...READ, "from", "follow"],
-  feed: [...CALL, "from", "follow", "id", "tag", "shards", "part", "parts"],
+  events: [...READ, "from", "follow", "backwards"],
+  feed: [...CALL, "from", "follow", "id", "tag", "shards", "part", "parts", "deletions"],
   entities: [...CALL, "prefix", "after"],
   entityPage: [...CALL, "prefix", "after", "limit"],
   view: [...CALL, "position"],
@@ -256,15 +256,19 @@ export class Client {
     if (options.follow && options.stale)
       throw new BadRequest("stale cannot be combined with follow: a stale read does not wait for events");
     const waitMs = options.follow ? POLL_MS : 0;
-    for (let from = whole("from", options.from); ;) {
-      const payload = new Writer().number(1, from).number(3, waitMs).done();
+    const { backwards } = options;
+    for (let from = firstSeqOf(options); ;) {
+      const read = new Writer().number(1, from).number(3, waitMs);
+      const payload = (backwards ? read.number(2, BACKWARD_PAGE).number(4, true) : read).done();
       const page = await this.#page({ ...readOf(Kind.events, aggregate, id, options), payload }, options, waitMs);
+      if (backwards && page.nextSeq >= Math.max(from, 1))
+        throw new BadRequest("reading backwards needs nodes of version 0.17.0 or later; upgrade them first");
       for (const event of page.events) {
         options.signal?.throwIfAborted();
         yield { ...event.envelope, data: dataOf(aggregate, event) } as WithMetadata<StoredEvent<T>>;
       }
       if (!page.more && !options.follow) return;
-      from = Math.max(from, page.nextSeq);
+      from = backwards ? page.nextSeq : Math.max(from, page.nextSeq);
     }
   }
 
@@ -273,12 +277,16 @@ export class Client {
    * entity's events arrive in order, and the feed resumes where it was after a lost connection. Throws `Gone` if `from`
    * refers to event history that the store no longer has.
    */
+  feed<A extends Target = string>(
+    aggregates: readonly A[],
+    options: FeedOptions & WithDeletions,
+  ): AsyncGenerator<WithMetadata<FeedEvent<[A] extends [never] ? string : A> | Deletion>, void>;
   feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<WithMetadata<FeedEvent>, void>;
   feed<A extends Target>(
     aggregates: readonly A[],
     options?: FeedOptions,
   ): AsyncGenerator<WithMetadata<FeedEvent<A>>, void>;
-  feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<WithMetadata<FeedEvent>, void> {
+  feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<unknown, void> {
     if (String(options.from).trim() !== "end") return this.#feed(aggregates, options);
     // "end" is the end at this call, not at the first `next()`.
     const first = this.#firstPage(aggregates, options);
@@ -309,7 +317,9 @@ export class Client {
       for (const event of page.events) {
         options.signal?.throwIfAborted();
         const position = event === page.events.at(-1) ? page.position : from;
-        yield { ...event.envelope, data: dataOf(targets.get(event.envelope.type) ?? "", event), position };
+        const { type, name } = event.envelope;
+        const data = name === DELETED ? undefined : dataOf(targets.get(type) ?? "", event);
+        yield { ...event.envelope, data, position };
       }
       if (!page.more && !options.follow) return;
       from = page.position;
@@ -479,12 +489,12 @@ export class Client {
   }
 
   /** @internal One page of a feed, with a marked position. */
-  async page(types: readonly string[], options: FeedOptions, waitMs: number): Promise<Page> {
-    const { from, tag, shards = [], id, part, parts } = options;
+  async page(types: readonly string[], options: FeedOptions & Partial<WithDeletions>, waitMs: number): Promise<Page> {
+    const { from, tag, shards = [], id, part, parts, deletions } = options;
     const starts = types.flatMap((type) => startOf(type) ?? []);
     if (starts.length > 0) await atMost(Promise.all(starts), HOLD_MS, options.signal);
     const read = new Writer().bytes(1, from).bytes(3, tag).number(5, waitMs).bytes(7, id).number(12, true);
-    read.packed(
+    read.number(13, !!deletions).packed(
       6,
       shards.map((shard) => whole("shards", shard, 0, INT32_MAX)),
     );

@@ -52,7 +52,7 @@ export interface Page {
   more: boolean;
 }
 
-/** @internal The name of the last event of a deleted entity, which only projections that forget get. */
+/** @internal The name of the last event of a deleted entity, which readers get only if they ask for it. */
 export const DELETED = "$Deleted";
 /** @internal The name of the notice that events of an entity were erased or redacted. */
 export const CHANGED = "$Changed";

@@ -1,6 +1,7 @@
 // The `Client` of troupe/browser, which calls a node's HTTP API and needs nothing but `fetch`.
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { CALL, type CallOptions, checkCallOptions, checkFilters, payloadOf, rulesOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf, payloadOf, rulesOf } from "./calls.js";
+import type { CallOptions, WithDeletions } from "./calls.js";
 import type * as rpc from "./calls.js";
 import { declarationOf } from "./contract.js";
 import type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
@@ -34,7 +35,7 @@ export type TogetherOptions = Omit<SendOptions, "expected">;
 /** The options of `Client.state`. */
 export type StateOptions = Pick<rpc.StateOptions, keyof CallOptions | "atSeq" | "atTime">;
 /** The options of `Client.events`. */
-export type EventsOptions = Pick<rpc.EventsOptions, keyof CallOptions | "from" | "follow">;
+export type EventsOptions = Pick<rpc.EventsOptions, keyof CallOptions | "from" | "follow" | "backwards">;
 /** The options of `Client.feed`. */
 export type FeedOptions = Pick<rpc.FeedOptions, keyof CallOptions | "from" | "follow" | "id" | "tag">;
 /** The result of a command that was accepted and whose events are durable. */
@@ -45,6 +46,8 @@ type WithoutIndex<E> = E extends unknown ? Omit<E, "index"> : never;
 export type StoredEvent<T extends Types = Types> = WithoutIndex<WithMetadata<stored.StoredEvent<T>>>;
 /** An event as `Client.feed` yields it for the aggregates `A`. */
 export type FeedEvent<A extends Target = string> = WithoutIndex<WithMetadata<rpc.FeedEvent<A>>>;
+/** The last event of a deleted entity, which a feed yields with the option `deletions`. */
+export type Deletion = WithoutIndex<WithMetadata<rpc.Deletion>>;
 
 interface Page {
   events: (Omit<stored.Envelope, "name" | "index"> & { event: string; data: Json })[];
@@ -118,7 +121,8 @@ function printPart({ type, id, name, payload, expected }: EncodedPart): string {
 
 function eventOf(target: Target, { event: name, data, ...envelope }: Page["events"][number]): unknown {
   const rules = rulesOf(target);
-  const upcast = rules ? rules.upcast(name, envelope.version, t.json.stringify(data)) : data;
+  const upcast =
+    name === "$Deleted" ? undefined : rules ? rules.upcast(name, envelope.version, t.json.stringify(data)) : data;
   return Object.assign({ tags: [], dependsOn: "", metadata: NO_METADATA }, envelope, { name, data: upcast });
 }
 
@@ -271,16 +275,17 @@ export class Client {
     id: string,
     options: EventsOptions = {},
   ): AsyncGenerator<StoredEvent<T>, void> {
-    checkCallOptions("events", options, [...CALL, "from", "follow"]);
+    checkCallOptions("events", options, [...CALL, "from", "follow", "backwards"]);
     const path = [nameOf(aggregate), id, "events"];
-    for (let from = Math.max(1, whole("from", options.from)); ;) {
-      const page = await this.#page(path, { from }, options, options.follow ? POLL_MS : 0);
+    const direction = options.backwards && { backwards: "true", limit: BACKWARD_PAGE };
+    for (let from = firstSeqOf(options); ;) {
+      const page = await this.#page(path, { from, ...direction }, options, options.follow ? POLL_MS : 0);
       for (const event of page.events) {
         options.signal?.throwIfAborted();
         yield eventOf(aggregate, event) as StoredEvent<T>;
       }
       if (!page.more && !options.follow) return;
-      from = Math.max(from, page.next);
+      from = page.next;
     }
   }
 
@@ -289,15 +294,24 @@ export class Client {
    * entity's events arrive in order, and the feed resumes where it was after a lost connection. Throws `Gone` if `from`
    * refers to event history that the store no longer has.
    */
+  feed<A extends Target = string>(
+    aggregates: readonly A[],
+    options: FeedOptions & WithDeletions,
+  ): AsyncGenerator<FeedEvent<[A] extends [never] ? string : A> | Deletion, void>;
   feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<FeedEvent, void>;
   feed<A extends Target>(aggregates: readonly A[], options?: FeedOptions): AsyncGenerator<FeedEvent<A>, void>;
-  feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<FeedEvent, void> {
+  feed(
+    aggregates: readonly Target[] = [],
+    options: FeedOptions & Partial<WithDeletions> = {},
+  ): AsyncGenerator<FeedEvent | Deletion, void> {
     const read = async (position: string | undefined, waitMs: number): Promise<Page> => {
       checkFilters(aggregates, options);
-      checkCallOptions("feed", options, [...CALL, "from", "follow", "id", "tag"], ["shards", "part", "parts"]);
+      const known = [...CALL, "from", "follow", "id", "tag", "deletions"];
+      checkCallOptions("feed", options, known, ["shards", "part", "parts"]);
       // The route filters by one type at most.
       const type = aggregates.length === 1 ? nameOf(aggregates[0]) : undefined;
-      return this.#page(["feed"], { position, type, id: options.id, tag: options.tag }, options, waitMs);
+      const deletions = options.deletions ? "true" : undefined;
+      return this.#page(["feed"], { position, type, id: options.id, tag: options.tag, deletions }, options, waitMs);
     };
     if (options.from !== "end") return this.#feed(aggregates, options, read);
     // "end" is the end at this call, not at the first `next()`.

@@ -54,6 +54,11 @@ const BACKOFF_MAX_MS = 2000;
 /** An attempt this close to the deadline would only turn "nothing was written" into "unknown". */
 const LAST_ATTEMPT_MS = 100;
 
+/** The connections that a browser opens to one host over HTTP/1.1. */
+const CONNECTIONS_MAX = 6;
+/** The number of long polls in flight, of all clients, by their URL. */
+const polls = new Map<string, number>();
+
 const CLASSES: Record<number, (new (message: string) => errors.TroupeError) | undefined> = {
   400: errors.BadRequest,
   401: errors.Unauthenticated,
@@ -165,6 +170,8 @@ export class Transport {
     const ended = new Promise<undefined>((resolve) => onAbort(attempt.signal, () => resolve(undefined)));
     const timer = setTimeout(() => attempt.abort(), limitMs);
     const unlisten = signal && onAbort(signal, () => attempt.abort());
+    const count = (step: number) => request.waitMs && polls.set(this.url, (polls.get(this.url) ?? 0) + step);
+    count(1);
     try {
       const token = await Promise.race([typeof this.token === "function" ? this.token() : this.token, ended]);
       signal?.throwIfAborted();
@@ -176,6 +183,7 @@ export class Transport {
       signal?.throwIfAborted();
       return response;
     } finally {
+      count(-1);
       clearTimeout(timer);
       unlisten?.();
     }
@@ -198,7 +206,12 @@ export class Transport {
     } catch (error) {
       // A page cannot tell a node that is down from one that has rejected its origin.
       const advice = "is the node running, and is this page's origin in its --allowed-origins?";
-      const why = signal.aborted ? "the request took too long" : `${textOf(error)}; ${advice}`;
+      let why = signal.aborted ? "the request took too long" : `${textOf(error)}; ${advice}`;
+      const followers = polls.get(this.url) ?? 0;
+      if (signal.aborted && followers >= CONNECTIONS_MAX)
+        why +=
+          `; ${followers} calls with "follow" are open, and over HTTP/1.1 a browser has only ${CONNECTIONS_MAX} ` +
+          "connections to a host: follow one feed instead, or use HTTP/2";
       return new errors.Unknown(`${this.url || "this page's origin"}: ${why}`, { cause: error });
     }
   }

@@ -14,6 +14,7 @@ export type {
 } from "./aggregate.js";
 export type {
   CallOptions,
+  Deletion,
   EventsOptions,
   FeedEvent,
   FeedOptions,
@@ -23,6 +24,7 @@ export type {
   StateOptions,
   TogetherOptions,
   ViewOptions,
+  WithDeletions,
 } from "./calls.js";
 export { Client } from "./client.js";
 export type { ClientOptions } from "./client.js";

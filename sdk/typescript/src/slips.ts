@@ -79,6 +79,7 @@ const SYNONYMS: Record<string, string> = {
   position: "after dependson",
   dependsOn: "after position",
   follow: "live tail subscribe watch",
+  backwards: "reverse direction",
   id: "ids entity entityid aggregateid stream streamid",
   atSeq: "at seq version revision asof",
   atTime: "time date timestamp",

@@ -13,7 +13,8 @@
 #define DATABASE "database", "selects a database, if the projection's workers write to several"
 
 static const struct troupe_http_field events_parameters[] = {
-	{"from", "sequence number of the first event (default: 1)"},
+	{"from", "sequence number of the first event (default: 1; backwards: the newest)"},
+	{"backwards", "\"true\": newest first"},
 	{"limit", "maximum number of events"},
 	{WAIT},
 	{0},
@@ -23,6 +24,7 @@ static const struct troupe_http_field feed_parameters[] = {
 	{"type", "only events of this aggregate type"},
 	{"id", "with type: only events of this entity"},
 	{"tag", "only events with this tag"},
+	{"deletions", "\"true\": also an event $Deleted for each deleted entity, whatever the tag"},
 	{"limit", "maximum number of events"},
 	{WAIT},
 	{"shard", "only events of this shard"},

@@ -254,10 +254,26 @@ void td_v1_page(struct td_request *request)
 void td_v1_events(struct td_request *request)
 {
 	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
-	if (request->in.step > 0) {
+	const struct troupe_http_answer *answer = &request->in.answer;
+	struct pr_page page;
+	bool backwards;
+	if (!td_v1_number(request, "from", PR_SEQ_NEWEST, &read.from_seq) ||
+		!td_v1_boolean(request, "backwards", &backwards)) {
+		return;
+	}
+	read.backwards = backwards;
+	if (backwards && troupe_http_parameter(&request->http, "from") == NULL) {
+		read.from_seq = PR_SEQ_NEWEST;
+	}
+	if (request->in.step > 0 && backwards && answer->found &&
+		pr_page_read(rt_bytes_of(answer->json, answer->json_size), &page) &&
+		!pr_page_is_backward(&page, read.from_seq)) {
+		troupe_http_invalid(&request->http, "backwards", PR_NO_BACKWARDS);
+	} else if (request->in.step > 0) {
 		td_v1_page(request);
-	} else if (td_v1_number(request, "from", UINT64_MAX / 2, &read.from_seq) &&
-		   v1_read_paging(request, &read.limit, &read.wait_ms)) {
+	} else if (backwards && troupe_http_parameter(&request->http, "wait") != NULL) {
+		troupe_http_invalid(&request->http, "backwards", "cannot be combined with wait");
+	} else if (v1_read_paging(request, &read.limit, &read.wait_ms)) {
 		td_v1_call(request, TROUPE__KIND__KIND_EVENTS, request->in.path[0],
 			request->in.path[1], "", &read.base);
 	}
@@ -281,7 +297,8 @@ void td_v1_feed(struct td_request *request)
 		td_v1_page(request);
 	} else if (!td_v1_is_type(request, feed.type)) {
 		troupe_http_invalid(http, "type", "there is no aggregate \"%s\" here", feed.type);
-	} else if (!td_v1_boolean(request, "announce", &request->announces)) {
+	} else if (!td_v1_boolean(request, "announce", &request->announces) ||
+		   !td_v1_boolean(request, "deletions", &request->deletions)) {
 		return;
 	} else if (seeks ? streams
 			 : troupe_http_parameter(http, "offset") != NULL ||
@@ -293,6 +310,7 @@ void td_v1_feed(struct td_request *request)
 		troupe_http_stream(http, &feed);
 	} else if (v1_read_paging(request, &read.limit, &read.wait_ms)) {
 		read.marked = true;
+		read.notices = request->deletions;
 		read.position = cmd_text_field(position);
 		read.type = cmd_text_field(feed.type);
 		read.id = cmd_text_field(feed.id);
