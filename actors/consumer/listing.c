@@ -4,6 +4,7 @@
 #include "actors/consumer/consumers_core.h"
 #include "actors/entity/reply.h"
 #include "proto/position.h"
+#include "proto/shard_offsets.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/clock.h"
 
@@ -30,16 +31,23 @@ static struct ac_queued_event *listing_stalled_event(const struct ac_consumer *c
 	return oldest;
 }
 
+/* The first event of the shard that is failing, or NULL. */
+static struct ac_queued_event *listing_failing_in(
+	const struct ac_consumer *consumer, uint32_t shard)
+{
+	struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[shard].queue);
+	while (pending != NULL && (pending->failures == 0 || (consumer->entry->projection &&
+								     pending->projection.park))) {
+		pending = TAILQ_NEXT(pending, in_shard);
+	}
+	return pending;
+}
+
 struct ac_queued_event *ac_consumer_stopped_at(const struct ac_consumer *consumer)
 {
 	struct ac_queued_event *oldest = NULL;
 	for (uint32_t i = 0; consumer->failing > 0 && i < ac_consumer_shard_count(consumer); i++) {
-		struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[i].queue);
-		while (pending != NULL &&
-			(pending->failures == 0 ||
-				(consumer->entry->projection && pending->projection.park))) {
-			pending = TAILQ_NEXT(pending, in_shard);
-		}
+		struct ac_queued_event *pending = listing_failing_in(consumer, i);
 		if (pending != NULL &&
 			(oldest == NULL || pending->event.time_ms < oldest->event.time_ms)) {
 			oldest = pending;
@@ -159,10 +167,28 @@ static char *listing_position(const struct ac_consumer *consumer, struct rt_aren
 	return text;
 }
 
-static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
-	struct rt_arena *arena)
+/* Prefers a failing event that keeps the consumer from reaching `position`, which may be empty. */
+static const struct ac_queued_event *listing_stop_before(
+	const struct ac_consumer *consumer, const char *position)
 {
-	const struct ac_queued_event *pending = ac_consumer_stopped_at(consumer);
+	struct pr_shard_offsets places;
+	const bool has_places = consumer->failing > 0 && position[0] != '\0' &&
+				pr_shard_offsets_parse(rt_bytes_str(position),
+					ac_consumer_shard_count(consumer), &places) == NULL;
+	for (uint32_t i = 0; has_places && i < places.count; i++) {
+		const struct ac_queued_event *pending =
+			listing_failing_in(consumer, places.at[i].shard);
+		if (pending != NULL && pending->event.offset <= places.at[i].offset) {
+			return pending;
+		}
+	}
+	return ac_consumer_stopped_at(consumer);
+}
+
+static void listing_add_stop(const struct ac_consumer *consumer, const char *position,
+	Troupe__Consumers__Consumer *out, struct rt_arena *arena)
+{
+	const struct ac_queued_event *pending = listing_stop_before(consumer, position);
 	out->error = consumer->error != NULL ? consumer->error : out->error;
 	if (pending != NULL) {
 		out->stopped_at = listing_alloc(arena, PLACE_TEXT);
@@ -204,7 +230,7 @@ void ac_registration_describe(const Troupe__Consumer__Registration *entry,
 }
 
 static Troupe__Consumers__Consumer *listing_entry_of(
-	struct ac_consumer *consumer, struct rt_arena *arena)
+	struct ac_consumer *consumer, const Troupe__Consumers__Ask *ask, struct rt_arena *arena)
 {
 	Troupe__Consumers__Consumer *out = listing_alloc(arena, sizeof(*out));
 	troupe__consumers__consumer__init(out);
@@ -231,7 +257,7 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 		out->connected = consumer->subscription.connected && consumer->session_count > 0;
 	}
 	listing_add_owners(consumer, out, arena);
-	listing_add_stop(consumer, out, arena);
+	listing_add_stop(consumer, ask->position, out, arena);
 	if (consumer->front != NULL) {
 		ac_front_describe(consumer, out, arena);
 	}
@@ -270,7 +296,8 @@ bool ac_consumer_list(struct ac_consumer_waiter *waiter)
 	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
 		if (listing.n_consumers < AC_CONSUMERS_MAX &&
 			ac_consumer_is_asked(consumer, waiter)) {
-			all[listing.n_consumers++] = listing_entry_of(consumer, &arena);
+			all[listing.n_consumers++] =
+				listing_entry_of(consumer, waiter->message, &arena);
 		}
 	}
 	ac_reply_message(waiter->call, &listing.base);

@@ -182,8 +182,15 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 				size > 0 ? "," : "", i, wait->has[i]);
 		}
 	}
-	return rt_errinfo_set(info, err, "the view is at %s%s only, before the requested position",
-		at, shown > SHOWN ? ",..." : "");
+	/* The error may quote an event, which the permission to query a view does not cover. */
+	const enum ac_projection_state state = runner->status.state;
+	return rt_errinfo_set(info, err,
+		"the view is at %s%s only, before the requested position%s", at,
+		shown > SHOWN ? ",..." : "",
+		state == AC_PROJECTION_STOPPED
+			? "; its projection has stopped, and troupe projection status says why"
+		: state == AC_PROJECTION_PAUSED ? "; its projection is paused"
+						: "");
 }
 
 static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait *wait,

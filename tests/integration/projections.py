@@ -370,6 +370,8 @@ class Poison(WithProjections):
         self.assertRegex(listed, r"strict +stopped")
         self.assertRegex(listed, r"\n  error: .*bad-.* is not liked")
         self.assertTrue(self.standing("strict")["lagEvents"] > 0 or bad)
+        late = run_troupe("view", "strict", "seen", "--position", place(bad), "--timeout", "1s", url=self.node.url)
+        self.assertIn("its projection has stopped", late.out + late.err)
 
         def skipped():  # those of other tests as well
             standing = self.standing("strict")

@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import functools
+import re
 import shutil
 import sqlite3
 import threading
@@ -46,6 +47,44 @@ class WithSqlite(Projected):
                 self.assertEqual((self.rows(), faults), ([(n, n) for n in range(20)], []))
                 self.sql("UPDATE seen SET version = -1")
                 await asyncio.to_thread(seen.rebuild)
+
+    async def test_wait_says_why_it_has_stopped_and_nothing_recovers_meanwhile(self) -> None:
+        by_shard = {position.shard: n for n, position in enumerate(await self.add(*range(20)))}
+        first, second, healthy = list(by_shard.values())[:3]
+        broken = {100, 200}
+
+        def check(n: int, db: Any) -> None:
+            if n in broken:
+                raise ValueError(f"{n} is not liked")
+
+        async def add(entity: int, n: int) -> troupe.Position:
+            return (await self.client.send(f"e{entity}", self.source.add(n))).position
+
+        async def fails(at: troupe.Position, text: str) -> None:
+            said = ""
+
+            def is_said() -> bool:
+                nonlocal said
+                with self.assertRaises(troupe.Timeout) as caught:
+                    seen.wait(at, 0)
+                return bool(re.search(text, said := str(caught.exception)))
+            with contextlib.suppress(asyncio.TimeoutError):
+                await self.until(is_said)
+            self.assertRegex(said, text)
+
+        seen = self.seen(1, check)
+        worker = await self.work(seen)
+        stops = {100: await add(first, 100), 200: await add(second, 200)}
+        for n, at in stops.items():
+            await fails(at, f'its state is "stopped" at {at}, with the error: .*{n} is not liked')
+        for n in 1, 2:
+            await seen.reached(await add(healthy, n), 60)
+        while not self.log.empty():
+            self.assertNotIn("recovered", self.log.get_nowait().message)
+        broken.clear()
+        await self.logged("has recovered")
+        await worker.aclose()
+        await fails(await add(healthy, 3), 'its state is "no worker"$')
 
     async def test_workers_share_the_shards_and_lose_no_update(self) -> None:
         threads = set()

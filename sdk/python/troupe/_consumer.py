@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hashlib
 import logging
 import os
+import re
 from collections.abc import Callable, Coroutine
 from datetime import datetime
 from typing import Any, Literal, NamedTuple, Union
@@ -54,6 +56,13 @@ class Member(NamedTuple):
     reads: bytes  # that field of Join
     joined: Callable[[], None]  # is called after each Join
     grace: float | None = None  # seconds for the work in flight at a stop; None means the defaults
+
+
+def consumer_name(name: str) -> str:
+    """A projection's name may be any text, a consumer's may not."""
+    if re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name) and name != "all":
+        return name
+    return re.sub(r"[^A-Za-z0-9]+", "_", name)[:23] + "_" + hashlib.sha256(name.encode()).hexdigest()[:8]
 
 
 def start_fields(start: Start) -> bytes:

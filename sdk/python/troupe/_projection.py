@@ -9,13 +9,13 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
-from ._consumer import Delivery, Start, check_patience, check_version, start_fields
+from ._consumer import Delivery, Start, check_patience, check_version, consumer_name, start_fields
 from ._database import borrow, check_connect, open_connection
 from ._delete import Changed
 from ._errors import Gone, Timeout
 from ._feed import Interest, Source
 from ._generations import TORN, Definition
-from ._history import why_gone
+from ._history import why_gone, why_stopped
 from ._results import Cursor, Positions, Stored, offsets_of
 from ._shadow import Schema
 from ._tables import Tables
@@ -35,13 +35,16 @@ class Projection:
     def wait(self, position: Positions, timeout: float = 10) -> None:
         """Blocks until the tables include the events at `position`, such as `sent.position`.
 
-        Raises `Timeout` after `timeout` seconds. Raises `Gone` if the tables were built from an event history that the
-        cluster no longer has.
+        Raises `Timeout` after `timeout` seconds; its message says why the projection has stopped. Raises `Gone` if the
+        tables were built from an event history that the cluster no longer has.
         """
         wanted, deadline, tries = offsets_of(position), time.monotonic() + timeout, 0
         with self._open() as tables:
             while why := self._lacks(tables, wanted, (late := time.monotonic() > deadline) or tries % 40 == 39):
                 if late:
+                    with contextlib.suppress(Exception):  # The tables may not exist.
+                        places = ",".join(f"{shard}:{offset}" for shard, offset in wanted.items())
+                        why += why_stopped(consumer_name(self.name), tables.identity(tables.read()[0]), places)
                     raise Timeout(f"projection {self.name} is behind after {timeout:g} s: {why}")
                 tries += 1
                 time.sleep(min(tries, 50) / 1000)

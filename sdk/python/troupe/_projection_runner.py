@@ -3,10 +3,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import hashlib
 import json
 import logging
-import re
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -14,13 +12,14 @@ from typing import NamedTuple, TypeVar
 
 from . import _wire as wire
 from ._client import _checked
-from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Member, Order, start_fields
+from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Member, Order, consumer_name, start_fields
 from ._database import is_contention, is_violation, open_connection
 from ._digest import digest
 from ._errors import BadRequest, Error, NotFound, Refused, Unreadable
 from ._generations import Json, Stale
 from ._link import cancel
 from ._projection import Projection
+from ._results import Cursor
 from ._shadow import CannotShadow
 from ._tables import EventFailed, Replaced, Tables
 
@@ -83,13 +82,6 @@ def _text(error: BaseException) -> str:
     return (str(error) if type(error) in (RuntimeError, ValueError, EventFailed, Refused) else repr(error))[:900]
 
 
-def _consumer_name(name: str) -> str:
-    """A projection's name may be any text, a consumer's may not."""
-    if re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name) and name != "all":
-        return name
-    return re.sub(r"[^A-Za-z0-9]+", "_", name)[:23] + "_" + hashlib.sha256(name.encode()).hexdigest()[:8]
-
-
 def _which(arguments: Json) -> list[int] | None:
     """The one parked event that an order names."""
     if not arguments.keys() & {"shard", "offset", "index"}:
@@ -102,7 +94,7 @@ def _which(arguments: Json) -> list[int] | None:
 
 class _Session(Consumer):
     def __init__(self, runner: _Runner, plan: _Plan) -> None:
-        super().__init__(_consumer_name(runner.projection.name), runner.member)
+        super().__init__(consumer_name(runner.projection.name), runner.member)
         self._runner, self.plan, self._rebuilding = runner, plan, "place" in plan.generation
         self._thread = _Thread(runner.projection) if self._rebuilding else runner.live
         self._parked = 0
@@ -111,6 +103,7 @@ class _Session(Consumer):
         self.gone: str | None = None
         self.accepted = 0  # polls since the Join in which the cluster has not objected to the position
         self.noted_until = 0.
+        self.failed: dict[int, int] = {}  # the offsets of failed deliveries' events by shard, until they are passed
         self.task = asyncio.create_task(self._run())
 
     async def _run(self) -> None:
@@ -205,6 +198,9 @@ class _Session(Consumer):
             return self._fail(delivery, error)
         for index, text, _ in delivery.park:
             log.warning("projection %s parks the event at %s: %s", self.name, delivery.events[index].position, text)
+        if self.failed:
+            at = Cursor(delivery.to)
+            self.failed = {shard: offset for shard, offset in self.failed.items() if at[shard] < offset}
         runner.recover(self)
         await runner.claim()
         self.report(delivery.ticket, DONE, more=wire.number(7, self._parked))
@@ -218,6 +214,7 @@ class _Session(Consumer):
         if self._runner.projection._parks and isinstance(error.__cause__, Unreadable):
             index = -1
         self._runner.complain(error, self)
+        self.failed.update(event.position for event in delivery.events)
         self.report(delivery.ticket, FAILED, _text(error), wire.number(4, index + 1))
 
     async def order(self, order: Order) -> None:
@@ -292,7 +289,7 @@ class _Runner:
         """Why the tables are not this cluster's to write; "" if they are."""
         if not self._owner or self.cluster in (None, "", self._owner):
             return ""
-        name = _consumer_name(self.projection.name)
+        name = consumer_name(self.projection.name)
         return (f"its tables belong to the cluster {self._owner}, but the worker is connected to {self.cluster}. To "
                 "test a restored backup, give the worker another database. If the first cluster is gone for good, run "
                 f"`troupe projection rebuild {name}`, or if no event was lost, `troupe projection take-over {name}`")
@@ -327,7 +324,7 @@ class _Runner:
                       exc_info=error.__cause__ or error)
 
     def recover(self, who: object) -> None:
-        if self._said.pop(who, None):
+        if not any(session.failed for session in self._sessions) and self._said.pop(who, ""):
             log.info("projection %s has recovered and continues", self.projection.name)
 
     def _look(self, tables: Tables) -> Json:
@@ -349,7 +346,7 @@ class _Runner:
             return [plan._replace(problem=foreign)]
         if definition.builds(next):
             plans.append(plan._replace(generation=next))
-        rebuild = f"run: troupe projection rebuild {_consumer_name(name)}"
+        rebuild = f"run: troupe projection rebuild {consumer_name(name)}"
         versions = f"its tables are at version {live['version']}, and this program has {definition.version}"
         if definition.writes(live):
             plans.append(plan)

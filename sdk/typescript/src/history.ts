@@ -1,8 +1,8 @@
-// Checks that a projection's stored position belongs to the cluster's current event history. `View.reached` takes no
-// client, so the check asks the clusters for which this process has created a client.
+// Asks whether a projection's stored position belongs to the cluster's event history, and why the projection has
+// stopped. `View.reached` takes no client, so this asks the clusters for which this process has created a client.
 import { Gone } from "./errors.js";
 import type { Client } from "./client.js";
-import { isDenial } from "./wire.js";
+import { Kind, isDenial } from "./wire.js";
 
 const CLUSTERS_MAX = 4;
 const TIMEOUT_MS = 1000;
@@ -10,6 +10,14 @@ const TIMEOUT_MS = 1000;
 interface Cluster {
   open: () => Client;
   client?: Client;
+}
+
+/** A Consumer of consumers.proto. */
+interface Listed {
+  state: string;
+  rebuilding?: boolean;
+  stopped_at?: string;
+  error?: string;
 }
 
 /** By their addresses; the last one is asked first. */
@@ -28,18 +36,23 @@ export function noteCluster(addresses: string, open: () => Client): void {
   }
 }
 
+function clientOf(cluster: Cluster): Client {
+  isOpening = true;
+  try {
+    return (cluster.client ??= cluster.open());
+  } finally {
+    isOpening = false;
+  }
+}
+
 /** @internal The reason; "" if a cluster knows the position, and undefined if none answers. */
 export async function whyGone(types: string[], position: string): Promise<string | undefined> {
   let why: string | undefined;
   for (const [key, cluster] of [...clusters].reverse()) {
     try {
-      isOpening = true;
-      cluster.client ??= cluster.open();
-      isOpening = false;
-      await cluster.client.page(types, { from: position, timeoutMs: TIMEOUT_MS }, 0);
+      await clientOf(cluster).page(types, { from: position, timeoutMs: TIMEOUT_MS }, 0);
       return "";
     } catch (error) {
-      isOpening = false;
       if (error instanceof Gone) why ??= error.message;
       if (!isDenial(error)) continue;
       cluster.client?.close();
@@ -47,4 +60,24 @@ export async function whyGone(types: string[], position: string): Promise<string
     }
   }
   return why;
+}
+
+/** @internal Why a projection does not get to `position`, to append to a message; "" if it runs, or no cluster says. */
+export async function whyStopped(id: string, database: string, position: string): Promise<string> {
+  const payload = JSON.stringify({ kind: "projection", database, position });
+  for (const cluster of [...clusters.values()].reverse()) {
+    const listed = await clientOf(cluster)
+      .call({ kind: Kind.query, type: "$consumers", id, name: "List", payload }, { timeoutMs: TIMEOUT_MS })
+      .then((answer) => (JSON.parse(answer.payload.toString()) as { consumers?: Listed[] }).consumers)
+      .catch(() => undefined);
+    if (listed?.length) return listed.map(showStop).join("");
+  }
+  return "";
+}
+
+function showStop({ state, rebuilding, stopped_at: at, error }: Listed): string {
+  if (state === "running") return "";
+  const text = `; its ${rebuilding ? "rebuild's " : ""}state is "${state}"`;
+  if (state !== "stopped" && state !== "stalled") return text; // The event and the error are of the past.
+  return text + (at ? ` at ${at}` : "") + (error ? `, with the error: ${error}` : "");
 }

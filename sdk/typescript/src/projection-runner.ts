@@ -8,6 +8,7 @@ import type { Generations } from "./generations.js";
 import type { Generation, State } from "./layout.js";
 import { textOf, traceOf } from "./log.js";
 import { whole } from "./options.js";
+import { offsetsOf } from "./position.js";
 import type { Projection } from "./projection.js";
 import { Reader, Writer } from "./protobuf.js";
 import { CannotShadow } from "./shadow.js";
@@ -60,6 +61,8 @@ class Writing extends Consumer {
   /** Polls since the Join in which the cluster has not objected to the position. */
   #accepted = 0;
   #notedUntil = 0;
+  /** The offsets of the failed deliveries' events, by shard, until the tables have passed them all. */
+  readonly failed = new Map<number, number>();
 
   constructor(
     private readonly runner: Runner,
@@ -207,6 +210,7 @@ class Writing extends Consumer {
         });
       }
       runner.complain(error, this);
+      for (const { envelope } of events) this.failed.set(envelope.shard, envelope.offset);
       const event = this.#blamed(error, delivery) + 1;
       return session.report({ ticket, status: Status.failed, error: textOf(error), event });
     }
@@ -214,6 +218,8 @@ class Writing extends Consumer {
       const { shard, offset } = events[event].envelope;
       runner.member.log.warn(`projection ${this.name} parks the event at ${shard}:${offset}: ${error}`);
     }
+    for (const [shard, offset] of this.failed.size > 0 ? offsetsOf(delivery.to) : [])
+      if (offset >= (this.failed.get(shard) ?? 0)) this.failed.delete(shard);
     runner.recover(this);
     await runner.claim();
     session.report({ ticket, parked: this.#parked });
@@ -333,6 +339,7 @@ export class Runner {
   }
 
   recover(who: unknown): void {
+    if (this.#sessions.some(({ failed }) => failed.size > 0)) return;
     if (this.#said.delete(who)) this.member.log.info(`projection ${this.generations.name} has recovered and continues`);
   }
 

@@ -4,7 +4,7 @@ import { Consumer, type Delivery, type Member, type Session, Status, writeStart 
 import { digest } from "./digest.js";
 import { Unavailable } from "./errors.js";
 import { type RawEvent, showEvent } from "./events.js";
-import { Repeats, textOf, traceOf } from "./log.js";
+import { Repeats, causesOf, traceOf } from "./log.js";
 import { Writer } from "./protobuf.js";
 import type { Subscription } from "./subscription.js";
 
@@ -81,7 +81,8 @@ export class SubscriptionConsumer extends Consumer {
         this.#wasDown = !event;
         this.#log(`${what}, and will retry`, error);
         const index = event ? events.indexOf(event) : -1;
-        return session.report({ ticket, status: Status.failed, error: `${what}: ${textOf(error)}`, event: index + 1 });
+        const text = `${what}: ${causesOf(error)}`;
+        return session.report({ ticket, status: Status.failed, error: text, event: index + 1 });
       }
       if (this.#wasDown) this.member.log.info(`subscription ${this.name} has reached its store again`);
       this.#wasDown = false;
@@ -94,7 +95,8 @@ export class SubscriptionConsumer extends Consumer {
   }
 
   #log(what: string, error: unknown): void {
-    this.#repeats.add("error", textOf(error), `subscription ${this.name} ${what}: ${textOf(error)}`, traceOf(error));
+    const text = causesOf(error);
+    this.#repeats.add("error", text, `subscription ${this.name} ${what}: ${text}`, traceOf(error));
   }
 
   /** A batch that fails is halved. Its first event goes alone, so a store that rejects everything costs two calls. */

@@ -4,7 +4,7 @@ import { type Database, Statements, isContention, withSql } from "./database.js"
 import { type Changed, DELETED, type RawEvent, isNotice, showEvent } from "./events.js";
 import type { Generations } from "./generations.js";
 import { type Generation, TORN } from "./layout.js";
-import { textOf } from "./log.js";
+import { causesOf, textOf } from "./log.js";
 import { type Metadata, NO_METADATA } from "./metadata.js";
 import { offsetsOf } from "./position.js";
 import { CannotShadow, type Shadow } from "./shadow.js";
@@ -31,7 +31,7 @@ export class EventFailed extends Error {
     event: RawEvent,
     cause: unknown,
   ) {
-    super(`stops at ${showEvent(event.envelope)}: ${textOf(cause)}`, { cause });
+    super(`stops at ${showEvent(event.envelope)}: ${causesOf(cause)}`, { cause });
   }
 }
 

@@ -6,11 +6,11 @@ import { type Database, type Row, withSql } from "./database.js";
 import { Gone, Timeout } from "./errors.js";
 import type { RawEvent } from "./events.js";
 import { Generations } from "./generations.js";
-import { whyGone } from "./history.js";
+import { whyGone, whyStopped } from "./history.js";
 import { TORN } from "./layout.js";
 import { standardError, textOf } from "./log.js";
 import { timeoutOf } from "./options.js";
-import { type Position, offsetsOf } from "./position.js";
+import { type Position, offsetsOf, printPosition } from "./position.js";
 import type { Projection } from "./projection.js";
 import { Runner } from "./projection-runner.js";
 import { checkOptions } from "./slips.js";
@@ -40,8 +40,8 @@ export class View {
 
   /**
    * Resolves when the tables include the events at `position`, whichever process runs the projection. Rejects with
-   * `Timeout` after `timeoutMs` (default: 30 s), or with `Gone` if the tables were built from an event history that the
-   * cluster no longer has.
+   * `Timeout` after `timeoutMs` (default: 30 s), whose message says why the projection has stopped, or with `Gone` if
+   * the tables were built from an event history that the cluster no longer has.
    */
   async reached(position: Position, options: CallOptions = {}): Promise<void> {
     checkOptions("reached", options, ["timeoutMs", "signal"]);
@@ -57,9 +57,17 @@ export class View {
         return textOf(error);
       });
       if (!why) return;
-      if (isLate) throw new Timeout(`projection ${this.name} is behind after ${timeoutMs} ms: ${why}`);
+      if (isLate) {
+        const stopped = await this.#whyStopped(position).catch(() => "");
+        throw new Timeout(`projection ${this.name} is behind after ${timeoutMs} ms: ${why}${stopped}`);
+      }
       await pause(Math.min(2 ** tries, 50), signal);
     }
+  }
+
+  async #whyStopped(position: Position): Promise<string> {
+    const { state } = await this.#generations.read();
+    return whyStopped(this.name, await this.#generations.layout.identity(state), printPosition([position]));
   }
 
   /** What the tables lack. The cluster is asked about their history if they lack nothing, or are slow. */

@@ -57,6 +57,28 @@ test("each event takes effect once, with two instances, failures and rebuilds", 
   });
 });
 
+test("reached says why the projection has stopped, and nothing recovers meanwhile", async () => {
+  const broken = new Set([100, 200]);
+  const view = journal("picky", {}, (n) => {
+    if (broken.has(n)) throw new Error("query failed", { cause: new Error(`${n} is not liked`) });
+  }).into(database);
+  const send = (id: number, n: number) => client.send("picky", `e${id}`, "Add", { n });
+  await working([counter("picky"), view], async (logged) => {
+    const byShard = new Map<number, number>();
+    for (let id = 0; byShard.size < 3; id++) byShard.set((await send(id, id)).shard, id);
+    const [first, second, healthy] = byShard.values();
+    for (const [id, n] of [[first, 100], [second, 200]]) {
+      const sent = await send(id, n);
+      const why = RegExp(`its state is "stopped" at ${sent.shard}:${sent.offset}, with the error: .*${n} is not liked`);
+      await until(() => view.reached(sent, { timeoutMs: 1 }).catch((error: Timeout) => why.test(error.message)));
+    }
+    for (const n of [301, 302]) await view.reached(await send(healthy, n));
+    assert.ok(!(await logged(/[^]*/))[0].includes("recovered"));
+    broken.clear();
+    await logged(/has recovered/);
+  });
+});
+
 test("a higher version is built while the old one is written, which then stands back", async () => {
   let [isInside, isFree] = [false, false];
   const old = journal("grown").into(database);
