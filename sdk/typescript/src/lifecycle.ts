@@ -5,6 +5,8 @@ interface Running {
   readonly types: readonly string[];
   /** The URLs of its nodes, as one text. */
   readonly nodes: string;
+  /** Aborted once the worker was told to stop. It may serve its types a little longer. */
+  readonly ending?: AbortSignal;
   /** Until a node has welcomed the worker. Never rejects. */
   starting: Promise<void> | undefined;
 }
@@ -21,8 +23,12 @@ const shared = ((globalThis as Record<symbol, unknown>)[Symbol.for("troupe.worke
 }) as { running: Set<Running>; listeners: Set<unknown> };
 
 /** Notes that this process serves these types. Returns how to take that back. */
-export function register(types: readonly string[], nodes: string, ready: Promise<void>, log: Logger): () => void {
-  const others = [...shared.running].filter((other) => other.nodes === nodes);
+export function register(
+  types: readonly string[],
+  nodes: string,
+  { ready, ending, log }: { ready: Promise<void>; ending: AbortSignal; log: Logger },
+): () => void {
+  const others = [...shared.running].filter((other) => other.nodes === nodes && !other.ending?.aborted);
   const twice = types.filter((type) => others.some((other) => other.types.includes(type)));
   if (twice.length > 0) {
     log.warn(
@@ -30,7 +36,7 @@ export function register(types: readonly string[], nodes: string, ready: Promise
         'after a hot reload, stop the earlier worker through its "signal"',
     );
   }
-  const running: Running = { types, nodes, starting: ready.catch(() => undefined) };
+  const running: Running = { types, nodes, ending, starting: ready.catch(() => undefined) };
   // Calls that have waited go out first.
   void running.starting?.then(() => setImmediate(() => (running.starting = undefined)));
   shared.running.add(running);

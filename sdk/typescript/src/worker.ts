@@ -63,6 +63,8 @@ export interface Working extends Promise<void> {
 interface Life {
   log: Logger;
   signal: AbortSignal;
+  /** Aborted before `signal`, when the worker is told to stop. */
+  ending: AbortSignal;
   fail: (error: unknown) => void;
   ready: Promise<void>;
   welcomed: () => void;
@@ -102,7 +104,7 @@ function checkParts(parts: readonly Part[]): void {
 
 async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life): Promise<void> {
   if (aggregates.length === 0) return life.welcomed();
-  const { log, ready } = life;
+  const { log } = life;
   const { memoryMb = 256 } = options;
   const types = new Map(aggregates.map(({ name, rules }) => [name, rules]));
   if (!Number.isFinite(memoryMb) || memoryMb <= 0)
@@ -118,7 +120,7 @@ async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life):
   const rehearsal = rehearsalUrl();
   const seeds = rehearsal ? [addressOf(rehearsal, "TROUPE_REHEARSAL")] : addressesOf(options.nodes);
   const credentials = new Credentials(seeds, rehearsal ? { token: "", ca: "none" } : options);
-  const unregister = register([...types.keys()], seeds.map(({ url }) => url).join(), ready, log);
+  const unregister = register([...types.keys()], seeds.map(({ url }) => url).join(), life);
   try {
     await new Sessions({ ...life, seeds, credentials, hello, discovers: !rehearsal, served, newTaker }).run();
   } finally {
@@ -205,7 +207,8 @@ async function run(
   const keepAlive = setInterval(() => undefined, INT32_MAX);
   // The aggregates end last: what process managers have in flight may need them.
   const drained = new AbortController();
-  const serving = serve(aggregates, options, { log, signal: drained.signal, fail, ready, welcomed }).catch(fail);
+  const life = { log, signal: drained.signal, ending: ending.signal, fail, ready, welcomed };
+  const serving = serve(aggregates, options, life).catch(fail);
   const following = Promise.all(parts.map((part) => follow(part).catch(fail)));
   onAbort(ending.signal, () => void following.then(() => drained.abort()));
   await Promise.all([serving, following]);

@@ -123,6 +123,23 @@ test("the first call after work() is served, ready says when, and a second worke
   await assert.rejects(work([counter("account")], { log }).ready, BadRequest);
 });
 
+test("a worker that was told to stop is no second worker", async () => {
+  const lines: string[] = [];
+  const add = (line: string) => lines.push(line);
+  const workers = [];
+  let ending: AbortController | undefined;
+  while (workers.length < 2) {
+    ending?.abort();
+    ending = new AbortController();
+    const worker = work([counter("reloaded")], { signal: ending.signal, log: { info: add, warn: add, error: add } });
+    workers.push(worker);
+    await worker.ready;
+  }
+  ending?.abort();
+  await Promise.all(workers);
+  assert.deepEqual(lines.filter((line) => line.includes("already")), []);
+});
+
 test("calls that wait for a worker hold up no others", async () => {
   const [absent, present] = [counter("absent"), counter("present")];
   await working([absent], () => client.send(absent, "a", "Add", { n: 1 }));
