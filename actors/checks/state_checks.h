@@ -1,12 +1,12 @@
 /*
- * state_checks.h - compares the states that workers hold with replays of their events.
+ * state_checks.h - compares the snapshots of workers' entities with replays of their events.
  *
  * A digest cannot see all that `evolve` depends on, so a snapshot may be of other code than its release
  * says. The first entities that a worker loads are checked, and later one now and then:
  *
  *   the state --> a replay --differs--> both again --differ--> a second replay
  *
- * If the replays agree, an entry in the catalog retires the release's snapshots, and all nodes load its
+ * If the replays agree, an entry in the catalog retires the type's snapshots, and all nodes load its
  * entities again. Otherwise `evolve` is not deterministic, and only the status says so.
  *
  * Threads: one shard thread, which has at most one read in flight.
