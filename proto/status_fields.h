@@ -50,10 +50,10 @@ struct pr_status_fields {
 		passivated, snapshots, idLookups, sweepsMissed, leaderless, groups, followers,
 		quarantined, timers, processes;
 	/* A thread's groups, followers, quarantined, timers and processes */
-	char led, underReplicated, shortOfReplicas, zoneBound, unreadable, commits, elections,
-		handOvers, handOversFailed, lagRecords, voterLagRecords, behindShards, entity,
-		reason, fired, lateMs, inMemory, parked, unsent, orders, behindMs, triesAgain,
-		halted, haltedAt, hasRuns, retrying;
+	char led, underReplicated, shortOfReplicas, zoneBound, oldBackup, unreadable, commits,
+		elections, handOvers, handOversFailed, lagRecords, voterLagRecords, behindShards,
+		entity, reason, fired, lateMs, inMemory, parked, unsent, orders, behindMs,
+		triesAgain, halted, haltedAt, hasRuns, retrying;
 	/* A thread's together */
 	char together, committed, locked, stalled, verdicts, lockedMs, locks, shard, waitsForShard;
 	/* projections, and the detailed status of one projection */

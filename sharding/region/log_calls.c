@@ -166,12 +166,14 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 	} else if (reads && !knows_sweeps && (sweeps.newest > 0 || sweeps.needed > 0) &&
 		   !sh_region_is_meta(region, call->shard)) {
 		/* A restore needs only the newest state of the meta group, whatever a sweep has left. */
+		region->has_old_backup = true;
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"this version of `troupe backup` cannot back up a cluster that has been "
 			"swept; "
 			"use version 0.12.0 or later");
 		sh_calls_answer(region, call);
 	} else if (reads && sh_group_is_member(group) && span.upto <= log_committed(group)) {
+		region->has_old_backup = !knows_sweeps;
 		log_read_span(region, call, &span);
 	} else if (!serves) {
 		return false;

@@ -513,6 +513,7 @@ struct sh_region {
 		uint64_t commits, elections;          /* serve.c */
 		uint64_t transfers, transfers_failed; /* leader_transfer.c */
 	} counts;
+	bool has_old_backup; /* log_calls.c: the last reader of a shard's log knew no sweeps */
 
 	/* ---- periodic and background work ---- */
 	struct sh_upkeep upkeep;

@@ -152,6 +152,7 @@ void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 	pr_json_uint(out, PR_FIELD(led), led);
 	pr_json_uint(out, PR_FIELD(underReplicated), under);
 	region_status_add_redundancy(region, out);
+	pr_json_bool(out, PR_FIELD(oldBackup), region->has_old_backup);
 	pr_json_uint(out, PR_FIELD(unreadable), unreadable);
 	pr_json_uint(out, PR_FIELD(held), region->calls.held_count);
 	pr_json_uint(out, PR_FIELD(commits), region->counts.commits);

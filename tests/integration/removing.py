@@ -474,6 +474,9 @@ class InACluster(cluster.ClusterTest):
         read = wire._call(wire.QUERY, "$log", str(shard), "Read", wire.number(1, 1) + wire.number(2, 1), json=False)
         with wire.RetryingClient(self.url) as client:
             self.assertEqual(client.send_batch([read])[0].code, wire.OK)
+            until(self, lambda: "older than 0.12.0" in self.call("status", "--json").out)
+            self.call("backup", os.path.join(self.directory, "backups/"))
+            until(self, lambda: "older than 0.12.0" not in self.call("status", "--json").out)
             self.call("delete", "account/gone", "--why", "closed", "--now")
             self.assertIn("use version 0.12.0 or later", client.send_batch([read])[0].error)
 

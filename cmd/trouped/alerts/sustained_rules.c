@@ -93,6 +93,22 @@ static void sustained_redundancy(struct td_sustained_rules *rules, const json_t 
 	}
 }
 
+/* The same sentence on every node, since the cure is elsewhere. */
+static void sustained_old_backup(const json_t *threads, struct td_alert_list *out)
+{
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		if (cmd_flag_of(json_object_get(json_array_get(threads, i), PR_FIELD(groups)),
+			    PR_FIELD(oldBackup))) {
+			td_alert_list_add(out, TD_VERSIONS_DIFFER,
+				"Backups are taken with a troupe older than 0.12.0, which fails "
+				"once a "
+				"sweep has removed anything; upgrade it on the machine that takes "
+				"them, "
+				"and check there: troupe --version");
+		}
+	}
+}
+
 /* ---- slow disk or thread ---- */
 
 /* A check without any sync neither extends nor ends a series of slow syncs. */
@@ -360,6 +376,7 @@ void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *st
 	const json_t *views = json_object_get(status, PR_FIELD(projections));
 	sustained_leaders(rules, status, subject, out);
 	sustained_redundancy(rules, json_object_get(status, PR_FIELD(threads)), subject, out);
+	sustained_old_backup(json_object_get(status, PR_FIELD(threads)), out);
 	sustained_syncs(rules, json_object_get(status, PR_FIELD(store)), subject, out);
 	sustained_threads(rules, status, subject, out);
 	sustained_busy(rules, busy, subject, out);
