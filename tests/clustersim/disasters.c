@@ -157,6 +157,10 @@ static void disaster_recover(struct cs *cs, struct cs_node *survivor)
 		committed[shard] = cs_disaster_model_common(cs, shard);
 	}
 	MUST_WORK(cs, sh_recover(store, true, &recovered, &info), &info);
+	/* A replica that was removed may not have erased its log yet. The operator is told. */
+	for (uint32_t i = 0; i < recovered.missing_count; i++) {
+		committed[recovered.missing[i]] = 0;
+	}
 	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
 		records += ps_store_last_offset(store, shard);
 		CS_CHECK(cs, cs_disaster_model_common(cs, shard) >= committed[shard],
