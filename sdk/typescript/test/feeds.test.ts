@@ -21,7 +21,7 @@ const article = aggregate("article", {
 
 void test("a live feed yields deletions if it is asked to, whatever its tag", async () => {
   await working([article], async () => {
-    const options = { from: "end", follow: true, tag: "news", deletions: true };
+    const options = { follow: true, tag: "news", deletions: true };
     const feeds = [client.feed([article], options), page.feed([article], options)];
     await client.send(article, "a", "Write", { title: "Hello" });
     const next = () =>
