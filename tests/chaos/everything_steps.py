@@ -155,6 +155,8 @@ class Steps(World):
         self.owe()
         if self.attempt("erase", "wallet/" + id, "--why", "asked", timeout="10").code == DONE:
             self.check_erased([value for value, owner in self.planted.items() if owner == id])
+        else:
+            self.half_erased |= {Name.id(value) for value, owner in self.planted.items() if owner == id}
 
     @step(1)
     def redact(self, number):
