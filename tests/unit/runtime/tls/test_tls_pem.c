@@ -30,8 +30,8 @@ static void serves(struct rt_bytes chain, struct rt_bytes key, const char *trust
 {
 	struct rt_tls *tls = rt_tls_new(), *pinned = papers_tls(NULL, NULL, authority.fingerprint);
 	struct rt_errinfo info = {0};
-	const rt_err err = rt_tls_set(
-		tls, &(struct rt_tls_settings){chain, key, rt_bytes_str(trust), NULL}, &info);
+	const rt_err err = rt_tls_set(tls,
+		&(struct rt_tls_settings){chain, key, rt_bytes_str(trust), NULL, false}, &info);
 	assert_string_equal(info.text, "");
 	assert_err(err, RT_OK);
 	struct pair pair = pair_of(tls, false, pinned, "localhost");

@@ -438,7 +438,7 @@ static void streams_move_between_threads_and_outlive_their_settings(void **state
 	struct rt_tls *tls = papers_tls(&node, &authority, NULL);
 	struct pair early = pair_of(tls, true, tls, NULL);
 	const struct rt_tls_settings same = {rt_bytes_str(node.pem), rt_bytes_str(node.key_pem),
-		rt_bytes_str(authority.pem), NULL};
+		rt_bytes_str(authority.pem), NULL, false};
 	pthread_t threads[3];
 	pthread_create(&threads[0], NULL, shake_on_a_thread, &early);
 	pthread_create(&threads[1], NULL, shake_many, tls);

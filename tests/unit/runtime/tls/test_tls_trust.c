@@ -203,7 +203,7 @@ static void new_settings_hold_for_new_streams_and_bad_ones_change_nothing(void *
 	struct rt_tls *tls = rt_tls_new();
 	assert_null(rt_tls_accept(tls, -1, false));
 	struct rt_tls_settings settings = {rt_bytes_str(node.pem), rt_bytes_str(node.key_pem),
-		rt_bytes_str(authority.pem), NULL};
+		rt_bytes_str(authority.pem), NULL, false};
 	assert_err(rt_tls_set(tls, &settings, NULL), RT_OK);
 	char *own = rt_tls_own(tls), *top = rt_tls_own_ca(tls);
 	assert_string_equal(own, node.pem);
