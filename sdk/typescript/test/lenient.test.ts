@@ -5,16 +5,16 @@ import { Client, aggregate, refuse, strict, t } from "troupe";
 import { given } from "troupe/testing";
 
 const definition = {
-  description: "an extra key",
   state: { total: t.int.default(0) },
   commands: { Go: { n: t.int }, No: { why: t.string }, Note: { text: t.string }, Cheat: {} },
   events: { Went: { n: t.int }, Noted: { text: t.string, more: t.json.optional() } },
 };
 type State = { total: number };
 
-const make = (went: (state: State, event: { n: number }) => unknown) =>
+const make = (went: (state: State, event: { n: number }) => unknown, more = {}) =>
   aggregate("walk", {
     ...definition,
+    ...more,
     decide: {
       Go: (_, { n }, { emit }) => emit("Went", { n }),
       No: (_, { why }) => refuse(why),
@@ -23,7 +23,7 @@ const make = (went: (state: State, event: { n: number }) => unknown) =>
     },
     evolve: { Went: went as never, Noted: () => undefined },
   });
-const walk = make((state, { n }) => (state.total += n));
+const walk = make((state, { n }) => (state.total += n), { description: "an extra key" });
 const settings = { port: 3000, timeout: 5, timeoutMs: 5 };
 
 test("doubtful programs pass, unless they are strict", () => {
