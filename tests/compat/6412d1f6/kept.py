@@ -56,8 +56,8 @@ def check_exactly_once(shop: Shop, when: str) -> None:
     kit.same(what + "cups are reserved and returned once", [counts["cup", "Reserved"], counts["cup", "Added"]],
              [len(stories), cancelled + 1])
     kit.same(what + "the stock is right", shop.state("stock", "cup"), {"available": STOCK - len(stories) + cancelled})
-    kit.until(lambda: not shop.wrong_rows())
-    kit.check(what + "the projection has each event once", not shop.wrong_rows(),
+    # A timer may add an event at any moment, so a second look could find the projection behind again.
+    kit.check(what + "the projection has each event once", kit.until(lambda: not shop.wrong_rows()),
               (shop.wrong_rows()[:5], shop.workers[-1].said()))
 
 
