@@ -498,8 +498,8 @@ static void stream_start(struct ac_waiter *waiter)
 static const char *read_events_request(struct ac_waiter *waiter)
 {
 	struct rt_bytes payload = waiter->call->in.payload;
-	Troupe__ReadEvents *request =
-		pr_validate_unpack(&troupe__read_events__descriptor, NULL, payload);
+	Troupe__ReadHistory *request =
+		pr_validate_unpack(&troupe__read_history__descriptor, NULL, payload);
 	if (request == NULL) {
 		return "payload is not a ReadEvents";
 	}
@@ -508,7 +508,7 @@ static const char *read_events_request(struct ac_waiter *waiter)
 	waiter->backwards = request->backwards;
 	waiter->upto_seq = request->backwards ? request->from_seq : UINT64_MAX;
 	ac_page_init(&waiter->page, waiter->call->in.json, request->limit);
-	troupe__read_events__free_unpacked(request, NULL);
+	troupe__read_history__free_unpacked(request, NULL);
 	waiter->page.next_seq = waiter->from_seq;
 	return waiter->backwards && waiter->wait_ms > 0
 		       ? "field backwards: cannot be combined with wait_ms"

@@ -177,7 +177,7 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 {
 	const struct tr_options *options = reading->options;
 	Troupe__ReadFeed feed = TROUPE__READ_FEED__INIT;
-	Troupe__ReadEvents events = TROUPE__READ_EVENTS__INIT;
+	Troupe__ReadHistory events = TROUPE__READ_HISTORY__INIT;
 	const uint64_t limit = reading->left == UINT64_MAX ? 0 : reading->left;
 	feed.limit = events.limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
 	feed.wait_ms = events.wait_ms = options->follow ? FOLLOW_WAIT_MS : 0;

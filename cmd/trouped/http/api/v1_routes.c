@@ -253,7 +253,7 @@ void td_v1_page(struct td_request *request)
 
 void td_v1_events(struct td_request *request)
 {
-	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
+	Troupe__ReadHistory read = TROUPE__READ_HISTORY__INIT;
 	const struct troupe_http_answer *answer = &request->in.answer;
 	struct pr_page page;
 	bool backwards;
