@@ -106,7 +106,7 @@ static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *to
 	case X509_V_ERR_INVALID_PURPOSE:
 		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE,
 			"%s is not for this use: servers need the extended key usage serverAuth, "
-			"and nodes clientAuth too",
+			"and with --tls auto nodes need clientAuth too",
 			whose);
 		break;
 	case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
@@ -193,7 +193,8 @@ static const struct {
 		"the peer rejected this side's certificate"},
 	{SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE, RT_TLS_REFUSED,
 		"the peer says that this side's certificate is not for this use: servers need the "
-		"extended key usage serverAuth, and nodes clientAuth too"},
+		"extended key usage serverAuth. A node with --tls auto, or before 0.17.0, also "
+		"wants clientAuth of its peers"},
 	{SSL_R_DECRYPTION_FAILED_OR_BAD_RECORD_MAC, RT_TLS_BROKEN,
 		"a TLS record failed its integrity check: bytes were changed on their way"},
 };
