@@ -171,7 +171,7 @@ bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_sn
 	}
 	_Atomic uint32_t *taken = &served->samples[has_snapshot];
 	const uint32_t most = has_snapshot ? SAMPLES_SAVED : SAMPLES;
-	/* Nothing can be checked while a deploy is under way, so the samples wait for its end. */
+	/* Nothing can be checked while several releases run, so no sample is used up then. */
 	return *taken < most &&
 	       ac_sessions_run_only(
 		       assignment->session->sessions, assignment->type, assignment->session->id) &&

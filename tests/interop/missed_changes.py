@@ -33,6 +33,7 @@ class MissedChanges(Deploys):
         """Ends when every entity has given the right response after the last wrong one."""
         wrong, unseen, began, seconds = 0, set(right), time.monotonic(), 0.0
         for count, id in enumerate(itertools.cycle(right)):
+            # Sets the rate of the measured load; no assertion depends on it.
             time.sleep(max(0, began + count / CALLS_PER_SECOND - time.monotonic()))
             if self.client.query(type_of(name), id, "Show", {}).payload != right[id]:
                 wrong, unseen, seconds = wrong + 1, set(right), time.monotonic() - began
