@@ -152,12 +152,13 @@ class Deploys(ClusterTest):
 
 class StateChecks(Deploys):
     def test_a_change_that_no_digest_sees_ends_in_right_states_on_all_nodes_and_after_a_restart(self):
-        self.begin(3, CHANGES)
+        self.begin(3, CHANGES, ids="a")  # A thread queues only 16 samples.
         self.deploy(2)
         self.assertNotEqual(self.points(), {2 * EVENTS})
         until(self, lambda: self.points() == {2 * EVENTS})
-        until(self, lambda: len(self.alerts()) == len(CHANGES))
-        self.assertRegex(self.alerts()[0], r"field points of \S+/[ab] after event 12 differs from a replay")
+        # A node tells the others only four alerts of a kind, so each node is asked.
+        until(self, lambda: {one["name"] for one in self.types() if one["differences"]} == set(map(type_of, CHANGES)))
+        self.assertRegex(until(self, self.alerts)[0], r"field points of \S+/a after event 12 differs from a replay")
         self.assertEqual({len(one["releases"]) for one in self.types()}, {1})
         for node in self.nodes:
             node.restart()
