@@ -6,18 +6,21 @@
 
 #include "persistence/background.h"
 #include "persistence/legacy_format.h"
+#include "persistence/merge.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
-#define TABLES_MIB   110u /* one memtable of each family, at the sizes below */
-#define TABLES_LEAST 2u   /* of a family: one is written out while the next fills */
-#define TABLES_MAX   4u
-#define LOCK_TRIES   60
-#define LOCK_WAIT_MS 50u
-#define FILES_SHARE  16u /* of the descriptors that the process may have, for table files */
-#define CACHE_BITS   1   /* two parts, each with a lock */
-#define TIMERS_CACHE (2u << 20)
-#define FILES_MAX    65536u
+#define TABLES_MIB       110u /* one memtable of each family, at the sizes below */
+#define TABLES_LEAST     2u   /* of a family: one is written out while the next fills */
+#define TABLES_MAX       4u
+#define LOCK_TRIES       60
+#define LOCK_WAIT_MS     50u
+#define FILES_SHARE      16u /* of the descriptors that the process may have, for table files */
+#define CACHE_BITS       1   /* two parts, each with a lock */
+#define TIMERS_CACHE     (2u << 20)
+#define FILES_MAX        65536u
+#define MANIFEST_LEAST   (256u << 10)
+#define MANIFEST_OF_FILE 1024u /* about five times the entry of a table file */
 
 static const char *const family_names[PS_FAMILIES] = {
 	"default", "log", "index", "dedupe", "tags", "snapshots", "meta"};
@@ -29,15 +32,14 @@ const char *ps_store_family_name(uint32_t index)
 
 /* What holds for the database and is repeated for each family. The info log only speaks when it is
  * fatal: this library is built with assertions and one of them is a full disk under its log.
- * The table cache has few parts, so that the open files reach their limit early and stay there.
- * The MANIFEST grows with every flush, and by default is written anew only at a gigabyte. */
-#define COMMON                                                                            \
-	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                             \
-	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";"    \
-	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;max_manifest_file_size=16777216;" \
-	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"         \
-	"target_file_size_base=67108864;table_cache_numshardbits=2;"                      \
-	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;"    \
+ * The table cache has few parts, so that the open files reach their limit early and stay there. */
+#define COMMON                                                                         \
+	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                          \
+	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
+	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
+	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
+	"target_file_size_base=67108864;table_cache_numshardbits=2;"                   \
+	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
 	"compression=kLZ4Compression;bottommost_compression=kZSTD;compression_opts={level=1};"
 /* Whole shards lie in files of their own, so that a shard can be dropped by the file. */
 #define BY_SHARD "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=2;};"
@@ -339,6 +341,21 @@ static int files_allowed(void)
 	return (int)(share < FILES_MAX ? share : FILES_MAX);
 }
 
+/* The MANIFEST grows with every flush and compaction, until RocksDB writes it anew at this size, which
+ * cannot be changed later. A new one lists all table files, and would be written again for each change
+ * if that list were over the limit. So the limit allows for the files that exist, and for the small
+ * ones that each shard collects between merges. */
+static size_t manifest_limit(const struct ps_store *store, const char *dir)
+{
+	uv_fs_t request;
+	const int found = uv_fs_scandir(NULL, &request, dir, 0, NULL);
+	uv_fs_req_cleanup(&request);
+	const size_t files =
+		(size_t)(found > 0 ? found : 0) + (size_t)store->shards_expected * PS_MERGE_FILES;
+	return files * MANIFEST_OF_FILE > MANIFEST_LEAST ? files * MANIFEST_OF_FILE
+							 : MANIFEST_LEAST;
+}
+
 static rt_err make_options(
 	struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
@@ -349,6 +366,8 @@ static rt_err make_options(
 		}
 	}
 	rocksdb_options_set_max_open_files(store->rocks.options[PS_TIMERS], files_allowed());
+	rocksdb_options_set_max_manifest_file_size(
+		store->rocks.options[PS_TIMERS], manifest_limit(store, dir));
 	rocksdb_options_set_wal_recovery_mode(store->rocks.options[PS_TIMERS],
 		ps_legacy_detect(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
 				      : rocksdb_skip_any_corrupted_records_recovery);

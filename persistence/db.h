@@ -137,6 +137,7 @@ struct ps_store {
 	char *tmp_dir;     /* dir/tmp: table files on their way into db */
 	char manifest[64]; /* the name of that found at open, before it was replaced */
 	char id[33];
+	uint32_t shards_expected; /* by the options, until RocksDB is open and tells shard_count */
 	uint32_t shard_count;
 	uint32_t log_count;         /* shard_count + 1 */
 	uint64_t free_low;          /* as in the options */

@@ -28,6 +28,11 @@
  * first one made again here, so its rows come out with the same keys. */
 #define REINDEX_CHUNK   (2u * PS_CHUNK_RECORDS)
 
+static uint32_t shards_wanted(const struct ps_store_options *options)
+{
+	return options->shard_count == 0 ? SHARDS_DEFAULT : options->shard_count;
+}
+
 static struct ps_store *store_new(const struct ps_store_options *options)
 {
 	struct ps_store *store = RT_MUST(calloc(1, sizeof(*store)));
@@ -43,6 +48,7 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 							     : options->journal_bytes;
 	store->checkpoint.bytes = store->checkpoint.most;
 	store->slow_read_ns = SLOW_READ_NS;
+	store->shards_expected = shards_wanted(options);
 	ps_meta_init(&store->meta);
 	ps_pool_init(&store->read_pool, "ps-read-pool", PS_READ_POOL_THREADS);
 	ps_pool_init(&store->checkpoint_pool, "ps-settler-pool", 0);
@@ -77,11 +83,6 @@ static void store_free(struct ps_store *store)
 }
 
 /* ---- a new store: made beside its place and moved there whole ---- */
-
-static uint32_t shards_wanted(const struct ps_store_options *options)
-{
-	return options->shard_count == 0 ? SHARDS_DEFAULT : options->shard_count;
-}
 
 /* Writes the row durably. During open the other meta rows that were put go with it. Later they may
  * be ahead of the journal's last sync, and wait for a checkpoint. */

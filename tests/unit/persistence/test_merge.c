@@ -3,6 +3,7 @@
 #include <sched.h>
 #include <unistd.h>
 
+#include "persistence/files.h"
 #include "persistence/merge.h"
 #include "runtime/base/random.h"
 #include "tests/unit/persistence/world.h"
@@ -216,6 +217,25 @@ static void files_stay_few_and_records_are_rewritten_few_times(void **state)
 	}
 }
 
+/* A file's entry in the manifest has its first and last key, so long keys save most of the flushes. */
+static void the_manifest_of_a_small_store_stays_small(void **state)
+{
+	struct world *world = *state;
+	static const char key[16 * 1024];
+	char db_dir[80], name[64], *message = NULL;
+	const struct ps_rocks *rocks = &world->store->rocks;
+	for (int i = 0; i < 20; i++) {
+		rocksdb_put_cf(rocks->db, rocks->no_wal, rocks->family[PS_TIMERS], key, sizeof(key),
+			"", 0, &message);
+		assert_null(message);
+		assert_err(ps_db_flush(world->store, PS_TIMERS, NULL), RT_OK);
+		ps_merge_family(world->store, PS_TIMERS);
+	}
+	snprintf(db_dir, sizeof(db_dir), "%s/db/", world->dir);
+	ps_file_names(db_dir, "MANIFEST-", name, sizeof(name));
+	assert_in_range(ps_file_size(db_dir, name), 1, MIB / 3);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -226,6 +246,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_log_that_is_wiped_during_a_merge_does_not_come_back, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_running_store_merges_by_itself, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_manifest_of_a_small_store_stays_small, setup, teardown),
 		cmocka_unit_test(files_stay_few_and_records_are_rewritten_few_times),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
