@@ -16,6 +16,12 @@
 #define ROW_SHARE     3u /* of AC_OWNERS_MAX: with few shards, a row must still fit into one call */
 #define HORIZON       1u /* the field of Horizons */
 
+enum {
+	ENTRY_TIME = 1,
+	ENTRY_DELETED,
+	ENTRY_OFFSETS
+};
+
 struct removals_horizon {
 	struct rt_bytes key; /* the loss as a digit, and the type */
 	uint64_t offset, time_ms;
@@ -56,6 +62,8 @@ void ac_removals_done(struct ac_removals *removals)
 	ps_pid_table_clear(&removals->notes);
 	ps_pid_table_clear(&removals->horizons);
 	pr_buffer_clear(&removals->entry);
+	pr_buffer_clear(&removals->deleted);
+	pr_buffer_clear(&removals->offsets);
 	rt_byte_list_done(&removals->rows);
 	*removals = (struct ac_removals){0};
 }
@@ -138,26 +146,53 @@ static void removals_add_row(struct ac_removals *removals, const char *name, str
 	pr_buffer_clear(what);
 }
 
-static void removals_end_entry(struct ac_plan *plan)
+static size_t removals_entry_size(const struct ac_removals *removals)
 {
+	return removals->entry.size + removals->deleted.size + removals->offsets.size;
+}
+
+static void removals_move_items(struct pr_buffer *entry, unsigned field, struct pr_buffer *items)
+{
+	RT_ASSERT(!items->failed);
+	pr_buffer_bytes(entry, field, rt_bytes_of(items->data, items->size));
+	pr_buffer_clear(items);
+}
+
+/* Ends the entry if it has at least so many bytes. */
+static void removals_end_entry(struct ac_plan *plan, size_t least)
+{
+	struct ac_removals *removals = &plan->removals;
 	char name[40];
+	if (removals_entry_size(removals) < least) {
+		return;
+	}
+	removals->bytes += removals_entry_size(removals);
 	snprintf(name, sizeof(name), "%016" PRIx64 "-%04x", plan->committed,
-		(unsigned)plan->removals.rows.count);
-	removals_add_row(&plan->removals, name, &plan->removals.entry);
+		(unsigned)removals->rows.count);
+	pr_buffer_varint(&removals->entry, ENTRY_TIME, plan->now_ms);
+	removals_move_items(&removals->entry, ENTRY_DELETED, &removals->deleted);
+	removals_move_items(&removals->entry, ENTRY_OFFSETS, &removals->offsets);
+	removals_add_row(removals, name, &removals->entry);
 }
 
 /* Messages that follow each other are read as one. */
-static void removals_extend_entry(struct ac_plan *plan, Troupe__Removals__Entry *part)
+static void removals_extend_entry(struct ac_plan *plan, const Troupe__Removals__Entry *part)
 {
-	struct ac_removals *removals = &plan->removals;
-	part->time_ms = removals->entry.size == 0 ? plan->now_ms : 0;
 	const struct rt_bytes packed = pr_pack(&part->base);
-	pr_buffer_add(&removals->entry, rt_bytes_chars(packed), packed.size);
-	removals->bytes += packed.size;
+	pr_buffer_add(&plan->removals.entry, rt_bytes_chars(packed), packed.size);
 	rt_bytes_free(packed);
-	if (removals->entry.size >= ENTRY_BYTES) {
-		removals_end_entry(plan);
-	}
+	removals_end_entry(plan, ENTRY_BYTES);
+}
+
+/* These items stay for ever, so they share the heads of their fields. */
+static void removals_add_deleted(struct ac_plan *plan, uint64_t hash, uint64_t offset)
+{
+	uint8_t item[10];
+	rt_put_le(item, hash, sizeof(hash));
+	pr_buffer_add(&plan->removals.deleted, (const char *)item, sizeof(hash));
+	pr_buffer_add(&plan->removals.offsets, (const char *)item,
+		(size_t)(pr_varint_put(item, offset) - item));
+	removals_end_entry(plan, ENTRY_BYTES);
 }
 
 static void removals_raise(
@@ -174,7 +209,6 @@ static void removals_raise(
 void ac_removals_add_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, bool is_history)
 {
-	Troupe__Removals__Entry part = TROUPE__REMOVALS__ENTRY__INIT;
 	const bool is_tombstone = record->boundary == PS_BOUNDARY_ENDS;
 	if (!plan->logs) {
 		return;
@@ -186,12 +220,8 @@ void ac_removals_add_events(
 			record->pid, offset);
 	}
 	if (is_tombstone) {
-		uint64_t hash = ac_id_hash(record->pid);
 		removals_raise(plan, TROUPE__REMOVALS__LOSS__LOSS_TOMBSTONE, record->pid, offset);
-		part.deleted = &hash;
-		part.offsets = &offset;
-		part.n_deleted = part.n_offsets = 1;
-		removals_extend_entry(plan, &part);
+		removals_add_deleted(plan, ac_id_hash(record->pid), offset);
 	}
 }
 
@@ -239,9 +269,7 @@ void ac_removals_conclude(struct ac_plan *plan)
 	struct ac_removals *removals = &plan->removals;
 	const struct removals_horizon *known;
 	struct pr_buffer all = {0};
-	if (removals->entry.size > 0) {
-		removals_end_entry(plan);
-	}
+	removals_end_entry(plan, 1);
 	if (!removals->has_moved) {
 		return;
 	}

@@ -17,13 +17,14 @@
 struct ac_plan;
 
 struct ac_removals {
-	struct ps_pid_table horizons; /* by loss and type */
-	bool has_moved;               /* a horizon is new or higher */
-	struct pr_buffer entry;       /* the fields of the next Entry */
-	struct rt_byte_list rows;     /* the `timers` of records for the shard's log */
-	size_t bytes;                 /* of all entries */
-	uint32_t owner_count;         /* deleted entities that are noted as owners */
-	struct ps_pid_table notes;    /* struct ac_removal_note */
+	struct ps_pid_table horizons;      /* by loss and type */
+	bool has_moved;                    /* a horizon is new or higher */
+	struct pr_buffer entry;            /* the fields of the next Entry, but for these two */
+	struct pr_buffer deleted, offsets; /* their packed items */
+	struct rt_byte_list rows;          /* the `timers` of records for the shard's log */
+	size_t bytes;                      /* of the entries that have ended */
+	uint32_t owner_count;              /* deleted entities that are noted as owners */
+	struct ps_pid_table notes;         /* struct ac_removal_note */
 };
 
 /* A row for a table of the meta group. */
