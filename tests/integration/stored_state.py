@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """All that a node stores is in the table of docs/storage.md, and only the log of removals grows for ever.
 
-YEAR_STEP_DAYS=1 lets the year pass day by day, which takes some minutes.
+YEAR_STEP_DAYS=1 lets the year pass day by day, which takes about half an hour.
 """
 import contextlib
 import os
@@ -9,6 +9,7 @@ import re
 import sys
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -19,11 +20,9 @@ from troupe import Run, Stored, process  # noqa: E402
 
 MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "storage.md")
 STEP_DAYS = int(os.environ.get("YEAR_STEP_DAYS", "13"))
-# Of each step. The daily step needs more, or RocksDB's manifest, which grows with each sweep until it is rewritten at
-# 16 MiB, would be half of the store.
-ORDERS = 300 if STEP_DAYS == 1 else 20
+ORDERS = 300 if STEP_DAYS == 1 else 40  # of each step
 QUARTER_DAYS = 91
-SHARDS, BYTES_OF_A_REMOVAL, BYTES_OF_A_SWEEP = 4, 20, 120
+SHARDS, BYTES_OF_A_REMOVAL, BYTES_OF_A_SWEEP = 4, 12, 120
 
 
 class Table(unittest.TestCase):
@@ -76,6 +75,14 @@ class Year(Case):
         status = self.call("query", "$sweeps/all", "Status").answer["reply"]
         return all(int(shard["id"]) == day and shard["state"] == "done" for shard in status["shards"])
 
+    def is_purged(self):
+        """During a purge the store has old and new files, and one more segment of the journal."""
+        return self.call("status", "--json").answer["store"]["sweeping"] == 0
+
+    def place(self, day, number):
+        for command in Meter.install(str(number)), Meter.visit("Elm Street"), Meter.use(1):
+            self.client.send(f"order-{day:03}-{number:02}", command)
+
     def test_the_last_quarter_takes_no_more_than_the_one_before(self):
         data = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
         receiver = self.enterContext(Receiver())
@@ -83,20 +90,21 @@ class Year(Case):
             self.start(Meter, billing, options=["--effects-allow", receiver.destination])
         self.call("outlet", "add", "hook", "--to", receiver.url(), "--type", "meter")
         self.call("keep", "meter", "28d", "--carry", "Carry", "--idle", "42d")
-        quarters = [[], [], [], []]
+        customers = self.enterContext(ThreadPoolExecutor(10))
+        quarters = [], []
         for day in range(0, 4 * QUARTER_DAYS, STEP_DAYS):
-            for number in range(ORDERS):
-                order = f"order-{day:03}-{number:02}"
-                for command in Meter.install(str(number)), Meter.visit("Elm Street"), Meter.use(1):
-                    self.client.send(order, command)
+            list(customers.map(self.place, [day] * ORDERS, range(ORDERS)))
             self.call("outlet", "pause", "hook")  # The meta group gets records too.
             self.call("outlet", "resume", "hook")
             today = int(self.node.advance(days=STEP_DAYS).timestamp()) // 86400
             until(self, lambda: self.is_swept(today))  # noqa: B023
-            quarters[day // QUARTER_DAYS].append(self.measure(data))
-        self.assertEqual(self.client.state(Meter, "total").total, ORDERS * sum(map(len, quarters)))
+            receiver.requests.clear()
+            if day >= 2 * QUARTER_DAYS:
+                until(self, self.is_purged)
+                quarters[day // QUARTER_DAYS - 2].append(self.measure(data))
+        self.assertEqual(self.client.state(Meter, "total").total, ORDERS * 4 * QUARTER_DAYS // STEP_DAYS)
         before, last = ({what: sum(one[what] for one in quarter) / len(quarter) for what in quarter[0]}
-                        for quarter in quarters[2:])
+                        for quarter in quarters)
         print(*(f"{what}: {before[what]:.0f}, then {last[what]:.0f}" for what in last), sep="\n")
         # The log is permanent. It is part of the records and the files, and has a limit of its own.
         growth = last.pop("bytes of the log of removals") - before["bytes of the log of removals"]
