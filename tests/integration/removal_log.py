@@ -5,6 +5,7 @@ import shutil
 import sys
 import unittest
 from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from tenants import STAND_IN, Case, Meter, Node, Used, User, totals, until  # noqa: E402
@@ -407,6 +408,28 @@ class MetaGroup(Case):
         self.assertNotIn("the first", self.call("audit").out)
         self.restore()
         self.assertNotIn("the first", self.call("audit").out)
+
+
+class Preconditions(Case):
+    def swept_shards(self):
+        shards = self.call("query", "$sweeps/all", "Status").answer["reply"]["shards"]
+        return [shard for shard in shards if int(shard.get("id", 0))]
+
+    def test_the_first_sweep_leaves_an_hour_to_remove_a_rule(self):
+        before = datetime.now(timezone.utc)
+        self.start(Meter)
+        until(self, lambda: self.node.advance(minutes=5) and self.swept_shards())
+        self.assertGreaterEqual(self.node.advance() - before, timedelta(hours=1))
+
+    def test_nothing_of_a_type_in_workers_goes_without_a_worker(self):
+        self.start(User)
+        with self.worker(Meter):
+            self.client.send("m", Meter.use(7))
+            self.call("keep", "meter", "28d", "--carry", "Carry")
+        self.assertIn("worker", self.call("delete", "meter/m", "--why", "gone", "--timeout", "1s", code=3).err)
+        self.node.advance(days=60)
+        self.attempt("sweep", "--now")
+        self.assertEqual([event.name for event in self.client.events(Meter, "m")], ["Used"])
 
 
 class DeletedIds(Case):
