@@ -273,14 +273,15 @@ void ac_rebuild_reset(struct ac_consumer *consumer);
 /* Returns the shards of a rebuild whose `stored` offsets these tables must not pass, or NULL. */
 const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live);
 
-/* ---- causes.c ---- */
+/* ---- waiting_events.c ---- */
 /* Returns true if the causes of the record that begins with `first` are applied, or are in the
  * delivery that is being built. Stops waiting for a cause that still does not exist after
- * `wait_ms`. */
-bool ac_causes_met(struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t wait_ms);
-/* If shards wait for each other in a cycle, makes the oldest event in the cycle stop waiting for
- * its cause. */
-void ac_causes_break_cycles(struct ac_consumer *consumer);
+ * `limit_ms`. */
+bool ac_waiting_is_over(
+	struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t limit_ms);
+void ac_waiting_break_cycles(struct ac_consumer *consumer);
+/* Lets the events that wait now go on without their causes. Returns false if none waits. */
+bool ac_waiting_skip(struct ac_consumer *consumer);
 
 /* ---- wait.c ---- */
 bool ac_consumer_wait(struct ac_consumer_waiter *waiter);

@@ -13,6 +13,7 @@
 #include "actors/process/readers.h"
 #include "actors/process/request.h"
 #include "actors/process/steps.h"
+#include "actors/projection/causes.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"
@@ -68,12 +69,7 @@ struct ac_queued_event {
 			bool newest_only;
 		} process;
 		struct {
-			/* Unix time from which the event's wait for its causes counts. */
-			uint64_t born_ms;
-			uint64_t ignored; /* a bit for each cause that is no longer waited for */
-			/* The cause that the event last waited for. */
-			struct pr_shard_offset awaited;
-			uint32_t awaited_index;
+			struct ac_cause_wait wait; /* zeroed if the event has no causes */
 			bool park;
 		} projection;
 	};
@@ -115,7 +111,6 @@ struct ac_consumer_shard {
 	bool building;
 	uint64_t to, goal;
 	uint32_t stored_mark, to_mark;
-	uint32_t visit; /* marks the shard during the search for cycles in causes.c */
 };
 
 struct ac_stream {
@@ -274,7 +269,7 @@ struct ac_consumer {
 		struct ac_start *end; /* the search for the next goal */
 		uint64_t goal_ms; /* when the goal was the end of the feed; 0 if there is no goal */
 		uint32_t rounds;  /* number of goals reached so far */
-		uint64_t cycles_ms, probe_ms; /* used by causes.c */
+		uint64_t cycles_ms, probe_ms; /* used by waiting_events.c */
 	} projection;
 	struct {
 		bool unsaved;   /* the entry's position has moved since it was saved */

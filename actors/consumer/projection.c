@@ -13,7 +13,6 @@
 #include "proto/position.h"
 #include "runtime/base/array.h"
 #include "runtime/base/backoff.h"
-#include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
@@ -177,16 +176,15 @@ static void projection_run(struct ac_consumer *consumer)
 	}
 	consumer->joined = false;
 	ac_rebuild_run(consumer);
-	ac_causes_break_cycles(consumer);
+	ac_waiting_break_cycles(consumer);
 }
 
 static void projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	(void)consumer;
 	if (pending->event.depends_on.size > 0) {
-		uint64_t now = rt_clock_wall_ms();
-		pending->projection.born_ms =
-			pending->event.time_ms < now ? pending->event.time_ms : now;
+		const struct pr_shard_offset place = {pending->event.shard, pending->event.offset};
+		pending->projection.wait = ac_cause_wait_begin(place, pending->event.time_ms);
 	}
 }
 
@@ -230,7 +228,7 @@ static bool projection_admits(struct ac_consumer_session *session, struct ac_que
 			return false;
 		}
 	}
-	return ac_causes_met(session->consumer, first, session->join->cause_wait_ms);
+	return ac_waiting_is_over(session->consumer, first, session->join->cause_wait_ms);
 }
 
 /* No position points between the events of one record. */

@@ -14,7 +14,6 @@
 #define LEASE_MAX_MS   3600000u
 #define POLL_MS        1000u
 #define POLL_MAX_MS    5000u
-#define CAUSE_WAIT_MS  5000u
 #define CLOCK_SLACK_MS 60000u /* by which a start time may lie in the future */
 #define LEAVE_MS       1000u  /* a leaving worker waits so long for its progress to be saved */
 #define RELAY_MS       250u   /* a Report waits so long for the engines */
@@ -146,7 +145,7 @@ bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call)
 	}
 	join->version = join->version != 0 ? join->version : 1;
 	join->lease_ms = join->lease_ms != 0 ? join->lease_ms : LEASE_MS;
-	join->cause_wait_ms = join->cause_wait_ms != 0 ? join->cause_wait_ms : CAUSE_WAIT_MS;
+	join->cause_wait_ms = join->cause_wait_ms != 0 ? join->cause_wait_ms : AC_CAUSE_WAIT_MS;
 	join->max_events = join->max_events != 0 ? join->max_events : AC_CONSUMER_EVENTS_MAX;
 	if (join->kind != TROUPE__CONSUMERS__KIND__KIND_PROCESS &&
 		join->kind != TROUPE__CONSUMERS__KIND__KIND_PROJECTION &&

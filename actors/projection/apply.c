@@ -27,15 +27,13 @@ void ac_projection_apply_init(struct ac_projection_apply *apply,
 {
 	*apply = (struct ac_projection_apply){.projection = projection};
 	ac_codec_init(&apply->codec, registry);
-	ac_projection_tracker_init(&apply->tracker, shard_count);
-	apply->cause = RT_MUST(calloc(shard_count, sizeof(*apply->cause)));
+	ac_projection_tracker_init(&apply->tracker, projection->name, shard_count);
 }
 
 void ac_projection_apply_done(struct ac_projection_apply *apply)
 {
 	ac_codec_done(&apply->codec);
 	ac_projection_tracker_done(&apply->tracker);
-	free(apply->cause);
 	ac_projection_apply_clear_failures(apply);
 	pr_buffer_clear(&apply->json);
 	*apply = (struct ac_projection_apply){0};
@@ -410,32 +408,6 @@ static enum ac_projection_result apply_alone(
 
 /* ---- a record among others ---- */
 
-/* *out_go false: the record waits for events that its command depends on, and its shard with it. */
-static enum ac_projection_result check_causes(struct ac_projection_apply *apply,
-	const struct record *record, uint64_t now_ns, bool *out_go)
-{
-	struct ac_projection_tracker *tracker = &apply->tracker;
-	const char *token = record->events[0].depends_on;
-	*out_go = true;
-	if (token[0] == '\0') {
-		return AC_PROJECTION_PAGE_DONE;
-	}
-	if (!ac_projection_parse_position(tracker->count, token, apply->cause)) {
-		snprintf(apply->error, sizeof(apply->error),
-			"%s/%s event %llu: depends_on is not a valid position in this cluster",
-			record->events[0].type, record->events[0].id,
-			(unsigned long long)record->events[0].seq);
-		return AC_PROJECTION_STOP;
-	}
-	*out_go = tracker->holds[record->shard].ignored == record->offset ||
-		  ac_projection_tracker_met(tracker, record->shard, apply->cause);
-	if (!*out_go) {
-		ac_projection_tracker_hold(
-			tracker, record->shard, record->offset, apply->cause, now_ns);
-	}
-	return AC_PROJECTION_PAGE_DONE;
-}
-
 /* A record failed at its event index (first: none of it was before). What was before it in the
  * transaction is committed, or, when it cannot be told apart, rolled back. */
 /* NOLINTNEXTLINE(readability-function-size): which event, and what may be done */
@@ -512,10 +484,8 @@ static enum ac_projection_result apply_record(
 		apply->tracker.applied[record->shard] = record->offset;
 		return AC_PROJECTION_PAGE_DONE;
 	}
-	bool go = true;
-	enum ac_projection_result end = check_causes(apply, record, now_ns, &go);
-	if (end != AC_PROJECTION_PAGE_DONE || !go) {
-		return end;
+	if (!ac_projection_tracker_admit(&apply->tracker, record->events, now_ns)) {
+		return AC_PROJECTION_PAGE_DONE;
 	}
 	ac_projection_poisons_recall(&apply->poisons, record->shard, record->offset);
 	return apply_is_poison(apply, record) || apply->one_by_one > 0

@@ -54,8 +54,6 @@ struct ac_projection_apply {
 	struct troupe_client *cluster;
 	/* The catalog has been fetched since the current page was read. */
 	bool fetched;
-	/* Scratch space for the position that an event depends on. */
-	uint64_t *cause;
 	bool open; /* a transaction is open */
 	uint64_t opened_ns;
 	uint32_t events, records; /* counts in the open transaction */

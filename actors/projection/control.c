@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/projection/control_core.h"
+#include "actors/projection/time_search.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -152,6 +153,31 @@ static rt_err control_check_position(const struct ac_projection_action *action, 
 	return err;
 }
 
+static rt_err control_find_time(struct ac_projection_source *source, uint32_t count,
+	uint64_t time_ms, uint64_t *offsets, struct rt_errinfo *info)
+{
+	struct ac_time_search *search = ac_time_search_new(count, time_ms);
+	struct ac_projection_feed_request ask;
+	const uint64_t *found = NULL;
+	rt_err err = RT_OK;
+	while (err == RT_OK && (found = ac_time_search_next(search, &ask)) == NULL) {
+		struct troupe_answer answer;
+		if (ac_projection_source_read(source, &ask, &answer) != TROUPE_OK) {
+			err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
+				troupe_code_name(answer.code), answer.error);
+		} else if (!ac_time_search_take(
+				   search, rt_bytes_of(answer.payload, answer.payload_size))) {
+			err = rt_errinfo_set(info, RT_E_PROTO, "a page of the feed is malformed");
+		}
+		troupe_answer_free(&answer);
+	}
+	if (found != NULL) {
+		memcpy(offsets, found, count * sizeof(*offsets));
+	}
+	free(search);
+	return err;
+}
+
 static rt_err reset_position(const struct ac_projection_action *action, uint32_t count,
 	uint64_t *offsets, bool *clear, struct rt_errinfo *info)
 {
@@ -164,7 +190,7 @@ static rt_err reset_position(const struct ac_projection_action *action, uint32_t
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"reset needs either \"to\" (beginning, end or a position) or \"time_ms\"");
 	} else if (time != NULL) {
-		err = ac_projection_position_at(
+		err = control_find_time(
 			action->source, count, (uint64_t)json_integer_value(time), offsets, info);
 	} else if (strcmp(to, "end") == 0) {
 		err = ac_projection_source_end(action->source, count, offsets, info);

@@ -43,9 +43,5 @@ void ac_projection_put_types(struct pr_buffer *out, const char *const *types);
  * not known. Returns the lag in events. */
 uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64_t *head,
 	uint32_t shard_count, struct pr_buffer *out);
-/* Converts a wall-clock time to a position. Fills offsets[0..shard_count) so that reading
- * continues, in each shard, with the first event at or after time_ms. */
-RT_NODISCARD rt_err ac_projection_position_at(struct ac_projection_source *source,
-	uint32_t shard_count, uint64_t time_ms, uint64_t *offsets, struct rt_errinfo *info);
 
 #endif

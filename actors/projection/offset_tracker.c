@@ -33,9 +33,38 @@ void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, 
 	free(token);
 }
 
-void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t count)
+static uint64_t tracker_reached(void *arg, uint32_t shard)
 {
-	*tracker = (struct ac_projection_tracker){.count = count};
+	const struct ac_projection_tracker *tracker = arg;
+	return tracker->mine[shard] ? tracker->applied[shard] : tracker->others[shard];
+}
+
+static bool tracker_is_missing(void *arg, struct pr_shard_offset cause, uint64_t due_ms)
+{
+	const struct ac_projection_tracker *tracker = arg;
+	return tracker->ends_ms >= due_ms && tracker->ends[cause.shard] < cause.offset;
+}
+
+static struct ac_cause_wait *tracker_next_in(void *arg, uint32_t shard)
+{
+	struct ac_projection_tracker *tracker = arg;
+	struct ac_projection_hold *hold = &tracker->holds[shard];
+	const bool is_next = tracker->mine[shard]
+				     ? hold->held
+				     : hold->wait.place.offset > tracker->others[shard];
+	return is_next ? &hold->wait : NULL;
+}
+
+void ac_projection_tracker_init(struct ac_projection_tracker *tracker, const char *name, uint32_t count)
+{
+	*tracker = (struct ac_projection_tracker){.count = count,
+		.causes = {.name = name,
+			.shard_count = count,
+			.arg = tracker,
+			.reached = tracker_reached,
+			.is_missing = tracker_is_missing,
+			.next_in = tracker_next_in}};
+	tracker->ends = RT_MUST(calloc(count, sizeof(*tracker->ends)));
 	tracker->mine = RT_MUST(calloc(count, sizeof(*tracker->mine)));
 	tracker->applied = RT_MUST(calloc(count, sizeof(*tracker->applied)));
 	tracker->begun = RT_MUST(calloc(count, sizeof(*tracker->begun)));
@@ -48,9 +77,7 @@ void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t 
 
 void ac_projection_tracker_done(struct ac_projection_tracker *tracker)
 {
-	for (uint32_t i = 0; tracker->holds != NULL && i < tracker->count; i++) {
-		free(tracker->holds[i].wants);
-	}
+	free(tracker->ends);
 	free(tracker->mine);
 	free(tracker->applied);
 	free(tracker->begun);
@@ -89,6 +116,7 @@ void ac_projection_tracker_restart(struct ac_projection_tracker *tracker, const 
 	memcpy(tracker->stored, offsets, size);
 	memcpy(tracker->others, offsets, size);
 	memcpy(tracker->mine, mine, tracker->count * sizeof(*mine));
+	tracker->ends_ms = 0; /* The store may have another history now. */
 	lift_all(tracker);
 }
 
@@ -136,46 +164,79 @@ void ac_projection_tracker_next(const struct ac_projection_tracker *tracker, con
 	}
 }
 
-bool ac_projection_tracker_met(
-	const struct ac_projection_tracker *tracker, uint32_t shard, const uint64_t *wants)
+static bool tracker_knows(
+	const struct ac_projection_tracker *tracker, const struct ac_projection_event *first)
 {
-	for (uint32_t i = 0; i < tracker->count; i++) {
-		uint64_t has = tracker->mine[i] ? tracker->applied[i] : tracker->others[i];
-		if (i != shard && has < wants[i]) {
-			return false;
-		}
-	}
-	return true;
+	const struct ac_cause_wait *wait = &tracker->holds[first->shard].wait;
+	return wait->place.offset == first->offset && wait->time_ms == first->time_ms;
 }
 
-void ac_projection_tracker_hold(struct ac_projection_tracker *tracker, uint32_t shard,
-	uint64_t offset, const uint64_t *wants, uint64_t now_ns)
+/* Returns true if the record may be applied. A record that has waited before continues its wait. */
+static bool tracker_judge(
+	struct ac_projection_tracker *tracker, const struct ac_projection_event *first)
 {
-	struct ac_projection_hold *hold = &tracker->holds[shard];
+	struct ac_projection_hold *hold = &tracker->holds[first->shard];
+	const struct pr_shard_offset place = {first->shard, first->offset};
+	const bool is_known = tracker_knows(tracker, first);
+	struct ac_cause_wait wait =
+		is_known ? hold->wait : ac_cause_wait_begin(place, first->time_ms);
+	wait.is_silent = !tracker->mine[first->shard];
+	const bool is_met = ac_causes_met(
+		&tracker->causes, &wait, rt_bytes_str(first->depends_on), AC_CAUSE_WAIT_MS);
+	if (is_known || !is_met) {
+		hold->wait = wait;
+	}
+	return is_met;
+}
+
+bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
+	const struct ac_projection_event *first, uint64_t now_ns)
+{
+	struct ac_projection_hold *hold = &tracker->holds[first->shard];
+	const bool is_known = tracker_knows(tracker, first) && !hold->wait.is_silent;
 	RT_ASSERT(!hold->held);
-	if (hold->wants == NULL) {
-		hold->wants = RT_MUST(calloc(tracker->count, sizeof(*hold->wants)));
+	if (first->depends_on[0] == '\0' || tracker_judge(tracker, first)) {
+		return true;
 	}
-	memcpy(hold->wants, wants, tracker->count * sizeof(*wants));
-	if (hold->offset != offset) {
-		hold->since_ns = now_ns; /* else the record has come again */
-	}
+	hold->since_ns = is_known ? hold->since_ns : now_ns;
 	hold->held = true;
-	hold->offset = offset;
 	tracker->held++;
-	/* What stands before it was applied or passed over by the filter. Others may wait for just
-	 * that: two shards would wait for each other for ever. */
-	if (tracker->applied[shard] < offset - 1) {
-		tracker->applied[shard] = offset - 1;
+	/* The records before this one were applied or filtered out, and other shards may wait for
+	 * just those. */
+	if (tracker->applied[first->shard] < first->offset - 1) {
+		tracker->applied[first->shard] = first->offset - 1;
 	}
+	return false;
+}
+
+void ac_projection_tracker_note_foreign(
+	struct ac_projection_tracker *tracker, const struct ac_projection_event *first)
+{
+	RT_ASSERT(!tracker->mine[first->shard]);
+	(void)tracker_judge(tracker, first);
+}
+
+bool ac_projection_tracker_needs_end(const struct ac_projection_tracker *tracker, uint64_t now_ms)
+{
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		const struct ac_cause_wait *wait = ac_causes_waiting_in(&tracker->causes, i);
+		if (wait != NULL && wait->born_ms + AC_CAUSE_WAIT_MS <= now_ms &&
+			wait->born_ms + AC_CAUSE_WAIT_MS > tracker->ends_ms) {
+			return true;
+		}
+	}
+	return false;
 }
 
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker)
 {
 	uint32_t released = 0;
 	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
+		const struct ac_cause_wait *wait = &tracker->holds[i].wait;
 		if (tracker->holds[i].held &&
-			ac_projection_tracker_met(tracker, i, tracker->holds[i].wants)) {
+			(ac_causes_waiting_in(&tracker->causes, i) == NULL ||
+				tracker_is_missing(
+					tracker, wait->awaited, wait->born_ms + AC_CAUSE_WAIT_MS))) {
 			tracker_lift(tracker, i);
 			released++;
 		}
@@ -188,7 +249,7 @@ uint32_t ac_projection_tracker_ignore(struct ac_projection_tracker *tracker)
 	uint32_t lifted = 0;
 	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
 		if (tracker->holds[i].held) {
-			tracker->holds[i].ignored = tracker->holds[i].offset;
+			ac_cause_wait_skip(&tracker->holds[i].wait);
 			tracker_lift(tracker, i);
 			lifted++;
 		}
@@ -200,10 +261,9 @@ bool ac_projection_tracker_waits_for_others(const struct ac_projection_tracker *
 {
 	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
 		const struct ac_projection_hold *hold = &tracker->holds[i];
-		for (uint32_t k = 0; hold->held && k < tracker->count; k++) {
-			if (!tracker->mine[k] && tracker->others[k] < hold->wants[k]) {
-				return true;
-			}
+		if (hold->held && !tracker->mine[hold->wait.awaited.shard] &&
+			ac_causes_waiting_in(&tracker->causes, i) != NULL) {
+			return true;
 		}
 	}
 	return false;

@@ -3,7 +3,7 @@
  * It does no I/O.
  *
  * It also tracks holds: a shard is held back while its next record depends on events that the view
- * does not have yet.
+ * does not have yet (causes.h).
  *
  * Always applied >= stored. The records between the two are in the open transaction, or were
  * filtered out since the last commit. A page is usable for a shard only if it continues where the
@@ -11,7 +11,7 @@
  * instance.
  *
  * Threads: one.
- * Memory:  50 bytes for each shard, and a position for each shard that was ever held back.
+ * Memory:  150 bytes for each shard.
  */
 #ifndef ACTORS_PROJECTION_OFFSET_TRACKER_H
 #define ACTORS_PROJECTION_OFFSET_TRACKER_H
@@ -19,16 +19,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "actors/projection/causes.h"
+#include "actors/projection/page.h"
 #include "proto/json.h"
 
 struct ac_projection_hold {
-	bool held;
-	uint64_t offset; /* the offset of the record that waits */
-	/* The offset of a record that the operator has allowed to proceed without the events it
-	 * depends on. */
-	uint64_t ignored;
+	bool held; /* always false for a shard of another instance */
+	/* The wait of the record that was last held. For a shard of another instance, the wait of
+	 * the record that was last seen to be its next one. */
+	struct ac_cause_wait wait;
 	uint64_t since_ns;
-	uint64_t *wants; /* the position that the record depends on */
+	/* For a shard of another instance: the earliest time to read its next record again. */
+	uint64_t inspect_ns;
 };
 
 struct ac_projection_tracker {
@@ -47,6 +49,10 @@ struct ac_projection_tracker {
 	uint64_t *others;
 	struct ac_projection_hold *holds;
 	uint32_t held; /* the number of shards held back */
+	/* The end of the feed at the Unix time ends_ms, which is 0 if the end is not known. */
+	uint64_t *ends;
+	uint64_t ends_ms;
+	struct ac_causes causes; /* points to the tracker, which therefore must not move */
 };
 
 /* Parses a feed's position token, or a list SHARD:OFFSET,..., into offsets[0..count). Returns false
@@ -55,7 +61,8 @@ bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *of
 /* Appends a position as a JSON string. */
 void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count);
 
-void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t count);
+/* `name` is the projection's, and must outlive the tracker. */
+void ac_projection_tracker_init(struct ac_projection_tracker *tracker, const char *name, uint32_t count);
 void ac_projection_tracker_done(struct ac_projection_tracker *tracker);
 
 /* Resets the tracker to the database's offsets and marks (which may be NULL), and lifts all holds.
@@ -88,15 +95,18 @@ void ac_projection_tracker_page_done(struct ac_projection_tracker *tracker, cons
 void ac_projection_tracker_next(const struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, uint64_t *out);
 
-/* Returns true if the view has all events up to position `wants` in every shard other than `shard`,
- * where the log's order already guarantees it. */
-bool ac_projection_tracker_met(
-	const struct ac_projection_tracker *tracker, uint32_t shard, const uint64_t *wants);
-/* Holds the shard back at the record at `offset`, which is its next one, until the view has reached
- * position `wants`. Copies `wants`. */
-void ac_projection_tracker_hold(struct ac_projection_tracker *tracker, uint32_t shard,
-	uint64_t offset, const uint64_t *wants, uint64_t now_ns);
-/* Lifts the holds whose dependencies are now in the view. Returns how many were lifted. */
+/* Returns true if the record that begins with `first`, which is its shard's next one, may be
+ * applied. Otherwise holds the shard back. */
+bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
+	const struct ac_projection_event *first, uint64_t now_ns);
+/* Notes what the next record in a shard of another instance waits for, so that cycles through that
+ * shard are found. */
+void ac_projection_tracker_note_foreign(
+	struct ac_projection_tracker *tracker, const struct ac_projection_event *first);
+/* Returns true if `ends` must be read to tell whether some awaited cause exists. */
+bool ac_projection_tracker_needs_end(const struct ac_projection_tracker *tracker, uint64_t now_ms);
+/* Lifts the holds whose awaited cause is in the view, is missing or was given up. Returns how many
+ * were lifted. A record with further causes may be held again. */
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker);
 /* Lifts all holds, and lets their records proceed without their dependencies. Returns how many were
  * lifted. */

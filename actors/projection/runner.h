@@ -196,6 +196,7 @@ struct ac_projection_feed_state {
 	/* The earliest time to read the offsets of other instances again. */
 	uint64_t others_ns;
 	uint32_t others_wait_ms;
+	uint64_t cycles_ns; /* the earliest time to look for missing causes and cycles again */
 };
 
 /* How this instance shares the shards with other instances of the projection (runner_view.c). */
@@ -375,6 +376,12 @@ RT_NODISCARD rt_err ac_projection_runner_drop_slots(
 /* ---- runner_feed.c ---- */
 /* Applies the next page of the feed, or waits for one to arrive. */
 void ac_projection_runner_work(struct ac_projection_runner *runner);
+
+/* ---- runner_holds.c ---- */
+#define AC_PROJECTION_HOLDS_MS 10u /* between looks of an idle runner at its held shards */
+/* Releases the held shards that need not wait any longer. Call it between pages. Returns false if the
+ * database failed; the failure has been handled then. */
+bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner);
 
 /* ---- runner_history.c ---- */
 /* Handles the feed's report that the view's position is not in its history. A live view is marked

@@ -1,6 +1,5 @@
-/* runner_feed.c - the runner's use of the feed: requests pages, applies them, decides when to
- * commit, and watches the shards that are held back for dependencies. */
-#include <stdio.h>
+/* runner_feed.c - the runner's use of the feed: requests pages, applies them, and decides when
+ * to commit. */
 #include <string.h>
 
 #include "actors/projection/event.h"
@@ -12,9 +11,6 @@
 #define POLL_MS          5000u
 #define POLL_BEHIND_MS   20u   /* while a shard or a caller waits for the feed's position */
 #define STORE_EVERY_MS   1000u /* offsets that only moved past events of other types */
-#define HELD_LOOK_MS     10u
-#define HELD_LOOK_MAX_MS 250u
-#define HELD_BOUND_MS    30000u
 #define SPACE_LOOK_MS    1000u
 #define LIVE_PAGE        (512u << 10)
 #define BUILD_PAGE       (2u << 20)
@@ -146,50 +142,6 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	}
 }
 
-static void look_at_holds(struct ac_projection_runner *runner, uint64_t now_ns)
-{
-	struct ac_projection_tracker *tracker = &runner->apply.tracker;
-	struct rt_errinfo info = {0};
-	if (now_ns >= runner->feed.others_ns && ac_projection_tracker_waits_for_others(tracker)) {
-		if (ps_view_offsets(runner->view, tracker->others, &info) != RT_OK) {
-			ac_projection_runner_database_failed(runner, info.text);
-			return;
-		}
-		runner->feed.others_wait_ms = rt_backoff_next_ms(
-			runner->feed.others_wait_ms, HELD_LOOK_MS, HELD_LOOK_MAX_MS);
-		runner->feed.others_ns = now_ns + runner->feed.others_wait_ms * RT_NS_PER_MS;
-	}
-	if (ac_projection_tracker_release(tracker) > 0) {
-		runner->feed.others_wait_ms = 0;
-		uv_mutex_lock(&runner->lock);
-		ac_projection_source_drop(runner->feed.source);
-		uv_mutex_unlock(&runner->lock);
-	}
-}
-
-/* Which shards wait too long, for the status. */
-static void tell_holds(struct ac_projection_runner *runner, uint64_t now_ns)
-{
-	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
-	char text[sizeof(runner->status.held)] = "";
-	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count && text[0] == '\0'; i++) {
-		const struct ac_projection_hold *hold = &tracker->holds[i];
-		if (hold->held && now_ns - hold->since_ns >= HELD_BOUND_MS * RT_NS_PER_MS) {
-			snprintf(text, sizeof(text),
-				"shard %u has waited %llu s at offset %llu for events that its "
-				"command depends on",
-				i,
-				(unsigned long long)((now_ns - hold->since_ns) /
-						     (1000 * RT_NS_PER_MS)),
-				(unsigned long long)hold->offset);
-		}
-	}
-	uv_mutex_lock(&runner->lock);
-	runner->status.held_shards = tracker->held;
-	memcpy(runner->status.held, text, sizeof(text));
-	uv_mutex_unlock(&runner->lock);
-}
-
 /* The lane that has an answer. LANES: none. */
 static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner *runner)
 {
@@ -242,10 +194,6 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 			return;
 		}
 	}
-	if (apply->tracker.held > 0 || runner->status.held_shards > 0) {
-		look_at_holds(runner, now);
-		tell_holds(runner, now);
-	}
 	uv_mutex_lock(&runner->lock);
 	bool busy = ac_projection_source_busy(runner->feed.source, AC_PROJECTION_POLL);
 	bool peek = runner->nudged &&
@@ -267,8 +215,8 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 	if (dirty && until > runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS) {
 		until = runner->stored_ns + STORE_EVERY_MS * RT_NS_PER_MS;
 	}
-	if (apply->tracker.held > 0 && until > now + HELD_LOOK_MS * RT_NS_PER_MS) {
-		until = now + HELD_LOOK_MS * RT_NS_PER_MS;
+	if (apply->tracker.held > 0 && until > now + AC_PROJECTION_HOLDS_MS * RT_NS_PER_MS) {
+		until = now + AC_PROJECTION_HOLDS_MS * RT_NS_PER_MS;
 	}
 	ac_projection_runner_wait(runner, until, true);
 }
@@ -294,6 +242,9 @@ static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
 void ac_projection_runner_work(struct ac_projection_runner *runner)
 {
 	if (!runner->feed.has_page) {
+		if (!ac_projection_runner_watch_holds(runner)) {
+			return;
+		}
 		enum ac_projection_lane lane = runner_feed_answered(runner);
 		if (lane == AC_PROJECTION_LANES) {
 			runner_feed_idle(runner);

@@ -7,12 +7,25 @@
 #define SHARDS 4u
 static const bool all_mine[SHARDS] = {true, true, true, true};
 
-static struct ac_projection_tracker at(const uint64_t offsets[SHARDS], const bool mine[SHARDS])
+static struct ac_projection_tracker tracker;
+
+static void at(const uint64_t offsets[SHARDS], const bool mine[SHARDS])
 {
-	struct ac_projection_tracker tracker;
-	ac_projection_tracker_init(&tracker, SHARDS);
+	ac_projection_tracker_init(&tracker, "sums", SHARDS);
 	ac_projection_tracker_restart(&tracker, offsets, NULL, mine);
-	return tracker;
+}
+
+/* The record's time is 1000 ms plus its shard. */
+static struct ac_projection_event record(uint32_t shard, uint64_t offset, const char *depends_on)
+{
+	return (struct ac_projection_event){
+		.shard = shard, .offset = offset, .time_ms = 1000 + shard, .depends_on = depends_on};
+}
+
+static bool admit(uint32_t shard, uint64_t offset, const char *depends_on, uint64_t now_ns)
+{
+	const struct ac_projection_event first = record(shard, offset, depends_on);
+	return ac_projection_tracker_admit(&tracker, &first, now_ns);
 }
 
 static void reads_tokens_and_places(void **state)
@@ -30,7 +43,7 @@ static void reads_tokens_and_places(void **state)
 static void a_page_from_further_on_is_of_no_use(void **state)
 {
 	(void)state;
-	struct ac_projection_tracker tracker = at((uint64_t[]){5, 5, 5, 5}, all_mine);
+	at((uint64_t[]){5, 5, 5, 5}, all_mine);
 	const uint64_t from[SHARDS] = {5, 6, 4, 0};
 	assert_true(ac_projection_tracker_usable(&tracker, from, 0));
 	assert_false(ac_projection_tracker_usable(&tracker, from, 1));
@@ -46,11 +59,11 @@ static void a_page_from_further_on_is_of_no_use(void **state)
 static void asks_behind_the_page_at_hand(void **state)
 {
 	(void)state;
-	struct ac_projection_tracker tracker = at((uint64_t[]){5, 5, 5, 5}, all_mine);
+	at((uint64_t[]){5, 5, 5, 5}, all_mine);
 	const uint64_t from[SHARDS] = {5, 5, 6, 5};
 	const uint64_t upto[SHARDS] = {8, 5, 9, 7};
 	uint64_t next[SHARDS];
-	ac_projection_tracker_hold(&tracker, 3, 6, (uint64_t[]){100, 0, 0, 0}, 1);
+	assert_false(admit(3, 6, "0:100", 1));
 	ac_projection_tracker_next(&tracker, from, upto, next);
 	assert_memory_equal(next, ((uint64_t[]){8, 5, 5, 5}), sizeof(next));
 	ac_projection_tracker_done(&tracker);
@@ -59,7 +72,7 @@ static void asks_behind_the_page_at_hand(void **state)
 static void rewinds_to_where_the_transaction_began(void **state)
 {
 	(void)state;
-	struct ac_projection_tracker tracker = at((uint64_t[]){1, 1, 1, 1}, all_mine);
+	at((uint64_t[]){1, 1, 1, 1}, all_mine);
 	tracker.applied[2] = 4; /* passed over by the filter */
 	ac_projection_tracker_begin(&tracker);
 	tracker.applied[0] = 9;
@@ -72,44 +85,82 @@ static void holds_until_every_cause_is_there(void **state)
 {
 	(void)state;
 	const bool mine[SHARDS] = {true, true, false, true};
-	struct ac_projection_tracker tracker = at((uint64_t[]){1, 1, 1, 1}, mine);
-	const uint64_t wants[SHARDS] = {0, 3, 2, 99}; /* of 3 itself: order sees to it */
-	assert_false(ac_projection_tracker_met(&tracker, 3, wants));
-	ac_projection_tracker_hold(&tracker, 3, 2, wants, 1);
+	at((uint64_t[]){1, 1, 1, 1}, mine);
+	const char *causes = "1:3,2:2,3:99"; /* The log's order sees to its own shard. */
+	assert_false(admit(3, 2, causes, 1));
 	assert_false(ac_projection_tracker_usable(&tracker, (uint64_t[]){0, 0, 0, 0}, 3));
-	assert_true(ac_projection_tracker_waits_for_others(&tracker));
-	tracker.applied[1] = 3;
 	assert_int_equal(ac_projection_tracker_release(&tracker), 0);
+	tracker.applied[1] = 3;
+	assert_int_equal(ac_projection_tracker_release(&tracker), 1);
+	assert_false(admit(3, 2, causes, 1));
+	assert_true(ac_projection_tracker_waits_for_others(&tracker));
 	tracker.others[2] = 2;
 	assert_false(ac_projection_tracker_waits_for_others(&tracker));
 	assert_int_equal(ac_projection_tracker_release(&tracker), 1);
-	assert_int_equal(tracker.held, 0);
+	assert_true(admit(3, 2, causes, 1));
 	ac_projection_tracker_done(&tracker);
 }
 
-/* Each waits for what stands, filtered, before the record that the other one waits at. */
-static void two_shards_do_not_wait_for_each_other(void **state)
+/* Shard 0 waits for a filtered record before the one at which shard 1 waits. */
+static void a_held_shard_has_passed_what_was_filtered_out(void **state)
 {
 	(void)state;
-	struct ac_projection_tracker tracker = at((uint64_t[]){1, 1, 1, 1}, all_mine);
-	ac_projection_tracker_hold(&tracker, 0, 4, (uint64_t[]){0, 2, 0, 0}, 1);
-	ac_projection_tracker_hold(&tracker, 1, 3, (uint64_t[]){3, 0, 0, 0}, 1);
-	assert_int_equal(ac_projection_tracker_release(&tracker), 2);
+	at((uint64_t[]){1, 1, 1, 1}, all_mine);
+	assert_false(admit(0, 4, "1:2", 1));
+	assert_false(admit(1, 3, "0:9", 1));
+	assert_int_equal(ac_projection_tracker_release(&tracker), 1);
 	ac_projection_tracker_done(&tracker);
 }
 
 static void a_hold_that_comes_again_is_as_old_as_it_was(void **state)
 {
 	(void)state;
-	struct ac_projection_tracker tracker = at((uint64_t[]){1, 1, 1, 1}, all_mine);
-	const uint64_t wants[SHARDS] = {9, 0, 0, 0};
-	ac_projection_tracker_hold(&tracker, 3, 2, wants, 10);
+	at((uint64_t[]){1, 1, 1, 1}, all_mine);
+	assert_false(admit(3, 2, "0:9", 10));
 	ac_projection_tracker_rewind(&tracker);
-	ac_projection_tracker_hold(&tracker, 3, 2, wants, 20);
+	assert_false(admit(3, 2, "0:9", 20));
 	assert_int_equal(tracker.holds[3].since_ns, 10);
 	assert_int_equal(ac_projection_tracker_ignore(&tracker), 1);
-	assert_int_equal(tracker.holds[3].ignored, 2);
+	assert_true(admit(3, 2, "0:9", 30));
 	ac_projection_tracker_done(&tracker);
+}
+
+static void only_a_cause_beyond_the_end_is_given_up_and_only_after_the_limit(void **state)
+{
+	(void)state;
+	const uint64_t due_ms = 1000 + AC_CAUSE_WAIT_MS;
+	at((uint64_t[]){1, 1, 1, 1}, all_mine);
+	assert_false(admit(0, 2, "1:8,2:7", 1));
+	assert_false(ac_projection_tracker_needs_end(&tracker, due_ms - 1));
+	assert_true(ac_projection_tracker_needs_end(&tracker, due_ms));
+	tracker.ends[1] = tracker.ends[2] = 7;
+	tracker.ends_ms = due_ms - 1;
+	assert_int_equal(ac_projection_tracker_release(&tracker), 0);
+	tracker.ends_ms = due_ms;
+	assert_int_equal(ac_projection_tracker_release(&tracker), 1);
+	assert_false(admit(0, 2, "1:8,2:7", 1));
+	assert_false(ac_projection_tracker_needs_end(&tracker, UINT64_MAX));
+	assert_int_equal(ac_projection_tracker_release(&tracker), 0);
+	tracker.applied[2] = 7;
+	assert_int_equal(ac_projection_tracker_release(&tracker), 1);
+	assert_true(admit(0, 2, "1:8,2:7", 1));
+	assert_true(admit(0, 3, "9:1", 1)); /* of a store with more shards */
+	ac_projection_tracker_done(&tracker);
+}
+
+/* Shards 0 and 1 wait for each other, and different instances write them. */
+static void only_the_instance_with_the_oldest_record_breaks_a_cycle(void **state)
+{
+	(void)state;
+	const struct ac_projection_event records[] = {record(0, 2, "1:2"), record(1, 2, "0:2")};
+	for (uint32_t own = 0; own < 2; own++) {
+		at((uint64_t[]){1, 1, 1, 1}, (bool[SHARDS]){own == 0, own == 1});
+		assert_false(ac_projection_tracker_admit(&tracker, &records[own], 1));
+		ac_projection_tracker_note_foreign(&tracker, &records[1 - own]);
+		ac_causes_break_cycles(&tracker.causes);
+		assert_int_equal(ac_projection_tracker_release(&tracker), own == 0);
+		ac_projection_tracker_done(&tracker);
+	}
 }
 
 int main(void)
@@ -120,7 +171,9 @@ int main(void)
 		cmocka_unit_test(asks_behind_the_page_at_hand),
 		cmocka_unit_test(rewinds_to_where_the_transaction_began),
 		cmocka_unit_test(holds_until_every_cause_is_there),
-		cmocka_unit_test(two_shards_do_not_wait_for_each_other),
+		cmocka_unit_test(a_held_shard_has_passed_what_was_filtered_out),
+		cmocka_unit_test(only_a_cause_beyond_the_end_is_given_up_and_only_after_the_limit),
+		cmocka_unit_test(only_the_instance_with_the_oldest_record_breaks_a_cycle),
 		cmocka_unit_test(a_hold_that_comes_again_is_as_old_as_it_was),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,89 @@
+/* waiting_events.c - applies the rules of actors/projection/causes.h to a consumer's queues. An
+ * event's causes must come earlier in the same transaction, or in one that has committed at any
+ * worker. */
+#include "actors/consumer/consumers_core.h"
+#include "runtime/base/clock.h"
+
+#define PROBE_MS 100u
+
+static uint64_t waiting_reached(void *arg, uint32_t index)
+{
+	const struct ac_consumer_shard *shard = &((struct ac_consumer *)arg)->shards[index];
+	return !shard->building        ? ac_consumer_reached(shard)
+	       : shard->cursor != NULL ? shard->cursor->event.offset - 1
+				       : shard->read;
+}
+
+/* If the cause has not been read yet, hurries the stream. */
+static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t due_ms)
+{
+	struct ac_consumer *consumer = arg;
+	const struct ac_consumer_shard *shard = &consumer->shards[cause.shard];
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	if (cause.offset <= shard->read) {
+		return false;
+	}
+	if (shard->exhausted_ms >= due_ms) {
+		return true;
+	}
+	/* Under load a read of all shards never comes to an end, but one of a single shard does. */
+	if (now >= consumer->projection.probe_ms && TAILQ_EMPTY(&shard->queue) &&
+		rt_clock_wall_ms() >= due_ms) {
+		consumer->projection.probe_ms = now + PROBE_MS;
+		consumer->stream.only = cause.shard + 1;
+	}
+	ac_stream_hurry(consumer);
+	return false;
+}
+
+static struct ac_cause_wait *waiting_next_in(void *arg, uint32_t shard)
+{
+	struct ac_queued_event *first =
+		TAILQ_FIRST(&((struct ac_consumer *)arg)->shards[shard].queue);
+	return first != NULL ? &first->projection.wait : NULL;
+}
+
+static struct ac_causes waiting_causes(struct ac_consumer *consumer)
+{
+	return (struct ac_causes){.name = consumer->entry->name,
+		.shard_count = ac_consumer_shard_count(consumer),
+		.arg = consumer,
+		.reached = waiting_reached,
+		.is_missing = waiting_is_missing,
+		.next_in = waiting_next_in};
+}
+
+bool ac_waiting_is_over(
+	struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t limit_ms)
+{
+	if (first->event.depends_on.size == 0) {
+		return true;
+	}
+	const struct ac_causes causes = waiting_causes(consumer);
+	return ac_causes_met(&causes, &first->projection.wait, first->event.depends_on, limit_ms);
+}
+
+void ac_waiting_break_cycles(struct ac_consumer *consumer)
+{
+	uint64_t now = ac_consumers_now_ms(consumer->host);
+	if (now >= consumer->projection.cycles_ms) {
+		const struct ac_causes causes = waiting_causes(consumer);
+		consumer->projection.cycles_ms = now + AC_CAUSE_CYCLES_MS;
+		ac_causes_break_cycles(&causes);
+	}
+}
+
+bool ac_waiting_skip(struct ac_consumer *consumer)
+{
+	const struct ac_causes causes = waiting_causes(consumer);
+	bool found = false;
+	for (uint32_t i = 0; consumer->entry->projection && i < causes.shard_count; i++) {
+		struct ac_cause_wait *wait = ac_causes_waiting_in(&causes, i);
+		if (wait != NULL) {
+			ac_cause_wait_skip(wait);
+			ac_consumer_wake(consumer);
+			found = true;
+		}
+	}
+	return found;
+}

@@ -1,0 +1,58 @@
+/*
+ * causes.h - decides how long a record waits for its causes, the events that its `depends_on` names.
+ * Views in the node and projections in workers share these rules (docs/projections.md#behaviour).
+ *
+ * A cause that exists is waited for without limit. Nobody validates `depends_on`, so a record stops
+ * waiting for a cause that still does not exist after a time limit, or that waits for the record in
+ * turn.
+ *
+ * Threads: one. No function does I/O, except for logging.
+ */
+#ifndef ACTORS_PROJECTION_CAUSES_H
+#define ACTORS_PROJECTION_CAUSES_H
+
+#include <stdbool.h>
+
+#include "proto/shard_offsets.h"
+
+#define AC_CAUSE_WAIT_MS   5000u /* the default limit for a cause that does not exist */
+#define AC_CAUSE_CYCLES_MS 100u  /* between searches for cycles */
+
+/* The state of one record's wait. */
+struct ac_cause_wait {
+	struct pr_shard_offset place;   /* of the record */
+	uint64_t time_ms;               /* of the record */
+	uint64_t born_ms;               /* the Unix time from which the limit counts */
+	uint64_t ignored;               /* a bit for each cause that is no longer waited for */
+	struct pr_shard_offset awaited; /* the cause that was last waited for; offset 0 if none */
+	uint32_t awaited_index;
+	bool is_silent; /* another process applies the record, and logs for it */
+};
+
+/* What an engine knows about its projection. Each function gets `arg`. */
+struct ac_causes {
+	const char *name; /* of the projection */
+	uint32_t shard_count;
+	void *arg;
+	/* Returns the offset up to which the shard's events are applied. */
+	uint64_t (*reached)(void *arg, uint32_t shard);
+	/* Returns true if the cause's shard was seen to end before the cause, at the Unix time
+	 * due_ms or later. */
+	bool (*is_missing)(void *arg, struct pr_shard_offset cause, uint64_t due_ms);
+	/* Returns the wait of the shard's next record, or NULL if it has none. */
+	struct ac_cause_wait *(*next_in)(void *arg, uint32_t shard);
+};
+
+struct ac_cause_wait ac_cause_wait_begin(struct pr_shard_offset place, uint64_t time_ms);
+/* Lets the record go on without any of its causes, as an operator's `skip` does. */
+void ac_cause_wait_skip(struct ac_cause_wait *wait);
+
+/* Returns true if the record may be applied. Otherwise wait->awaited is the cause that it lacks. */
+bool ac_causes_met(const struct ac_causes *causes, struct ac_cause_wait *wait,
+	struct rt_bytes depends_on, uint32_t limit_ms);
+/* Returns the wait of the shard's next record if that record lacks a cause, or else NULL. */
+struct ac_cause_wait *ac_causes_waiting_in(const struct ac_causes *causes, uint32_t shard);
+/* In each cycle of shards that wait for each other, the oldest record stops waiting. */
+void ac_causes_break_cycles(const struct ac_causes *causes);
+
+#endif
