@@ -182,7 +182,7 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 			consumer->entry->has_skipped = true;
 		}
 		parked = has_missed || operator_park(consumer, named ? &place : NULL) ||
-(!named && ac_waiting_skip(consumer)) || parked;
+			 (!named && ac_waiting_skip(consumer)) || parked;
 	}
 	waiter->stage = parked ? STAGE_LISTING : STAGE_NEW;
 	return parked ? ac_consumer_list(waiter)

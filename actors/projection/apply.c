@@ -103,6 +103,7 @@ static rt_err apply_forget(
 			(uint64_t)json_integer_value(json_array_get(seqs, i)), &info);
 	}
 	json_decref(notice);
+	apply->must_recount = true;
 	if (err != RT_OK) {
 		snprintf(apply->error, sizeof(apply->error), "%.500s", rt_errinfo_text(&info, err));
 	}
@@ -160,6 +161,42 @@ rt_err ac_projection_apply_one(
 		err = RT_E_INVAL;
 	}
 	return err;
+}
+
+/* ---- the count of parked events ---- */
+struct parked_count {
+	uint64_t events;
+	bool has_notice;
+};
+
+static bool apply_count_one(void *arg, const struct ps_view_parked *parked)
+{
+	struct parked_count *count = arg;
+	count->events++;
+	count->has_notice = count->has_notice || ac_event_is_notice(rt_bytes_str(parked->manifest));
+	return true;
+}
+
+rt_err ac_projection_apply_count_parked(struct ac_projection_apply *apply, struct rt_errinfo *info)
+{
+	struct parked_count count = {0};
+	bool has_skipped = false;
+	RT_TRY(ps_view_parked_each(apply->view, apply_count_one, &count, info));
+	RT_TRY(ps_view_has_skipped(apply->view, &has_skipped, info));
+	apply->parked = count.events;
+	/* Nodes before 0.17.0 park a notice without recording that. */
+	apply->has_skipped = has_skipped || count.has_notice;
+	apply->must_recount = false;
+	return RT_OK;
+}
+
+/* Follows a commit, in which a notice may have dropped parked events. */
+static void apply_recount(struct ac_projection_apply *apply)
+{
+	if (apply->must_recount && apply->parked > 0) {
+		rt_err err = ac_projection_apply_count_parked(apply, NULL);
+		RT_MAYBE(err != RT_OK); /* The next commit tries again. */
+	}
 }
 
 /* ---- transactions ---- */
@@ -244,6 +281,7 @@ enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply 
 	uint32_t records = apply->records;
 	rt_err err = apply_commit(apply);
 	if (err == RT_OK) {
+		apply_recount(apply);
 		return AC_PROJECTION_PAGE_DONE;
 	}
 	if (err == RT_E_FENCED || apply_is_database_error(err)) {
@@ -299,10 +337,16 @@ static rt_err apply_park(struct ac_projection_apply *apply, const struct ac_proj
 	struct rt_errinfo info = {0};
 	struct ps_view_parked parked = ac_projection_parked(event, why->attempts, why->error);
 	rt_err err = ps_view_park(apply->view, &parked, &info);
+	const bool is_notice = ac_event_is_notice(rt_bytes_str(event->manifest));
+	if (err == RT_OK && is_notice) {
+		apply->has_skipped = true;
+		err = ps_view_note_skipped(apply->view, &info);
+	}
 	if (err != RT_OK) {
 		keep_error(apply, err, &info);
+		return err;
 	}
-	return err;
+	return is_notice ? apply_forget(apply, event) : RT_OK;
 }
 
 /* Puts all events of the record into the open transaction. *out_index: which one failed. */
@@ -331,17 +375,6 @@ static rt_err project_record(struct ac_projection_apply *apply, const struct rec
 	return err;
 }
 
-static bool record_has_notice_at(const struct record *record, uint32_t index)
-{
-	bool has = false;
-	for (size_t i = 0; i < record->count; i++) {
-		has = has ||
-		      ((index == AC_PROJECTION_WHOLE_RECORD || index == record->events[i].index) &&
-			      ac_event_is_notice(rt_bytes_str(record->events[i].manifest)));
-	}
-	return has;
-}
-
 /* Counts one more failure of the record. RETRY, or STOP if nothing more can be done. */
 static enum ac_projection_result apply_failed(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool can_park)
@@ -359,8 +392,7 @@ static enum ac_projection_result apply_failed(struct ac_projection_apply *apply,
 		apply->retry_ms = waits_ms[attempts - 1];
 		return AC_PROJECTION_RETRY;
 	}
-	/* Past a parked notice, the view would count as free of what was removed. */
-	if (apply->projection->on_poison == TROUPE_STOP || record_has_notice_at(record, index)) {
+	if (apply->projection->on_poison == TROUPE_STOP) {
 		return AC_PROJECTION_STOP;
 	}
 	ac_projection_poisons_give_up(&apply->poisons);
@@ -394,6 +426,7 @@ static enum ac_projection_result apply_alone(
 		return apply_failed(apply, record, index, err != RT_E_VERSION);
 	}
 	apply->parked += parked;
+	apply_recount(apply);
 	if (parked > 0) {
 		rt_log(RT_LOG_WARN, "projection",
 			"%s: parked %u of %zu events; see troupe projection parked",

@@ -71,9 +71,10 @@ struct ac_projection_apply {
 	void *arg;
 
 	uint64_t applied, batches, duplicates; /* totals since ac_projection_apply_init */
-	/* The number of parked events in the view. The runner sets it from the database, and
-	 * parking an event increments it. */
-	uint64_t parked;
+	uint64_t parked;                       /* the number of parked events in the view */
+	bool must_recount;                     /* a notice was applied since `parked` was counted */
+	/* The view has parked the notice of a removal, so it may keep removed data. */
+	bool has_skipped;
 	uint64_t last_event_ms; /* The timestamp of the last event that was applied. */
 };
 
@@ -90,6 +91,9 @@ enum ac_projection_result ac_projection_apply_page(
  * success, also if there was nothing to commit; any other result says why the commit failed. */
 enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply *apply);
 void ac_projection_apply_rollback(struct ac_projection_apply *apply);
+/* Reads `parked` and `has_skipped` from the view. No transaction may be open. */
+RT_NODISCARD rt_err ac_projection_apply_count_parked(
+	struct ac_projection_apply *apply, struct rt_errinfo *info);
 /* Forgets all failed attempts and which events were given up, so that every event is tried
  * afresh. */
 void ac_projection_apply_clear_failures(struct ac_projection_apply *apply);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/projection/control_core.h"
+#include "actors/projection/event.h"
 #include "actors/projection/time_search.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
@@ -104,12 +105,76 @@ static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projec
 }
 
 /* ---- reset ---- */
+/* Returns true if a notice for the view lies between its position and `to`, or the feed cannot
+ * tell. */
+static bool reset_passes_notice(struct ac_projection_runner *runner, const uint64_t *to)
+{
+	const char *const *types = runner->options.projection->types;
+	const uint32_t count = runner->shard_count;
+	uint64_t *at = RT_MUST(calloc(count, sizeof(*at)));
+	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
+	/* Notices pass any filter by tag, and no other event has this tag. */
+	const struct ac_projection_feed_request ask = {.position = at,
+		.shard_count = count,
+		.shards = shards,
+		.tag = TROUPE_DELETED,
+		.notices = ac_projection_types_have(types, TROUPE_DELETED),
+		.changes = ac_projection_types_have(types, TROUPE_CHANGED),
+		.since_ms = runner->feed.since_ms};
+	struct ac_projection_page page = {.more = ask.notices || ask.changes};
+	bool passes = false;
+	memcpy(at, runner->apply.tracker.applied, count * sizeof(*at));
+	while (page.more && !passes) {
+		bool is_behind = false;
+		for (uint32_t i = 0; i < count; i++) {
+			shards[i] = at[i] < to[i];
+			is_behind = is_behind || shards[i];
+		}
+		if (!is_behind) {
+			break;
+		}
+		passes = ac_projection_source_fetch(runner->feed.source, &ask, &page, NULL) !=
+				 RT_OK ||
+			 !ac_projection_page_fits(&page, count) ||
+			 !pr_position_parse(page.position, at, count);
+		for (size_t i = 0; !passes && i < page.count; i++) {
+			const struct ac_projection_event *event = &page.events[i];
+			passes = event->offset <= to[event->shard] &&
+				 ac_projection_event_is(event, types, TROUPE_DELETED);
+		}
+	}
+	ac_projection_page_done(&page);
+	free(shards);
+	free(at);
+	return passes;
+}
+
+/* Rows that are kept past a notice may have removed data. */
+static rt_err reset_note_skipped(
+	struct ac_projection_runner *runner, const uint64_t *to, struct rt_errinfo *info)
+{
+	if (!reset_passes_notice(runner, to)) {
+		return RT_OK;
+	}
+	RT_TRY(ps_view_begin(runner->view, info));
+	const rt_err err = ps_view_note_skipped(runner->view, info);
+	if (err != RT_OK) {
+		ps_view_rollback(runner->view);
+		return err;
+	}
+	return ps_view_commit(runner->view, info);
+}
+
 static rt_err control_reset(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
 	const struct verb_task *action = (struct verb_task *)task;
 	RT_TRY(control_need_version(runner, &task->info));
 	RT_TRY(ac_projection_runner_exclude(runner, &task->info));
-	rt_err err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
+	rt_err err =
+		action->clear ? RT_OK : reset_note_skipped(runner, action->offsets, &task->info);
+	if (err == RT_OK) {
+		err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
+	}
 	if (err == RT_OK && runner->status.gone) {
 		/* The operator chose the position, so no builder replaces the view. */
 		err = put_setting(runner, "gone", NULL, &task->info);

@@ -87,7 +87,7 @@ void ac_model_print_status(
 		(void)ac_model_wait_for(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
 	}
 	(void)model_status_add_common(model, head, count, out);
-	ac_projection_put_types(out, model->options.model->types);
+	ac_projection_put_types(out, model->options.model->types, false);
 	pr_json_uint(out, PR_FIELD(createdMs), model->created_ms);
 	double seconds = (double)(rt_clock_now_ns() - status->started_ns) / 1e9;
 	pr_json_uint(out, PR_FIELD(applied), status->applied);

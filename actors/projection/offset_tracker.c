@@ -55,7 +55,8 @@ static struct ac_cause_wait *tracker_next_in(void *arg, uint32_t shard)
 	return is_next ? &hold->wait : NULL;
 }
 
-void ac_projection_tracker_init(struct ac_projection_tracker *tracker, const char *name, uint32_t count)
+void ac_projection_tracker_init(
+	struct ac_projection_tracker *tracker, const char *name, uint32_t count)
 {
 	*tracker = (struct ac_projection_tracker){.count = count,
 		.causes = {.name = name,
@@ -233,10 +234,9 @@ uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker)
 	uint32_t released = 0;
 	for (uint32_t i = 0; tracker->held > 0 && i < tracker->count; i++) {
 		const struct ac_cause_wait *wait = &tracker->holds[i].wait;
-		if (tracker->holds[i].held &&
-			(ac_causes_waiting_in(&tracker->causes, i) == NULL ||
-				tracker_is_missing(
-					tracker, wait->awaited, wait->born_ms + AC_CAUSE_WAIT_MS))) {
+		if (tracker->holds[i].held && (ac_causes_waiting_in(&tracker->causes, i) == NULL ||
+						      tracker_is_missing(tracker, wait->awaited,
+							      wait->born_ms + AC_CAUSE_WAIT_MS))) {
 			tracker_lift(tracker, i);
 			released++;
 		}

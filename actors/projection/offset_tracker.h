@@ -62,7 +62,8 @@ bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *of
 void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count);
 
 /* `name` is the projection's, and must outlive the tracker. */
-void ac_projection_tracker_init(struct ac_projection_tracker *tracker, const char *name, uint32_t count);
+void ac_projection_tracker_init(
+	struct ac_projection_tracker *tracker, const char *name, uint32_t count);
 void ac_projection_tracker_done(struct ac_projection_tracker *tracker);
 
 /* Resets the tracker to the database's offsets and marks (which may be NULL), and lifts all holds.

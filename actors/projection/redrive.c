@@ -107,8 +107,11 @@ static rt_err redrive_fetch(struct ac_projection_runner *runner, const struct pa
 	struct ac_projection_page *page, struct rt_errinfo *info)
 {
 	const struct pr_shard_offset before = {item->shard, item->offset - 1};
-	const struct ac_projection_feed_request ask = {
-		.only = &before, .shard_count = runner->shard_count, .limit = 1};
+	const struct ac_projection_feed_request ask = {.only = &before,
+		.shard_count = runner->shard_count,
+		.notices = true,
+		.changes = true,
+		.limit = 1};
 	rt_err err = ac_projection_source_fetch(runner->feed.source, &ask, page, info);
 	if (err == RT_OK && find_event(page, item) == NULL) {
 		err = rt_errinfo_set(info, RT_E_NOTFOUND,
@@ -157,6 +160,8 @@ rt_err ac_projection_verb_redrive(
 		bool good = false;
 		err = redrive_one(runner, &list.items[i], &page, &good, &task->info);
 		applied += good;
+		/* An event that a sweep has removed counts as failed, and holds up no other. */
+		err = err == RT_E_NOTFOUND && list.count > 1 ? RT_OK : err;
 	}
 	runner->apply.parked -= applied;
 	ac_projection_runner_publish(runner);

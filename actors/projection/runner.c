@@ -56,6 +56,7 @@ void ac_projection_runner_publish(struct ac_projection_runner *runner)
 	status->batches = apply->batches;
 	status->duplicates = apply->duplicates;
 	status->parked = apply->parked;
+	status->has_skipped = apply->has_skipped;
 	status->held_shards = apply->tracker.held;
 	status->oldest_ms = oldest_ms(runner);
 	runner_sample(status, rt_clock_now_ns());

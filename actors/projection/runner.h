@@ -106,7 +106,8 @@ struct ac_projection_status {
 	/* Events applied, transactions committed and duplicates skipped since the process
 	 * started. */
 	uint64_t applied, batches, duplicates;
-	uint64_t parked; /* the number of events currently parked */
+	uint64_t parked;  /* the number of events currently parked */
+	bool has_skipped; /* the view has gone on without the notice of a removal */
 	/* The wall-clock time of the oldest event known to be unapplied; 0 if there is none. */
 	uint64_t oldest_ms;
 	uint64_t started_ns;

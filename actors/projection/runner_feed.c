@@ -7,14 +7,14 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 
-#define TYPES_MAX        14u /* that a read can name beside the two notices */
-#define POLL_MS          5000u
-#define POLL_BEHIND_MS   20u   /* while a shard or a caller waits for the feed's position */
-#define STORE_EVERY_MS   1000u /* offsets that only moved past events of other types */
-#define SPACE_LOOK_MS    1000u
-#define LIVE_PAGE        (512u << 10)
-#define BUILD_PAGE       (2u << 20)
-#define NEAR_RECORDS     4096u /* to the feed's end: then the live runner is held */
+#define TYPES_MAX      14u /* that a read can name beside the two notices */
+#define POLL_MS        5000u
+#define POLL_BEHIND_MS 20u   /* while a shard or a caller waits for the feed's position */
+#define STORE_EVERY_MS 1000u /* offsets that only moved past events of other types */
+#define SPACE_LOOK_MS  1000u
+#define LIVE_PAGE      (512u << 10)
+#define BUILD_PAGE     (2u << 20)
+#define NEAR_RECORDS   4096u /* to the feed's end: then the live runner is held */
 
 static void learn_head(struct ac_projection_runner *runner)
 {

@@ -7,7 +7,7 @@
 #include "runtime/base/clock.h"
 
 #define OTHERS_MAX_MS 250u
-#define INSPECT_MS    1000u  /* a hold this old may be in a cycle through other instances */
+#define INSPECT_MS    1000u /* a hold this old may be in a cycle through other instances */
 #define ALERT_MS      30000u
 
 /* Reads the feed's end if the limit of some wait has passed since it was last read. A failed read is

@@ -144,7 +144,12 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	runner->apply.view = runner->view;
 	runner->apply.interrupt = ac_projection_runner_is_full;
 	runner->apply.arg = runner;
+	/* An outdated view is never restarted, which would read this. */
+	const bool has_skipped = runner->outdated &&
+				 (ac_projection_apply_count_parked(&runner->apply, NULL) != RT_OK ||
+					 runner->apply.has_skipped);
 	uv_mutex_lock(&runner->lock);
+	runner->status.has_skipped = runner->status.has_skipped || has_skipped;
 	runner->status.generation = ps_view_generation(runner->view);
 	runner->status.created_ms = ps_view_created_ms(runner->view);
 	uv_mutex_unlock(&runner->lock);
@@ -244,13 +249,6 @@ static rt_err runner_view_read_settings(
 	return RT_OK;
 }
 
-static bool count_parked(void *arg, const struct ps_view_parked *parked)
-{
-	(void)parked;
-	(*(uint64_t *)arg)++;
-	return true;
-}
-
 /* Sets when this instance renews its share next. Returns how many shards it has. */
 static uint32_t runner_view_plan_renewal(struct ac_projection_runner *runner, uint32_t instances)
 {
@@ -283,9 +281,7 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	}
 	RT_TRY(ps_view_offsets(runner->view, runner->offsets, info));
 	RT_TRY(ps_view_marks(runner->view, runner->marks, info));
-	uint64_t parked = 0;
-	RT_TRY(ps_view_parked_each(runner->view, count_parked, &parked, info));
-	runner->apply.parked = parked;
+	RT_TRY(ac_projection_apply_count_parked(&runner->apply, info));
 	ac_projection_tracker_restart(
 		&runner->apply.tracker, runner->offsets, runner->marks, runner->share.mine);
 	uint32_t mine = runner_view_plan_renewal(runner, instances);

@@ -141,11 +141,13 @@ static void status_add_storage(struct pr_buffer *out, const struct ac_projection
 	}
 }
 
-void ac_projection_put_types(struct pr_buffer *out, const char *const *types)
+void ac_projection_put_types(struct pr_buffer *out, const char *const *types, bool has_skipped)
 {
 	const char *type;
-	pr_json_bool(out, PR_FIELD(forgets), ac_projection_types_have(types, TROUPE_DELETED));
-	pr_json_bool(out, PR_FIELD(changes), ac_projection_types_have(types, TROUPE_CHANGED));
+	pr_json_bool(out, PR_FIELD(forgets),
+		!has_skipped && ac_projection_types_have(types, TROUPE_DELETED));
+	pr_json_bool(out, PR_FIELD(changes),
+		!has_skipped && ac_projection_types_have(types, TROUPE_CHANGED));
 	pr_json_raw(out, PR_FIELD(types), "[");
 	for (size_t i = 0; (type = ac_projection_types_at(types, i)) != NULL; i++) {
 		pr_json_item(out, rt_bytes_str(type));
@@ -261,7 +263,7 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	pr_buffer_str(out, "{");
 	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
 	pr_json_uint(out, PR_FIELD(version), runner->options.projection->version);
-	ac_projection_put_types(out, runner->options.projection->types);
+	ac_projection_put_types(out, runner->options.projection->types, status->has_skipped);
 	pr_json_uint(out, PR_FIELD(generation), status->generation);
 	pr_json_uint(out, PR_FIELD(createdMs), status->created_ms);
 	pr_json_text(out, PR_FIELD(state), status_state_of(status));

@@ -8,6 +8,8 @@
 #include "persistence/view/sql.h"
 #include "persistence/view/tx.h"
 
+#define PS_META_SKIPPED "skipped_notice" /* the row of troupe_view for ps_view_note_skipped */
+
 #define PS_SLOT_NAME_MAX 56u
 
 /* A new build goes BUILDING --seal--> SEALED --swap--> LIVE. A resumed build may start as SEALED,
@@ -116,6 +118,8 @@ static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
 /* Read a value from the table troupe_view: as a malloc'd string that is NULL if the row is missing,
  * or as a number that is 0 then. */
 rt_err ps_meta_get(struct ps_sql *sql, const char *name, char **out, struct rt_errinfo *info);
+rt_err ps_meta_set(
+	struct ps_sql *sql, const char *name, const char *value, struct rt_errinfo *info);
 rt_err ps_meta_get_u32(
 	struct ps_sql *sql, const char *name, uint32_t *out, struct rt_errinfo *info);
 /* Creates the tables of an empty generation. Needs an open transaction. */

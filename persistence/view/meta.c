@@ -21,8 +21,7 @@ static const char meta_tables[] =
 	" payload {blob}, error {text} NOT NULL, attempts {integer} NOT NULL,"
 	" parked_ms {integer} NOT NULL, PRIMARY KEY (shard, pos, idx)) {strict};\n";
 
-static rt_err meta_put(
-	struct ps_sql *sql, const char *name, const char *value, struct rt_errinfo *info)
+rt_err ps_meta_set(struct ps_sql *sql, const char *name, const char *value, struct rt_errinfo *info)
 {
 	struct troupe_value values[] = {troupe_text(name), troupe_text(value)};
 	return ps_sql_change(sql,
@@ -36,12 +35,12 @@ static rt_err put_number(
 {
 	char text[24];
 	snprintf(text, sizeof(text), "%llu", (unsigned long long)number);
-	return meta_put(sql, name, text, info);
+	return ps_meta_set(sql, name, text, info);
 }
 
 static rt_err put_version(struct ps_view *view, struct rt_errinfo *info)
 {
-	RT_TRY(meta_put(view->sql, "tables", view->schema.declaration, info));
+	RT_TRY(ps_meta_set(view->sql, "tables", view->schema.declaration, info));
 	return put_number(view->sql, "version", view->projection->version, info);
 }
 
@@ -76,7 +75,7 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 	RT_TRY(meta_script(view, meta_tables, info));
 	/* A build gets its indexes at the seal: sorted rows enter a tree faster than row by row. */
 	RT_TRY(ps_sql_script(sql, building ? view->schema.create : view->schema.declaration, info));
-	RT_TRY(meta_put(sql, "projection", view->projection->name, info));
+	RT_TRY(ps_meta_set(sql, "projection", view->projection->name, info));
 	RT_TRY(put_number(sql, "shards", view->shard_count, info));
 	view->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 	RT_TRY(put_number(sql, "created_ms", view->created_ms, info));

@@ -47,12 +47,29 @@ rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id, ui
 	struct rt_errinfo *info)
 {
 	struct troupe_value values[] = {troupe_text(type), troupe_text(id),
-		troupe_integer((int64_t)seq), troupe_integer(seq != 0 ? (int64_t)seq : INT64_MAX)};
+		troupe_integer((int64_t)seq), troupe_integer(seq != 0 ? (int64_t)seq : INT64_MAX),
+		troupe_text(TROUPE_DELETED), troupe_text(TROUPE_CHANGED)};
 	RT_TRY(ps_view_enter(view, info));
 	view->forgets = true;
 	return ps_sql_change(view->sql,
-		"DELETE FROM troupe_parked WHERE type = $1 AND id = $2 AND seq >= $3 AND seq <= $4",
-		values, 4, info);
+		"DELETE FROM troupe_parked WHERE type = $1 AND id = $2 AND seq >= $3 AND seq <= $4 "
+		"AND manifest NOT IN ($5, $6)",
+		values, 6, info);
+}
+
+rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info)
+{
+	RT_TRY(ps_view_enter(view, info));
+	return ps_view_classify_error(view, ps_meta_set(view->sql, PS_META_SKIPPED, "1", info));
+}
+
+rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info)
+{
+	uint32_t value = 0;
+	RT_TRY(ps_view_connect(view, info));
+	RT_TRY(ps_meta_get_u32(view->sql, PS_META_SKIPPED, &value, info));
+	*out = value != 0;
+	return RT_OK;
 }
 
 struct parked_each {

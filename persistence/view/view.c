@@ -385,7 +385,11 @@ static rt_err view_reset(
 		RT_TRY(ps_sql_printf(view->sql, info, "DELETE FROM \"%s\"",
 			view->schema.tables[i].declared->name));
 	}
-	return clear_tables ? ps_sql_script(view->sql, "DELETE FROM troupe_parked", info) : RT_OK;
+	if (clear_tables) {
+		RT_TRY(ps_meta_set(view->sql, PS_META_SKIPPED, "0", info));
+		RT_TRY(ps_sql_script(view->sql, "DELETE FROM troupe_parked", info));
+	}
+	return RT_OK;
 }
 
 rt_err ps_view_reset(

@@ -230,10 +230,14 @@ RT_NODISCARD rt_err ps_view_park(
 	struct ps_view *view, const struct ps_view_parked *parked, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_view_unpark(
 	struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index);
-/* Drops an entity's parked event `seq`, or with 0 all of them, in the open transaction. The commit then
- * also clears old pages out of SQLite's write-ahead log, unless a query is reading them. */
+/* Drops an entity's parked event `seq`, or with 0 all of them, in the open transaction. Parked
+ * notices stay. The commit then also clears old pages out of SQLite's write-ahead log, unless a query is reading them. */
 RT_NODISCARD rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id,
 	uint64_t seq, struct rt_errinfo *info);
+/* Records in the open transaction that the generation goes on without the notice of a removal, and
+ * so may keep removed data. The record stays until a reset empties the tables. */
+RT_NODISCARD rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info);
 /* Passes each parked event to `each`, ordered by shard, offset and index. The event is borrowed for
  * the call, and `each` returns false to stop. */
 RT_NODISCARD rt_err ps_view_parked_each(struct ps_view *view,

@@ -289,14 +289,22 @@ static void parks_one_event_of_a_record(void **state)
 	end(&bed);
 }
 
-static void a_notice_that_fails_is_not_parked(void **state)
+static void a_parked_notice_marks_the_view_until_it_is_emptied(void **state)
 {
 	(void)state;
 	struct bed bed;
 	begin(&bed, TROUPE_PARK);
 	event(&bed, 0, 1, 0, "")->manifest = rt_bytes_str(TROUPE_DELETED);
-	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_STOP);
-	check_parked(&bed, "");
+	assert_int_equal(apply_to_the_end(&bed), AC_PROJECTION_PAGE_DONE);
+	assert_int_equal(bed.apply.parked, 1);
+	assert_err(ps_view_begin(bed.apply.view, NULL), RT_OK);
+	assert_err(ps_view_unpark(bed.apply.view, 0, 1, 0), RT_OK);
+	assert_err(ps_view_commit(bed.apply.view, NULL), RT_OK);
+	for (int clear = 0; clear < 2; clear++) {
+		assert_err(ps_view_reset(bed.apply.view, bed.offsets, clear, NULL), RT_OK);
+		assert_err(ac_projection_apply_count_parked(&bed.apply, NULL), RT_OK);
+		assert_int_equal(bed.apply.has_skipped, !clear);
+	}
 	end(&bed);
 }
 
@@ -480,7 +488,7 @@ int main(void)
 		cmocka_unit_test(applies_a_page_in_one_transaction),
 		cmocka_unit_test(passes_over_what_the_filter_leaves_out),
 		cmocka_unit_test(parks_one_event_among_others),
-		cmocka_unit_test(a_notice_that_fails_is_not_parked),
+		cmocka_unit_test(a_parked_notice_marks_the_view_until_it_is_emptied),
 		cmocka_unit_test(parks_one_event_of_a_record),
 		cmocka_unit_test(an_event_that_recovers_is_not_parked),
 		cmocka_unit_test(stops_or_is_skipped_when_it_must_not_park),

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/shard_offsets.h"
 #include "tests/support/postgres.h"
 #include "tests/support/sums.h"
 
@@ -35,6 +36,59 @@ static void shards_are_divided_among_instances(void **state)
 	ac_projections_close(third);
 	readbed_wait_status(&bed, "sums", "\"instances\":1,\"shards\":4");
 	sums_check(&bed, "sums", 4000, 4050);
+	readbed_done(&bed);
+}
+
+/* Opens the account, or deposits 1. */
+static struct pr_shard_offset send_after(
+	struct readbed *bed, const char *id, const char *name, struct pr_shard_offset cause)
+{
+	char depends_on[40];
+	snprintf(depends_on, sizeof(depends_on), "%u:%llu", cause.shard,
+		(unsigned long long)cause.offset);
+	const char *json = strcmp(name, "Open") == 0 ? "{}" : "{\"amount\":1}";
+	const struct troupe_call call = {.kind = TROUPE_COMMAND,
+		.type = "account",
+		.id = id,
+		.name = name,
+		.payload = json,
+		.payload_size = strlen(json),
+		.json = true,
+		.expected = -1,
+		.depends_on = cause.offset != 0 ? depends_on : NULL};
+	struct troupe_answer answer;
+	assert_int_equal(troupe_client_call(bed->client, &call, &answer), TROUPE_OK);
+	const struct pr_shard_offset place = {answer.shard, answer.offset};
+	troupe_answer_free(&answer);
+	return place;
+}
+
+/* The cycle passes through all four shards, and so through both instances. */
+static void causes_that_wait_for_each_other_stop_no_instance(void **state)
+{
+	(void)state;
+	struct readbed bed;
+	char ids[4][16] = {""};
+	uint64_t ends[4] = {0};
+	uint32_t opened = 0;
+	open_bed(&bed);
+	readbed_start(&bed, NULL);
+	struct ac_projections *second = readbed_instance(&bed, "two");
+	while (ends[0] == 0 || ends[1] == 0 || ends[2] == 0 || ends[3] == 0) {
+		char id[16];
+		snprintf(id, sizeof(id), "c%u", opened++);
+		const struct pr_shard_offset at =
+			send_after(&bed, id, "Open", (struct pr_shard_offset){0});
+		memcpy(ids[at.shard], id, sizeof(id));
+		ends[at.shard] = at.offset;
+	}
+	readbed_wait_status(&bed, "sums", "\"instances\":2,\"shards\":2");
+	struct pr_shard_offset cause = {3, ends[3] + 1};
+	for (uint32_t i = 0; i < 4; i++) {
+		cause = send_after(&bed, ids[i], "Deposit", cause);
+	}
+	sums_check(&bed, "sums", 4, 4 + opened);
+	ac_projections_close(second);
 	readbed_done(&bed);
 }
 
@@ -145,6 +199,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(shards_are_divided_among_instances),
+		cmocka_unit_test(causes_that_wait_for_each_other_stop_no_instance),
 		cmocka_unit_test(pause_reaches_all_instances),
 		cmocka_unit_test(reset_and_rebuild_go_with_several_instances),
 		cmocka_unit_test(a_server_that_dies_is_waited_for),

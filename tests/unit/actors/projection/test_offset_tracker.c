@@ -18,8 +18,10 @@ static void at(const uint64_t offsets[SHARDS], const bool mine[SHARDS])
 /* The record's time is 1000 ms plus its shard. */
 static struct ac_projection_event record(uint32_t shard, uint64_t offset, const char *depends_on)
 {
-	return (struct ac_projection_event){
-		.shard = shard, .offset = offset, .time_ms = 1000 + shard, .depends_on = depends_on};
+	return (struct ac_projection_event){.shard = shard,
+		.offset = offset,
+		.time_ms = 1000 + shard,
+		.depends_on = depends_on};
 }
 
 static bool admit(uint32_t shard, uint64_t offset, const char *depends_on, uint64_t now_ns)
