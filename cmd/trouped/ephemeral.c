@@ -63,6 +63,10 @@ rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info)
 			"cannot create the temporary directory %s: %m; set TMPDIR to another place",
 			config->data);
 	}
+	if (config->view != NULL) { /* It was derived from the directory's template. */
+		free(config->view);
+		config->view = rt_text_format("sqlite:%s/views", config->data);
+	}
 	return RT_OK;
 }
 

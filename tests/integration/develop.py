@@ -127,8 +127,8 @@ class Project(unittest.TestCase):
         self.assertIn("typescript", now["devDependencies"])
 
     def test_the_node_fires_schedules_and_refuses_bad_requests(self):
-        with subprocess.Popen([trouped(), "--ephemeral", "--examples", "yes"], env=self.env, text=True,
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:
+        with subprocess.Popen([trouped(), "--ephemeral", "--examples", "yes", "--projection", "bank_totals"],
+                              env=self.env, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node:
             def ask(line):
                 print(line, file=node.stdin, flush=True)
                 return json.loads(node.stdout.readline())
