@@ -308,6 +308,29 @@ class Races(unittest.TestCase):
                 self.assertEqual(len({note["subject"] for note in notes}), self.TIMES)
                 self.assertEqual(len(notes), self.TIMES)
 
+    def test_a_change_that_is_begun_with_a_single_command_is_finished(self):
+        with Node(args=ARGS) as node, Web(node) as web:
+            def reserve(subject, **draft):
+                draft = {"subject": subject, "token": subject, "note_id": "n", **draft}
+                self.assertEqual(web.post("/v1/subject/%s/Reserve" % entities[subject], {"draft": draft}).status, 200)
+
+            def await_release(subject):
+                eventually(lambda: web.get("/v1/subject/%s" % entities[subject]), lambda got: not got["state"]["held"])
+
+            for subject in "abc":  # to learn their entities
+                web.delete("/sharded/notes/" + web.post("/sharded/notes", {"subject": subject})["noteId"])
+            entities = {event["data"]["subject"]: event["id"] for event in run_troupe("feed", url=node.url).lines
+                        if event["event"] == "SubjectReleased"}
+            reserve("a", body="kept")
+            note = eventually(lambda: web.get("/sharded/notes/n"), lambda got: got.status == 200)
+            self.assertEqual(note["body"], "kept")
+            reserve("b", based_on=1)
+            await_release("a")
+            reserve("c", based_on=1)  # The note has changed since.
+            await_release("c")
+            self.assertEqual(web.post("/v1/note/n/Delete", {}).status, 200)
+            await_release("b")
+
     def test_a_deletion_among_updates_frees_the_last_subject(self):
         with Node(args=ARGS) as node, Web(node) as web:
             notes = ["/sharded/notes/" + web.post("/sharded/notes", {"subject": "%d 0" % n})["noteId"] for n in range(30)]

@@ -1,6 +1,7 @@
-/* application.c - lists the aggregates, projections and routes of the notes example. */
+/* application.c - lists the aggregates, projections, process manager and routes of the notes. */
 #include "actors/apps/notes/application.h"
 
+#include "actors/apps/notes/finisher.h"
 #include "actors/apps/notes/note.h"
 #include "actors/apps/notes/notebook.h"
 #include "actors/apps/notes/routes.h"
@@ -11,8 +12,10 @@ static const struct troupe_aggregate *const aggregates[] = {
 	&notes_notebook_aggregate, &notes_note_aggregate, &notes_subject.aggregate, NULL};
 static const struct troupe_projection *const projections[] = {
 	&notes_projection, &notes_sharded_projection, NULL};
+static const struct troupe_process *const processes[] = {&notes_finisher, NULL};
 
 const struct troupe_application notes_application = {.name = "notes",
 	.aggregates = aggregates,
 	.projections = projections,
+	.processes = processes,
 	.routes = notes_routes};

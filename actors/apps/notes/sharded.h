@@ -3,9 +3,9 @@
  * its own entity.
  *
  * A change is one transaction: it reserves the new subject, writes the note and releases the old
- * subject. Until the feature "together" is on, it is these commands one after the other, as it was
- * before version 0.13.0. If a crash interrupts those, the next request that wants the subject completes
- * the change, or releases the subject.
+ * subject. Until the feature "together" is on, it is these commands one after the other, and if a
+ * crash interrupts those, a process manager runs the rest (finisher.h). A request that wants the
+ * subject meanwhile does not wait for that: it completes the change, or releases the subject.
  */
 #ifndef ACTORS_APPS_NOTES_SHARDED_H
 #define ACTORS_APPS_NOTES_SHARDED_H

@@ -4,7 +4,7 @@
  *
  * One entity holds all subjects that have the same hash, and compares them as text. A reservation that
  * was not made together with its note keeps the whole note, so that an interrupted change can be
- * completed (sharded.h).
+ * completed (finisher.h).
  */
 #ifndef ACTORS_APPS_NOTES_SUBJECT_H
 #define ACTORS_APPS_NOTES_SUBJECT_H
