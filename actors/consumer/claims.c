@@ -344,6 +344,16 @@ static bool claims_let_run(const Troupe__Consumer__Registration *entry, uint32_t
 		       (held->n_types > 0 && claims_common_types(held, claim) == held->n_types));
 }
 
+/* A projection keeps its position in its database, so a worker that shares the database takes no events
+ * from the others. `feed` is enough for that, until a token with a permission for the name has joined. */
+static bool claims_let_join(const Troupe__Consumer__Registration *entry, uint32_t runner,
+	const Troupe__Consumer__Release *claim)
+{
+	return (strcmp(entry->database, AC_SUBSCRIPTION_DATABASE) != 0 &&
+		       (entry->runner & AC_RUNNER_FLAGS) == 0) ||
+	       claims_let_run(entry, runner, claim);
+}
+
 /* A token that only had the name because it came first loses its sessions. */
 static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer__Registration *key)
 {
@@ -357,7 +367,7 @@ static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer
 		consumer->dirty = true;
 		ac_consumers_wake(host);
 		TAILQ_FOREACH_SAFE (session, &consumer->sessions, in_consumer, next) {
-			if (!claims_let_run(consumer->entry, session->runner, NULL)) {
+			if (!claims_let_join(consumer->entry, session->runner, NULL)) {
 				ac_consumer_session_end(session, "has no permission for this name");
 			}
 		}
@@ -393,7 +403,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		if (!ac_claims_is_of(consumer, &key)) {
 			continue;
 		}
-		if (!claims_let_run(consumer->entry, key.runner, &claim)) {
+		if (!claims_let_join(consumer->entry, key.runner, &claim)) {
 			(void)ac_consumers_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
 				"the token %s lacks the permission \"projection %s\", which it "
 				"needs "

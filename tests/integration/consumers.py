@@ -689,7 +689,10 @@ class Tokens(Calls, unittest.TestCase):
                                     {"kind": "KIND_PROJECTION", "types": ["account"], **how, **more})
 
             session = join(reader).payload["session"]
-            self.assertEqual([join(one).code for one in (twin, other, worker, named)], [OK, FORBIDDEN, OK, OK])
+            # Workers that share a database take no events from each other.
+            self.assertEqual([join(one).code for one in (twin, other)], [OK, OK if name == "sums" else FORBIDDEN])
+            self.assertEqual(reader.query(TYPE, name, "Poll", {"session": session}).code, OK)
+            self.assertEqual([join(one).code for one in (worker, named)], [OK, OK])
             self.assertEqual(reader.query(TYPE, name, "Poll", {"session": session}).code, NOT_FOUND)
             refused = [join(reader), join(reader, version=2, generation=2), join(unrelated),
                        join(unrelated, version=2, generation=2, types=["note"])]

@@ -79,8 +79,7 @@ class Shares(unittest.TestCase):
         self.assertEqual(self.admin.status()["catalog"], before)
 
     def test_one_token_cannot_take_all_sessions(self) -> None:
-        greedy = self.client("greedy", "work a", "feed *")
-        other = self.client("other", "work b", "feed *", "projection totals")
+        greedy, other = self.client("greedy", "work a", "feed *"), self.client("other", "work b", "feed *")
         for _ in range(128):
             self.assertEqual(hello(greedy, declaration("a")).code, wire.OK)
         self.assertEqual(hello(greedy, declaration("a", "New")).code, wire.BUSY)
