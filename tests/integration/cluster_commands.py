@@ -244,6 +244,7 @@ class Check(ClusterTest):
         result = run_troupe("cluster", "check", "--timeout", "0.3", url=cluster.url)
         self.assertEqual(result.code, UNAVAILABLE)
         self.assertIn("n4 did not answer; its replicas were not compared", result.err)
+        self.assertIn("0 differ; the check is incomplete", result.err)
 
 
 class Reads(ClusterTest):

@@ -188,9 +188,10 @@ static enum tr_exit check_compare(struct check *check)
 			check_report(check, &check->topology.groups[i]);
 		}
 	}
-	tr_terminal_error("%zu shards on %zu nodes: %zu equal, %zu differ",
+	tr_terminal_error("%zu shards on %zu nodes: %zu equal, %zu differ%s",
 		check->topology.group_count, check->count,
-		check->topology.group_count - check->differing - check->sweeping, check->differing);
+		check->topology.group_count - check->differing - check->sweeping, check->differing,
+		check->silent + check->sweeping > 0 ? "; the check is incomplete" : "");
 	if (check->differing > 0 || check->denied) {
 		return check->differing > 0 ? TR_REFUSED : TR_DENIED;
 	}
