@@ -71,6 +71,9 @@ static const struct setting settings[] = {
 		"create the store if it does not exist (default: yes)"},
 	{"snapshot-every", NUMBER, ANYWHERE, AT(node.snapshot_every), 1, 1000000, "N",
 		"snapshot an entity every N events (default: 50)"},
+	{"check-states", YES_NO, ANYWHERE, AT(check_states), 0, 0, "yes|no",
+		"compare samples of the workers' states with replays (default: yes; no with "
+		"--ephemeral)"},
 	{"journal", BYTES, ANYWHERE, AT(node.journal_bytes), 64u << 10, UINT64_C(4) << 30, "BYTES",
 		"journal bytes that one checkpoint moves into the store (default: 256M)"},
 	{"disk-reserve", BYTES, ANYWHERE, AT(node.reserve_bytes), 16u << 20, UINT64_C(1) << 44,
@@ -534,8 +537,11 @@ static rt_err apply_first_flags(
 static rt_err config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info)
 {
-	*out = (struct td_config){
-		.create = true, .examples = true, .general_routes = true, .log_level = RT_LOG_INFO};
+	*out = (struct td_config){.create = true,
+		.check_states = true,
+		.examples = true,
+		.general_routes = true,
+		.log_level = RT_LOG_INFO};
 	out->node = (struct td_config_node){.memory_bytes = rt_budget(RT_BUDGET_ENTITIES),
 		.passivate_s = 120,
 		.snapshot_every = 50,

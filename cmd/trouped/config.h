@@ -53,6 +53,7 @@ struct td_config {
 	/* Connection limits for RPC and HTTP; 0 selects the default limit. */
 	uint64_t connections, http_connections;
 	bool create;
+	bool check_states;
 	bool examples;       /* run the built-in example applications */
 	bool general_routes; /* serve the generic HTTP API, the operators' routes and the web UI */
 	struct cmd_list routes; /* the groups of HTTP routes to serve; empty means all */

@@ -20,6 +20,7 @@
 void td_ephemeral_defaults(struct td_config *config)
 {
 	config->examples = false;
+	config->check_states = false; /* A test would see replays that it has not caused. */
 	config->log_level = RT_LOG_WARN;
 	config->node.shards = 4;
 	config->node.threads = 1;

@@ -118,6 +118,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 		.entity_memory_bytes = config->node.memory_bytes,
 		.passivate_after_ms = (uint32_t)(config->node.passivate_s * 1000),
 		.snapshot_every = (uint32_t)config->node.snapshot_every,
+		.skips_state_checks = !config->check_states,
 		.journal_bytes = config->node.journal_bytes,
 		.reserve_bytes = config->node.reserve_bytes,
 		.cluster = {.listen = config->cluster,

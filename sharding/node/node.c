@@ -293,7 +293,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.members = sh_node_take_members,
 			.submit = node_submit,
 			.catalog = sh_catalog_refresh,
-			.retire = sh_catalog_retire,
+			.retire = o->skips_state_checks ? NULL : sh_catalog_retire,
 			.arg = node};
 		RT_TRY(sh_region_open(&region, &node->regions[i], info));
 	}

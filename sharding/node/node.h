@@ -95,6 +95,7 @@ struct sh_node_options {
 	uint64_t reserve_bytes;
 	/* Keep crash notes (crash_log.h); only for a node that is alone in its process. */
 	bool crash_log;
+	bool skips_state_checks; /* see actors/checks/state_checks.h */
 	struct sh_node_cluster cluster;
 	struct sh_node_keys keys;
 	struct sh_node_hooks hooks;

@@ -161,6 +161,9 @@ rt_err sh_region_open(
 			sh_shard_of_hash, sh_time_port.is_open, options->submit, options->arg});
 	region->checks =
 		ac_state_checks_new(&region->host, options->submit, options->retire, options->arg);
+	if (options->retire == NULL) {
+		ac_state_checks_stop(region->checks);
+	}
 	region->together = ac_together_new(
 		&(struct ac_together_options){&region->host, options->shard_count, sh_shard_of_hash,
 			sh_time_port.is_open, region_locks_loaded, options->submit, options->arg});

@@ -104,7 +104,7 @@ struct sh_region_options {
 	 * thread; sure is false if the catalog could not be read. NULL if workers cannot declare
 	 * types. */
 	void (*catalog)(void *arg, void (*done)(void *arg, bool sure), void *done_arg);
-	/* See actors/checks/state_checks.h. NULL only if `catalog` is. */
+	/* See actors/checks/state_checks.h. NULL if no states are to be checked. */
 	void (*retire)(void *arg, const struct ac_type *type, uint32_t count);
 	void *arg;
 };

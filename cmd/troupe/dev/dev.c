@@ -126,10 +126,14 @@ static bool dev_start_node(struct dev *dev)
 	}
 	const char *given = rt_text_getenv("TROUPED");
 	tr_child_find_trouped(given[0] != '\0' ? given : NULL, trouped, sizeof(trouped));
-	const char **argv = RT_MUST(calloc(rest_count + 5, sizeof(*argv)));
+	const char **argv = RT_MUST(calloc(rest_count + 7, sizeof(*argv)));
 	size_t count = 0;
 	argv[count++] = trouped;
 	argv[count++] = "--ephemeral";
+	if (!dev_has_node_option(dev, "--check-states")) {
+		argv[count++] = "--check-states";
+		argv[count++] = "yes";
+	}
 	/* A node that replaces another one keeps its address. */
 	if (!dev_has_node_option(dev, "--rpc") &&
 		(dev->url[0] != '\0' || dev_default_port_is_free())) {

@@ -79,6 +79,17 @@ static void has_defaults_for_everything(void **state)
 	assert_int_equal(config.log_level, RT_LOG_INFO);
 }
 
+static void only_a_throw_away_node_checks_no_states_unless_told(void **state)
+{
+	(void)state;
+	assert_err(READ("--create=yes"), RT_OK);
+	assert_true(config.check_states);
+	assert_err(READ("--ephemeral"), RT_OK);
+	assert_false(config.check_states);
+	assert_err(READ("--check-states", "yes", "--ephemeral"), RT_OK);
+	assert_true(config.check_states);
+}
+
 static void a_flag_wins_over_the_file_and_the_file_over_the_default(void **state)
 {
 	(void)state;
@@ -584,6 +595,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(has_defaults_for_everything),
+		cmocka_unit_test(only_a_throw_away_node_checks_no_states_unless_told),
 		cmocka_unit_test(a_flag_wins_over_the_file_and_the_file_over_the_default),
 		cmocka_unit_test(reads_a_file_however_it_was_saved),
 		cmocka_unit_test(refuses_a_line_that_could_mean_two_things),
