@@ -37,8 +37,8 @@ if __name__ == "__main__":
     try:
         importlib.import_module("test_codec")  # before today's helpers put a namesake first on the path
         groups = unittest.defaultTestLoader.loadTestsFromModule(importlib.import_module(sys.argv[1]))
-        tests = [test for group in groups for test in group
-                 if test.id().partition(".")[2] not in json.loads(os.environ["SKIPPED"])]
+        skipped = tuple("." + name for name in json.loads(os.environ["SKIPPED"]))
+        tests = [test for group in groups for test in group if not test.id().endswith(skipped)]
         result = unittest.TextTestRunner(verbosity=0, resultclass=Result).run(unittest.TestSuite(tests))
     except unittest.SkipTest:
         print("ok - # SKIP")
