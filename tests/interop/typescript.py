@@ -16,7 +16,7 @@ from shlex import quote
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
 from manual import Page, Reader  # noqa: E402
-from node import ROOT  # noqa: E402
+from node import ROOT, trouped  # noqa: E402
 from postgres import Postgres  # noqa: E402
 from sdk_typescript import run_file, run_with_node  # noqa: E402
 from tutorial import supply_download, type_page  # noqa: E402
@@ -64,13 +64,20 @@ class Installed(unittest.TestCase):
         (self.home / "package.json").write_text('{"type": "module"}')
         do(self.home, "env", "TROUPE_BUILD_NODE=0", *INSTALL, f"git+{Path(ROOT).as_uri()}")
         self.assertEqual([path.name for path in self.home.glob("node_modules/[!.]*")], ["troupe"])
-        do(self.home, *INSTALL, "typescript", "@types/node@20")
+        do(self.home, *INSTALL, "typescript", "@types/node@20", "tsx")
         for _, content, name in Page("docs/typescript.md").blocks:
             if name:
                 (self.home / name).write_text(content)
         do(self.home, "npx", "tsc", "--strict", "--module", "nodenext", "--types", "node", "show.test.ts", "trial.ts")
         do(self.home, "node", "trial.js")
         run_file(f"{self.home}/show.test.js")
+        # As CommonJS under tsx, the functions of `unique` lead to the package's own variables.
+        (self.home / "package.json").write_text('{"type": "commonjs"}')
+        (self.home / "names.ts").write_text("""import { unique } from "troupe";
+            import { startNode } from "troupe/testing";
+            void startNode([unique("name")]).then((node) => node.stop());""")
+        said = do(self.home, "sh", "-c", "npx tsx names.ts 2>&1", TROUPED=os.path.abspath(trouped()))
+        self.assertNotIn("change and read the variable", said)
 
     def test_the_shop_in_a_clean_clone(self) -> None:
         do(self.home, "git", "clone", ROOT, ".")

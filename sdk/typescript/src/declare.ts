@@ -105,7 +105,8 @@ export function inspectCode(rules: Rules) {
       const objects = code.objectsOf(handler);
       evolver.shared = objects.size > 0 ? objects : undefined;
     }
-    const slips = code.sharedVariables.map(
+    // The functions of `unique` are this package's. Under tsx their imports lead to all of its variables.
+    const slips = (rules.owner === undefined ? code.sharedVariables : []).map(
       (name) =>
         `aggregate "${rules.name}": its functions change and read the variable ${name}, which all entities share ` +
         "and no event restores; keep it in the state",
