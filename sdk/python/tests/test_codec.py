@@ -90,7 +90,7 @@ class Json(unittest.TestCase):
     def test_what_would_come_back_otherwise_is_not_written(self) -> None:
         for name, value in {"n": 2.5, "x": float("nan"), "time": datetime(2030, 1, 1), "date": FULL.time,
                             "money": .1, "other": {1: 2}, "colour": "red", "parts": "ab"}.items():
-            with self.assertRaisesRegex(Invalid, f"^field {name}: "):
+            with self.assertRaisesRegex(Invalid, rf"^field {name}\b"):
                 CODEC.write(Everything(**{name: value}))
 
     def test_a_class_of_scalars_is_written_by_the_same_rules(self) -> None:

@@ -84,7 +84,7 @@ class Mistakes(unittest.TestCase):
             ("header Webhook-Id: the node sets", {"headers": {"Webhook-Id": "1"}}),
             ("65 headers", {"headers": {f"A{n}": "" for n in range(64)}, "json": 1}),
             ("json or body", {"json": {}, "body": ""}),
-            ("json: expected a JSON value", {"json": {"a": {1}}}),
+            ("json: field a: expected a JSON value", {"json": {"a": {1}}}),
             ("the limit is 131072", {"body": bytes(128 << 10)}),
             ("done: expected a whole number from 200 to 599, found 20", {"done": [20]}),
             ("done: expected at least one", {"done": []}),

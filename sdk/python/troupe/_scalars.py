@@ -133,10 +133,15 @@ def plain(value: Any) -> Any:
         if type(value) is _Written and any(_exact(value).as_tuple().digits[17:]):
             raise expected("a number of 17 digits at most", value)
         return _read_float(value)
-    if isinstance(value, (list, tuple)):
-        return [plain(item) for item in value]
-    if isinstance(value, dict):
-        return {read_str(name): plain(item) for name, item in value.items()}
+    place: Any = None
+    try:
+        if isinstance(value, (list, tuple)):
+            return [plain(value[place := index]) for index in range(len(value))]
+        if isinstance(value, dict):
+            return {read_str(place := name): plain(item) for name, item in value.items()}
+    except Invalid as error:
+        error.path = (f".{ascii(place)[1:-1]:.64}" if isinstance(place, str) else f"[{place!r:.64}]") + error.path
+        raise
     raise expected("a JSON value", value)
 
 

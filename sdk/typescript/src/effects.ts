@@ -177,10 +177,10 @@ function readOutcome(rules: Rules | undefined, command: string, data: unknown = 
     wrong(`outcome ${command}: that command must not be sent alone, so it cannot be an outcome`);
   const fields = rules && Object.entries(rules.commands.find(command).fields);
   try {
-    if (!fields) return t.record(t.json).stringify(data as never);
-    for (const [name, schema] of fields.filter(([name]) => Object.hasOwn(DONE, name)))
+    for (const [name, schema] of fields?.filter(([name]) => Object.hasOwn(DONE, name)) ?? [])
       objectOf({ [name]: schema }).read({ [name]: DONE[name as keyof EffectAnswer] });
-    return objectOf(Object.fromEntries(fields.filter(([name]) => !Object.hasOwn(DONE, name)))).stringify(data);
+    const rest = fields && objectOf(Object.fromEntries(fields.filter(([name]) => !Object.hasOwn(DONE, name))));
+    return (rest ?? t.json).write((rest ?? t.record(t.json)).read(data, "sent"));
   } catch (error) {
     const filled = "the node fills in ok (boolean), status and tries (int), body, error and key (string)";
     return wrong(`outcome ${command}: ${textOf(error)}; ${filled}`);

@@ -200,6 +200,14 @@ test("an id that no entity can have is a refusal", async () => {
   await working(parts, async () => assert.deepEqual(await (await run()).result(), [true, true, true]));
 });
 
+test("half a character in a command names its field", async () => {
+  const { parts, start } = flow(client, "halves", ({ note }) => note("hi 😀".slice(0, 4)));
+  await working(parts, async (logged) => {
+    await start();
+    await logged(/halves stops at .*field text: .*toWellFormed/);
+  });
+});
+
 test("patched is false for a run that has gone past it", async () => {
   const body = (isPatched: boolean) => async (tools: Tools) => {
     const isNew = isPatched && tools.patched("greeting");
