@@ -279,7 +279,7 @@ static bool put_field(struct parse *parse, const ProtobufCFieldDescriptor *field
 {
 	if (field->label == PROTOBUF_C_LABEL_REPEATED) {
 		return json_is_array(value) ? put_items(parse, field, value)
-					    : fail_type(parse, "an array", value);
+					    : fail_type(parse, "a list", value);
 	}
 	uint32_t wire = pr_wire_type_of(field->type);
 	uint64_t bits = 0;

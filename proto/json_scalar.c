@@ -16,7 +16,7 @@
 bool pr_json_mismatch(const char *expected, const json_t *found, char *why)
 {
 	static const char *const names[] = {[JSON_OBJECT] = "an object",
-		[JSON_ARRAY] = "an array",
+		[JSON_ARRAY] = "a list",
 		[JSON_TRUE] = "true",
 		[JSON_FALSE] = "false",
 		[JSON_NULL] = "null"};

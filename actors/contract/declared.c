@@ -139,6 +139,7 @@ static rt_err declared_build(
 		.name_size = strlen(said->name),
 		.declaration = said,
 		.release = &one->release};
+	one->type.shapes = ac_shapes_prepare(&one->arena, &one->type);
 	return declared_pack(one, said, info);
 }
 

@@ -5,7 +5,6 @@
 #include "runtime/base/printable.h"
 
 #define TABLE_MAX  256u /* commands, queries, events */
-#define FIELDS_MAX 512u
 #define VALUES_MAX 2048u
 #define LABEL_MAX  255u
 #define NOTE_MAX   64u
@@ -143,7 +142,7 @@ static rt_err declared_check_shape(
 	const Troupe__Work__Shape *shape = type->messages[index];
 	bool twice = index > 0 && strcmp(type->messages[index - 1]->name, shape->name) == 0;
 	RT_TRY(declared_check_type_name(shape->name, twice, info));
-	RT_TRY(declared_check_count(shape->n_fields, FIELDS_MAX, "fields", info));
+	RT_TRY(declared_check_count(shape->n_fields, AC_SHAPE_FIELDS_MAX, "fields", info));
 	for (size_t i = 0; i < shape->n_fields; i++) {
 		if (declared_check_field(type, shape, i, info) != RT_OK) {
 			return rt_errinfo_wrap(

@@ -14,7 +14,10 @@
 #include "proto/json.h"
 #include "runtime/base/arena.h"
 
+#define AC_SHAPE_FIELDS_MAX 512u
+
 struct ac_release;
+struct ac_shapes;
 
 struct ac_type {
 	const struct troupe_aggregate *aggregate;
@@ -22,6 +25,7 @@ struct ac_type {
 	size_t name_size;
 	uint64_t code;                         /* digest of the module's code; see module_code.h */
 	const Troupe__Work__Type *declaration; /* NULL if the aggregate runs in the node */
+	const struct ac_shapes *shapes;        /* NULL unless a worker declares JSON payloads */
 	/* Points to the type's release; NULL if the aggregate runs in the node. */
 	_Atomic(const struct ac_release *) *release;
 	/* The personal fields of an aggregate in the node (personal.c); owned. */
@@ -85,6 +89,10 @@ void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);
 /* Validates a declaration. Also sorts its messages and enums by name, and fills in event versions
  * that were left at 0. */
 RT_NODISCARD rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info);
+
+/* ---- shapes.c ---- */
+/* Prepares the checks of shapes.h for a valid declaration. Returns NULL if it uses protobuf. */
+const struct ac_shapes *ac_shapes_prepare(struct rt_arena *arena, const struct ac_type *declared);
 
 /* ---- declared_protobuf.c ---- */
 /* Returns an array with a descriptor for each of type->messages. The descriptors borrow the names

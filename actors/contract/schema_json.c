@@ -59,8 +59,7 @@ static bool walk_text_begins(const char *text, const char *pattern)
 	return true;
 }
 
-/* It tells formats from each other and from other text; the worker checks the rest. */
-static bool walk_has_format(const char *text, const char *format)
+bool ac_text_has_format(const char *text, const char *format)
 {
 	size_t size = strlen(text);
 	if (strcmp(format, "date") == 0 || strcmp(format, "date-time") == 0) {
@@ -109,7 +108,7 @@ static bool walk_is_scalar(const struct ac_walk *walk, struct ac_form form, cons
 		return json_is_number(value);
 	case PROTOBUF_C_TYPE_STRING:
 	case PROTOBUF_C_TYPE_BYTES:
-		return json_is_string(value) ? walk_has_format(json_string_value(value), format)
+		return json_is_string(value) ? ac_text_has_format(json_string_value(value), format)
 					     : walk->lenient && json_is_number(value) &&
 						       strcmp(format, "decimal") == 0;
 	default:

@@ -2,6 +2,7 @@
  * responses. Nothing in a Result is trusted. */
 
 #include "actors/contract/plans.h"
+#include "actors/contract/shapes.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/hold.h"
@@ -132,6 +133,10 @@ static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed, 
 	rt_err err = result_check_payload(types[index].message, &out->payload, AC_EMIT_BYTES, info);
 	if (err == RT_OK && types[index].message == NULL && out->payload.data[0] != '{') {
 		err = rt_errinfo_set(info, RT_E_INVAL, "not a JSON object");
+	}
+	if (err == RT_OK) {
+		err = ac_shapes_check_event(
+			proxy->assignment.type, (uint32_t)index, out->payload, info);
 	}
 	if (err == RT_OK && out->tag_count > 0) {
 		err = result_read_tags(&proxy->shard->host->codec.arena, packed, out, info);

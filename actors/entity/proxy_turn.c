@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/shapes.h"
 #include "actors/contract/together_calls.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
@@ -136,6 +137,24 @@ static bool turn_has_nul(struct rt_bytes json)
 	return false;
 }
 
+/* Returns false if the call has failed, because its JSON contradicts the declaration. */
+static bool turn_check_shape(
+	const struct ac_proxy *proxy, struct ac_call *call, struct rt_bytes payload)
+{
+	const struct ac_message message = {.kind = call->in.kind == TROUPE__KIND__KIND_COMMAND
+							   ? AC_MESSAGE_COMMAND
+							   : AC_MESSAGE_QUERY,
+		.name = call->in.name,
+		.payload = payload};
+	struct rt_errinfo info;
+	if (ac_shapes_check_call(proxy->assignment.type, &message,
+		    ac_session_leniency(proxy->assignment.session), &info) != RT_OK) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
+		return false;
+	}
+	return true;
+}
+
 /* Returns false if the call has failed. */
 static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	const struct ac_fit *fit, struct rt_bytes *out)
@@ -168,7 +187,7 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	if (fit->writer != NULL && fit->payload.data != call->in.payload.data) {
 		*out = fit->payload;
 	}
-	return true;
+	return turn_check_shape(proxy, call, *out);
 }
 
 /* A part that takes a lock ends its turn, because later calls would be decided on its events. A carry has

@@ -60,6 +60,11 @@ bool ac_session_has_ended(const struct ac_session *session)
 	return atomic_load_explicit(&session->ended, memory_order_relaxed);
 }
 
+uint32_t ac_session_leniency(const struct ac_session *session)
+{
+	return session->leniency;
+}
+
 void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection)
 {
 	uv_mutex_lock(&sessions->mutex);
@@ -160,6 +165,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	session->name = RT_MUST(strdup(options->name));
 	session->by = rt_bytes_dup(options->by);
 	session->patience_ms = options->patience_ms;
+	session->leniency = options->leniency;
 	session->batch_limit = AC_BATCH_LIMIT_INITIAL;
 	session->begun_ms = session->owes_since_ms = rt_clock_now_ms();
 	STAILQ_INIT(&session->queue);

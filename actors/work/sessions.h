@@ -68,6 +68,7 @@ struct ac_session_options {
 	const char *name;
 	struct rt_bytes by; /* name of the worker's token; empty if it has none */
 	uint32_t patience_ms;
+	uint32_t leniency; /* from ac_shapes_leniency */
 	const struct ac_type *const *types;
 	size_t type_count;
 };
@@ -120,6 +121,8 @@ struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignmen
 /* Tells the worker to forget the entity's state, and empties the assignment. */
 void ac_assignment_release(struct ac_assignment *assignment);
 bool ac_session_has_ended(const struct ac_session *session);
+/* Returns the mismatches in calls that are left to this worker (actors/contract/shapes.h). */
+uint32_t ac_session_leniency(const struct ac_session *session);
 /* Returns the largest batch, as a sum of turn weights, that this worker finishes well within its
  * timeout. */
 uint32_t ac_session_batch_limit(const struct ac_session *session);

@@ -37,7 +37,7 @@ struct ac_session {
 	uint64_t id, connection;
 	char *name;
 	struct rt_bytes by; /* name of the worker's token; empty if it has none */
-	uint32_t patience_ms;
+	uint32_t patience_ms, leniency;
 	_Atomic bool ended;
 	_Atomic uint32_t batch_limit;
 	uint64_t assignments, last_key;

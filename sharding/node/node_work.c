@@ -1,5 +1,6 @@
 /* node_work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
  * other calls go to their session. */
+#include "actors/contract/shapes.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
@@ -33,6 +34,7 @@ static void greeting_welcome(const struct greeting *greeting)
 		.name = hello->name[0] != '\0' ? hello->name : "without a name",
 		.by = call->in.by,
 		.patience_ms = hello->patience_ms != 0 ? hello->patience_ms : PATIENCE_MS,
+		.leniency = ac_shapes_leniency(hello->language),
 		.types = greeting->types,
 		.type_count = hello->n_types};
 	Troupe__Work__Welcome welcome = TROUPE__WORK__WELCOME__INIT;

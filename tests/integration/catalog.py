@@ -19,7 +19,7 @@ import openapi  # noqa: E402
 import troupe_client as wire  # noqa: E402
 from cli import DONE, run_troupe  # noqa: E402
 from node import Node, until  # noqa: E402
-from troupe_worker import Counter, Json, Session, item  # noqa: E402
+from troupe_worker import Counter, Json, Session, Worker, item  # noqa: E402
 from web import Web  # noqa: E402
 
 SMALL = ["--shards", "2", "--roles", "write,view", "--projection", "event_browser"]
@@ -38,6 +38,13 @@ ORDER: Json = {
         {"name": "Find", "fields": [{"name": "sku", "type": "string"}, {"name": "least", "type": "int64"},
                                     {"name": "paid", "type": "bool"}, {"name": "size", "type": "Size"},
                                     {"name": "tags", "type": "string", "repeated": True, "optional": True}]}]}
+
+
+class Replaying(Counter):
+    declaration = ORDER
+
+    def evolve(self, state: Json, name: str, version: int, event: Json) -> None:
+        pass
 
 
 def program(version: int = 1, field: str = "n", name: str = "meter", protobuf: bool = True) -> Json:
@@ -101,7 +108,7 @@ class OneNode(unittest.TestCase):
         self.node = self.enterContext(Node(args=SMALL))
 
     def test_types_and_events_are_known_after_a_restart_without_a_worker(self) -> None:
-        placed = {"lines": [], "größe": "<b>"}
+        placed = {"lines": [], "größe": "1", "notes": {"<b>": {"extra": None}}}
         echoed(self.node, ORDER, "POST", "/v1/order/o/Place", placed)
         declare(self.node, program(1, "feet"))
         declare(self.node, program(2, "metres"))
@@ -125,11 +132,15 @@ class OneNode(unittest.TestCase):
         self.assertNotIn("no module", self.node.log())
 
     def test_parameters_of_a_query_have_the_types_of_its_fields(self) -> None:
-        echoed(self.node, ORDER, "POST", "/v1/order/o/Place", {})
-        for given, got in (({"sku": "7", "least": "7", "paid": "true", "size": "1", "tags": '["a"]'},
-                            {"sku": "7", "least": 7, "paid": True, "size": "1", "tags": ["a"]}),
-                           ({"least": '1,"paid":true'}, {"least": '1,"paid":true'})):
-            self.assertEqual(echoed(self.node, ORDER, "GET", "/v1/order/o/Find?" + urllib.parse.urlencode(given)), got)
+        echoed(self.node, ORDER, "POST", "/v1/order/o/Place", {"lines": [], "notes": {}})
+        given = {"sku": "7", "least": "7", "paid": "true", "size": "1", "tags": '["a"]'}
+        self.assertEqual(echoed(self.node, ORDER, "GET", "/v1/order/o/Find?" + urllib.parse.urlencode(given)),
+                         {"sku": "7", "least": 7, "paid": True, "size": "1", "tags": ["a"]})
+        spliced = urllib.parse.urlencode({"least": '1,"paid":true'})
+        with Web(self.node) as web, contextlib.closing(Worker(self.node.url, Replaying())):
+            wrong = web.request("GET", "/v1/order/o/Find?" + spliced)
+        self.assertEqual((wrong.status, wrong.body["field"], wrong.body["message"]),
+                         (400, "least", r'expected an integer, found "1,\"paid\":true"'))
 
     def test_programs_that_come_again_change_nothing(self) -> None:
         for version, field in ((2, "metres"), (1, "feet"), (2, "metres"), (1, "feet")):

@@ -16,8 +16,9 @@ import troupe_client as wire  # noqa: E402
 import workers  # noqa: E402
 from cli import run_troupe  # noqa: E402
 from node import until  # noqa: E402
+from together import call_of  # noqa: E402
 from troupe_client import chunk, number  # noqa: E402
-from troupe_worker import Json, Message, Session, item  # noqa: E402
+from troupe_worker import Json, Message, Session, Worker, item  # noqa: E402
 from workers import ASKS, EVENTS, SEQ, event, outcome  # noqa: E402
 
 N = {"name": "n", "type": "int64"}
@@ -29,10 +30,10 @@ def release(code: str, command: list[Json] = [N], stored: list[Json] = [N], **ad
             "messages": [{"name": "Add", "fields": command}, {"name": "Added", "fields": stored}]}
 
 
-def of_process(call: wire.Call, count: int = 0) -> bytes:
+def of_process(call: wire.Call, count: int = 0, name: bytes = b"name") -> bytes:
     """The call as a process manager of any release sends it, in a message."""
     fields = chunk(2, call.type) + chunk(3, call.id) + chunk(4, call.name) + chunk(5, call.payload) + number(9, True)
-    id = b"name" + bytes(7) + b"\x01" + bytes([0, 0, count, 0])
+    id = name + bytes(7) + b"\x01" + bytes([0, 0, count, 0])
     return item(1, number(1, 1) + fields + chunk(6, id) + chunk(13, "0:1") + number(15, 1) + number(16, 1))
 
 
@@ -163,6 +164,29 @@ class Routing(Releases):
         hand.give(malformed)
         answer, = wire.decode_answers(asked.result())
         self.assertEqual((answer.code, answer.error[-16:]), (wire.UNAVAILABLE, "field m: unknown"))
+
+    def test_a_command_that_contradicts_the_declaration_reaches_no_worker_by_any_way(self) -> None:
+        self.addCleanup(Worker(self.node.url, workers.Flexible(self.type), language="java", patience_ms=60000).close)
+        wrong, said = self.add({"n": 1.9}), "field n: expected an integer, found 1.9"
+        together = call_of([part._replace(command_id=b"") for part in (self.add(id="b"), wrong)])
+        self.assertEqual({(one.code, one.error) for one in map(self.do, (wrong, together))}, {(wire.BAD_REQUEST, said)})
+        self.assertEqual(self.do(self.add({"n": 1, "m": 1})).error, "field m: no such field; there are n")
+        link = wire.Link(self.node.host, self.node.port)
+        self.addCleanup(link.close)
+        answer, = wire.decode_answers(link.ask(of_process(wrong, name=b"else")))
+        self.assertEqual((answer.code, answer.error[-len(said):]), (wire.UNAVAILABLE, said))
+        self.assertEqual(self.stored() + self.stored("b"), [])
+
+    def test_an_event_is_checked_against_the_release_that_wrote_it(self) -> None:
+        self.leave(self.hand(**release("1")))
+        self.leave(self.hand(**release("2", stored=[N, FEE])))
+        old = self.hand(**release("1"))
+        for payload, said in ((b'{"n":null}', "n: expected an integer, found null"), (b"{}", "n: missing"),
+                              (b'{"n":1,"fee":2}', "fee: no such field; there are n")):
+            answer = self.by_hand(old, self.add(), outcome(event(), event(payload)))[1]
+            self.assertEqual((answer.code, answer.error),
+                             (wire.INTERNAL, f"defect in aggregate {self.type}: event Added: field {said}"))
+        self.assertEqual(self.stored(), [])
 
     def test_text_with_a_nul_is_malformed(self) -> None:
         self.worker()

@@ -229,9 +229,9 @@ class Calls(OneNode):
 
     def test_an_exception_fails_one_command(self) -> None:
         self.worker()
-        answers = self.client.send_batch([self.add(1), self.add({"m": 1}), self.add(2), self.add(4, "b")])
+        answers = self.client.send_batch([self.add(1), self.add({"n": "1"}), self.add(2), self.add(4, "b")])
         self.assertEqual([a.code for a in answers], [wire.OK, wire.INTERNAL, wire.OK, wire.OK])
-        self.assertEqual((answers[1].error, answers[2].payload), ("KeyError('n')", {"total": 3}))
+        self.assertEqual((answers[1].error[:9], answers[2].payload), ("TypeError", {"total": 3}))
 
     def test_without_a_worker_calls_wait_and_the_past_is_served(self) -> None:
         hand = self.hand()

@@ -163,7 +163,8 @@ class Commands(unittest.TestCase):
                 ({"lines": [{"sku": "", "unitPrice": 0}]}, r"lines\[0\].unitPrice: Input should be greater than 0"),
                 ({"method": {"kind": "sepa", "iban": ""}}, "method.iban: String should have at least 4"),
                 ({"method": {"kind": "visa", "visa": ""}}, "method.visa: String should match"),
-                ({"note": 7}, "note: expected text"), ({"buyer_email": ""}, "buyer_email: unknown; Place has buyerE")]:
+                ({"note": 7}, "note: expected text"),
+                ({"buyer_email": ""}, "buyer_email: no such field; there are buyerE")]:
             self.assertRaisesRegex(Invalid, "^field " + said, arguments, "Place", {**BODY, **change})
 
     def test_pydantic_types_are_validated_outside_models_too(self) -> None:

@@ -51,8 +51,9 @@ class Workers(Bed):
         _, failed, bad, last = await asyncio.gather(*(self.client.send("b", one) for one in commands),
                                                     return_exceptions=True)
         self.assertRegex(repr(failed), "Internal.*KeyError: 'oops'")
-        self.assertRegex(repr(bad), "BadRequest.*field m: unknown; Add has n")
+        self.assertRegex(repr(bad), "BadRequest.*field m: no such field; there are n")
         self.assertEqual(last.reply, 2)
+        self.assertRaisesRegex(ValueError, r"field a\[0\].b: .*lone", Command.json, "x", "Y", {"a": [{"b": "\ud83d"}]})
         self.assertIn("Traceback", await self.logged("tally/b: Fail failed"))
 
     async def test_large_results_and_dropped_states(self) -> None:

@@ -523,7 +523,7 @@ class Schema:
                     if name in reads:
                         found[names[name]] = reads[name](value[name])
                     elif strict:
-                        raise Invalid(f"unknown; {title} has {', '.join(reads) or 'no fields'}")
+                        raise Invalid(f"no such field; there are {', '.join(reads) or 'none'}")
                 for name in needed:
                     if name not in value:
                         raise Invalid("missing")

@@ -212,7 +212,7 @@ function readInt(value: unknown): number {
   const number = typeof value === "string" && /^-?\d+$/.test(value) ? Number(value) : value;
   if (typeof number === "number" && Number.isSafeInteger(number)) return number + 0;
   const large = Number.isInteger(number) || value instanceof Numeral;
-  return expected(large ? "a whole number below 2^53" : "a whole number", value);
+  return expected(large ? "an integer below 2^53" : "an integer", value);
 }
 
 function readNumber(value: unknown): number {
@@ -228,7 +228,7 @@ function readBigint(value: unknown): bigint {
   const numeral = typeof value === "string" || Number.isSafeInteger(value) ? new Numeral(String(value)) : value;
   const integer = numeral instanceof Numeral ? numeral.integer : numeral;
   if (typeof integer === "bigint" && BigInt.asIntN(64, integer) === integer) return integer;
-  return expected("a whole number of 64 bits", value);
+  return expected(typeof integer === "bigint" ? "an integer of 64 bits" : "an integer", value);
 }
 
 const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)?(Z|[-+]\d\d(?::?\d\d)?)?$/i;

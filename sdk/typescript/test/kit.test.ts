@@ -58,5 +58,5 @@ test("a process manager with a memory, or one that hides a defect, is found", as
   const hiding = processManager("p").on(type, {
     Added: (_, { send }) => send(type, "x", "Add", { n: 0.5 }).catch(() => 0),
   });
-  await assert.rejects(reacts(hiding, added, []), /field n: expected a whole number/);
+  await assert.rejects(reacts(hiding, added, []), /field n: expected an integer/);
 });

@@ -291,5 +291,5 @@ test("errors and schemas of another copy of the package are recognised", async (
   assert.ok(errors.Refused !== Refused && new errors.Refused("") instanceof Refused);
   assert.ok(new Mine("") instanceof Refused && !(new Refused("") instanceof Mine));
   assert.ok(!(new errors.Conflict("") instanceof Refused));
-  assert.throws(() => t.object({ n: schema.t.int }).parse('{"n":true}'), /field n: expected a whole number/);
+  assert.throws(() => t.object({ n: schema.t.int }).parse('{"n":true}'), /field n: expected an integer/);
 });

@@ -68,7 +68,8 @@ test("mistakes in effects are named", () => {
     [/alarm has no command Haer/, { outcome: "Haer" }],
     [/the node fills in ok, so/, { outcome: "Settle", data: { ok: true } }],
     [/outcome Hear: field about: expected text/, { outcome: "Hear" }],
-    [/outcome Deaf: field body: expected a whole number/, { outcome: "Deaf" }],
+    [/outcome Hear: field about: .*toWellFormed/, { outcome: "Hear", data: { about: "\ud83d" } }],
+    [/outcome Deaf: field body: expected an integer/, { outcome: "Deaf" }],
     [/"data" needs an "outcome"/, { data: {} }],
   ];
   for (const [problem, fields] of cases) fails(problem, () => given(alarm).andEffect({ url, ...fields }));

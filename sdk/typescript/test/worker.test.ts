@@ -13,7 +13,7 @@ test("commands are accepted, refused, malformed or fail, each by itself", async 
       assert.rejects(client.send(type, "a", "Add", { n: -101 }), { message: "only 100 left", reply: { total: 100 } }),
       assert.rejects(client.send("mixed", "a", "Add", { n: true }), {
         code: "BAD_REQUEST",
-        message: /field n: .* found true/,
+        message: "field n: expected an integer, found true", // As the node says it for other languages.
       }),
       assert.rejects(client.send(type, "a", "Crash"), { code: "INTERNAL", message: /found NaN/ }),
       client.send(type, "a", "Add", { n: 1 }),
@@ -29,6 +29,24 @@ test("commands are accepted, refused, malformed or fail, each by itself", async 
     const [{ timeMs }] = await all(client.events(type, "ü"));
     assert.deepEqual(context, { id: "ü", commandId: "c1", timeMs });
     assert.ok(random > 0 && random < 1);
+  });
+});
+
+test("the node leaves a value that a schema coerces to the worker", async () => {
+  const validate = (value: unknown) => ({ value: Number(value) });
+  // What Troupe reads of z.coerce.number().
+  const n = { _zod: { def: { type: "number", coerce: true } }, "~standard": { version: 1, vendor: "zod", validate } };
+  const type = aggregate("coercing", {
+    state: {},
+    commands: { Put: { n: n as never } },
+    events: { Stored: { n: t.number } },
+    decide: { Put: (_, data, { emit }) => emit("Stored", data as never) },
+    evolve: { Stored: () => undefined },
+  });
+  await working([type], async () => {
+    await client.send("coercing", "a", "Put", { n: "1.5" });
+    await assert.rejects(client.send("coercing", "a", "Put", {}), { message: "field n: missing" });
+    assert.deepEqual((await all(client.events(type, "a")))[0].data, { n: 1.5 });
   });
 });
 

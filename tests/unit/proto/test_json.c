@@ -177,8 +177,8 @@ static void a_refusal_names_the_field(void **state)
 	assert_refused(all, "{\"blob\":\"A\"}", "field blob: expected base64");
 	assert_refused(all, "{\"blob\":\"A*==\"}", "field blob: expected base64");
 	assert_refused(all, "{\"blob\":\"AB==\"}", "field blob: expected base64");
-	assert_refused(all, "{\"pair\":[]}", "field pair: expected an object, found an array");
-	assert_refused(all, "{\"numbers\":1}", "field numbers: expected an array, found 1");
+	assert_refused(all, "{\"pair\":[]}", "field pair: expected an object, found a list");
+	assert_refused(all, "{\"numbers\":1}", "field numbers: expected a list, found 1");
 	assert_refused(
 		all, "{\"numbers\":[1,null]}", "field numbers[1]: expected an integer, found null");
 	assert_refused(all, "{\"pairs\":[{},{\"value\":true}]}",
@@ -231,7 +231,7 @@ static void refuses_what_is_not_json(void **state)
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		assert_refused(pair, bad[i], "not JSON");
 	}
-	assert_refused(pair, "[]", "expected an object, found an array");
+	assert_refused(pair, "[]", "expected an object, found a list");
 	assert_refused(pair, "null", "expected an object, found null");
 }
 

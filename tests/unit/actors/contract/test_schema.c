@@ -3,6 +3,8 @@
 
 #include "actors/contract/catalog.h"
 #include "actors/contract/releases.h"
+#include "actors/contract/shapes.h"
+#include "proto/json_load.h"
 #include "proto/validate.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
@@ -338,6 +340,206 @@ static void damaged_payloads_are_read_or_not_and_stay_json(void **state)
 	assert_true(changed > 500);
 }
 
+/* ---- the check of calls and new events ---- */
+static const struct ac_type *declared(const char *messages)
+{
+	char text[2048];
+	const struct ac_type *type = NULL;
+	struct rt_bytes packed = {0};
+	snprintf(text, sizeof(text),
+		"{'name':'t','code':'c','commands':[{'name':'C','message':'M'}],"
+		"'events':[{'name':'E','message':'M'}],'enums':[{'name':'AB','values':['a','b']},"
+		"{'name':'Odd','values':['\\u00e9\\n\\ud83d\\ude00/']}],'messages':[%s,"
+		"{'name':'P','fields':[{'name':'x','type':'int64'}]},"
+		"{'name':'Card','fields':[{'name':'c','type':'AB','optional':true},"
+		"{'name':'by','type':'string','constants':['`card`']}]},"
+		"{'name':'Cash','fields':[{'name':'by','type':'int64','constants':['1','2']}]}]}",
+		messages);
+	assert_err(
+		pr_json_parse(&troupe__work__type__descriptor, json(text), &packed, &info), RT_OK);
+	Troupe__Work__Type *said =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
+	assert_err(ac_registry_declare(registry, said, &type, &info), RT_OK);
+	troupe__work__type__free_unpacked(said, NULL);
+	rt_bytes_free(packed);
+	return type;
+}
+
+#define M(fields) "{'name':'M','fields':[" fields "]}"
+#define MAP       ",'map':true"
+#define PAYMENT   UNION("{'type':'Card'},{'type':'Cash'}")
+
+static struct ac_message command(struct rt_bytes payload)
+{
+	return (struct ac_message){
+		.kind = AC_MESSAGE_COMMAND, .name = rt_bytes_str("C"), .payload = payload};
+}
+
+static const char *call_error(const struct ac_type *type, const char *payload, uint32_t leniency)
+{
+	const struct ac_message message = command(json(payload));
+	return ac_shapes_check_call(type, &message, leniency, &info) == RT_OK ? "" : info.text;
+}
+
+static const char *event_error(const struct ac_type *type, const char *payload)
+{
+	return ac_shapes_check_event(type, 0, json(payload), &info) == RT_OK ? "" : info.text;
+}
+
+static void assert_said(const char *said, const char *right)
+{
+	assert_string_equal(said, (const char *)json(right).data);
+}
+
+static void a_call_is_told_which_field_contradicts_the_declaration(void **state)
+{
+	(void)state;
+	static const struct {
+		const char *messages, *payload, *error;
+	} cases[] = {
+		{M(A(INT) "," B(ZERO)), " { 'b' : 7.0 ,\n'\\u0061' : '-9223372036854775808' } ",
+			""},
+		{M(A(INT LIST)), "{'a':[1e3,-0,'007','\\u0031',9223372036854775807]}", ""},
+		{M(A(INT)), "{'a':1.9}", "field a: expected an integer, found 1.9"},
+		{M(A(INT)), "{'a':''}", "field a: expected an integer, found ''"},
+		{M(A(INT)), "{'a':1e30}", "field a: expected an integer, found 1e30"},
+		{M(A(INT)), "{'a':'9223372036854775808'}",
+			"field a: expected an integer, found '9223372036854775808'"},
+		{M(A("'uint32'")), "{'a':-1}",
+			"field a: expected an unsigned 32-bit integer, found -1"},
+		{M(A(INT)), "{}", "field a: missing"},
+		{M(A(INT) "," B(ZERO)), "{'a':1,'b':null}",
+			"field b: expected an integer, found null"},
+		{M(A(INT) "," B(ZERO)), "{'a':1,'c':0}", "field c: no such field; there are a, b"},
+		{M(A("'double'")), "{'a':'1'}", "field a: expected a number, found '1'"},
+		{M(A("'bool'")), "{'a':[true]}", "field a: expected true or false, found a list"},
+		{M(A(TEXT ",'format':'decimal'") "," B(TEXT ",'format':'date'")),
+			"{'a':1.5,'b':' x'}", ""},
+		{M(A("'any'") "," B(TEXT)), "{'a':{'}':['`]',null]},'b':7}",
+			"field b: expected text, found 7"},
+		{M(A("'P'" LIST)), "{'a':[{'x':1},{'x':{}}]}",
+			"field a[1].x: expected an integer, found an object"},
+		{M(A("'P'" LIST ",'nullable':true")), "{'a':[null]}",
+			"field a[0]: expected an object, found null"},
+		{M(A(INT LIST MAP)), "{'a':[{'k':true}]}",
+			"field a[0]['k']: expected an integer, found true"},
+		{M(A(INT MAP ",'key':{'type':'int64'}")), "{'a':{'1':1,'x':1}}",
+			"field a['x']: expected an integer as the key, found 'x'"},
+		{M(A("'AB'")), "{'a':'c'}", "field a: expected one of 'a', 'b', found 'c'"},
+		{M(A("'Odd'")), "{'a':'\\u00E9\\u000a\\ud83d\\ude00\\/'}", ""},
+		{M(A("'any'" LIST ",'tuple':[{'type':'bool'},{'type':'AB'}]")),
+			"{'a':[true,'a',1]}", "field a: expected a list of 2 items, found a list"},
+		{M(A(PAYMENT)), "{'a':{'by':2.0}}", ""},
+		{M(A(PAYMENT)), "{'a':{'c':1,'by':'card'}}",
+			"field a.c: expected one of 'a', 'b', found 1"},
+		{M(A(PAYMENT)), "{'a':{'by':3}}",
+			"field a.by: expected one of 'card', 1, 2, found 3"},
+		{M(A(PAYMENT)), "{'a':{}}", "field a.by: missing"},
+		{M(A(UNION("{'type':'P'},{'type':'M'},{'type':'bool'}"))), "{'a':{'a':{'x':1}}}",
+			""},
+	};
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		assert_said(call_error(declared(cases[i].messages), cases[i].payload, 0),
+			cases[i].error);
+	}
+}
+
+static void a_call_passes_where_its_worker_may_be_lenient(void **state)
+{
+	(void)state;
+	const struct ac_type *type = declared(M(A(INT) "," B("'P'")));
+	const uint32_t typescript = ac_shapes_leniency("typescript");
+	assert_said(call_error(type, "{'a':true,'b':{'x':null}}", typescript), "");
+	assert_said(call_error(type, "{'a':'x','b':7}", typescript),
+		"field b: expected an object, found 7");
+	assert_said(call_error(type, "{'a':1,'b':{}}", typescript), "field b.x: missing");
+	assert_said(call_error(type, "{'b':{}}", ac_shapes_leniency("python")), "");
+	assert_said(call_error(type, "{'c':[],'a':1,'b':{'x':1}}", ac_shapes_leniency("")), "");
+	assert_int_equal(ac_shapes_leniency("java"), 0);
+}
+
+static void the_error_of_an_event_quotes_no_data(void **state)
+{
+	(void)state;
+	const struct ac_type *type = declared(M(A(TEXT MAP ",'format':'date'")));
+	assert_said(event_error(type, "{'a':{'ann':'2030-01-31'}}"), "");
+	assert_said(
+		event_error(type, "{'a':{'ann':7}}"), "field a[*]: expected text, found a number");
+	assert_said(event_error(type, "{'a':{'ann':'today'}}"),
+		"field a[*]: expected text in the format date, found text");
+	assert_said(event_error(type, "{'a':{},'a':{}}"), "field a: given twice");
+}
+
+/* Without a bound, the first payload takes 3^31 steps. */
+static void deep_payloads_take_bounded_work(void **state)
+{
+	(void)state;
+	const struct ac_type *ambiguous =
+		declared(M(A(UNION("{'type':'M'},{'type':'M'},{'type':'M'}"))));
+	struct pr_buffer text = {0};
+	for (uint32_t i = 0; i < 100000; i++) {
+		pr_buffer_str(&text, "{\"a\":");
+	}
+	struct rt_bytes all = rt_bytes_of(text.data, text.size);
+	assert_err(
+		ac_shapes_check_event(ambiguous, 0, rt_bytes_of(text.data, 31 * 5), &info), RT_OK);
+	assert_err(ac_shapes_check_event(declared(M(A("'M'"))), 0, all, &info), RT_E_INVAL);
+	pr_buffer_clear(&text);
+}
+
+/* The oracle is ac_schema_fits, which walks a parsed tree. Broken JSON must only not be overrun. */
+static void the_check_of_text_agrees_with_that_of_trees(void **state)
+{
+	(void)state;
+	static const char *const sample[] = {"{", "'a'", ":[", "{", "'by'", ":", "'card'", ",",
+		"'c'", ":", "'a'", "},", "null", ",{'by':", "1", "}],", "'b'", ":{", "'1'", ":[",
+		"true", ",", "'t'", "]},", "'x'", ":", "1.5", ",", "'m'", ":", "{'a':[],'b':{}}",
+		"}"};
+	static const char *const words[] = {"'a'", "'b'", "'c'", "'x'", "'m'", "'by'", "'card'",
+		"'c\\u0061rd'", "'-2'", "'`]'", "'\\", "1", "2.0", "2.5", "-1e2", "true", "null",
+		"[]", "{}", "[null]", "{'by':2}", "{'x':1}", " ", ""};
+	const uint32_t length = sizeof(sample) / sizeof(sample[0]);
+	const struct ac_type *type =
+		declared(M(A("'any'" LIST ",'item':{'nullable':true,'type':" PAYMENT "}") "," B(
+			"'any'" MAP ",'key':{'type':'int64'},'item':{'"
+			"type':'any'" LIST ",'tuple':[{'type':'bool'},{'type':'string'}]"
+			"}") ",{'name':'x','optional':true,'type'"
+			     ":" UNION("{'type':'double'},{'type':'P'}"
+				       ",{'type':'AB'" LIST "}") "},{'name':'m','type':'M',"
+								 "'optional':true,'"
+								 "nullable':true}"));
+	const char *given_seed = getenv("SEED");
+	const uint64_t seed = given_seed != NULL ? strtoull(given_seed, NULL, 10) : 1;
+	struct rt_random random;
+	uint32_t verdicts[2] = {0};
+	print_message("SEED=%llu\n", (unsigned long long)seed);
+	rt_random_seed(&random, seed);
+	for (int round = 0; round < 30000; round++) {
+		struct pr_buffer text = {0};
+		for (uint32_t i = 0; i < length; i++) {
+			pr_buffer_str(&text, rt_random_below(&random, length) > 0
+						     ? sample[i]
+						     : words[rt_random_below(&random,
+							       sizeof(words) / sizeof(words[0]))]);
+		}
+		pr_buffer_add(&text, "", 1);
+		const struct ac_message message = command(rt_bytes_dup(json(text.data)));
+		const bool passes = ac_shapes_check_call(type, &message, 0, &info) == RT_OK;
+		json_t *tree = NULL;
+		if (pr_json_load(message.payload, &tree, &info) == RT_OK) {
+			if (passes != ac_schema_fits(type, &message, &(struct ac_misread){0})) {
+				fail_msg("%s %s", passes ? "passes" : "rejects", text.data);
+			}
+			verdicts[passes]++;
+		}
+		json_decref(tree);
+		rt_bytes_free(message.payload);
+		pr_buffer_clear(&text);
+		rt_arena_reset(&arena);
+	}
+	assert_true(verdicts[false] > 1000 && verdicts[true] > 1000);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -351,6 +553,11 @@ int main(void)
 		CASE(a_dropped_release_counts_no_longer_and_may_come_again),
 		CASE(a_payload_that_is_covered_is_never_a_misread),
 		CASE(damaged_payloads_are_read_or_not_and_stay_json),
+		CASE(a_call_is_told_which_field_contradicts_the_declaration),
+		CASE(a_call_passes_where_its_worker_may_be_lenient),
+		CASE(the_error_of_an_event_quotes_no_data),
+		CASE(deep_payloads_take_bounded_work),
+		CASE(the_check_of_text_agrees_with_that_of_trees),
 	};
 	return cmocka_run_group_tests_name("actors/schema", tests, NULL, NULL);
 }
