@@ -12,14 +12,15 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define SAMPLES_MAX 16u
-#define DELAY_MS    3000u /* from a sample to its check, so that a worker first loads what is called */
-#define EVERY_MS    10000u /* between the later samples */
-#define REST_FACTOR 20u    /* times the duration of a check, before the next */
-#define REST_MAX_MS 600000u
-#define CALL_MS     60000u
-#define RETIRE_MS   10000u /* before a thread retires the same release again. It doubles */
-#define TEXT_BYTES  400u
+#define QUEUED_MAX   64u /* samples of a release */
+#define DELAY_MS     3000u /* from a sample to its check, so that a worker first loads what is called */
+#define PAUSE_FACTOR 3u /* times the duration of a check, before that of the next queued sample */
+#define EVERY_MS     10000u /* between the samples that no budget pays for */
+#define REST_FACTOR  20u    /* times the duration of a check, before such a sample */
+#define REST_MAX_MS  600000u
+#define CALL_MS      60000u
+#define RETIRE_MS    10000u /* before a thread retires the same release again. It doubles */
+#define TEXT_BYTES   400u
 
 enum check_stage {
 	CHECK_STATE,
@@ -27,20 +28,31 @@ enum check_stage {
 	CHECK_SECOND_REPLAY
 };
 
+struct sample {
+	STAILQ_ENTRY(sample) place;
+	uint64_t worker; /* Its successor takes samples of its own. */
+	char id[PR_ID_MAX + 1];
+};
+
+/* Each release has a queue of its own, so that no type crowds out another. */
+struct sample_queue {
+	TAILQ_ENTRY(sample_queue) place;
+	const struct ac_type *type;
+	STAILQ_HEAD(, sample) samples;
+	uint32_t count;
+	uint32_t retired_to; /* the number of retirements that the release should have */
+	uint64_t retire_at_ms, retire_every_ms;
+};
+
 struct ac_state_checks {
 	struct ac_host *host;
 	struct ac_request_port port;
 	ac_retire_snapshots *retire;
 	struct rt_timer timer;
-	struct sample {
-		const struct ac_type *type;
-		uint64_t worker; /* Its successor takes samples of its own. */
-		char id[PR_ID_MAX + 1];
-	} samples[SAMPLES_MAX]; /* the first one is being checked */
-	uint32_t count;
-	uint64_t sample_at_ms, began_ms, retire_at_ms, retire_every_ms;
-	const struct ac_type *retired; /* most recently */
-	uint32_t retired_to;           /* the number of its retirements that was asked for */
+	/* They take turns. A check in flight is of the first sample of the first queue. */
+	TAILQ_HEAD(, sample_queue) queues;
+	uint32_t count; /* of the samples in all queues */
+	uint64_t sample_at_ms, began_ms;
 
 	struct ac_request *request;
 	enum check_stage stage;
@@ -58,17 +70,26 @@ static uint64_t checks_now_ms(const struct ac_state_checks *checks)
 	return rt_thread_now_ms(checks->port.thread);
 }
 
+static const struct ac_type *checks_type(const struct ac_state_checks *checks)
+{
+	return TAILQ_FIRST(&checks->queues)->type;
+}
+
+static const struct sample *checks_current(const struct ac_state_checks *checks)
+{
+	return STAILQ_FIRST(&TAILQ_FIRST(&checks->queues)->samples);
+}
+
 static void checks_read(struct ac_state_checks *checks, enum check_stage stage)
 {
-	const struct sample *sample = &checks->samples[0];
 	Troupe__ReadState read = TROUPE__READ_STATE__INIT;
 	uint8_t packed[32];
 	read.at_seq = stage == CHECK_STATE ? 0 : checks->seq;
 	read.from_seq = stage != CHECK_STATE;
 	checks->stage = stage;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_STATE,
-		.type = rt_bytes_str(ac_type_aggregate(sample->type)->name),
-		.id = rt_bytes_str(sample->id),
+		.type = rt_bytes_str(ac_type_aggregate(checks_type(checks))->name),
+		.id = rt_bytes_str(checks_current(checks)->id),
 		.payload = rt_bytes_of(packed, troupe__read_state__pack(&read, packed)),
 		.trace.maker = PR_TRACE_NODE};
 	ac_request_send(&checks->port, &checks->request, &in, checks_answered, checks);
@@ -81,45 +102,82 @@ static void checks_forget_states(struct ac_state_checks *checks)
 	checks->state = checks->replayed = NULL;
 }
 
-static void checks_end(struct ac_state_checks *checks)
+/* Frees the first samples of a queue, so that `keep` are left. */
+static void checks_shorten(
+	struct ac_state_checks *checks, struct sample_queue *queue, uint32_t keep)
 {
-	const uint64_t rest_ms = REST_FACTOR * (checks_now_ms(checks) - checks->began_ms);
+	for (; queue->count > keep; queue->count--, checks->count--) {
+		struct sample *sample = STAILQ_FIRST(&queue->samples);
+		STAILQ_REMOVE_HEAD(&queue->samples, place);
+		free(sample);
+	}
+}
+
+static void checks_rotate(struct ac_state_checks *checks)
+{
+	struct sample_queue *queue = TAILQ_FIRST(&checks->queues);
+	TAILQ_REMOVE(&checks->queues, queue, place);
+	TAILQ_INSERT_TAIL(&checks->queues, queue, place);
+}
+
+/* After a difference the release's other samples are dropped: they would only repeat the alert. */
+static void checks_end(struct ac_state_checks *checks, bool has_reported)
+{
+	struct sample_queue *queue = TAILQ_FIRST(&checks->queues);
+	const uint64_t took_ms = checks_now_ms(checks) - checks->began_ms;
+	const uint64_t rest_ms = REST_FACTOR * took_ms, pause_ms = PAUSE_FACTOR * took_ms;
 	checks_forget_states(checks);
-	memmove(checks->samples, checks->samples + 1, --checks->count * sizeof(checks->samples[0]));
+	checks_shorten(checks, queue, has_reported ? 0 : queue->count - 1);
+	checks_rotate(checks);
 	checks->sample_at_ms =
 		checks_now_ms(checks) + EVERY_MS + (rest_ms < REST_MAX_MS ? rest_ms : REST_MAX_MS);
 	if (checks->count > 0) {
-		rt_timer_start(checks->port.thread, &checks->timer, 0);
+		rt_timer_start(checks->port.thread, &checks->timer,
+			pause_ms < DELAY_MS ? pause_ms : DELAY_MS);
 	}
 }
 
 /* While workers of several releases serve the type, the two reads may have gone to different code. */
 static bool checks_are_meaningful(const struct ac_state_checks *checks)
 {
-	const struct ac_type *type = checks->samples[0].type;
+	const struct ac_type *type = checks_type(checks);
 	return ac_release_retirements(type) == checks->retirements &&
 	       ac_sessions_run_only(
-		       checks->host->proxies.sessions, type, checks->samples[0].worker);
+		       checks->host->proxies.sessions, type, checks_current(checks)->worker);
+}
+
+/* Asks for a retirement that is owed: its backoff had not passed, or the meta group had no leader.
+ * The backoff is long only if workers of one release keep writing snapshots that disagree. */
+static void checks_retire(struct ac_state_checks *checks, struct sample_queue *queue)
+{
+	const uint64_t now_ms = checks_now_ms(checks);
+	if (now_ms >= queue->retire_at_ms &&
+		ac_release_retirements(queue->type) < queue->retired_to) {
+		const bool is_soon = now_ms < queue->retire_at_ms + 2 * queue->retire_every_ms;
+		queue->retire_every_ms = is_soon ? 2 * queue->retire_every_ms : RETIRE_MS;
+		queue->retire_at_ms = now_ms + queue->retire_every_ms;
+		checks->retire(checks->port.arg, queue->type, queue->retired_to);
+	}
 }
 
 static void checks_begin(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_state_checks *checks = RT_CONTAINER(timer, struct ac_state_checks, timer);
+	struct sample_queue *queue;
 	(void)thread;
-	checks->began_ms = checks_now_ms(checks);
-	/* The meta group may have had no leader. */
-	if (checks->retired != NULL && checks->began_ms >= checks->retire_at_ms &&
-		ac_release_retirements(checks->retired) < checks->retired_to) {
-		checks->retire_at_ms = checks->began_ms + checks->retire_every_ms;
-		checks->retire_every_ms *= 2;
-		checks->retire(checks->port.arg, checks->retired, checks->retired_to);
+	TAILQ_FOREACH (queue, &checks->queues, place) {
+		checks_retire(checks, queue);
 	}
-	checks->retirements = ac_release_retirements(checks->samples[0].type);
+	while (TAILQ_FIRST(&checks->queues)->count == 0) {
+		checks_rotate(checks);
+	}
+	checks->began_ms = checks_now_ms(checks);
+	checks->retirements = ac_release_retirements(checks_type(checks));
 	checks->has_differed = false;
 	if (checks_are_meaningful(checks)) {
 		checks_read(checks, CHECK_STATE);
 	} else {
-		checks_end(checks);
+		checks_end(checks, false);
 	}
 }
 
@@ -142,30 +200,16 @@ static const char *checks_find_field(json_t *one, json_t *other)
 	return "";
 }
 
-/* The rest is long only if workers of one release keep writing snapshots that disagree. */
-static void checks_retire(struct ac_state_checks *checks)
-{
-	const uint64_t now_ms = checks_now_ms(checks);
-	const struct ac_type *type = checks->samples[0].type;
-	if (type != checks->retired || now_ms >= checks->retire_at_ms) {
-		const bool is_soon = type == checks->retired &&
-				     now_ms < checks->retire_at_ms + 2 * checks->retire_every_ms;
-		checks->retire_every_ms = is_soon ? 2 * checks->retire_every_ms : RETIRE_MS;
-		checks->retire_at_ms = now_ms + checks->retire_every_ms;
-		checks->retired = type;
-		checks->retired_to = checks->retirements + 1;
-		checks->retire(checks->port.arg, type, checks->retired_to);
-	}
-}
-
+/* Ends the check. */
 static void checks_report(struct ac_state_checks *checks, const char *what, const char *fault)
 {
-	const struct sample *sample = &checks->samples[0];
+	const struct ac_type *type = checks_type(checks);
 	char why[TEXT_BYTES];
 	snprintf(why, sizeof(why), "%.72s of %s/%.100s after event %" PRIu64 " %s", what,
-		ac_type_aggregate(sample->type)->name, sample->id, checks->seq, fault);
+		ac_type_aggregate(type)->name, checks_current(checks)->id, checks->seq, fault);
 	rt_log(RT_LOG_WARN, "workers", "%s", why);
-	ac_sessions_note_difference(checks->host->proxies.sessions, sample->type, why);
+	ac_sessions_note_difference(checks->host->proxies.sessions, type, why);
+	checks_end(checks, true);
 }
 
 static void checks_conclude(struct ac_state_checks *checks, json_t *second)
@@ -174,16 +218,17 @@ static void checks_conclude(struct ac_state_checks *checks, json_t *second)
 	char field[72];
 	snprintf(field, sizeof(field), "field %.64s",
 		checks_find_field(checks->replayed, is_repeatable ? checks->state : second));
+	if (is_repeatable) {
+		struct sample_queue *queue = TAILQ_FIRST(&checks->queues);
+		queue->retired_to = checks->retirements + 1;
+		checks_retire(checks, queue);
+	}
 	checks_report(checks, field,
 		is_repeatable
 			? "differs from a replay: evolve computes something else than when the "
 			  "state was built"
 			: "differs between two replays: evolve reads a clock or draws random "
 			  "numbers, or the workers differ");
-	if (is_repeatable) {
-		checks_retire(checks);
-	}
-	checks_end(checks);
 }
 
 static void checks_take_state(struct ac_state_checks *checks, json_t *state, uint64_t seq)
@@ -195,7 +240,7 @@ static void checks_take_state(struct ac_state_checks *checks, json_t *state, uin
 	} else if (checks->stage == CHECK_SECOND_REPLAY) {
 		checks_conclude(checks, state);
 	} else if (json_equal(state, checks->state)) {
-		checks_end(checks);
+		checks_end(checks, false);
 	} else if (checks->has_differed) {
 		checks->replayed = json_incref(state);
 		checks_read(checks, CHECK_SECOND_REPLAY);
@@ -216,10 +261,9 @@ static void checks_answered(void *owner, const struct ac_call *call)
 		checks_are_meaningful(checks)) {
 		checks_report(checks, "the state",
 			"cannot be replayed: evolve fails on one of its events");
-	}
-	if (call->out.code != TROUPE__CODE__CODE_OK || !checks_are_meaningful(checks) ||
-		pr_json_load(call->out.payload, &answer, &info) != RT_OK) {
-		checks_end(checks);
+	} else if (call->out.code != TROUPE__CODE__CODE_OK || !checks_are_meaningful(checks) ||
+		   pr_json_load(call->out.payload, &answer, &info) != RT_OK) {
+		checks_end(checks, false);
 	} else {
 		checks_take_state(checks, json_object_get(answer, "state"), call->out.seq);
 	}
@@ -228,23 +272,49 @@ static void checks_answered(void *owner, const struct ac_call *call)
 
 /* ---- samples ---- */
 
-static void checks_sample(void *arg, const struct ac_proxy *proxy, bool has_loaded)
+static struct sample_queue *checks_queue_of(
+	struct ac_state_checks *checks, const struct ac_type *type)
+{
+	struct sample_queue *queue;
+	TAILQ_FOREACH (queue, &checks->queues, place) {
+		if (queue->type == type) {
+			return queue;
+		}
+	}
+	queue = RT_MUST(calloc(1, sizeof(*queue)));
+	queue->type = type;
+	STAILQ_INIT(&queue->samples);
+	TAILQ_INSERT_TAIL(&checks->queues, queue, place);
+	return queue;
+}
+
+/* A state that cannot be taken now is offered again after its next turn. */
+static void checks_sample(void *arg, struct ac_proxy *proxy)
 {
 	struct ac_state_checks *checks = arg;
 	const struct ac_assignment *assignment = &proxy->assignment;
-	struct rt_bytes type, id;
-	const bool is_due = checks->count == 0 && checks_now_ms(checks) >= checks->sample_at_ms;
-	if (checks->count == SAMPLES_MAX ||
-		!((has_loaded && ac_assignment_is_sample(assignment, proxy->had_snapshot)) ||
-			is_due)) {
+	const uint64_t now_ms = checks_now_ms(checks);
+	const bool is_due = checks->count == 0 && now_ms >= checks->sample_at_ms;
+	const bool is_wanted = !proxy->is_sampled &&
+			       ac_assignment_wants_sample(assignment, proxy->had_snapshot, now_ms);
+	if (!is_due && !is_wanted) {
 		return;
 	}
-	struct sample *sample = &checks->samples[checks->count++];
+	struct sample_queue *queue = checks_queue_of(checks, assignment->type);
+	if (is_wanted && queue->count < QUEUED_MAX &&
+		ac_assignment_pay_sample(assignment, proxy->had_snapshot, proxy->seq, now_ms)) {
+		proxy->is_sampled = true;
+	} else if (!is_due) {
+		return;
+	}
+	struct sample *sample = RT_MUST(calloc(1, sizeof(*sample)));
+	struct rt_bytes type, id;
 	ac_pid_split(ac_entity_pid(proxy->entity), &type, &id);
-	sample->type = assignment->type;
 	sample->worker = ac_assignment_worker(assignment);
 	snprintf(sample->id, sizeof(sample->id), "%.*s", RT_BYTES_ARG(id));
-	if (checks->count == 1) {
+	STAILQ_INSERT_TAIL(&queue->samples, sample, place);
+	queue->count++;
+	if (++checks->count == 1) {
 		rt_timer_start(checks->port.thread, &checks->timer, DELAY_MS);
 	}
 }
@@ -256,6 +326,7 @@ struct ac_state_checks *ac_state_checks_new(struct ac_host *host,
 	checks->host = host;
 	checks->retire = retire;
 	checks->port = (struct ac_request_port){host->thread, submit, arg, CALL_MS};
+	TAILQ_INIT(&checks->queues);
 	rt_timer_init(&checks->timer, checks_begin);
 	host->proxies.sample = checks_sample;
 	host->proxies.sample_arg = checks;
@@ -272,5 +343,12 @@ void ac_state_checks_stop(struct ac_state_checks *checks)
 
 void ac_state_checks_free(struct ac_state_checks *checks)
 {
+	struct sample_queue *next = checks != NULL ? TAILQ_FIRST(&checks->queues) : NULL;
+	while (next != NULL) {
+		struct sample_queue *queue = next;
+		next = TAILQ_NEXT(queue, place);
+		checks_shorten(checks, queue, 0);
+		free(queue);
+	}
 	free(checks);
 }

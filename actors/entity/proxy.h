@@ -80,7 +80,7 @@ struct ac_proxy {
 	bool outrun;       /* the entity has since received copied events that the worker lacks */
 	bool restoring;    /* the turn in flight carries a snapshot */
 	bool had_snapshot; /* the worker's state began with one */
-	bool is_sampled;   /* the state has been offered for a check */
+	bool is_sampled;   /* the state has been queued for a check */
 	uint32_t retirements; /* of the release, when the state began */
 	bool replays;         /* the newest snapshot is unusable, so all events are replayed */
 	/* The turn in flight has only a carry command, between two requests for the state. */

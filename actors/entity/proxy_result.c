@@ -382,8 +382,7 @@ static void result_take_state(struct ac_proxy *proxy, const struct fields *field
 		}
 	}
 	if (proxies->sample != NULL && proxy->seq > 0) {
-		proxies->sample(proxies->sample_arg, proxy, !proxy->is_sampled);
-		proxy->is_sampled = true;
+		proxies->sample(proxies->sample_arg, proxy);
 	}
 }
 

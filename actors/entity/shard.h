@@ -60,8 +60,8 @@ struct ac_proxies {
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
 	struct rt_timer sweep; /* retries the parked proxies; runs only while there are some */
 	struct pr_buffer turn; /* scratch buffer in which a turn is built */
-	/* If set, it sees each entity with events that has had a turn; `has_loaded` at its first one. */
-	void (*sample)(void *arg, const struct ac_proxy *proxy, bool has_loaded);
+	/* If set, it sees each entity with events that has had a turn. */
+	void (*sample)(void *arg, struct ac_proxy *proxy);
 	void *sample_arg;
 	bool given;   /* true if turns were enqueued and wait for ac_sessions_flush */
 	bool closing; /* the node is stopping, so calls no longer wait for a worker */

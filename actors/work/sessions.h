@@ -136,8 +136,14 @@ void ac_sessions_waiting(
  * connected. ac_session_defect: a call failed because of a bug in the worker. */
 void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why);
 void ac_session_defect(struct ac_session *session, const struct ac_call *call);
-/* For actors/checks/state_checks.h. Returns true for the first few states that a worker loads. */
-bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_snapshot);
+/* For actors/checks/state_checks.h. Returns true while the worker's budget for samples of this type
+ * lasts. It takes no lock. */
+bool ac_assignment_wants_sample(
+	const struct ac_assignment *assignment, bool has_snapshot, uint64_t now_ms);
+/* Charges that budget for a state with so many events. Returns false, and charges nothing, while
+ * workers of several releases serve the type, because nothing can be checked then. */
+bool ac_assignment_pay_sample(const struct ac_assignment *assignment, bool has_snapshot,
+	uint64_t events, uint64_t now_ms);
 uint64_t ac_assignment_worker(const struct ac_assignment *assignment);
 /* Returns true if that worker is still there, and all workers of the type run this release. */
 bool ac_sessions_run_only(

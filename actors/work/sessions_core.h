@@ -66,7 +66,8 @@ struct ac_session {
 		const struct ac_type *type;
 		/* The value of sessions->choices when this session was last chosen for the type. */
 		uint64_t chosen;
-		_Atomic uint32_t samples[2]; /* taken of states without and with a snapshot */
+		_Atomic uint32_t sample_costs[2]; /* of the states without and with a snapshot */
+		_Atomic uint64_t sample_at_ms;    /* no sample is wanted before this time */
 	} types[];
 };
 

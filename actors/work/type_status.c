@@ -12,10 +12,15 @@
 #include "runtime/base/hash.h"
 
 #define RELEASES_SHOWN 16u    /* of a type in the status, beside those that have workers */
-#define SAMPLES        2u     /* of a worker's first states of a type */
-#define SAMPLES_SAVED  8u     /* of those that begin with a snapshot */
 #define BACKOFF_MS     60000u /* after a call has ended three workers; it doubles */
 #define BACKOFF_MAX_MS (64u * BACKOFF_MS)
+
+/* A worker has two budgets of replayed events for the samples of each type. One pays for 8 to 1,024
+ * states that began with a snapshot, depending on their histories, and the other for 2 that did not. */
+#define SAMPLE_BUDGET   (1u << 18)
+#define SAMPLE_COST_MIN (SAMPLE_BUDGET / 1024)
+#define SAMPLE_COST_MAX (SAMPLE_BUDGET / 8)
+#define SAMPLE_RETRY_MS 250u /* after a sample was refused because several releases run */
 
 /* Under the lock. There is one for each published name at most. */
 static struct ac_type_status *type_status_of(struct ac_sessions *sessions, struct rt_bytes type)
@@ -163,19 +168,35 @@ uint64_t ac_assignment_worker(const struct ac_assignment *assignment)
 	return assignment->session->id;
 }
 
-bool ac_assignment_is_sample(const struct ac_assignment *assignment, bool has_snapshot)
+static struct ac_served *type_status_served_of(const struct ac_assignment *assignment)
 {
 	struct ac_served *served = assignment->session->types;
 	while (served->type != assignment->type) {
 		served++;
 	}
-	_Atomic uint32_t *taken = &served->samples[has_snapshot];
-	const uint32_t most = has_snapshot ? SAMPLES_SAVED : SAMPLES;
-	/* Nothing can be checked while several releases run, so no sample is used up then. */
-	return *taken < most &&
-	       ac_sessions_run_only(
-		       assignment->session->sessions, assignment->type, assignment->session->id) &&
-	       (*taken)++ < most;
+	return served;
+}
+
+bool ac_assignment_wants_sample(
+	const struct ac_assignment *assignment, bool has_snapshot, uint64_t now_ms)
+{
+	const struct ac_served *served = type_status_served_of(assignment);
+	return served->sample_costs[has_snapshot] < SAMPLE_BUDGET && now_ms >= served->sample_at_ms;
+}
+
+bool ac_assignment_pay_sample(
+	const struct ac_assignment *assignment, bool has_snapshot, uint64_t events, uint64_t now_ms)
+{
+	struct ac_served *served = type_status_served_of(assignment);
+	if (!ac_sessions_run_only(
+		    assignment->session->sessions, assignment->type, assignment->session->id)) {
+		served->sample_at_ms = now_ms + SAMPLE_RETRY_MS;
+		return false;
+	}
+	events = events < SAMPLE_COST_MIN ? SAMPLE_COST_MIN : events;
+	events = events > SAMPLE_COST_MAX ? SAMPLE_COST_MAX : events;
+	served->sample_costs[has_snapshot] += has_snapshot ? (uint32_t)events : SAMPLE_BUDGET / 2;
+	return true;
 }
 
 bool ac_sessions_run_only(struct ac_sessions *sessions, const struct ac_type *type, uint64_t worker)

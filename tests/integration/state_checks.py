@@ -152,7 +152,7 @@ class Deploys(ClusterTest):
 
 class StateChecks(Deploys):
     def test_a_change_that_no_digest_sees_ends_in_right_states_on_all_nodes_and_after_a_restart(self):
-        self.begin(3, CHANGES, ids="a")  # A thread queues only 16 samples.
+        self.begin(3, CHANGES, ids="a")
         self.deploy(2)
         self.assertNotEqual(self.points(), {2 * EVENTS})
         until(self, lambda: self.points() == {2 * EVENTS})
@@ -163,6 +163,15 @@ class StateChecks(Deploys):
         for node in self.nodes:
             node.restart()
         self.assertEqual(self.points(), {2 * EVENTS})
+
+    def test_a_change_in_one_entity_of_each_type_is_found_although_each_is_called_only_once(self):
+        """No call follows the loads, so no later sample can make up for one that was left out."""
+        rare = "", 'int(os.getenv("POINTS")) if self.context.id == "t" else 1'
+        self.begin(1, {"one.py": rare, "two.py": rare}, ids="abcdefghijklmnopqrst")
+        self.deploy(2)
+        self.assertNotIn(2 * EVENTS, self.points())
+        until(self, lambda: all(one["releases"][0]["retirements"] for one in self.types()))
+        self.assertEqual(self.points(), {EVENTS, 2 * EVENTS})
 
     def test_the_next_release_brings_no_retired_snapshot_back(self):
         self.begin(1, {"file.py": CHANGES["file.py"]})
