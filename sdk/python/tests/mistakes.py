@@ -45,6 +45,7 @@ async def steps(event: Stored[Placed], send: Send, step: Step) -> None:
 @process(Order)
 async def checkout(event: Stored[Placed], run: Run) -> None:
     await asyncio.wait([run.sleep("nap", 1), asyncio.create_task(run.step("a", refund, 1, timeout=5))])
+    await asyncio.wait([run.sleep("deadline", 1), run.step("race", refund, 1)])
     print((await run.step("b", charge, 5, "EUR", tries=3)).quantty)  # type: ignore[attr-defined]
     print((await run.step("c", refund, 5)).quantty)  # type: ignore[attr-defined]
     await run.step("d", charge, 5)  # type: ignore[arg-type]

@@ -12,6 +12,7 @@ from ._operations import Duration
 from ._steps import Limit
 
 T = TypeVar("T")
+R = TypeVar("R", covariant=True)
 A = TypeVar("A")
 B = TypeVar("B")
 C = TypeVar("C")
@@ -20,8 +21,11 @@ E = TypeVar("E")
 Backoff = Union[Duration, tuple[Duration, Duration]]
 
 
-class Pending(asyncio.Future[T], Coroutine[Any, Any, T]):
-    """The future of an operation. With a `Run`, `create_task` takes it too."""
+class Pending(asyncio.Task[R], Coroutine[Any, Any, R]):
+    """The future of an operation. With a `Run`, `create_task` takes it too.
+
+    It is declared as a Task only because a Future is invariant, so that `asyncio.wait` would take no mixed results.
+    """
 
 
 class StepSignatures:

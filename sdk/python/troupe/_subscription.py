@@ -50,7 +50,7 @@ class Subscription:
 
         Each call decodes the events anew, so a retry does not see what an earlier call has changed in them.
         """
-        first = batch[0]
+        first: Stored[Any] = batch[0]
         argument: object
         if first.name == DELETED:
             argument = replace(first, data=None)

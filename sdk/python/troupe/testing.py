@@ -490,8 +490,8 @@ def _history(trigger: Stored[bytes], later: Sequence[Later], used: set[int], wai
         _, id, event = later[index]
         if checked_id(id) == wait.id and (event.type in ("", wait.type) if isinstance(event, Raw) else
                                           isinstance(event, Delete) or model and type(event) in model.by_class):
-            name, version, payload, tags = [DELETED.encode(), 1, b"", ()] if isinstance(event, Delete) else (
-                _encoded(model, event))
+            parts: list[Any] = [DELETED.encode(), 1, b"", ()] if isinstance(event, Delete) else _encoded(model, event)
+            name, version, payload, tags = parts
             found.append(Stored(payload, wait.type, wait.id, len(found) + 1, name.decode(), version,
                                 trigger.time_ms + times[index], Position(0, index + 2),
                                 tags=tuple(map(bytes.decode, tags))))
