@@ -99,8 +99,7 @@ if __name__ == "__main__":
     show()
 '''
 BRANCHES = APP[APP.index("        if isinstance(event, Added)"):APP.index("def show")]
-NEW_EVENT = {"@dataclass\nclass Closed": "@dataclass\nclass Lost:\n    pass\n@dataclass\nclass Closed",
-             '| Closed"': '| Closed | Lost"'}
+EVOLVE = "Added Closed Paid code"
 
 
 def digests(edits: dict[str, str] = {}, *arguments: str, seed: int = 1) -> dict[str, Any]:
@@ -127,33 +126,15 @@ class Digests(unittest.TestCase):
         self.assertEqual(digests({'"""Applies."""': "# Nothing.\n", "  # the first": "", "def fee": "\n\ndef fee",
                                   "min(n, self.LIMIT)": "min(\n n,\n self.LIMIT)"}, seed=3), first)
 
-    def test_an_edit_changes_the_events_that_reach_it(self) -> None:
+    def test_an_edit_changes_the_digest_of_evolve_only_if_evolve_reaches_it(self) -> None:
         first = digests()
         for old, new, expected in [
-            ('"1.1"', '"1.3"', "Paid code"), ('"gin"', '"pop"', "Paid code"), ("* 3", "* 4", "Paid code"),
-            ("17", "0", "Paid code"), ("= 21", "= 0", "Added code"), ("22", "0", "Added code"),
-            ("23", "0", "Added code"), ("24", "0", "Paid code"), ("25", "0", "Added code"), ("26", "0", "Added code"),
-            ("27", "0", "Added code"), ("28", "0", "Added code"), ("29", "0", "code"), ("30", "0", "code"),
-            ("31", "0", "Closed code"), ('"amount"', '"cents"', "Added code upcast"),
-            ('"none"', '"some"', "Added Closed Paid code"),
+            ('"1.1"', '"1.3"', EVOLVE), ('"gin"', '"pop"', EVOLVE), ("* 3", "* 4", EVOLVE), ("= 21", "= 0", EVOLVE),
+            *[(str(number), "0", EVOLVE) for number in (17, *range(22, 29), 31)], ('"none"', '"some"', EVOLVE),
+            ("29", "0", "code"), ("30", "0", "code"), ('"amount"', '"cents"', EVOLVE + " upcast"),
         ]:
             with self.subTest(old):
                 self.assertEqual(changed(first, digests({old: new})), expected)
-
-    def test_a_branch_for_a_new_event_leaves_the_others_alone(self) -> None:
-        styles = [("if isinstance(event, ({}, int)):\n self.total = {}\n return\n", ""),
-                  ("if kind == '{}':\n self.total = {}\n", "kind = type(event).__name__\n")]
-        if sys.version_info >= (3, 10):
-            styles.append((" case {}():\n  self.total = {}\n", "match event:\n"))
-        for branch, head in styles:
-            def evolve(**values: int) -> dict[str, str]:
-                lines = head + "".join(branch.format(*pair) for pair in values.items())
-                return {BRANCHES: "        self.apply(event)\n    def apply(self, event):\n"
-                                  + "".join(" " * 8 + line for line in lines.splitlines(True))}
-
-            with self.subTest(branch):
-                first = digests(evolve(Added=1, Paid=2))
-                self.assertEqual(changed(first, digests({**evolve(Lost=3, Added=1, Paid=4), **NEW_EVENT})), "Paid code")
 
     def test_dispatch_by_name_or_table_is_followed(self) -> None:
         for body in ['getattr(self, "on_" + type(event).__name__)(event)', "TABLE[type(event)](self, event)"]:
@@ -184,8 +165,10 @@ class Digests(unittest.TestCase):
                          for n in "12")
         self.assertIn("Paid", changed(first, second))
 
-    def test_a_branch_behind_super_or_a_compound_test_counts_for_every_event(self) -> None:
-        evolve = ("        super().evolve(event)\ndef evolve(self, event):\n"
-                  "    if isinstance(event, Paid) and self.total:\n        self.total = {}\nBase.evolve = evolve\n")
-        first, second = (digests({BRANCHES: evolve.format(n)}) for n in "12")
-        self.assertEqual(changed(first, second), "Added Closed Paid code")
+    def test_an_evolve_behind_super_or_singledispatch_counts(self) -> None:
+        for evolve in ["        super().evolve(event)\n"
+                       "def evolve(self, event):\n    self.total = {}\nBase.evolve = evolve\n",
+                       "        pass\n    evolve = functools.singledispatchmethod(evolve)\n"
+                       "    @evolve.register(Paid)\n    def _(self, event):\n        self.total = {}\n"]:
+            with self.subTest(evolve):
+                self.assertEqual(changed(*(digests({BRANCHES: evolve.format(n)}) for n in "12")), EVOLVE)

@@ -31,7 +31,7 @@ from typing import Any, get_args, get_origin
 from . import _hints as hints
 from . import _pydantic as pydantic
 from ._custom import REGISTERED
-from ._source import Slice, cells_of, codes_in, dump, file_of, parameters_of, tree_of
+from ._source import cells_of, codes_in, dump, file_of, tree_of
 
 # What is computed with one of these differs from one process to the next.
 VOLATILE = frozenset("time time_ns monotonic perf_counter now utcnow today getpid uuid1 uuid4 random randint urandom "
@@ -49,12 +49,13 @@ CONTAINERS = (list, dict, set, collections.deque, bytearray)
 
 def digest(*roots: object) -> bytes:
     """32 bytes for these functions, classes and values."""
-    return _digest(roots, None)
-
-
-def digest_of_evolve(aggregate: Any, event: type, *roots: object) -> bytes:
-    """Of what `aggregate.evolve` runs for an event of that class, and of `roots`."""
-    return _digest((aggregate, event, *roots), (aggregate, event))
+    mutated: set[tuple[str, int]] = set()
+    while True:  # A variable may turn out to be a cache after its value has been read.
+        walk = _Walk(roots, mutated)
+        text = walk.run()
+        if walk.mutated == mutated:
+            return hashlib.sha256(text.encode(errors="backslashreplace")).digest()
+        mutated = walk.mutated
 
 
 @dataclasses.dataclass
@@ -73,18 +74,8 @@ def reach_of(*roots: object, attributes: Iterable[str] = ()) -> Reach:
     """Of these functions, and of the methods of these classes that are named by them or in `attributes`."""
     walk = _Walk(roots, set())
     walk.reach.attributes.update(attributes)
-    walk.run(None)
+    walk.run()
     return walk.reach
-
-
-def _digest(roots: tuple[object, ...], evolve: tuple[type, type] | None) -> bytes:
-    mutated: set[tuple[str, int]] = set()
-    while True:  # A variable may turn out to be a cache after its value has been read.
-        walk = _Walk(roots, mutated)
-        text = walk.run(evolve)
-        if walk.mutated == mutated:
-            return hashlib.sha256(text.encode(errors="backslashreplace")).digest()
-        mutated = walk.mutated
 
 
 def _package(value: object) -> str:
@@ -127,17 +118,11 @@ class _Walk:
         self.reach = Reach([], self._attributes, set(), set(), False, self._is_own_object)
         self._called: set[str] = set()  # attributes that may be commands or queries of an aggregate
         self._seen: dict[int, tuple[int, object]] = {}
-        self._sliced: set[tuple[FunctionType, int]] = set()
         self._expanded: set[tuple[int, str]] = set()  # variables whose inputs are in the text
         self._spaces: list[tuple[dict[str, Any], set[str]]] = []  # members of what was reached, and those written
 
-    def run(self, evolve: tuple[type, type] | None) -> str:
+    def run(self) -> str:
         lines = [self._value(root) for root in self._roots]
-        if evolve:
-            method = inspect.getattr_static(evolve[0], "evolve")
-            if isinstance(method, functools.singledispatchmethod):
-                method = method.dispatcher.dispatch(evolve[1])
-            lines.append(self._slice(method, 1, *evolve))
         count = 0
         while count < len(lines):
             count = len(lines)
@@ -306,21 +291,7 @@ class _Walk:
                               if not name.startswith(("_troupe_", "_abc_", "_value2", "_member_"))}, set()))
         return str(text)
 
-    def _slice(self, function: Any, position: int, aggregate: type, event: type) -> str:
-        tree = tree_of(function) if isinstance(function, FunctionType) and self._is_own(function) else None
-        if not isinstance(tree, ast.FunctionDef) or position >= len(parameters_of(tree)) or vars(function):
-            return self._value(function)
-        if (function, position) in self._sliced:
-            return f"{function.__name__} {position}"
-        self._sliced.add((function, position))
-        try:
-            part = Slice(function, tree, position, event, aggregate)
-        except Exception:  # The chain of branches is too long for Python's stack, say.
-            return self._value(function)
-        text = self._function(function, part.body)
-        return text + "".join(self._slice(*call, aggregate, event) for call in part.calls)
-
-    def _function(self, function: FunctionType, body: list[Any] | None = None) -> str:
+    def _function(self, function: FunctionType) -> str:
         code, cells, tree = function.__code__, cells_of(function), tree_of(function)
         names = {name for one in codes_in(code) for name in one.co_names} | cells.keys()
         self.reach.functions.append((function, tree))
@@ -332,7 +303,7 @@ class _Walk:
             text += "".join(self._import(function, name, 0) for one in codes_in(code) for name in
                             (op.argval for op in dis.get_instructions(one) if op.opname == "IMPORT_NAME"))
         else:
-            body = (tree.body if isinstance(tree.body, list) else [ast.Return(tree.body)]) if body is None else body
+            body = tree.body if isinstance(tree.body, list) else [ast.Return(tree.body)]
             nodes = [node for statement in body for node in ast.walk(statement)]
             names &= {node.id for node in nodes if isinstance(node, ast.Name)}
             text = dump(tree.args) + dump(body) + "".join(self._note(function, node, names) for node in nodes)

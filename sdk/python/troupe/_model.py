@@ -18,7 +18,7 @@ from . import _wire as wire
 from ._codec import Codec, Member, Schema, Use, members_of
 from ._constraints import Check, Constraints
 from ._custom import REGISTERED
-from ._digest import digest, digest_of_evolve
+from ._digest import digest
 from ._errors import Invalid, Unreadable
 from ._guard import Watch
 from ._personal import marks_of
@@ -340,9 +340,10 @@ class Model:
         path = getattr(sys.modules.get(self.cls.__module__), "__file__", None) or ""
         commands, queries = ([{"name": one.name, "message": _shape(one.arguments), "reply": _shape(one.reply)}
                               for one in handlers.values()] for handlers in self.handlers)
-        declared = self.describe_events()
+        declared, evolve = self.describe_events(), inspect.getattr_static(self.cls, "evolve")
+        applying = digest(self.cls, evolve, *[(one.cls, one.upcast) for _, one in sorted(self.events.items())])
         for event, one in zip(declared["events"], self.events.values()):
-            event["evolve_code"] = _short(digest_of_evolve(self.cls, one.cls, one.upcast))
+            event["evolve_code"] = _short(applying)
             event["upcast_code"] = _short(digest(*one.upcast.values())) if one.upcast else 0
         personal = [mark for one in self.events.values() for mark in one.personal] + self.cls._troupe_marks
         if personal:  # Older nodes reject the field.
@@ -351,7 +352,7 @@ class Model:
             declared["never_alone"] = never_alone
         return {
             **declared, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
-            "code": digest(self.cls, *self.classes, inspect.getattr_static(self.cls, "evolve"), *self.by_function,
+            "code": digest(self.cls, *self.classes, evolve, *self.by_function,
                            *[(one.name, one.exists) for one in self.by_function.values() if one.exists is not None],
                            *never_alone,
                            *[(one.upcast, one.tags) for one in self.events.values()]).hex()[:16],
