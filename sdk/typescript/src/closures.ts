@@ -57,7 +57,7 @@ export class Closures {
 
   /** The outer variables of a function, if the runtime shows them. It is much quicker than `open`. */
   static scopesOf(value: object): Hidden["scopes"] | undefined {
-    const closures = Closures.#connect(false);
+    const closures = Closures.open(false);
     try {
       return closures?.hidden(value).scopes;
     } finally {
@@ -65,12 +65,8 @@ export class Closures {
     }
   }
 
-  /** Undefined where the runtime has no inspector that shows closures. */
-  static open(): Closures | undefined {
-    return Closures.#connect(true);
-  }
-
-  static #connect(needsUrls: boolean): Closures | undefined {
+  /** Returns undefined where the runtime has no inspector that shows closures. */
+  static open(needsUrls = true): Closures | undefined {
     let session: Session | undefined;
     try {
       const inspector = createRequire(process.execPath)("node:inspector") as { Session: new () => Session };

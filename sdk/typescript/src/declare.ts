@@ -98,7 +98,7 @@ export function inspectCode(rules: Rules) {
   const roots = [...functions, ...events.flatMap(({ versions }) => versions.upcasters)];
   return Code.of(roots, (code) => {
     const digestsOf = ({ handler, versions: { schemas, upcasters } }: EventType) => ({
-      evolve_code: number(code.digest(handler, ...upcasters, ...schemas.map(({ form }) => meaningOf(form)))),
+      evolve_code: number(code.digestOfState(handler, ...upcasters, ...schemas.map(({ form }) => meaningOf(form)))),
       upcast_code: upcasters.length > 0 ? number(code.digest(...upcasters)) : undefined,
     });
     for (const { handler, evolver } of events) {

@@ -2,7 +2,8 @@
 //
 // A digest is the same in every process and directory, and ignores comments and formatting. It leaves out library
 // internals, variables that the code itself changes, and times, host names and random values, which would make each
-// worker a release of its own. If the runtime hides closures, the program's source files stand for outer variables.
+// worker a release of its own. The program's source files stand for such a value in `digestOfState`, and for all outer
+// variables if the runtime hides closures.
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { hostname } from "node:os";
@@ -76,6 +77,7 @@ export class Code {
   /** The packages that are not libraries. */
   readonly #own = new Set([""]);
   #files: { url: string; text: string; volatile: Set<string> }[] | undefined;
+  #hasGuessed = false;
 
   private constructor() {}
 
@@ -105,6 +107,13 @@ export class Code {
     };
     for (const value of numbers.keys()) hash.update(`${this.#partsOf(value).map(name).join()}\n`);
     return hash.digest("hex").slice(0, 32);
+  }
+
+  /** For code that computes a state. A value that was taken for one of this process may be a constant after all. */
+  digestOfState(...values: unknown[]): string {
+    this.#hasGuessed = false;
+    const reached = this.digest(...values);
+    return this.#hasGuessed ? this.digest(reached, ...(this.#files ?? []).map(({ text }) => text).sort()) : reached;
   }
 
   /** The outer variables that the code both changes and reads. */
@@ -172,7 +181,8 @@ export class Code {
     const home = this.#files.find((file) => file.url === url);
     const isOwn = home?.text.split(`const ${key} = `, 2).at(1)?.split(/[;\n]/, 1)[0].includes(key) === false;
     if (!this.#files.some((file) => (!isOwn || file === home) && file.volatile.has(key))) return false;
-    return text.length < 10 || text === hostname() || !this.#files.some((file) => file.text.includes(text));
+    if (text.length >= 10 && text !== hostname() && this.#files.some((file) => file.text.includes(text))) return false;
+    return (this.#hasGuessed = true);
   }
 
   #partsOf(value: object): unknown[] {
@@ -239,19 +249,13 @@ export class Code {
     return mutates || use.action === "index" || use.action === "assign" ? { owner: value, key: ALL } : undefined;
   }
 
-  /** The inspector shows a scope as a new object each time, so it is known by its file and its variables. */
-  #ownerOf(url: string | undefined, scope: object): string {
-    return createHash("sha256")
-      .update(`${url ?? ""} ${Object.keys(scope).join()}`)
-      .digest("hex");
-  }
-
   #read(value: object): { text: string; references: Reference[] } {
     let read = this.#functions.get(value);
     if (read) return read;
     const tokens = tokensOf(textOf(value));
     const { url, scopes } = this.#look(value);
-    const owners = scopes.map((scope) => this.#ownerOf(url, scope));
+    // The inspector shows a scope as a new object each time, so it is known by its file and its variables.
+    const owners = scopes.map((scope) => `${url ?? ""} ${Object.keys(scope).join()}`);
     const references = (url === undefined ? [] : usesOf(tokens)).flatMap((use): Reference[] => {
       const [key, ...rest] = use.path;
       const scope = scopes.find((variables) => Object.hasOwn(variables, key));

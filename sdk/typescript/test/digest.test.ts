@@ -162,3 +162,19 @@ test("values of the process stay out of a digest, in whichever file they are mad
     const schema = { instance: "text" }, seed = Math.random(), root = () => [instance, secret, config, seed, cutoff];`;
   assert.equal(digestAlone(main, other), digestAlone(main, other));
 });
+
+test("a constant that is taken for a value of the process still counts for snapshots", () => {
+  const main = `
+    import { aggregate, t } from "${DIST}/index.js";
+    import { inspectCode } from "${DIST}/declare.js";
+    import "./jobs.mjs";
+    const tax = { cutoff: 2026 / 7 }, instance = Math.random();
+    const evolve = { Paid: (state) => void (state.n = tax.cutoff + instance) };
+    const state = { n: t.number.default(0) };
+    const till = aggregate("till", { state, commands: {}, events: { Paid: {} }, decide: {}, evolve });
+    console.log(inspectCode(till.rules).events.get("Paid").evolve_code);`;
+  const files = { "main.mjs": main, "jobs.mjs": JOBS };
+  const before = run(write(files));
+  assert.equal(run(write(files)), before);
+  assert.ok(run(write(files, ["2026", "2025"])) !== before);
+});
