@@ -288,12 +288,27 @@ static struct sample_queue *checks_queue_of(
 	return queue;
 }
 
+static bool checks_has_queued(const struct sample_queue *queue, uint64_t worker, struct rt_bytes id)
+{
+	const struct sample *sample;
+	STAILQ_FOREACH (sample, &queue->samples, place) {
+		if (sample->worker == worker && rt_bytes_is(id, sample->id)) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* A state that cannot be taken now is offered again after its next turn. */
-static void checks_sample(void *arg, struct ac_proxy *proxy)
+static void checks_sample(void *arg, struct ac_proxy *proxy, const struct ac_call *read)
 {
 	struct ac_state_checks *checks = arg;
 	const struct ac_assignment *assignment = &proxy->assignment;
 	const uint64_t now_ms = checks_now_ms(checks);
+	/* The node's own reads are those of the checks. */
+	if (read != NULL && (!proxy->had_snapshot || read->in.trace.maker == PR_TRACE_NODE)) {
+		return;
+	}
 	const bool is_due = checks->count == 0 && now_ms >= checks->sample_at_ms;
 	const bool is_wanted = !proxy->is_sampled &&
 			       ac_assignment_wants_sample(assignment, proxy->had_snapshot, now_ms);
@@ -301,16 +316,24 @@ static void checks_sample(void *arg, struct ac_proxy *proxy)
 		return;
 	}
 	struct sample_queue *queue = checks_queue_of(checks, assignment->type);
-	if (is_wanted && queue->count < QUEUED_MAX &&
+	const uint64_t worker = ac_assignment_worker(assignment);
+	struct rt_bytes type, id;
+	if (read != NULL) {
+		id = read->in.id;
+	} else {
+		ac_pid_split(ac_entity_pid(proxy->entity), &type, &id);
+	}
+	if (queue->count == QUEUED_MAX || (read != NULL && checks_has_queued(queue, worker, id))) {
+		return;
+	}
+	if (is_wanted &&
 		ac_assignment_pay_sample(assignment, proxy->had_snapshot, proxy->seq, now_ms)) {
 		proxy->is_sampled = true;
 	} else if (!is_due) {
 		return;
 	}
 	struct sample *sample = RT_MUST(calloc(1, sizeof(*sample)));
-	struct rt_bytes type, id;
-	ac_pid_split(ac_entity_pid(proxy->entity), &type, &id);
-	sample->worker = ac_assignment_worker(assignment);
+	sample->worker = worker;
 	snprintf(sample->id, sizeof(sample->id), "%.*s", RT_BYTES_ARG(id));
 	STAILQ_INSERT_TAIL(&queue->samples, sample, place);
 	queue->count++;

@@ -382,7 +382,7 @@ static void result_take_state(struct ac_proxy *proxy, const struct fields *field
 		}
 	}
 	if (proxies->sample != NULL && proxy->seq > 0) {
-		proxies->sample(proxies->sample_arg, proxy);
+		proxies->sample(proxies->sample_arg, proxy, NULL);
 	}
 }
 
@@ -407,7 +407,11 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 		result_defect(proxy, "a worker's result must have at least one outcome, and at "
 				     "most one for each call");
 	} else {
+		const struct ac_proxies *proxies = &proxy->shard->host->proxies;
 		proxy->begun = true;
+		if (proxies->sample != NULL && proxy->entity == NULL && proxy->asked.count > 0) {
+			proxies->sample(proxies->sample_arg, proxy, proxy->asked.first);
+		}
 		result_take_outcomes(proxy, result);
 		if (proxy->whole && proxy->entity != NULL) {
 			result_take_state(proxy, &fields);

@@ -60,8 +60,9 @@ struct ac_proxies {
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
 	struct rt_timer sweep; /* retries the parked proxies; runs only while there are some */
 	struct pr_buffer turn; /* scratch buffer in which a turn is built */
-	/* If set, it sees each entity with events that has had a turn. */
-	void (*sample)(void *arg, struct ac_proxy *proxy);
+	/* If set, it sees each entity with events that has had a turn, and each single read with
+	 * its call, which is otherwise NULL. */
+	void (*sample)(void *arg, struct ac_proxy *proxy, const struct ac_call *read);
 	void *sample_arg;
 	bool given;   /* true if turns were enqueued and wait for ac_sessions_flush */
 	bool closing; /* the node is stopping, so calls no longer wait for a worker */

@@ -169,7 +169,9 @@ class StateChecks(Deploys):
         rare = "", 'int(os.getenv("POINTS")) if self.context.id == "t" else 1'
         self.begin(1, {"one.py": rare, "two.py": rare}, ids="abcdefghijklmnopqrst")
         self.deploy(2)
-        self.assertNotIn(2 * EVENTS, self.points())
+        for id in self.ids:  # A read of the whole state loads no entity, but it uses the snapshot.
+            self.client.query("one-py", id, "Show", {})
+            self.assertEqual(run_troupe("state", "two-py/" + id, url=self.url).code, 0)
         until(self, lambda: all(one["releases"][0]["retirements"] for one in self.types()))
         self.assertEqual(self.points(), {EVENTS, 2 * EVENTS})
 

@@ -69,6 +69,11 @@ class MissedChanges(Deploys):
         random.shuffle(later)
         self.read_until_right("few.py", {id: EVENTS * (1 + (id[-1] in "89")) for id in IDS[:8] + later})
 
+    def test_a_change_in_only_the_last_of_a_hundred_entities(self) -> None:
+        self.begin(1, {"one.py": ("", 'int(os.getenv("POINTS")) if self.context.id == "e99" else 1')}, IDS)
+        self.deploy(2)
+        self.read_until_right("one.py", {id: EVENTS * (1 + (id == "e99")) for id in IDS})
+
 
 @functools.cache
 def install_bun() -> str:
