@@ -38,6 +38,7 @@ def play(steps, nodes, patience=Steps.patience):
             name, *numbers = one.split()
             getattr(world, name)(*map(int, numbers))
             world.note_moment()
+            world.check_differences()
         world.finish()
     except Exception as error:  # A call that fails is a violation too.
         return f"{type(error).__name__}: {error}", played

@@ -9,7 +9,7 @@ from typing import Annotated
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "sdk", "python"))
 from troupe import (Aggregate, Delete, Effect, Personal, Refused, Send, Stored, Timer, command, process,  # noqa: E402
-                    projection, require, run, subscription, unique)
+                    projection, query, require, run, subscription, unique)
 
 IS_OLD = "TROUPE_BEFORE_REMOVAL_LOG" in os.environ  # The nodes are older than 0.16.0.
 # A later release has lost its marks.
@@ -54,6 +54,7 @@ class Wallet(Aggregate):
     balance: int = 0
     payments: int = 0  # that have begun and not ended
     name: str = ""
+    worth: int = 0  # the balance at a rate that no digest sees
 
     @command
     def book(self, amount: int, payments: int = 0) -> Booked:
@@ -95,12 +96,19 @@ class Wallet(Aggregate):
         require(self.balance == self.payments == 0, "it is not empty")
         return Closed(), Delete()
 
+    @query
+    def has_rate(self, rate: int) -> bool:
+        return self.worth == self.balance * rate
+
     def evolve(self, event: Booked | Due | Noted | Named | Carried | Closed) -> None:
+        rate = int(os.getenv("WALLET_RATE", "1"))
         if isinstance(event, Booked):
             self.balance += event.amount
+            self.worth += event.amount * rate
             self.payments += event.payments
         elif isinstance(event, Carried):
             self.balance, self.payments, self.name = event.balance, event.payments, event.name
+            self.worth = event.balance * rate
         elif isinstance(event, Named):
             self.name = event.name
 

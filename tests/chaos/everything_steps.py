@@ -109,6 +109,12 @@ class Steps(World):
         self.release = "unmarked" if self.release == "marked" else "marked"
         self.kill_worker()
 
+    @step(1)
+    def change_rate(self):
+        """A deploy that changes what evolve computes, and no digest."""
+        self.rate = 2
+        self.kill_worker()
+
     @step(2)
     def days(self, number):
         """The daily sweep then runs beside the next steps."""

@@ -41,6 +41,7 @@ class World(ClusterTest):
     has_held_runs = False  # A restore holds the runs of erased entities for the operator,
     has_held_timers = False  # and their timers.
     release = "marked"
+    rate = 1  # of a wallet's worth
     takes_mail = True
 
     def set_clock(self, days):
@@ -60,7 +61,8 @@ class World(ClusterTest):
         self.enterContext(mock.patch.dict(os.environ, self.set_clock(0)))
         self.receiver = self.enterContext(Receiver(lambda request: 200 if request.path != "/mail" or self.takes_mail
                                                    else 400))
-        self.start(node_count, "--effects-allow", self.receiver.destination, "--journal", "1M")
+        self.start(node_count, "--effects-allow", self.receiver.destination, "--journal", "1M",
+                   "--snapshot-every", "3")
         self.read_file = os.path.join(self.directory, "read.jsonl")
         open(self.read_file, "w").close()
         self.programs = {}
@@ -120,7 +122,8 @@ class World(ClusterTest):
             with open(os.path.join(self.directory, name + ".log"), "a") as log:
                 self.programs[name] = subprocess.Popen(
                     [sys.executable, app.__file__, *([self.read_file] if name == "reader" else [])],
-                    env={**os.environ, "LD_PRELOAD": "", "TROUPE_URL": self.url, "TROUPE_RELEASE": self.release},
+                    env={**os.environ, "LD_PRELOAD": "", "TROUPE_URL": self.url, "TROUPE_RELEASE": self.release,
+                         "WALLET_RATE": str(self.rate)},
                     stderr=log)
 
     def stop_programs(self, *names):
@@ -188,6 +191,16 @@ class World(ClusterTest):
         except ValueError as created:
             self.fail(created)
         self.assertLessEqual(self.opened - self.closed, set(self.live(Wallet)), "a wallet has vanished")
+
+    def check_differences(self):
+        """The state checks may find only the change of the rate. Nothing else may retire a snapshot."""
+        for node in self.nodes:
+            for line in re.findall(r".* after event \d+ (?:differs|cannot be replayed).*", node.log()):
+                self.assertTrue(self.rate > 1 and re.search("field worth .* differs from a replay", line),
+                                f"a state check has blamed a correct program: {line}")
+
+    def worths_are_right(self):
+        return all([self.client.query(id, Wallet.has_rate(self.rate)) for id in self.live(Wallet)])
 
     # ---- unique values
 
@@ -276,6 +289,8 @@ class World(ClusterTest):
         except AssertionError as error:
             self.fail(f"events were never delivered: {self.missing()}; {error}")
         self.wait("the projection had all events", lambda: self.help_stopped_consumers() or self.view_is_whole())
+        self.wait("all states were those of today's evolve", self.worths_are_right)
+        self.check_differences()
         self.check_deliveries()
         self.check_names()
         self.check_replicas()

@@ -8,6 +8,14 @@ from everything_steps import Steps
 
 
 class Once(Steps):
+    def test_a_deploy_that_no_digest_sees_ends_in_right_states(self):
+        self.begin(1)
+        for _ in range(6):
+            self.open()
+        self.change_rate()
+        self.finish()
+        self.assertIn("field worth of wallet/bank", self.nodes[0].log())
+
     def test_a_recovery_refunds_no_transfer_to_an_account_that_was_swept(self):
         self.begin(3)
         self.open()
