@@ -73,7 +73,7 @@ class World(ClusterTest):
         self.erased = {}  # each erased value, with the number of events that each consumer had got by then
         self.mailed = set()  # the values that are in an effect too, which outlives a deletion
         self.restored_mail = set()  # the erased ones among them. A restore holds such an effect, and cannot change it.
-        self.half_erased = set()  # the names that an incomplete erasure may have released, and left in their wallets
+        self.half_erased = set()  # the names that an incomplete erasure may have removed from only one of two places
         self.copied = set()  # the values that are in a copy of their wallet too
         self.contradictions = []  # They are reported last, so that they hide no loss of data.
         self.addCleanup(self.assertEqual, self.contradictions, [])  # for tests that do not finish
@@ -210,7 +210,8 @@ class World(ClusterTest):
         names = {id: self.client.state(Wallet, id).name for id in self.live(Wallet)}
         owned = {Name.id(name): id for id, name in names.items() if name and not STAND_IN.fullmatch(name)}
         owned = {id: owner for id, owner in owned.items() if owners.get(id) or id not in self.half_erased}
-        self.assertEqual({id: owner for id, owner in owners.items() if id in owned or (owner and is_swept)}, owned,
+        checked = {id for id, owner in owners.items() if owner and is_swept} - self.half_erased | owned.keys()
+        self.assertEqual({id: owner for id, owner in owners.items() if id in checked}, owned,
                          "the names and their owners differ")
 
     # ---- consumers
