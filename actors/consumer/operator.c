@@ -181,8 +181,12 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 			ac_stream_accept_removals(consumer);
 			consumer->entry->has_skipped = true;
 		}
-		parked = has_missed || operator_park(consumer, named ? &place : NULL) ||
-			 (!named && ac_waiting_skip(consumer)) || parked;
+		parked = has_missed || operator_park(consumer, named ? &place : NULL) || parked;
+	}
+	/* A skip for a failing event must not cost a rebuild, or another database, its order. */
+	for (struct ac_consumer *consumer = named || parked ? NULL : operator_next(waiter, NULL);
+		consumer != NULL; consumer = operator_next(waiter, consumer)) {
+		parked = ac_waiting_skip(consumer) || parked;
 	}
 	waiter->stage = parked ? STAGE_LISTING : STAGE_NEW;
 	return parked ? ac_consumer_list(waiter)

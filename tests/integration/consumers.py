@@ -518,6 +518,20 @@ class Projections(OneNode):
         self.run_until(lambda: len(db.applied) == 2, self.projector(db, fails=["ann/2"], parks=True))
         self.assertEqual(db.parked, ["ann/2"])
 
+    def test_a_skip_that_parks_an_event_ends_no_wait_of_another_database(self):
+        ann, bob = self.ids_in(0, 1)
+        self.open(bob, depends_on="3:1000000")
+        self.open(ann)
+        failing, waiting = Database("failing"), Database("waiting")
+        projectors = [self.projector(failing, fails=[ann + "/1"], cause_wait_ms=1),
+                      self.projector(waiting, cause_wait_ms=600000)]
+        self.run_until(lambda: failing.applied and waiting.applied and "stops at" in self.node.log(), *projectors)
+        self.tell("totals", "Skip", kind="projection")
+        self.run_until(lambda: failing.parked, *projectors)
+        self.assertEqual(waiting.applied, [ann + "/1"])
+        self.tell("totals", "Skip", kind="projection")
+        self.run_until(lambda: len(waiting.applied) == 2, *projectors)
+
     def test_the_stored_position_wins(self):
         db = Database()
         projector = self.projector(db)
