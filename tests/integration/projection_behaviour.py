@@ -244,6 +244,25 @@ class Behaviour(Case):
             self.call("projection", "drop", name, "--all")
         self.assertEqual(self.listed(), set(self.names))
 
+    def test_a_parked_event_that_was_swept_holds_up_no_redrive(self) -> None:
+        self.begin(join=False)
+        self.names = [self.in_node]
+        for id in "ann", "bob":
+            (self.refusals / f"{id} $Deleted").touch()
+        self.register("ann")
+        self.client.send("ann", User.leave())
+        self.each(lambda name: self.parked(name) == ["ann $Deleted"])
+        self.pass_days(36)
+        self.pass_days(1)
+        self.register("bob")
+        self.client.send("bob", User.leave())
+        self.each(lambda name: len(self.parked(name)) == 2)
+        for path in self.refusals.iterdir():
+            path.unlink()
+        self.assertEqual(self.order("redrive"), [{"applied": 1, "failed": 1}])
+        self.each_sees("ann Registered", "bob Registered", "bob $Deleted")
+        self.assertEqual(self.parked(self.in_node), ["ann $Deleted"])
+
     def test_a_reset_of_the_view_skips_the_notices_that_it_passes(self) -> None:
         self.begin(join=False)
         self.register("ann")
