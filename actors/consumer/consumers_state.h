@@ -93,6 +93,8 @@ struct ac_consumer_shard {
 	uint32_t mark;         /* history fingerprint at `read` */
 	bool reading;          /* true if the read in flight includes this shard */
 
+	struct ac_cause_absence absence; /* used by waiting_events.c */
+
 	uint64_t stored; /* the offset saved in process/NAME, or in the projection's database */
 	uint64_t origin; /* the stream begins here after a rewind */
 
@@ -269,7 +271,11 @@ struct ac_consumer {
 		struct ac_start *end; /* the search for the next goal */
 		uint64_t goal_ms; /* when the goal was the end of the feed; 0 if there is no goal */
 		uint32_t rounds;  /* number of goals reached so far */
-		uint64_t cycles_ms, probe_ms; /* used by waiting_events.c */
+		/* Used by waiting_events.c. */
+		uint64_t cycles_ms, probe_ms;
+		struct ac_request *request; /* asks the leader whether the cause `asked` exists */
+		struct pr_shard_offset asked;
+		uint64_t asked_ms; /* a Unix time */
 	} projection;
 	struct {
 		bool unsaved;   /* the entry's position has moved since it was saved */

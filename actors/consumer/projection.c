@@ -49,6 +49,7 @@ static void projection_rewind(struct ac_consumer *consumer)
 		!consumer->projection.starting && i < ac_consumer_shard_count(consumer); i++) {
 		consumer->shards[i].origin = consumer->shards[i].stored;
 	}
+	ac_request_cancel(&consumer->projection.request);
 	ac_rebuild_reset(consumer);
 }
 

@@ -378,7 +378,7 @@ void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *sel
 		struct ac_consumer_shard *shard = &consumer->shards[i];
 		shard->read = shard->origin;
 		shard->mark = shard->origin == shard->stored ? shard->stored_mark : 0;
-		shard->exhausted_ms = 0;
+		shard->exhausted_ms = shard->absence.seen_ms = 0;
 	}
 }
 

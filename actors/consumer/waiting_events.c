@@ -14,6 +14,28 @@ static uint64_t waiting_reached(void *arg, uint32_t index)
 				       : shard->read;
 }
 
+static void waiting_answered(void *owner, const struct ac_call *call)
+{
+	struct ac_consumer *consumer = owner;
+	const struct pr_shard_offset cause = consumer->projection.asked;
+	if (call->out.code == TROUPE__CODE__CODE_GONE) {
+		consumer->shards[cause.shard].absence =
+			(struct ac_cause_absence){cause.offset, consumer->projection.asked_ms};
+		consumer->projection.probe_ms = 0;
+		ac_consumer_wake(consumer);
+	}
+}
+
+static void waiting_ask_leader(struct ac_consumer *consumer, struct pr_shard_offset cause)
+{
+	const struct ac_projection_feed_request ask = {
+		.only = &cause, .shard_count = ac_consumer_shard_count(consumer), .limit = 1};
+	consumer->projection.asked = cause;
+	consumer->projection.asked_ms = rt_clock_wall_ms();
+	ac_request_feed(&consumer->host->port, &consumer->projection.request, &ask,
+		waiting_answered, consumer);
+}
+
 /* If the cause has not been read yet, hurries the stream. */
 static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t due_ms)
 {
@@ -23,12 +45,17 @@ static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t
 	if (cause.offset <= shard->read) {
 		return false;
 	}
-	if (shard->exhausted_ms >= due_ms) {
+	if (ac_cause_is_absent(shard->absence, cause, due_ms)) {
 		return true;
 	}
-	/* Under load a read of all shards never comes to an end, but one of a single shard does. */
-	if (now >= consumer->projection.probe_ms && TAILQ_EMPTY(&shard->queue) &&
-		rt_clock_wall_ms() >= due_ms) {
+	const bool may_probe = now >= consumer->projection.probe_ms &&
+			       consumer->projection.request == NULL && rt_clock_wall_ms() >= due_ms;
+	if (may_probe && shard->exhausted_ms >= due_ms) {
+		consumer->projection.probe_ms = now + PROBE_MS;
+		waiting_ask_leader(consumer, cause);
+	} else if (may_probe && TAILQ_EMPTY(&shard->queue)) {
+		/* Under load a read of all shards never comes to an end, but one of a single shard
+		 * does. */
 		consumer->projection.probe_ms = now + PROBE_MS;
 		consumer->stream.only = cause.shard + 1;
 	}

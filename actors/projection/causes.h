@@ -6,6 +6,9 @@
  * waiting for a cause that still does not exist after a time limit, or that waits for the record in
  * turn.
  *
+ * The end of the feed does not tell that a cause is absent, because a node reads its own replica,
+ * which may lag. Only the shard's leader knows. It fails a read after such a cause with GONE.
+ *
  * Threads: one. No function does I/O, except for logging.
  */
 #ifndef ACTORS_PROJECTION_CAUSES_H
@@ -29,6 +32,18 @@ struct ac_cause_wait {
 	bool is_silent; /* another process applies the record, and logs for it */
 };
 
+/* What a shard's leader has said last: no record had this offset at the Unix time seen_ms, which is 0
+ * if it has said nothing. */
+struct ac_cause_absence {
+	uint64_t offset, seen_ms;
+};
+
+static inline bool ac_cause_is_absent(
+	struct ac_cause_absence absence, struct pr_shard_offset cause, uint64_t due_ms)
+{
+	return absence.seen_ms >= due_ms && absence.offset <= cause.offset;
+}
+
 /* What an engine knows about its projection. Each function gets `arg`. */
 struct ac_causes {
 	const char *name; /* of the projection */
@@ -36,8 +51,7 @@ struct ac_causes {
 	void *arg;
 	/* Returns the offset up to which the shard's events are applied. */
 	uint64_t (*reached)(void *arg, uint32_t shard);
-	/* Returns true if the cause's shard was seen to end before the cause, at the Unix time
-	 * due_ms or later. */
+	/* Returns true if the cause was absent at the Unix time due_ms or later. */
 	bool (*is_missing)(void *arg, struct pr_shard_offset cause, uint64_t due_ms);
 	/* Returns the wait of the shard's next record, or NULL if it has none. */
 	struct ac_cause_wait *(*next_in)(void *arg, uint32_t shard);

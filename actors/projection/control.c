@@ -121,10 +121,10 @@ static bool reset_passes_notice(struct ac_projection_runner *runner, const uint6
 		.notices = ac_projection_types_have(types, TROUPE_DELETED),
 		.changes = ac_projection_types_have(types, TROUPE_CHANGED),
 		.since_ms = runner->feed.since_ms};
-	struct ac_projection_page page = {.more = ask.notices || ask.changes};
+	struct ac_projection_page page = {.more = true};
 	bool passes = false;
 	memcpy(at, runner->apply.tracker.applied, count * sizeof(*at));
-	while (page.more && !passes) {
+	while ((ask.notices || ask.changes) && !passes) {
 		bool is_behind = false;
 		for (uint32_t i = 0; i < count; i++) {
 			shards[i] = at[i] < to[i];
@@ -133,7 +133,9 @@ static bool reset_passes_notice(struct ac_projection_runner *runner, const uint6
 		if (!is_behind) {
 			break;
 		}
-		passes = ac_projection_source_fetch(runner->feed.source, &ask, &page, NULL) !=
+		/* The feed ends before `to` if this node's replica lags. */
+		passes = !page.more ||
+			 ac_projection_source_fetch(runner->feed.source, &ask, &page, NULL) !=
 				 RT_OK ||
 			 !ac_projection_page_fits(&page, count) ||
 			 !pr_position_parse(page.position, at, count);

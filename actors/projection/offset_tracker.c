@@ -42,7 +42,7 @@ static uint64_t tracker_reached(void *arg, uint32_t shard)
 static bool tracker_is_missing(void *arg, struct pr_shard_offset cause, uint64_t due_ms)
 {
 	const struct ac_projection_tracker *tracker = arg;
-	return tracker->ends_ms >= due_ms && tracker->ends[cause.shard] < cause.offset;
+	return ac_cause_is_absent(tracker->absences[cause.shard], cause, due_ms);
 }
 
 static struct ac_cause_wait *tracker_next_in(void *arg, uint32_t shard)
@@ -66,6 +66,7 @@ void ac_projection_tracker_init(
 			.is_missing = tracker_is_missing,
 			.next_in = tracker_next_in}};
 	tracker->ends = RT_MUST(calloc(count, sizeof(*tracker->ends)));
+	tracker->absences = RT_MUST(calloc(count, sizeof(*tracker->absences)));
 	tracker->mine = RT_MUST(calloc(count, sizeof(*tracker->mine)));
 	tracker->applied = RT_MUST(calloc(count, sizeof(*tracker->applied)));
 	tracker->begun = RT_MUST(calloc(count, sizeof(*tracker->begun)));
@@ -79,6 +80,7 @@ void ac_projection_tracker_init(
 void ac_projection_tracker_done(struct ac_projection_tracker *tracker)
 {
 	free(tracker->ends);
+	free(tracker->absences);
 	free(tracker->mine);
 	free(tracker->applied);
 	free(tracker->begun);
@@ -117,7 +119,9 @@ void ac_projection_tracker_restart(struct ac_projection_tracker *tracker, const 
 	memcpy(tracker->stored, offsets, size);
 	memcpy(tracker->others, offsets, size);
 	memcpy(tracker->mine, mine, tracker->count * sizeof(*mine));
-	tracker->ends_ms = 0; /* The store may have another history now. */
+	/* The store may have another history now. */
+	memset(tracker->ends, 0, size);
+	memset(tracker->absences, 0, tracker->count * sizeof(*tracker->absences));
 	lift_all(tracker);
 }
 
@@ -217,16 +221,18 @@ void ac_projection_tracker_note_foreign(
 	(void)tracker_judge(tracker, first);
 }
 
-bool ac_projection_tracker_needs_end(const struct ac_projection_tracker *tracker, uint64_t now_ms)
+const struct pr_shard_offset *ac_projection_tracker_doubtful(
+	const struct ac_projection_tracker *tracker, uint32_t shard, uint64_t now_ms)
 {
-	for (uint32_t i = 0; i < tracker->count; i++) {
-		const struct ac_cause_wait *wait = ac_causes_waiting_in(&tracker->causes, i);
-		if (wait != NULL && wait->born_ms + AC_CAUSE_WAIT_MS <= now_ms &&
-			wait->born_ms + AC_CAUSE_WAIT_MS > tracker->ends_ms) {
-			return true;
-		}
+	const struct ac_cause_wait *wait = ac_causes_waiting_in(&tracker->causes, shard);
+	if (wait == NULL || wait->awaited.offset <= tracker->ends[wait->awaited.shard]) {
+		return NULL;
 	}
-	return false;
+	const uint64_t due_ms = wait->born_ms + AC_CAUSE_WAIT_MS;
+	const struct ac_cause_absence absence = tracker->absences[wait->awaited.shard];
+	return due_ms <= now_ms && !ac_cause_is_absent(absence, wait->awaited, due_ms)
+		       ? &wait->awaited
+		       : NULL;
 }
 
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker)

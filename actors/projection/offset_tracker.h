@@ -11,7 +11,7 @@
  * instance.
  *
  * Threads: one.
- * Memory:  150 bytes for each shard.
+ * Memory:  170 bytes for each shard.
  */
 #ifndef ACTORS_PROJECTION_OFFSET_TRACKER_H
 #define ACTORS_PROJECTION_OFFSET_TRACKER_H
@@ -48,10 +48,9 @@ struct ac_projection_tracker {
 	/* The committed offsets of the shards that other instances write, as last read. */
 	uint64_t *others;
 	struct ac_projection_hold *holds;
-	uint32_t held; /* the number of shards held back */
-	/* The end of the feed at the Unix time ends_ms, which is 0 if the end is not known. */
-	uint64_t *ends;
-	uint64_t ends_ms;
+	uint32_t held;  /* the number of shards held back */
+	uint64_t *ends; /* the feed's end as last read; the leaders may have more */
+	struct ac_cause_absence *absences;
 	struct ac_causes causes; /* points to the tracker, which therefore must not move */
 };
 
@@ -104,8 +103,10 @@ bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
  * shard are found. */
 void ac_projection_tracker_note_foreign(
 	struct ac_projection_tracker *tracker, const struct ac_projection_event *first);
-/* Returns true if `ends` must be read to tell whether some awaited cause exists. */
-bool ac_projection_tracker_needs_end(const struct ac_projection_tracker *tracker, uint64_t now_ms);
+/* Returns the cause that the shard waits for, if the time limit has passed and it is not known whether
+ * the cause exists. Otherwise returns NULL. */
+const struct pr_shard_offset *ac_projection_tracker_doubtful(
+	const struct ac_projection_tracker *tracker, uint32_t shard, uint64_t now_ms);
 /* Lifts the holds whose awaited cause is in the view, is missing or was given up. Returns how many
  * were lifted. A record with further causes may be held again. */
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker);

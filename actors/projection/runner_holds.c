@@ -1,5 +1,5 @@
 /* runner_holds.c - watches the shards that are held back for their causes, and finds out what the
- * rules of causes.h need to know: where the feed ends, and what other instances wait for. */
+ * rules of causes.h need to know: which causes exist, and what other instances wait for. */
 #include <stdio.h>
 #include <string.h>
 
@@ -10,16 +10,34 @@
 #define INSPECT_MS    1000u /* a hold this old may be in a cycle through other instances */
 #define ALERT_MS      30000u
 
-/* Reads the feed's end if the limit of some wait has passed since it was last read. A failed read is
- * repeated, because a shard that cannot be read may have the cause. */
-static void holds_read_end(struct ac_projection_runner *runner)
+/* Finds out whether the causes exist whose time limit has passed. The feed's end shows most of those
+ * that do, and the leaders are asked for the others. Returns at the first read that fails. */
+static void holds_check_causes(struct ac_projection_runner *runner)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
+	struct ac_projection_source *source = runner->feed.source;
 	const uint64_t now_ms = rt_clock_wall_ms();
-	if (ac_projection_tracker_needs_end(tracker, now_ms)) {
-		const rt_err err = ac_projection_source_end(
-			runner->feed.source, tracker->count, tracker->ends, NULL);
-		tracker->ends_ms = err == RT_OK ? now_ms : 0;
+	bool has_end = false;
+	for (uint32_t i = 0; i < tracker->count; i++) {
+		if (!has_end && ac_projection_tracker_doubtful(tracker, i, now_ms) != NULL) {
+			if (ac_projection_source_end(source, tracker->count, tracker->ends, NULL) !=
+				RT_OK) {
+				return;
+			}
+			has_end = true;
+		}
+		const struct ac_projection_feed_request ask = {
+			.only = ac_projection_tracker_doubtful(tracker, i, now_ms),
+			.shard_count = tracker->count};
+		bool may_exist = true;
+		if (ask.only != NULL &&
+			ac_projection_source_has(source, &ask, &may_exist, NULL) != RT_OK) {
+			return;
+		}
+		if (!may_exist) {
+			tracker->absences[ask.only->shard] =
+				(struct ac_cause_absence){ask.only->offset, now_ms};
+		}
 	}
 }
 
@@ -116,9 +134,13 @@ bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner)
 		return false;
 	}
 	if (tracker->held > 0 && now_ns >= runner->feed.cycles_ns) {
-		holds_read_end(runner);
+		holds_check_causes(runner);
 		ac_causes_break_cycles(&tracker->causes);
-		runner->feed.cycles_ns = rt_clock_now_ns() + AC_CAUSE_CYCLES_MS * RT_NS_PER_MS;
+		/* A read of an unreachable shard blocks for seconds. The other shards then get at
+		 * least as much time. */
+		const uint64_t after_ns = rt_clock_now_ns();
+		runner->feed.cycles_ns =
+			after_ns + (after_ns - now_ns) + AC_CAUSE_CYCLES_MS * RT_NS_PER_MS;
 	}
 	if (ac_projection_tracker_release(tracker) > 0) {
 		runner->feed.others_wait_ms = 0;

@@ -313,6 +313,41 @@ class Losses(ClusterTest):
         self.send("account/together", "Open")
         self.assert_open(opened)
 
+    def test_a_view_does_not_take_the_end_of_its_replica_for_the_end_of_the_shard(self):
+        """A replica without a leader cannot tell whether it lags."""
+        nodes = self.start(3, "--roles", "write,view")
+        client = self.enterContext(RetryingClient(nodes[0].url, deadline_s=PATIENCE))
+
+        def accounts(wanted):
+            return self.wait_for(lambda rows: rows[0]["accounts"] >= wanted if rows else False,
+                                 lambda: client.view("bank_totals", "totals"))[0]["accounts"]
+
+        def reads():
+            return client.status()["feeds"]["reads"]
+
+        beyond = "%d:1000000" % ((client.command("account", "ann", "Open").shard + 1) % SHARDS)
+        self.assertEqual(accounts(1), 1)
+        client.projection("pause", "bank_totals")
+        sent = client.command("account", "ann2", "Open", depends_on=beyond)
+        self.assertNotEqual(sent.shard, int(beyond.split(":")[0]))
+        client.query("account", "ann2", "Balance", stale=True, after=sent.offset)
+        for node in nodes[1:]:
+            node.kill9()
+        due = time.time() + 5  # The limit for a cause has passed then, and every lease has ended.
+        self.wait_for(lambda now: now > due, time.time)
+        client.projection("resume", "bank_totals")
+        self.wait_for(lambda status: status["heldShards"] or status["applied"] > 1,
+                      lambda: client.projection("status", "bank_totals"))
+        enough = reads() + 50
+        self.wait_for(lambda count: count >= enough or accounts(1) > 1, reads)
+        self.assertEqual(accounts(1), 1)
+
+        self.assertTrue(client.projection("status", "account_list")["forgets"])
+        self.assertFalse(client.projection("reset", "account_list", to=beyond)["forgets"])
+
+        nodes[1].start(wait=False)
+        self.assertEqual(accounts(2), 2)
+
     def test_all_at_once_and_back(self):
         nodes = self.start(3)
         opened = self.open_accounts("kept", 12)
