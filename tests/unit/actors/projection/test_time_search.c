@@ -41,8 +41,8 @@ static void respond(struct ac_time_search *search, const struct ac_projection_fe
 static void finds_the_first_event_that_is_late_enough(void **state)
 {
 	(void)state;
-	const uint64_t times_ms[] = {
-		0, 1, 3, 4097, 100001, 150000, 300000, 450000, 500001, 750000, 750001, UINT64_MAX};
+	const uint64_t times_ms[] = {0, 1, 3, 4097, 100001, 150000, 300000, 450000, 499999, 500001,
+		750000, 750001, UINT64_MAX};
 	for (size_t i = 0; i < sizeof(times_ms) / sizeof(times_ms[0]); i++) {
 		struct ac_time_search *search = ac_time_search_new(1, times_ms[i]);
 		struct ac_projection_feed_request ask;
