@@ -565,7 +565,8 @@ class Schema:
                 try:
                     self.shapes[shape][-1]["default_json"] = inner.write(member.default)
                 except Invalid as error:
-                    self.misfits[f"{title}.{member.name}"] = member.default, error
+                    if not (cls and pydantic.is_ours(member.default) and pydantic.validating_base(cls)):
+                        self.misfits[f"{title}.{member.name}"] = member.default, error
             self.layouts.append(f"{codec.layout}.{member.key}:{inner.layout}")
         codec = codec._replace(read=_unrolled(make, members, reads, read))
         if cls and members and not omitted and all(

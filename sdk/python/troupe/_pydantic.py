@@ -151,10 +151,15 @@ def constructor(cls: Any) -> Callable[..., Any]:
     return construct
 
 
+def validating_base(cls: Any) -> Any:
+    """The Pydantic data class whose __init__ makes the instances of a data class, or None."""
+    init = next(base for base in cls.__mro__ if "__init__" in vars(base))
+    return init if "__pydantic_fields__" in vars(init) else None
+
+
 def by_names(cls: Any) -> Any:
     """The constructor of a data class, for the names of its fields. Pydantic's data classes go by their aliases."""
-    init = next(base for base in cls.__mro__ if "__init__" in vars(base))
-    if "__pydantic_fields__" not in vars(init):
+    if not (init := validating_base(cls)):
         return cls
     if not getattr(init, "__pydantic_complete__", True):
         _library().dataclasses.rebuild_dataclass(init, raise_errors=False)
