@@ -1,4 +1,6 @@
 /* shapes.c - prepares a declaration for shapes_check.c, so that a check looks up no type by name. */
+#include <math.h>
+
 #include "actors/contract/declared_core.h"
 #include "actors/contract/shapes_core.h"
 #include "runtime/base/assert.h"
@@ -45,7 +47,8 @@ static void shapes_prepare_constants(
 		} else if (value == NULL || json_is_object(value) || json_is_array(value)) {
 			out->kind = AC_FORM_ANY;
 		}
-		constants[i] = (struct ac_constant){json_is_string(value), bytes};
+		constants[i] = (struct ac_constant){json_is_string(value), bytes,
+			json_is_number(value) ? json_number_value(value) : (double)NAN};
 		json_decref(value);
 	}
 }
@@ -155,8 +158,8 @@ static void shapes_prepare_members(struct preparation *all)
 		const Troupe__Work__Enum *one = type->enums[i];
 		all->constants[i] = shapes_table(all, one->n_values, sizeof(struct ac_constant));
 		for (size_t k = 0; k < one->n_values; k++) {
-			all->constants[i][k] =
-				(struct ac_constant){true, rt_bytes_str(one->values[k])};
+			all->constants[i][k] = (struct ac_constant){
+				true, rt_bytes_str(one->values[k]), (double)NAN};
 		}
 	}
 	for (size_t i = 0; i < type->n_messages; i++) {
@@ -167,7 +170,8 @@ static void shapes_prepare_members(struct preparation *all)
 		for (size_t k = 0; k < type->messages[i]->n_fields; k++) {
 			const Troupe__Work__Field *field = type->messages[i]->fields[k];
 			all->members[i][k] = (struct ac_member){rt_bytes_str(field->name),
-				field->optional, shapes_prepare(all, ac_form_of(type, field))};
+				field->optional, strchr(field->name, '\\') == NULL,
+				shapes_prepare(all, ac_form_of(type, field))};
 		}
 	}
 	for (size_t i = 0; i < type->n_messages; i++) {
@@ -208,11 +212,12 @@ const struct ac_shapes *ac_shapes_prepare(struct rt_arena *arena, const struct a
  *   - In TypeScript, z.coerce.number() is declared as a number, and accepts "1.5" or true.
  *   - In Python, a class that is also stored or in a union declares some defaults as required.
  *   - A worker that is written by hand may ignore or read undeclared fields.
+ *   - The first Python packages name no language, and declare a Decimal as text without a format.
  * Both packages word the errors that are left to them as the node does. */
 uint32_t ac_shapes_leniency(const char *language)
 {
 	if (language[0] == '\0') {
-		return AC_LENIENT_UNKNOWN;
+		return AC_LENIENT_UNKNOWN | AC_LENIENT_NUMBER;
 	}
 	return strcmp(language, "typescript") == 0 ? AC_LENIENT_SCALAR
 	       : strcmp(language, "python") == 0   ? AC_LENIENT_MISSING

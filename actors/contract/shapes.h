@@ -22,7 +22,8 @@
 enum ac_leniency {
 	AC_LENIENT_UNKNOWN = 1, /* a field that is not declared */
 	AC_LENIENT_MISSING = 2, /* a required field that is absent */
-	AC_LENIENT_SCALAR = 4   /* null, or a scalar of another type, in place of a scalar */
+	AC_LENIENT_SCALAR = 4,  /* null, or a scalar of another type, in place of a scalar */
+	AC_LENIENT_NUMBER = 8   /* a number in place of text */
 };
 
 /* Returns the enum ac_leniency flags for workers whose Hello names this language. */

@@ -34,9 +34,12 @@ static inline uint8_t cursor_peek(struct cursor *cursor)
 /* Takes a string, and returns what is between its quotes. */
 static inline struct rt_bytes cursor_string(struct cursor *cursor)
 {
-	const uint8_t *begin = cursor->at + 1, *at = begin;
-	while (at < cursor->end && *at != '"') {
-		at += *at == '\\' && at + 1 < cursor->end ? 2 : 1;
+	const uint8_t *begin = cursor->at + 1;
+	const uint8_t *at = memchr(begin, '"', (size_t)(cursor->end - begin));
+	if (at == NULL || at[-1] == '\\') { /* Only the escapes tell where it ends. */
+		for (at = begin; at < cursor->end && *at != '"';) {
+			at += *at == '\\' && at + 1 < cursor->end ? 2 : 1;
+		}
 	}
 	cursor->at = at + (at < cursor->end);
 	return rt_bytes_of(begin, (size_t)(at - begin));
@@ -55,7 +58,7 @@ static struct rt_bytes cursor_value(struct cursor *cursor)
 			cursor->at++;
 		} else {
 			const uint8_t *at = cursor->at + 1;
-			while (at<cursor->end && * at> ' ' && *at != ',' && (*at | ' ') != '}') {
+			while (at != cursor->end && *at > ' ' && *at != ',' && (*at | ' ') != '}') {
 				at++;
 			}
 			cursor->at = at;
@@ -184,6 +187,13 @@ static bool shape_fail_field(struct cursor *cursor, enum ac_mismatch_cause cause
 /* ---- scalars ---- */
 static bool shape_is_integer(const struct ac_shape *shape, struct rt_bytes value)
 {
+	size_t digits = 0;
+	while (digits < value.size && (uint8_t)(value.data[digits] - '0') <= 9) {
+		digits++;
+	}
+	if (digits == value.size && digits >= 1 && digits <= 9) { /* It fits every type. */
+		return true;
+	}
 	const struct rt_bytes text = cursor_inside(value);
 	const bool negative = text.size > 0 && text.data[0] == '-';
 	const unsigned bits = pr_value_size(shape->scalar) == sizeof(uint32_t) ? 32 : 64;
@@ -239,26 +249,21 @@ static bool shape_has_format(
 	       ac_text_has_format(word, shape->format);
 }
 
-static bool shape_same_number(struct rt_bytes one, struct rt_bytes other)
-{
-	char words[2][WORD_BYTES];
-	return cursor_is_number(one) && cursor_is_number(other) &&
-	       cursor_copy_word(one, words[0]) && cursor_copy_word(other, words[1]) &&
-	       strtod(words[0], NULL) == strtod(words[1], NULL);
-}
-
 /* `is_key` says that the value is the key of a map, where numbers are written as text. */
 static bool shape_is_constant(
 	struct cursor *cursor, const struct ac_shape *shape, struct rt_bytes value, bool is_key)
 {
 	const struct rt_bytes bare = is_key ? cursor_inside(value) : value;
+	char word[WORD_BYTES];
+	const double number = cursor_is_number(bare) && cursor_copy_word(bare, word)
+				      ? strtod(word, NULL)
+				      : (double)NAN;
 	for (uint32_t i = 0; i < shape->count; i++) {
 		const struct ac_constant *one = &shape->constants[i];
 		cursor->steps--;
 		if (one->is_text ? cursor_is_text(value) &&
 					   cursor_text_is(cursor_inside(value), one->bytes)
-				 : rt_bytes_equal(bare, one->bytes) ||
-					   shape_same_number(bare, one->bytes)) {
+				 : number == one->number || rt_bytes_equal(bare, one->bytes)) {
 			return true;
 		}
 	}
@@ -267,13 +272,19 @@ static bool shape_is_constant(
 
 static bool shape_check_scalar(struct cursor *cursor, const struct ac_shape *shape)
 {
-	const bool has_parts = (cursor_peek(cursor) | ' ') == '{';
+	const uint8_t next = cursor_peek(cursor);
+	if (next == '"' && shape->scalar == PROTOBUF_C_TYPE_STRING && shape->format[0] == '\0') {
+		(void)cursor_string(cursor);
+		return true;
+	}
 	const struct rt_bytes value = cursor_value(cursor);
 	if (shape_is_scalar(shape, value)) {
 		return shape_has_format(cursor, shape, value) ||
 		       shape_fail(cursor, AC_MISMATCH_FORMAT, shape, value);
 	}
-	return ((cursor->leniency & AC_LENIENT_SCALAR) != 0 && !has_parts) ||
+	return ((cursor->leniency & AC_LENIENT_SCALAR) != 0 && (next | ' ') != '{') ||
+	       ((cursor->leniency & AC_LENIENT_NUMBER) != 0 &&
+		       shape->scalar == PROTOBUF_C_TYPE_STRING && cursor_is_number(value)) ||
 	       shape_fail(cursor, AC_MISMATCH_TYPE, shape, value);
 }
 
@@ -285,6 +296,10 @@ static bool shape_check(struct cursor *cursor, const struct ac_shape *shape);
 static uint32_t shape_find_member(
 	struct cursor *cursor, const struct ac_shape *shape, struct rt_bytes name, uint32_t from)
 {
+	if (from < shape->count && shape->members[from].is_plain &&
+		rt_bytes_equal(name, shape->members[from].name)) {
+		return from;
+	}
 	for (uint32_t left = shape->count, i = from; left > 0; left--, i++) {
 		i = i < shape->count ? i : 0;
 		cursor->steps--;
@@ -406,6 +421,10 @@ static bool shape_check_union(struct cursor *cursor, const struct ac_shape *shap
 	const bool has_tag = shape->tag != NULL && next == '{';
 	const struct rt_bytes tag =
 		has_tag ? shape_find_tag(cursor, shape->tag->name) : (struct rt_bytes){0};
+	if (has_tag && tag.size == 0 && (cursor->leniency & AC_LENIENT_MISSING) != 0) {
+		(void)cursor_value(cursor); /* The worker may go by another field. */
+		return true;
+	}
 	uint32_t tried = 0;
 	for (uint32_t i = 0; i < shape->count && cursor->steps-- > 0; i++) {
 		if (shape_may_match(cursor, shape, i, next, tag)) {

@@ -28,12 +28,14 @@ struct ac_shape {
 struct ac_member {
 	struct rt_bytes name;
 	bool optional;
+	bool is_plain; /* the name has no backslash, so equal bytes are the same text */
 	struct ac_shape shape;
 };
 
 struct ac_constant {
 	bool is_text;
 	struct rt_bytes bytes; /* the decoded text, or the JSON of any other value */
+	double number;         /* NAN unless the constant is a number */
 };
 
 struct ac_shapes {

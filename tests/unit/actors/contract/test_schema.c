@@ -417,6 +417,12 @@ static void a_call_is_told_which_field_contradicts_the_declaration(void **state)
 			"{'a':1.5,'b':' x'}", ""},
 		{M(A("'any'") "," B(TEXT)), "{'a':{'}':['`]',null]},'b':7}",
 			"field b: expected text, found 7"},
+		{M(A(TEXT LIST)), "{'a':['\\\\','`','\\\\`',1]}",
+			"field a[3]: expected text, found 1"},
+		{M("{'name':'\\\\n','type':'bool'}"), "{'\\n':true}",
+			"field \\n: no such field; there are \\n"},
+		{M(A("'int32'")), "{'a':2147483648}",
+			"field a: expected a 32-bit integer, found 2147483648"},
 		{M(A("'P'" LIST)), "{'a':[{'x':1},{'x':{}}]}",
 			"field a[1].x: expected an integer, found an object"},
 		{M(A("'P'" LIST ",'nullable':true")), "{'a':[null]}",
@@ -456,6 +462,12 @@ static void a_call_passes_where_its_worker_may_be_lenient(void **state)
 	assert_said(call_error(type, "{'b':{}}", ac_shapes_leniency("python")), "");
 	assert_said(call_error(type, "{'c':[],'a':1,'b':{'x':1}}", ac_shapes_leniency("")), "");
 	assert_int_equal(ac_shapes_leniency("java"), 0);
+	type = declared(M(A(TEXT LIST) "," B(PAYMENT)));
+	assert_said(call_error(type, "{'a':[12.5],'b':{'by':1}}", ac_shapes_leniency("")), "");
+	assert_said(call_error(type, "{'a':[null]}", ac_shapes_leniency("")),
+		"field a[0]: expected text, found null");
+	assert_said(call_error(type, "{'b':{'c':'a'},'a':[1]}", ac_shapes_leniency("python")),
+		"field a[0]: expected text, found 1");
 }
 
 static void the_error_of_an_event_quotes_no_data(void **state)
