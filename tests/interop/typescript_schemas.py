@@ -12,7 +12,8 @@ import tempfile
 import unittest
 from pathlib import Path
 
-from typescript import INSTALL, ROOT, Node, do, run_with_node
+from typescript import INSTALL, do, run_with_node
+from node import ROOT, Node
 
 HERE = Path(__file__).resolve().parent
 
