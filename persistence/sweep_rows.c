@@ -23,7 +23,8 @@
 #define WINDOW_BYTES     (128u << 20) /* of table files that a window may make RocksDB rewrite */
 #define ENTITIES_BYTES   (8u << 20)
 #define ENTITIES_AT_ONCE 128u /* while the indexer waits */
-/* If a sweep removes one in so many records, the lists of their command ids go too. */
+/* The lists of command ids go when one in so many records is removed, by one sweep or by all since the
+ * lists last went. */
 #define ID_LISTS_SHARE   8u
 
 struct ps_sweep_window {
@@ -146,9 +147,10 @@ rt_err ps_sweep_rows_end(struct ps_sweep_run *run)
 	RT_TRY(ps_db_check_background(run->store, &run->info));
 	RT_TRY(sweep_lock(run));
 	rt_err err = RT_OK;
-	if ((state->residue & PS_RESIDUE_EVENTS) != 0 &&
-		run->removed * ID_LISTS_SHARE > run->examined) {
+	const uint64_t removed = run->removed > state->stale_ids ? run->removed : state->stale_ids;
+	if ((state->residue & PS_RESIDUE_EVENTS) != 0 && removed * ID_LISTS_SHARE > run->examined) {
 		run->store->dedupe_is_stale = true;
+		state->stale_ids = 0;
 		err = sweep_drop_id_lists(run);
 	}
 	state->applied = run->sweep;
@@ -291,6 +293,8 @@ static void window_forget_record(struct ps_sweep_window *window, const struct ps
 		window_forget_events(window, edit);
 	}
 	if (record->command_id.size > 0) {
+		struct ps_shard *shard = &window->run->store->shards[window->run->shard];
+		shard->sweep.stale_ids += edit->offset + PS_DEDUPE_WINDOW > shard->watermark;
 		const uint64_t hash = ps_dedupe_hash(
 			rt_hash(record->pid.data, record->pid.size), record->command_id);
 		window_delete(window, PS_DEDUPE,

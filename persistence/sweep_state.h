@@ -27,6 +27,8 @@ struct ps_sweep_state {
 	_Atomic uint64_t residue; /* a set of enum ps_residue */
 	_Atomic bool is_current;  /* see ps_sweep_set_current */
 	_Atomic bool unsaved;     /* `newest`, `needed` or `patched` is ahead of the row */
+	/* Command ids that sweeps have removed since the start, and that the lists of id_list.h still have. */
+	_Atomic uint64_t stale_ids;
 };
 
 /* Notes a committed record. */
