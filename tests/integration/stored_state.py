@@ -3,8 +3,10 @@
 
 YEAR_STEP_DAYS=1 lets the year pass day by day, which takes about half an hour.
 """
+import base64
 import contextlib
 import os
+import random
 import re
 import sys
 import tempfile
@@ -22,6 +24,9 @@ MANUAL = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "d
 STEP_DAYS = int(os.environ.get("YEAR_STEP_DAYS", "13"))
 ORDERS = 300 if STEP_DAYS == 1 else 40  # of each step
 QUARTER_DAYS = 91
+# What an address, some ids and a few lines compress to. The log of removals grows for each order whatever its size, so
+# with orders that hold next to nothing it alone would add more than a tenth in a quarter.
+BYTES_OF_AN_ORDER = 200
 SHARDS, BYTES_OF_A_REMOVAL, BYTES_OF_A_SWEEP = 4, 12, 120
 
 
@@ -80,8 +85,10 @@ class Year(Case):
         return self.call("status", "--json").answer["store"]["sweeping"] == 0
 
     def place(self, day, number):
-        for command in Meter.install(str(number)), Meter.visit("Elm Street"), Meter.use(1):
-            self.client.send(f"order-{day:03}-{number:02}", command)
+        order = f"order-{day:03}-{number:02}"
+        details = base64.b64encode(random.Random(order).randbytes(BYTES_OF_AN_ORDER)).decode()
+        for command in Meter.install(str(number)), Meter.visit(details), Meter.use(1):
+            self.client.send(order, command)
 
     def test_the_last_quarter_takes_no_more_than_the_one_before(self):
         data = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
