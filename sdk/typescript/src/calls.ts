@@ -1,6 +1,6 @@
 // The options and results of a client's calls, and the checks that the Node.js client and the browser client share.
 import { type Aggregate, type Target, type Types, nameOf } from "./aggregate.js";
-import { BadRequest } from "./errors.js";
+import { BadRequest, TroupeError } from "./errors.js";
 import type { Envelope, StoredEvent } from "./events.js";
 import { textOf } from "./log.js";
 import type { Metadata } from "./metadata.js";
@@ -174,6 +174,14 @@ export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
   } catch (error) {
     throw new BadRequest(textOf(error));
   }
+}
+
+/** @internal Notes the id of a command in the error with which its call rejects. */
+export function withCommandId<T>(commandId: string, call: Promise<T>): Promise<T> {
+  return call.catch((error: unknown) => {
+    if (error instanceof TroupeError) error.commandId = commandId;
+    throw error;
+  });
 }
 
 /** @internal */

@@ -1,7 +1,8 @@
 // `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf, payloadOf, rulesOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, Deletion, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
 import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions, WithDeletions } from "./calls.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
@@ -50,7 +51,6 @@ const OPTIONS = {
   state: [...READ, "atSeq", "atTime"],
   events: [...READ, "from", "follow", "backwards"],
   feed: [...CALL, "from", "follow", "id", "tag", "shards", "part", "parts", "deletions"],
-  entities: [...CALL, "prefix", "after"],
   entityPage: [...CALL, "prefix", "after", "limit"],
   view: [...CALL, "position"],
   waitFor: CALL,
@@ -187,7 +187,8 @@ export class Client {
       settled: options.settled,
       metadata: printMetadata(options.metadata),
     };
-    return this.command(call, commandId, options, signature?.reply);
+    const reply = signature?.reply;
+    return sentOf(await withCommandId(commandId, this.call(call, options, 0, reply)), commandId, reply);
   }
 
   /**
@@ -207,7 +208,9 @@ export class Client {
     if (!commandId) throw new BadRequest("commandId: must not be empty");
     const made = options.commandId === undefined;
     const [dependsOn, metadata] = [printPosition(options.dependsOn), printMetadata(options.metadata)];
-    return this.transaction({ ...call, commandId, made, dependsOn, settled, metadata }, commandId, options);
+    const sending = this.call({ ...call, commandId, made, dependsOn, settled, metadata }, options);
+    const answers = answersOf(call, await withCommandId(commandId, sending));
+    return answers.map((answer, index) => sentOf(answer, commandId, call.parts?.[index].reply));
   }
 
   #newId(): string {
@@ -329,7 +332,6 @@ export class Client {
 
   /** Iterates over the entities of an aggregate, sorted by id: `for await (const { id } of client.entities(order))`. */
   async *entities(aggregate: Target, options: EntitiesOptions = {}): AsyncGenerator<ListedEntity, void> {
-    check("entities", options);
     yield* allEntities((page) => this.#entityPage(aggregate, page), options);
   }
 
@@ -465,27 +467,6 @@ export class Client {
     const answer = await lane.call(call, timeoutOf(timeoutMs), waitMs, signal);
     if (answer.code === Code.ok) return answer;
     throw errorOf(call, answer, reply);
-  }
-
-  /** @internal */
-  async command(call: Call, commandId: string, options: CallOptions, reply?: Schema): Promise<Sent> {
-    try {
-      return sentOf(await this.call(call, options, 0, reply), commandId, reply);
-    } catch (error) {
-      if (error instanceof TroupeError) error.commandId = commandId;
-      throw error;
-    }
-  }
-
-  /** @internal Sends a call that has `parts`. */
-  async transaction(call: Call, commandId: string, options: CallOptions): Promise<Sent[]> {
-    try {
-      const answers = answersOf(call, await this.call(call, options));
-      return answers.map((answer, index) => sentOf(answer, commandId, call.parts?.[index].reply));
-    } catch (error) {
-      if (error instanceof TroupeError) error.commandId = commandId;
-      throw error;
-    }
   }
 
   /** @internal One page of a feed, with a marked position. */

@@ -7,7 +7,7 @@ import { type RawEvent, readPage } from "./events.js";
 import { type Logger, textOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import { atMost, backoffMs, pause } from "./wait.js";
-import { Kind, isDenial } from "./wire.js";
+import { EMPTY, Kind, isDenial, shortened } from "./wire.js";
 
 /** Where a new process manager, projection or subscription begins. */
 export type Start = "beginning" | "now" | Date;
@@ -71,16 +71,9 @@ export function writeStart(join: Writer, start: Start = "beginning"): Writer {
 }
 
 function readDelivery(from: Reader): Delivery {
-  const delivery: Delivery = { ticket: 0, events: [], shards: [], from: "", to: "", park: [] };
-  while (from.next()) {
-    if (from.field === 1) delivery.ticket = from.number;
-    else if (from.field === 2) delivery.events = readPage(from.bytes()).events;
-    else if (from.field === 3) delivery.shards.push(from.number);
-    else if (from.field === 4) delivery.from = from.text();
-    else if (from.field === 5) delivery.to = from.text();
-    else if (from.field === 6) delivery.park.push(from.message().into({ event: 0, error: "", attempts: 0 }));
-  }
-  return delivery;
+  const read = from.into({ ticket: 0, events: EMPTY, shards: [] as number[], from: "", to: "", park: [] as Reader[] });
+  const park = read.park.map((one) => one.into({ event: 0, error: "", attempts: 0 }));
+  return { ...read, events: readPage(read.events).events, park };
 }
 
 const readOrder = (from: Reader): Order => from.into({ ticket: 0, verb: "", arguments: "" });
@@ -138,9 +131,7 @@ export class Session {
       const report = new Writer().number(1, this.id);
       for (const { ticket, status, error = "", event, position, reply, parked } of batch) {
         const start = report.begin(2);
-        // Through a buffer, which replaces half a character.
-        const text = error && Buffer.from(error.replaceAll("\0", " ")).toString(undefined, 0, 996);
-        report.number(1, ticket).number(2, status).bytes(3, text).number(4, event);
+        report.number(1, ticket).number(2, status).bytes(3, error && shortened(error)).number(4, event);
         report.bytes(5, position).bytes(6, reply).number(7, parked).end(start);
       }
       try {

@@ -5,6 +5,8 @@ import type { Aggregate, Types } from "./aggregate.js";
 import { type Json, Numeral, parseJson } from "./json.js";
 import { type Rules, Table } from "./rules.js";
 import { Mismatch, type Mode, Schema, show, t } from "./schema.js";
+import { within } from "./standard.js";
+import { tupleOf } from "./union.js";
 
 export type { Json };
 
@@ -50,14 +52,6 @@ function expected(what: string, value: unknown): never {
   throw new Mismatch(`expected ${what}, found ${show(value)}`);
 }
 
-function at<T>(step: string, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw Mismatch.at(step, error);
-  }
-}
-
 /** A field's name may be "constructor" or "__proto__", which every object inherits. */
 const fieldOf = (values: Values, name: string): unknown =>
   name in Object.prototype && !Object.hasOwn(values, name) ? undefined : values[name];
@@ -87,16 +81,6 @@ function constantsOf(values: unknown[]): Schema {
       ? value
       : expected(`one of ${texts.join(", ")}`, given);
   }, t.json.write);
-}
-
-function tupleOf(items: Schema[]): Schema {
-  return schemaOf(
-    (value, mode) =>
-      Array.isArray(value) && value.length === items.length
-        ? items.map((item, i) => at(`[${i}]`, () => item.read(value[i], mode)))
-        : expected(`a list of ${items.length}`, value),
-    (value: unknown[]) => `[${items.map((item, i) => item.write(value[i])).join()}]`,
-  );
 }
 
 /** The first choice that fits exactly wins. Only if there is none may a choice ignore unknown fields. */
@@ -156,7 +140,7 @@ class Schemas {
         let value = fieldOf(given as Values, names[i]);
         if (value === undefined && this.received && default_json) value = parseJson(default_json);
         if (value !== undefined || !optional)
-          entries.push([names[i], at(`.${names[i]}`, () => schemas()[i].read(value, mode))]);
+          entries.push([names[i], within(`.${names[i]}`, () => schemas()[i].read(value, mode))]);
       });
       return Object.fromEntries(entries);
     };
@@ -169,7 +153,8 @@ class Schemas {
   }
 
   #field(field: Field): Schema {
-    let schema = field.tuple ? tupleOf(field.tuple.map((item) => this.#field(item))) : this.#item(field);
+    const items = field.tuple?.map((item) => this.#field(item));
+    let schema = items ? tupleOf(items, `a list of ${items.length}`) : this.#item(field);
     if (field.map) schema = t.record(schema);
     if (field.repeated && !field.tuple) schema = t.array(schema);
     return field.nullable ? schema.nullable() : schema;

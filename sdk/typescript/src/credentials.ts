@@ -4,7 +4,7 @@ import { X509Certificate, createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { type SecureContext, type TLSSocket, createSecureContext } from "node:tls";
-import { textOf } from "./log.js";
+import { textOf, unlessThrows } from "./log.js";
 import { type Address, addressOf, bare } from "./options.js";
 import { Writer } from "./protobuf.js";
 
@@ -117,18 +117,11 @@ export class Credentials {
    * damaged may be half written, so what it had before stays.
    */
   reload(): number {
-    try {
-      if (this.#authority && this.#trusted !== undefined) this.#trust(this.#authority.text, this.#authority.source);
-    } catch {
-      // See above.
-    }
-    try {
-      const field = this.#tokenPath ? fieldOf(readToken(this.#tokenPath)) : this.#field;
-      if (!field.equals(this.#field)) this.tokenVersion++;
-      this.#field = field;
-    } catch {
-      // See above.
-    }
+    const authority = this.#authority;
+    if (authority && this.#trusted !== undefined) unlessThrows(() => this.#trust(authority.text, authority.source));
+    const field = this.#tokenPath ? unlessThrows(() => fieldOf(readToken(this.#tokenPath))) : undefined;
+    if (field && !field.equals(this.#field)) this.tokenVersion++;
+    this.#field = field ?? this.#field;
     return this.tokenVersion;
   }
 

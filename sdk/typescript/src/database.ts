@@ -1,5 +1,6 @@
 // Gives projections one interface to the application's database (better-sqlite3, node:sqlite or pg), without importing
 // any of those drivers.
+import { unlessThrows } from "./log.js";
 
 /** A result row, keyed by column name. */
 export type Row = Record<string, unknown>;
@@ -124,11 +125,7 @@ function sqliteFile(connection: SqliteConnection, turn: string): Database & { fi
       connection.exec("COMMIT");
       return result;
     } catch (error) {
-      try {
-        connection.exec("ROLLBACK");
-      } catch {
-        // After some errors SQLite has rolled back by itself.
-      }
+      unlessThrows(() => connection.exec("ROLLBACK")); // After some errors SQLite has rolled back by itself.
       throw error;
     }
   }

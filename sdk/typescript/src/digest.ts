@@ -10,6 +10,7 @@ import { hostname } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { DIGESTED } from "./brand.js";
 import { Closures, type Hidden } from "./closures.js";
+import { unlessThrows } from "./log.js";
 import { type Use, tokensOf, usesOf } from "./source.js";
 
 const MUTATORS = new Set(["push", "pop", "shift", "unshift", "splice", "set", "add", "delete", "clear"]);
@@ -279,11 +280,7 @@ export class Code {
 
 /** Undefined too for an export that is not initialized yet. */
 function propertyOf(owner: object, key: string | symbol): { value?: unknown; get?: unknown } | undefined {
-  try {
-    return Object.getOwnPropertyDescriptor(owner, key);
-  } catch {
-    return undefined;
-  }
+  return unlessThrows(() => Object.getOwnPropertyDescriptor(owner, key));
 }
 
 /** Goes along a path as far as it can, so that `helpers.fee` does not depend on the other helpers. */

@@ -1,6 +1,6 @@
 // Validates and encodes effects: the HTTP requests that `decide` and process managers put into the outbox
 // (docs/effects.md).
-import { textOf } from "./log.js";
+import { about, textOf } from "./log.js";
 import { Writer } from "./protobuf.js";
 import type { Rules } from "./rules.js";
 import { Mismatch, Schema, objectOf, show, t } from "./schema.js";
@@ -188,7 +188,9 @@ function readOutcome(rules: Rules | undefined, command: string, data: unknown = 
 }
 
 /** @internal `rules` are those of the entity whose effect it is, if this program has them. */
-export function effectOf(rules: Rules | undefined, effect: unknown): Asked {
+export const effectOf = (rules: Rules | undefined, effect: unknown) => about("effect", () => readEffect(rules, effect));
+
+function readEffect(rules: Rules | undefined, effect: unknown): Asked {
   const { url, method, headers, json, body, done, handled, tries, within, timeout, outcome, data } =
     REQUEST.read(effect);
   if (!/^(?!CONNECT$)[A-Z]{1,16}$/.test(method))

@@ -1,5 +1,5 @@
 // The paged list of an aggregate's entities, as both clients read it.
-import type { CallOptions } from "./calls.js";
+import { CALL, type CallOptions, checkCallOptions } from "./calls.js";
 import { BadRequest } from "./errors.js";
 import { whole } from "./options.js";
 import { show } from "./schema.js";
@@ -52,6 +52,7 @@ export async function* allEntities(
   read: (options: EntityPageOptions) => Promise<EntityPage>,
   options: EntitiesOptions,
 ): AsyncGenerator<ListedEntity, void> {
+  checkCallOptions("entities", options, [...CALL, "prefix", "after"]);
   let { after } = options;
   do {
     const page = await read({ ...options, after, limit: PAGE_MAX });

@@ -1,12 +1,13 @@
 // The `Client` of troupe/browser, which calls a node's HTTP API and needs nothing but `fetch`.
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf, payloadOf, rulesOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, WithDeletions } from "./calls.js";
 import type * as rpc from "./calls.js";
 import { declarationOf } from "./contract.js";
 import type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
 import { allEntities, pageRequest } from "./entities.js";
-import { BadRequest, Refused, TroupeError } from "./errors.js";
+import { BadRequest, Refused } from "./errors.js";
 import type * as stored from "./events.js";
 import { type Fetch, type Request, type Response, type Token, Transport } from "./http.js";
 import type { Json } from "./json.js";
@@ -218,13 +219,8 @@ export class Client {
       ...(metadata && { "Troupe-Metadata": metadata }),
     };
     if (this.#findingEnd.size > 0) await atMost(Promise.all(this.#findingEnd), HOLD_MS, options.signal);
-    try {
-      const response = await this.#call({ ...request, headers }, options, member, reply);
-      return { json: response.json, commandId, repeated: response.header("Idempotent-Replayed") === "true" };
-    } catch (error) {
-      if (error instanceof TroupeError) error.commandId = commandId;
-      throw error;
-    }
+    const response = await withCommandId(commandId, this.#call({ ...request, headers }, options, member, reply));
+    return { json: response.json, commandId, repeated: response.header("Idempotent-Replayed") === "true" };
   }
 
   /** Sends a query to an entity and resolves with the reply, which reflects every command acknowledged so far. */
@@ -341,7 +337,6 @@ export class Client {
 
   /** Iterates over the entities of an aggregate, sorted by id: `for await (const { id } of client.entities(order))`. */
   async *entities(aggregate: Target, options: EntitiesOptions = {}): AsyncGenerator<ListedEntity, void> {
-    checkCallOptions("entities", options, [...CALL, "prefix", "after"]);
     yield* allEntities((page) => this.#entityPage(aggregate, page), options);
   }
 

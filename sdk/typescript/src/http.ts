@@ -2,7 +2,7 @@
 import type { CallOptions } from "./calls.js";
 import * as errors from "./errors.js";
 import type { Json } from "./json.js";
-import { textOf } from "./log.js";
+import { textOf, unlessThrows } from "./log.js";
 import { INT32_MAX } from "./options.js";
 import { type EncodedPart, blame, blameNamed } from "./parts.js";
 import { parseRefusal } from "./refusals.js";
@@ -79,14 +79,6 @@ function escaped(text: unknown, isSegment: boolean): string {
   if (typeof text !== "string" || /\p{Cs}/u.test(text) || (isSegment && /^\.{0,2}$/.test(text)))
     throw new errors.BadRequest(`expected an id or name that can be part of a URL, found ${show(text)}`);
   return encodeURIComponent(text);
-}
-
-function jsonOf(text: string): Json | undefined {
-  try {
-    return t.json.parse(text);
-  } catch {
-    return undefined;
-  }
 }
 
 /** The error for a response that is not a success. `Unknown` stands for every failure that a retry may overcome. */
@@ -201,7 +193,8 @@ export class Transport {
         redirect: "manual",
         signal,
       });
-      const json = jsonOf(await response.text());
+      const text = await response.text();
+      const json = unlessThrows(() => t.json.parse(text));
       return { status: response.status, json, header: (name: string) => response.headers.get(name) };
     } catch (error) {
       // A page cannot tell a node that is down from one that has rejected its origin.

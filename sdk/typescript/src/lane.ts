@@ -23,19 +23,22 @@ const REPEATED = [Code.busy, Code.unavailable, Code.unknown, Code.timeout];
 
 const isResult = ({ type, name }: Call): boolean => type === RUNS && name === "Result";
 
-interface Pending {
-  readonly call: Call;
-  readonly serial: number;
-  readonly deadline: number;
-  readonly waitMs: number;
-  readonly trail: Trail | undefined;
-  tries: number;
-  away: boolean;
+class Pending {
+  tries = 0;
+  away = false;
   /** A try may have taken effect without our knowing. */
-  unsure: boolean;
+  unsure = false;
   /** Why the newest try failed. */
   last: Answer | undefined;
-  readonly end: (outcome: Answer | undefined, error?: unknown) => void;
+
+  constructor(
+    readonly call: Call,
+    readonly serial: number,
+    readonly deadline: number,
+    readonly waitMs: number,
+    readonly trail: Trail | undefined,
+    readonly end: (outcome: Answer | undefined, error?: unknown) => void,
+  ) {}
 }
 
 /** The calls of one type that take one way. A message is answered when all its calls are, so types do not share messages. */
@@ -96,18 +99,7 @@ export class Lane {
       // Of the calls that wait, only a worker's polls are few enough to share the one connection to a leader.
       const isRouted = this.most.calls > 1 || (call.type === RUNS && call.name === "Poll");
       const trail = isRouted ? this.routes.begin(call) : undefined;
-      const pending: Pending = {
-        call,
-        serial: this.#serial++,
-        deadline,
-        waitMs,
-        trail,
-        tries: 0,
-        away: false,
-        unsure: false,
-        last: undefined,
-        end,
-      };
+      const pending = new Pending(call, this.#serial++, deadline, waitMs, trail, end);
       const timer = setTimeout(() => this.#expire(pending, timeoutMs), Math.min(timeoutMs, INT32_MAX));
       const unlisten = signal && onAbort(signal, () => end(undefined, signal.reason));
       this.#open.add(pending);

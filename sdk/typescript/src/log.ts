@@ -61,10 +61,25 @@ export function textOf(error: unknown): string {
   const tag = Object.prototype.toString.call(error);
   // An error from another realm, as in jest, is no instance of this realm's Error.
   if (tag === "[object Error]") return (error as Error).message || (error as Error).name;
+  if (tag !== "[object Object]" && tag !== "[object Array]") return tag;
+  return unlessThrows(() => JSON.stringify(error)) ?? tag; // It may contain itself, or a bigint.
+}
+
+/** Puts `what` before the words of what is thrown. */
+export function about<T>(what: string, run: () => T): T {
   try {
-    return tag === "[object Object]" || tag === "[object Array]" ? JSON.stringify(error) : tag;
+    return run();
+  } catch (error) {
+    throw new TypeError(`${what}: ${textOf(error)}`, { cause: error });
+  }
+}
+
+/** Returns the result of `run`, or undefined if it throws. */
+export function unlessThrows<T>(run: () => T): T | undefined {
+  try {
+    return run();
   } catch {
-    return tag; // It contains itself, or a bigint.
+    return undefined;
   }
 }
 

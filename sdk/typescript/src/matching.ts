@@ -20,7 +20,7 @@ export function plain(value: unknown): unknown {
   return Object.fromEntries(entries.map(([key, item]) => [key, plain(item)]));
 }
 
-const print = (value: unknown): string => inspect(value, { depth: 8 });
+export const print = (value: unknown): string => inspect(value, { depth: 8 });
 
 /** `expected` with each matcher replaced by the value that was found in its place. Fails if one does not match. */
 export function resolved<T>(expected: T, found: unknown, problem: string): T {

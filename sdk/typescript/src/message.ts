@@ -2,8 +2,8 @@
 //
 // Another library validates and transforms a value once, where it enters. Stored data is read by its shape alone, so
 // a replay never runs a transform again, and a constraint that is tightened later cannot make history unreadable.
-import { type Fields, type Message, Mismatch, Schema, UNION_TAG, objectOf } from "./schema.js";
-import { isStandard, validatorOf } from "./standard.js";
+import { type Fields, type Message, Schema, UNION_TAG, objectOf } from "./schema.js";
+import { isStandard, validatorOf, within } from "./standard.js";
 import type { Side } from "./standard-libraries.js";
 import { mapFields, shapeOf } from "./standard-shape.js";
 
@@ -30,12 +30,8 @@ function messageValidatorOf(message: Message): Validator | undefined {
   return (input) => {
     const output = { ...(input as Record<string, unknown>) };
     for (const { name, validate } of validators) {
-      try {
-        const value = validate(output[name]);
-        if (value !== undefined || name in output) output[name] = value;
-      } catch (error) {
-        throw Mismatch.at(`.${name}`, error);
-      }
+      const value = within(`.${name}`, () => validate(output[name]));
+      if (value !== undefined || name in output) output[name] = value;
     }
     return output;
   };

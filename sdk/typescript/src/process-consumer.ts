@@ -1,18 +1,19 @@
 // Drives runs for a cluster whose feature "runs" is off, by the calls Step and Record of proto/consumers.proto. The
 // worker then sends the commands and retries the steps itself, and the order of steps' outcomes is not recorded.
-import type { CallOptions } from "./calls.js";
+import { withCommandId } from "./calls.js";
+import { repliesOf } from "./client.js";
 import { type Consumer, type Delivery, type Session, Status } from "./consumer.js";
 import { BadRequest, Busy, NotFound, Refused, TooLarge, TroupeError } from "./errors.js";
 import type { Envelope, RawEvent } from "./events.js";
 import { causesOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import { type Driver, type Ending, type Operation, Run, type StepOperation, needsRuns } from "./run.js";
-import type { Host } from "./run-session.js";
+import { type Host, isPassing } from "./run-session.js";
 import { asRefusal } from "./run-wire.js";
 import type { AttemptEnd } from "./step.js";
 import { type CommandRequest, showRequest } from "./tools.js";
 import { backoffMs, onAbort, pause } from "./wait.js";
-import { type Call, EMPTY, isDenial } from "./wire.js";
+import { EMPTY } from "./wire.js";
 
 type Context = Pick<Host, "manager" | "client" | "log" | "attempts"> & { consumer: Consumer };
 
@@ -97,7 +98,8 @@ class DeliveryDriver implements Driver {
       // With `content` a repeat is known even if a newer program words it otherwise.
       const call = { ...command, commandId, dependsOn, settled: true, content: 1 };
       try {
-        return await this.#replyTo(call, commandId.toString("hex"), options, request);
+        const sending = this.context.client.call(call, options, 0, request.reply);
+        return repliesOf(call, await withCommandId(commandId.toString("hex"), sending), request.reply);
       } catch (error) {
         if (error instanceof BadRequest && IMPOSSIBLE_ID.test(error.message)) throw asRefusal(error);
         if (error instanceof BadRequest || error instanceof TooLarge)
@@ -106,12 +108,6 @@ class DeliveryDriver implements Driver {
         await this.#backOff(`${showRequest(request)}: ${error.message}`, backoffMs(failures, 1000));
       }
     }
-  }
-
-  async #replyTo(call: Call, commandId: string, options: CallOptions, { reply }: CommandRequest): Promise<unknown> {
-    const { client } = this.context;
-    if (!call.parts) return (await client.command(call, commandId, options, reply)).reply;
-    return (await client.transaction(call, commandId, options)).map((sent) => sent.reply);
   }
 
   async #record(number: number, operation: StepOperation): Promise<string> {
@@ -149,10 +145,9 @@ class DeliveryDriver implements Driver {
         if (error instanceof Refused && !error.message.includes("the delivery is over"))
           throw new Differs(error.message);
         if (error instanceof Refused || error instanceof NotFound) break;
-        const isFinal = error instanceof BadRequest || error instanceof TooLarge || isDenial(error);
-        if (isFinal || !(error instanceof TroupeError)) throw error;
+        if (!isPassing(error)) throw error;
         if (error instanceof Busy) await pause(backoffMs(failures), this.session.signal);
-        else await this.#backOff(error.message, backoffMs(failures, 1000));
+        else await this.#backOff((error as TroupeError).message, backoffMs(failures, 1000));
       }
     }
     throw new Ended("the node withdrew the event from this worker");

@@ -1,5 +1,7 @@
 // A minimal protobuf reader and writer, sufficient for Troupe's protocol. Numbers must be below 2^53.
 
+type Field = number | boolean | string | Buffer | Reader[] | number[];
+
 function malformed(at: number): never {
   throw new RangeError(`a message from the node is malformed or truncated at byte ${at}`);
 }
@@ -11,6 +13,7 @@ export class Reader {
   number = 0;
   /** Where the bytes of any other field begin. */
   start = 0;
+  private wire = 0;
 
   constructor(
     readonly buffer: Buffer,
@@ -22,7 +25,7 @@ export class Reader {
   next(): boolean {
     if (this.at >= this.end) return false;
     const tag = this.varint();
-    const wire = tag & 7;
+    const wire = (this.wire = tag & 7);
     let size = 0;
     this.field = tag >>> 3;
     if (wire === 0) this.number = this.varint();
@@ -66,19 +69,20 @@ export class Reader {
   }
 
   /**
-   * Reads the fields 1, 2... into the properties of `defaults`, in the order in which those are written, and returns
-   * that object. Each default gives its field's type; a list collects nested messages. Hot paths use `next` instead.
+   * Reads the fields 1, 2..., or those of `numbers`, into the properties of `defaults`, in the order in which those
+   * are written, and returns that object. Each default gives its field's type; a list collects nested messages or
+   * numbers. Hot paths use `next` instead.
    */
-  into<T extends Record<string, number | boolean | string | Buffer | Reader[]>>(defaults: T): T {
+  into<T extends Record<string, Field>>(defaults: T, numbers?: readonly number[]): T {
     const fields: Record<string, unknown> = defaults;
-    const names = ["", ...Object.keys(defaults)];
+    const names = Object.keys(defaults);
     while (this.next()) {
-      const name = names[this.field];
+      const name = names[numbers ? numbers.indexOf(this.field) : this.field - 1];
       const value = fields[name];
       if (typeof value === "number") fields[name] = this.number;
       else if (typeof value === "boolean") fields[name] = this.number !== 0;
       else if (typeof value === "string") fields[name] = this.text();
-      else if (Array.isArray(value)) value.push(this.message());
+      else if (Array.isArray(value)) value.push(this.wire === 0 ? this.number : this.message());
       else if (value) fields[name] = this.bytes();
     }
     return defaults;

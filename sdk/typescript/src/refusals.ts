@@ -3,7 +3,7 @@
 // A refusal travels as its error text. The name and fields follow the reason, in the form that all SDKs share:
 // `only 5 left [OutOfStock {"left":5}]`.
 import { Refused } from "./errors.js";
-import { textOf } from "./log.js";
+import { about, unlessThrows } from "./log.js";
 import { resultOf } from "./message.js";
 import { type Infer, type Input, type Message, type Schema, show, t } from "./schema.js";
 import { slip } from "./slips.js";
@@ -57,11 +57,7 @@ export function refusal<F extends Message = Record<never, never>>(name: string, 
       if (typeof reason !== "string")
         throw new TypeError(`${name}: expected the reason first and then the fields, found ${show(reason)}`);
       super(reason);
-      try {
-        Object.assign(this, { kind: name, fields: schema.accept(given) });
-      } catch (error) {
-        throw new TypeError(`${name}: ${textOf(error)}`, { cause: error });
-      }
+      Object.assign(this, { kind: name, fields: about(name, () => schema.accept(given)) });
     }
   }
   // A module that is loaded again makes a second class, whose instances belong to the first class too.
@@ -82,11 +78,9 @@ export const EntityExists = refusal("EntityExists");
 function split(text: string): { reason: string; kind: string; json: unknown } | undefined {
   const at = text.lastIndexOf(" [");
   const match = at < 0 ? null : SUFFIX.exec(text.slice(at + 2));
-  try {
-    return match ? { reason: text.slice(0, at), kind: match[1], json: t.json.parse(match[2]) } : undefined;
-  } catch {
-    return undefined; // It is a plain reason with brackets in it.
-  }
+  if (!match) return undefined;
+  // If it is not JSON, it is a plain reason with brackets in it.
+  return unlessThrows(() => ({ reason: text.slice(0, at), kind: match[1], json: t.json.parse(match[2]) }));
 }
 
 /** @internal The error text of a refusal. Throws a RangeError if its fields do not fit. */

@@ -120,12 +120,8 @@ export class Routes {
     for (const [key, route] of this.#all) {
       if (this.#all.size >= ROUTES_MAX && route.isDown && this.#all.delete(key)) this.drop(route);
     }
-    let [url, shards] = ["", 0];
     try {
-      for (const from = new Reader(message); from.next();) {
-        if (from.field === 1) url = from.text();
-        else if (from.field === 2) shards = from.number;
-      }
+      const { url, shards } = new Reader(message).into({ url: "", shards: 0 });
       const route = new Route(this.credentials.follow(url, "route"), message);
       if (this.#all.size >= ROUTES_MAX || shards === 0 || "path" in route.address.socket) return undefined;
       this.#shards = BigInt(shards);

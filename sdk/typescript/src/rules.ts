@@ -1,11 +1,11 @@
 // Validates an aggregate's definition and runs its handlers. The worker and the test kit both use this module.
-import type { CommandContext, DecideContext, Deleter } from "./aggregate.js";
+import type { CommandContext, DecideContext, Definition as Typed, Deleter } from "./aggregate.js";
 import { DIGESTED } from "./brand.js";
 import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { Evolver, type Handler, synchronous } from "./evolve.js";
 import { dropsRefusal, omissionOf } from "./habits.js";
-import { type Logger, textOf } from "./log.js";
+import { type Logger, about, textOf } from "./log.js";
 import { requestOf, resultOf, stateOf } from "./message.js";
 import { type Metadata, parseMetadata } from "./metadata.js";
 import { EntityExists, EntityNotFound, printRefusal } from "./refusals.js";
@@ -17,20 +17,13 @@ import { type Copier, changeInFields, copierOf } from "./state-copy.js";
 import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
 
-interface Definition {
-  state: Message | Schema;
-  commands: Record<string, Message>;
-  events: Record<string, Message | Versions>;
-  queries?: Record<string, Message>;
-  replies?: Record<string, Message | undefined>;
+type Messages = Record<string, Message>;
+type Declared = Typed<Message | Schema, Messages, Record<string, Message | Versions>, Messages, Messages>;
+
+interface Definition extends Omit<Declared, "decide" | "evolve" | "answer"> {
   decide: Record<string, Handler>;
   evolve: Record<string, Handler>;
   answer?: Record<string, Handler>;
-  snapshotVersion?: number;
-  personal?: unknown;
-  mustExist?: readonly string[];
-  mustBeNew?: readonly string[];
-  alone?: unknown;
 }
 
 /** A command or a query. */
@@ -137,15 +130,6 @@ const PARTS = [
 const EMIT_OPTIONS = ["tags"];
 const TAGS = t.array(t.string);
 
-/** Puts `what` before the words of what is thrown. */
-export function about<T>(what: string, run: () => T): T {
-  try {
-    return run();
-  } catch (error) {
-    throw new TypeError(`${what}: ${textOf(error)}`, { cause: error });
-  }
-}
-
 /** The command id, the random number and the functions for timers and effects are made only for those who look. */
 class Deciding implements DecideContext, Deleter {
   plans: Plans | undefined;
@@ -189,7 +173,7 @@ class Deciding implements DecideContext, Deleter {
   }
 
   get effect(): DecideContext["effect"] {
-    return (effect) => this.add("effects", this.rules.effect(effect));
+    return (effect) => this.add("effects", effectOf(this.rules, effect));
   }
 
   get deleteEntity(): Deleter["deleteEntity"] {
@@ -208,12 +192,10 @@ class Deciding implements DecideContext, Deleter {
 }
 
 function checked(schema: Schema, value: unknown, what: string, name: string): { data: unknown; text: string } {
-  try {
+  return about(`${what} ${name}`, () => {
     const data = schema.accept(value);
     return { data, text: schema.writeToSend(data) };
-  } catch (error) {
-    throw new TypeError(`${what} ${name}: ${textOf(error)}`, { cause: error });
-  }
+  });
 }
 
 function printReply(schema: Schema | undefined, reply: unknown, name: string): string {
@@ -375,10 +357,6 @@ export class Rules {
       if (alone === false) throw new TypeError(`${command} must not be sent alone, so a timer cannot send it`);
       return timerOf(name, when, command, schema.writeToSend(schema.accept(data)));
     });
-  }
-
-  effect(effect: unknown): Asked {
-    return about("effect", () => effectOf(this, effect));
   }
 
   /** Throws if the state does not fit its fields, or would not come back the same. */

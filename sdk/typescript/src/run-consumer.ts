@@ -27,12 +27,8 @@ const ENDED_SENT = 64;
 const ENDED_MAX = 1024;
 
 /** The sessions that follow from one Join. */
-class Sessions implements Host {
-  readonly runs = new Map<string, NodeRun>();
-  readonly manager: ProcessManager;
-  readonly client: Client;
-  readonly log: RunLog;
-  readonly attempts: Attempts;
+class Sessions {
+  readonly #host: Host;
   readonly #open = new Map<number, RunSession>();
   readonly #opening = new Set<number>();
   readonly #closing = new AbortController();
@@ -45,7 +41,7 @@ class Sessions implements Host {
     private readonly join: Buffer,
     private readonly joined: { shardCount: number; release: number },
   ) {
-    ({ manager: this.manager, client: this.client, log: this.log, attempts: this.attempts } = shared);
+    this.#host = { ...shared, runs: new Map(), changed: this.#changed.bind(this), fail: this.#fail.bind(this) };
   }
 
   /** Resolves after the worker has stopped, or when it must join again. */
@@ -59,12 +55,12 @@ class Sessions implements Host {
     if (this.#failure) throw this.#failure.error;
   }
 
-  changed(session: RunSession): void {
+  #changed(session: RunSession): void {
     if (session.isOver && this.#open.delete(session.id)) this.#noteEnded(session.id);
     void this.#cover();
   }
 
-  fail(error: unknown): void {
+  #fail(error: unknown): void {
     this.#failure ??= { error };
     this.#closing.abort();
   }
@@ -106,22 +102,22 @@ class Sessions implements Host {
         if (this.#closing.signal.aborted) return;
         // The cluster has lost the registration. The pause keeps a slow registry from causing a storm of Joins.
         if (error instanceof NotFound) return pause(OPEN_WAIT_MS, signal).then(() => this.#closing.abort());
-        if (!isPassing(error)) return this.fail(error);
-        if (tries === 1) this.log.outage(`${textOf(error)}; retrying`);
+        if (!isPassing(error)) return this.#fail(error);
+        if (tries === 1) this.#host.log.outage(`${textOf(error)}; retrying`);
       }
       if (!this.#isCovered(shard)) await pause(backoffMs(tries), signal);
     }
   }
 
   async #tryOpen(shard: number): Promise<void> {
-    const { worker, ended } = this.shared;
+    const { client, worker, ended } = this.shared;
     const wasLeaving = this.#isLeaving;
-    const open = new Writer().bytes(1, this.manager.name).number(2, worker).bytes(3, this.join);
+    const open = new Writer().bytes(1, this.#host.manager.name).number(2, worker).bytes(3, this.join);
     open.number(4, this.joined.release).number(6, wasLeaving);
     for (const id of ended.slice(-ENDED_SENT)) open.number(5, id);
     const changes = new Map([...this.#open.values()].map((session) => [session, session.changes]));
     const { signal } = this.#closing;
-    const { id, shards } = readOpened(new Reader(await callShard(this.client, shard, "Open", open.done(), signal)));
+    const { id, shards } = readOpened(new Reader(await callShard(client, shard, "Open", open.done(), signal)));
     const known = this.#open.get(id);
     if (signal.aborted || shards.length === 0) return;
     if (known) {
@@ -129,20 +125,20 @@ class Sessions implements Host {
       if (known.changes === (changes.get(known) ?? 0)) known.shards = shards;
     } else if (ended.includes(id)) this.#noteEnded(id);
     else {
-      const session = new RunSession(this, id, shards);
+      const session = new RunSession(this.#host, id, shards);
       this.#open.set(id, session);
       if (this.#isLeaving && !wasLeaving) session.announceLeaving();
     }
   }
 
   async #drain(drainMs: number | undefined): Promise<void> {
-    const { attempts } = this;
+    const { attempts } = this.#host;
     const { signal } = this.#closing;
     const begunMs = performance.now();
     const waitWhile = async (isBusy: (waitedMs: number) => boolean): Promise<void> => {
       while (!signal.aborted && isBusy(performance.now() - begunMs)) await pause(CHECK_MS, signal);
     };
-    const busyRuns = (): NodeRun[] => [...this.runs.values()].filter(({ run }) => run.isBusy);
+    const busyRuns = (): NodeRun[] => [...this.#host.runs.values()].filter(({ run }) => run.isBusy);
     const isSending = (): boolean => [...this.#open.values()].some((session) => session.isSending);
     this.#isLeaving = true;
     for (const session of this.#open.values()) session.announceLeaving();
@@ -154,10 +150,10 @@ class Sessions implements Host {
     });
     const left = busyRuns().map(({ run }) => showEvent(run.event.envelope));
     const others = left.length > 1 ? ` and ${left.length - 1} more` : "";
-    if (left.length > 0) this.log.warn(`stops without finishing the event at ${left[0]}${others}`);
+    if (left.length > 0) this.#host.log.warn(`stops without finishing the event at ${left[0]}${others}`);
     attempts.giveUp();
     const abortedMs = performance.now() - begunMs;
-    for (const run of this.runs.values()) run.drop();
+    for (const run of this.#host.runs.values()) run.drop();
     await waitWhile((waitedMs) => (attempts.isRunning || isSending()) && waitedMs < abortedMs + LAST_MS);
     this.#isCovering = true; // No session takes the place of those that end now.
     await atMost(Promise.all([...this.#open.values()].map((session) => session.leave())), LAST_MS);
@@ -201,13 +197,8 @@ export class RunConsumer extends Consumer {
   }
 
   protected override sessionless(join: Buffer, response: Buffer): ((signal: AbortSignal) => Promise<void>) | undefined {
-    const joined = { runs: false, shardCount: 0, release: 0 };
-    for (const from = new Reader(response); from.next();) {
-      if (from.field === 6) joined.runs = from.number !== 0;
-      else if (from.field === 7) joined.shardCount = from.number;
-      else if (from.field === 8) joined.release = from.number;
-      else if (from.field === 9) this.warn(from.text());
-    }
+    const joined = new Reader(response).into({ runs: false, shardCount: 0, release: 0, warning: "" }, [6, 7, 8, 9]);
+    if (joined.warning) this.warn(joined.warning);
     if (!joined.runs) return undefined;
     return (signal) => new Sessions(this.#shared, join, joined).serve(signal, this.member.drainMs);
   }

@@ -50,19 +50,11 @@ const POLL_MS = 10_000;
 const FINAL: RunState[] = ["done", "failed", "cancelled", "skipped"];
 
 function readRun(from: Reader): Listed {
-  const run = { index: 0, state: "", reason: "", stuck: false, result: "", operations: [] as object[] };
-  while (from.next()) {
-    if (from.field === 4) run.index = from.number;
-    else if (from.field === 10) run.state = from.text();
-    else if (from.field === 11) run.reason = from.text();
-    else if (from.field === 12) run.stuck = from.number !== 0;
-    else if (from.field === 14) run.result = from.text();
-    else if (from.field === 19) {
-      const names = { kind: "", name: "", type: "", id: "", state: "", attempts: 0, error: "" };
-      run.operations.push(from.message().into({ ...names, startedMs: 0, endedMs: 0, dueMs: 0 }));
-    }
-  }
-  return run as Listed;
+  const defaults = { index: 0, state: "", reason: "", stuck: false, result: "", operations: [] as Reader[] };
+  const run = from.into(defaults, [4, 10, 11, 12, 14, 19]);
+  const names = { kind: "", name: "", type: "", id: "", state: "", attempts: 0, error: "" };
+  const operations = run.operations.map((one) => one.into({ ...names, startedMs: 0, endedMs: 0, dueMs: 0 }));
+  return { ...run, operations } as Listed;
 }
 
 /**

@@ -1,5 +1,5 @@
 // Decides whether what a handler has returned is the result of its run, and encodes it.
-import { textOf } from "./log.js";
+import { about } from "./log.js";
 import { t } from "./schema.js";
 
 const RESULT_MAX = 128 << 10;
@@ -25,12 +25,7 @@ export function isAccidental(handler: object | undefined, value: unknown, replie
 
 /** @internal Throws if the value cannot be stored. */
 export function printResult(value: unknown): string {
-  let text;
-  try {
-    text = t.json.stringify(value);
-  } catch (error) {
-    throw new TypeError(`its result cannot be stored: ${textOf(error)}`, { cause: error });
-  }
+  const text = about("its result cannot be stored", () => t.json.stringify(value));
   const size = Buffer.byteLength(text);
   if (size > RESULT_MAX) throw new RangeError(`its result has ${size} bytes; the limit is ${RESULT_MAX}`);
   return text;

@@ -11,11 +11,11 @@ import { Reader, Writer } from "./protobuf.js";
 import { type Driver, type Ending, type Operation, Run, type StepOperation } from "./run.js";
 import type { RunLog } from "./run-log.js";
 import { ENDINGS, FOREIGN, type Message, ToNode, ToWorker } from "./run-wire.js";
-import { asRefusal, readWork, readerOf, shortened, writeRequest } from "./run-wire.js";
+import { asRefusal, readWork, readerOf, writeRequest } from "./run-wire.js";
 import type { AttemptEnd } from "./step.js";
 import { showRequest } from "./tools.js";
 import { backoffMs, pause } from "./wait.js";
-import { Kind, RUNS, isDenial } from "./wire.js";
+import { Kind, RUNS, isDenial, shortened } from "./wire.js";
 
 /** @internal What the sessions of one process manager share. */
 export interface Host {

@@ -22,62 +22,24 @@ export const FOREIGN = 2;
 const Outcome = { ok: 1, refused: 2, failed: 3, timeout: 4, deleted: 5, cancelled: 6, abandoned: 7 };
 const Flag = { json: 1, shielded: 8, ownMetadata: 32, afterGiven: 64 };
 
-/** @internal A ToWorker. */
-export class Message {
-  kind = 0;
-  run = 0;
-  op = 0;
-  payload: Buffer = EMPTY;
-  outcome = 0;
-  error = "";
-  key: Buffer = EMPTY;
-  attempt = 0;
-  code = 0;
-  seq = 0;
-  timeMs = 0;
+const MESSAGE_FIELDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 14];
 
-  constructor(from: Reader) {
-    while (from.next()) {
-      if (from.field === 1) this.kind = from.number;
-      else if (from.field === 2) this.run = from.number;
-      else if (from.field === 3) this.op = from.number;
-      else if (from.field === 4) this.payload = from.bytes();
-      else if (from.field === 5) this.outcome = from.number;
-      else if (from.field === 6) this.error = from.text();
-      else if (from.field === 7) this.key = from.bytes();
-      else if (from.field === 8) this.attempt = from.number;
-      else if (from.field === 9) this.code = from.number;
-      else if (from.field === 12) this.seq = from.number;
-      else if (from.field === 14) this.timeMs = from.number;
-    }
-  }
+function readMessage(from: Reader) {
+  const message = { kind: 0, run: 0, op: 0, payload: EMPTY, outcome: 0, error: "", key: EMPTY, attempt: 0, code: 0 };
+  return from.into(Object.assign(message, { seq: 0, timeMs: 0 }), MESSAGE_FIELDS);
 }
 
+/** @internal A ToWorker. */
+export type Message = ReturnType<typeof readMessage>;
+
 /** @internal Reads a Work. */
-export function readWork(from: Reader): { number: number; messages: Message[]; shards: number[]; warning: string } {
-  const work = { number: 0, messages: [] as Message[], shards: [] as number[], warning: "" };
-  while (from.next()) {
-    if (from.field === 1) work.number = from.number;
-    else if (from.field === 2) work.messages.push(new Message(from.message()));
-    else if (from.field === 3) work.shards.push(from.number);
-    else if (from.field === 4) work.warning = from.text();
-  }
-  return work;
+export function readWork(from: Reader) {
+  const work = from.into({ number: 0, messages: [] as Reader[], shards: [] as number[], warning: "" });
+  return { ...work, messages: work.messages.map(readMessage) };
 }
 
 /** @internal Reads an Opened. */
-export function readOpened(from: Reader): { id: number; shards: number[] } {
-  const opened = { id: 0, shards: [] as number[] };
-  while (from.next()) {
-    if (from.field === 1) opened.id = from.number;
-    else if (from.field === 2) opened.shards.push(from.number);
-  }
-  return opened;
-}
-
-/** @internal Cuts an error text to what a node takes. The buffer replaces half a character. */
-export const shortened = (error: string): string =>
-  Buffer.from(error.replaceAll("\0", " ")).toString(undefined, 0, 996);
+export const readOpened = (from: Reader) => from.into({ id: 0, shards: [] as number[] });
 
 function writeStep(out: Writer, step: StepFunction, flags: number): void {
   const { limit } = step;

@@ -176,15 +176,10 @@ export class Run implements Caller, Scope {
       } catch (error) {
         if (error instanceof Cancelled) (this.#losers ??= new Losers()).cancelled(error, operation.promise, this.seen);
         if (isFinal(error)) this.#reject(operation, error);
-        else this.#halt(error, operation);
+        else this.halt(error, operation);
       }
     });
     this.#wake();
-  }
-
-  /** Halts the run, even if the handler catches the error. */
-  halt(error: unknown): void {
-    this.#halt(error);
   }
 
   /** Gives up this execution. Pending commands and steps reject, so that the handler releases what it holds. */
@@ -195,7 +190,7 @@ export class Run implements Caller, Scope {
   /** Call it before `attempt`. Returns false if the run halts instead. */
   mayAttempt(): boolean {
     const finding = this.#captures?.check();
-    if (finding?.halts) this.#halt(new Error(finding.message));
+    if (finding?.halts) this.halt(new Error(finding.message));
     else if (finding) this.log.slip(this.event.envelope, "captures", finding.message);
     return !this.#defect;
   }
@@ -231,7 +226,7 @@ export class Run implements Caller, Scope {
       if (scope?.run === this && scope.operation) return this.#nest(scope as StepScope, scope.operation, request);
       return this.#start(request);
     } catch (error) {
-      this.#halt(error);
+      this.halt(error);
       return this.#refuse(error);
     }
   }
@@ -249,7 +244,7 @@ export class Run implements Caller, Scope {
         );
       return patches.get(name) ?? false;
     } catch (error) {
-      this.#halt(error);
+      this.halt(error);
       throw error;
     }
   }
@@ -258,7 +253,7 @@ export class Run implements Caller, Scope {
     this.#isDurable = true;
     if (this.timeMs > 0) return this.timeMs;
     const error = needsRuns("now()");
-    this.#halt(error);
+    this.halt(error);
     throw error;
   }
 
@@ -445,7 +440,8 @@ export class Run implements Caller, Scope {
     rejectIn(this, operation.promise, operation.reject, error);
   }
 
-  #halt(error: unknown, operation?: Operation): void {
+  /** Halts the run, even if the handler catches the error. */
+  halt(error: unknown, operation?: Operation): void {
     if (this.#state === "ended") this.#logStray(error);
     if (this.#state !== "open") return;
     this.#defect ??= { error };

@@ -2,6 +2,7 @@
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { CALL, type CallOptions, checkCallOptions, payloadOf, rulesOf } from "./calls.js";
 import { BadRequest, Unavailable } from "./errors.js";
+import { unlessThrows } from "./log.js";
 import { type Metadata, printMetadata } from "./metadata.js";
 import { show, t } from "./schema.js";
 
@@ -68,14 +69,6 @@ const LISTING = t.object({
 });
 
 const dateOf = (ms: number | undefined): Date | undefined => (ms ? new Date(ms) : undefined);
-
-function dataOf(payload: string): unknown {
-  try {
-    return t.json.parse(payload || "{}");
-  } catch {
-    return undefined; // The node has truncated it.
-  }
-}
 
 /** The schedules of a cluster. A call that names a schedule which does not exist rejects with `NotFound`. */
 export class Schedules {
@@ -169,7 +162,8 @@ export class Schedules {
     const schedules = items.map(({ entity, payload, next_ms: nextMs, last_ms: lastMs, ...rest }) => {
       const [type] = entity.split("/", 1);
       const id = entity.slice(type.length + 1);
-      return { ...rest, type, id, data: dataOf(payload), next: dateOf(nextMs.at(0)), last: dateOf(lastMs) } as Schedule;
+      const data = unlessThrows(() => t.json.parse(payload || "{}")); // The node may have truncated it.
+      return { ...rest, type, id, data, next: dateOf(nextMs.at(0)), last: dateOf(lastMs) } as Schedule;
     });
     return { schedules, more, next };
   }

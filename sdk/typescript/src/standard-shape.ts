@@ -1,7 +1,7 @@
 // Derives the shape of another library's schema: a `t` schema with the same fields, types and defaults, but without
 // its constraints and transforms. The shape encodes values, reads stored data, and is declared to the nodes.
 import { type Fields, Mismatch, Schema, type StandardSchema, objectOf, show, t } from "./schema.js";
-import { isStandard, validatorOf } from "./standard.js";
+import { isStandard, validatorOf, within } from "./standard.js";
 import { JsonPart, type Level, type Side, levelOf } from "./standard-libraries.js";
 import { tupleOf, unionOf } from "./union.js";
 
@@ -154,13 +154,7 @@ class Deriver {
 
 /** @internal Adds the name of the field to a Mismatch that `map` throws. */
 export function mapFields(fields: object, map: (field: unknown) => Schema): Fields {
-  const entries = Object.entries(fields).map(([name, field]): [string, Schema] => {
-    try {
-      return [name, map(field)];
-    } catch (error) {
-      throw Mismatch.at(`.${name}`, error);
-    }
-  });
+  const entries = Object.entries(fields).map(([name, field]) => [name, within(`.${name}`, () => map(field))] as const);
   return Object.fromEntries(entries);
 }
 

@@ -23,6 +23,15 @@ export const isStandard = (value: unknown): value is StandardSchema =>
 /** @internal */
 export const propsOf = (schema: unknown): StandardProps => (schema as { "~standard": StandardProps })["~standard"];
 
+/** @internal Puts `step` before the path of a Mismatch that `read` throws. */
+export function within<T>(step: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw Mismatch.at(step, error);
+  }
+}
+
 function mismatchOf({ message, path = [] }: Issue): unknown {
   return [...path].reduceRight<unknown>((error, segment) => {
     const key = typeof segment === "object" ? segment.key : segment;

@@ -1,7 +1,7 @@
 // Recorded steps: their options and limits, the call of their functions, and how their outcomes are stored.
 import { createHash } from "node:crypto";
 import { Refused } from "./errors.js";
-import { textOf } from "./log.js";
+import { about, textOf } from "./log.js";
 import { checkName, whole } from "./options.js";
 import { parseRefusal, printRefusal } from "./refusals.js";
 import { show, t } from "./schema.js";
@@ -107,12 +107,9 @@ function copyOf(value: unknown): unknown {
 
 function digestOf(place: string, args: unknown): Buffer {
   if (!Array.isArray(args)) throw new TypeError(`${place}: args: expected a list, found ${show(args)}`);
-  try {
-    const text = t.json.stringify(args.map((item: unknown) => item ?? null));
-    return Buffer.from(createHash("sha256").update(text).digest("hex").slice(0, 32), "hex");
-  } catch (error) {
-    throw new TypeError(`${place}: its args must be JSON, so that a replay can compare them: ${textOf(error)}`);
-  }
+  const what = `${place}: its args must be JSON, so that a replay can compare them`;
+  const text = about(what, () => t.json.stringify(args.map((item: unknown) => item ?? null)));
+  return Buffer.from(createHash("sha256").update(text).digest("hex").slice(0, 32), "hex");
 }
 
 /** @internal How an attempt has ended. After a `defect` the step must not be called again: that would not help. */

@@ -4,6 +4,7 @@ import { declarationOf } from "./contract.js";
 import { declareEvents } from "./declare.js";
 import { digest } from "./digest.js";
 import { type Envelope, type RawEvent, dataOf } from "./events.js";
+import { unlessThrows } from "./log.js";
 import type { WithMetadata } from "./metadata.js";
 import type { Writer } from "./protobuf.js";
 
@@ -15,7 +16,7 @@ export type Handlers<T extends Types, Tools> = {
 /** As many as a feed filters by. */
 const TYPES_MAX = 16;
 
-export abstract class Subscriber<Tools> {
+export class Subscriber<Tools> {
   readonly #sources = new Map<string, { target: Target; handlers: Handlers<Types, Tools> }>();
 
   /** Registers handlers for an aggregate's events. Call it once per aggregate. Events without a handler are skipped. */
@@ -65,12 +66,8 @@ export abstract class Subscriber<Tools> {
 
   /** @internal False: the event is newer than this program, or does not fit its schema. */
   reads(event: RawEvent): boolean {
-    try {
-      dataOf(this.#sources.get(event.envelope.type)?.target ?? "", event);
-      return true;
-    } catch {
-      return false;
-    }
+    const target = this.#sources.get(event.envelope.type)?.target ?? "";
+    return unlessThrows(() => dataOf(target, event)) !== undefined;
   }
 
   /** @internal An event that this program does not know throws: a newer one may have a function for it. */

@@ -4,7 +4,7 @@ import { type Start, writeStart } from "./consumer.js";
 import { type Changed, DELETED, type Envelope, type RawEvent, type StoredEvent, dataOf, isNotice } from "./events.js";
 import type { WithMetadata } from "./metadata.js";
 import { INT32_MAX, checkName, whole } from "./options.js";
-import { callingModule } from "./projection.js";
+import { type ProjectionOptions, callingModule } from "./projection.js";
 import { Writer } from "./protobuf.js";
 import { show } from "./schema.js";
 import { checkOptions } from "./slips.js";
@@ -24,17 +24,13 @@ export type SubscribedEvent<A extends Target = string> = StoredEvent<A extends A
   Identified;
 
 /** The options of `subscription`. */
-export interface SubscriptionOptions {
-  /** Selects only events with this tag. */
-  tag?: string;
+export interface SubscriptionOptions extends Pick<ProjectionOptions, "tag" | "causeWaitMs"> {
   /** Increase this to receive all events again, from `start`. Default: 1. */
   version?: number;
   /** Where in the event history a new subscription starts. Default: "beginning". */
   start?: Start;
   /** The most events in one call, up to 2,000. Default: 500. */
   batch?: number;
-  /** How long an event waits for an event that it depends on, if that is not in the feed. Default: 5,000 ms. */
-  causeWaitMs?: number;
   /** Removes the deleted entity `type`/`id` from the store. May be async. */
   forget?: (deleted: Identified) => unknown;
   /** Clears what was erased or redacted in the events of the entity `id`. May be async. */
@@ -65,13 +61,10 @@ function forEach(this: unknown[], callback: (...all: unknown[]) => unknown, self
   }
 }
 
-/** Tells the node how the program decodes each event. */
-class Declarations extends Subscriber<unknown> {}
-
 /** A subscription, which passes batches of events to a function. Create one with `subscription`. */
 export class Subscription {
-  /** @internal */
-  readonly declarations: Subscriber<unknown> = new Declarations();
+  /** @internal Tells the node how the program decodes each event. */
+  readonly declarations = new Subscriber<unknown>();
   /** @internal */
   readonly batch: number;
   readonly #targets = new Map<string, Target>();

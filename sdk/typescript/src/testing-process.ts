@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { payloadOf, rulesOf } from "./calls.js";
-import { EFFECT, type Effect } from "./effects.js";
+import { EFFECT, type Effect, effectOf } from "./effects.js";
 import { Refused } from "./errors.js";
 import { blankEnvelope } from "./events.js";
 import { standardError } from "./log.js";
@@ -18,7 +18,7 @@ import { type Arrival, type Journal, Simulation, Stub, type World } from "./test
 import type { Event, History } from "./testing.js";
 import { type Duration, millisecondsOf } from "./timers.js";
 import { TOGETHER } from "./together.js";
-import { type CommandRequest, effectFor } from "./tools.js";
+import type { CommandRequest } from "./tools.js";
 
 /** A command that a process manager is expected to send. */
 export interface Expected {
@@ -88,7 +88,7 @@ export function requests<T extends Types>(
   effect: Effect<T["commands"]>,
   answer: { refused?: string; after?: Duration } = {},
 ): Expected {
-  const data = requested(effectFor(aggregate, effect));
+  const data = requested(effectOf(rulesOf(aggregate), effect));
   return { command: { type: nameOf(aggregate), id, name: EFFECT, data }, ...answer };
 }
 

@@ -72,7 +72,6 @@ export class Simulation implements Driver {
   readonly #run: Run;
   readonly #pending = new Set<Pending>();
   readonly #counts = new Map<string, number>();
-  /** The sequence number of the last event that each kind of wait has got. */
   readonly #isReplay: boolean;
   #nowMs = 0;
   #ranks = 0;

@@ -1,16 +1,15 @@
 // Feeds a subscription in a test, with the repeats that a crash would cause.
 import assert from "node:assert/strict";
-import { inspect, isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual } from "node:util";
 import type { RawEvent } from "./events.js";
 import { textOf } from "./log.js";
+import { print } from "./matching.js";
 import type { Subscription } from "./subscription.js";
 import type { History } from "./testing.js";
 
 const REPLAYS_MAX = 32;
 /** The events of a later call are no repeats of those of an earlier call. */
 let lastOffset = 0;
-
-const shown = (value: unknown): string => inspect(value, { depth: 8 });
 
 /**
  * Passes the events of the scenarios to a subscription, and resolves with `read()`, which returns what the store then
@@ -43,7 +42,7 @@ export async function deliver<T>(
       assert.fail(`${problem} it throws ${textOf(error)}`),
     );
     if (!isDeepStrictEqual(structuredClone(again), first))
-      assert.fail(`${problem} the store changes from ${shown(first)} to ${shown(again)}`);
+      assert.fail(`${problem} the store changes from ${print(first)} to ${print(again)}`);
   }
   return result;
 }

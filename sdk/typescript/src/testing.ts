@@ -5,7 +5,7 @@ import { type Args, type Name, type Target, type Types, nameOf } from "./aggrega
 import { payloadOf, rulesOf } from "./calls.js";
 import type { Database } from "./database.js";
 import { inspectCode } from "./declare.js";
-import { type Asked, type Effect, answered } from "./effects.js";
+import { type Asked, type Effect, answered, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { DELETED, type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
@@ -242,7 +242,7 @@ export class Scenario<T extends Types> {
 
   /** Adds an effect, as if a command or a process manager had asked for it. */
   andEffect(effect: Effect<T["commands"]>): Scenario<T> {
-    return this.#planning({ effects: [this.rules.effect(effect)] });
+    return this.#planning({ effects: [effectOf(this.rules, effect)] });
   }
 
   /** Runs a command. The test fails if the command changes the state, or decides differently on a second run. */
@@ -329,7 +329,7 @@ export class Scenario<T extends Types> {
     check("answered", ending, ["status", "body", "error", "tries", "effect"]);
     this.goOn();
     const { status = 200, body = "", tries = 1, effect } = ending;
-    const wanted = effect && plain(requested(this.rules.effect(effect)));
+    const wanted = effect && plain(requested(effectOf(this.rules, effect)));
     const waiting =
       this.#pending.effects.find((one) => !wanted || isDeepStrictEqual(plain(requested(one.effect)), wanted)) ??
       assert.fail(effect ? `that effect is not among ${inspect(this.effects, { depth: 8 })}` : "no effect is pending");
@@ -442,26 +442,22 @@ export class Scenario<T extends Types> {
     return outcome;
   }
 
+  #envelope(seq: number) {
+    return { ...blankEnvelope(), type: nameOf(this.target), id: this.#setting.id, seq, offset: seq };
+  }
+
   /** @internal The notice that a projection gets of its deletion, if there is one. */
   notices(): RawEvent[] {
     const seq = this.#history.length + 1;
-    const envelope = {
-      ...blankEnvelope(),
-      type: nameOf(this.target),
-      id: this.#setting.id,
-      name: DELETED,
-      seq,
-      offset: seq,
-    };
+    const envelope = { ...this.#envelope(seq), name: DELETED };
     return this.#pending.isDeleted ? [{ envelope, payload: "{}" }] : [];
   }
 
   /** @internal Its events as a feed brings them. */
   feed(tag: string | undefined): RawEvent[] {
-    const { id, commandId } = this.#setting;
-    const common = { ...blankEnvelope(), type: nameOf(this.target), id, commandId };
+    const { commandId } = this.#setting;
     return this.#history
-      .map(({ text, ...event }, i) => ({ envelope: { ...common, ...event, seq: i + 1, offset: i + 1 }, payload: text }))
+      .map(({ text, ...event }, i) => ({ envelope: { ...this.#envelope(i + 1), commandId, ...event }, payload: text }))
       .filter(({ envelope }) => !tag || envelope.tags.includes(tag));
   }
 }
@@ -520,7 +516,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
 
   /** Asserts that the command was accepted and requested exactly these effects. */
   requests(...effects: Effect<T["commands"]>[]): this {
-    const expected = effects.map((effect) => requested(this.rules.effect(effect)));
+    const expected = effects.map((effect) => requested(effectOf(this.rules, effect)));
     same(this.#accepted().effects.map(requested), expected, "the effects differ");
     return this;
   }

@@ -3,10 +3,10 @@ import { type Args, type Name, type Target, type Types, nameOf } from "./aggrega
 import { payloadOf, rulesOf } from "./calls.js";
 import { type Asked, EFFECT, type Effect, effectOf, printEffect } from "./effects.js";
 import type { StoredEvent } from "./events.js";
+import { about } from "./log.js";
 import { type Metadata, type WithMetadata, printMetadata } from "./metadata.js";
 import { whole } from "./options.js";
 import { type CommandPart, checkAlone, encodeParts } from "./parts.js";
-import { about } from "./rules.js";
 import { type Schema, show } from "./schema.js";
 import { checkOptions, strictly } from "./slips.js";
 import { type StepContext, StepFunction, type StepOptions, labelOf, lengthOf } from "./step.js";
@@ -179,10 +179,6 @@ export interface Caller {
 
 type Options = { metadata?: Metadata } | undefined;
 
-/** @internal */
-export const effectFor = (target: Target, effect: unknown): Asked =>
-  about("effect", () => effectOf(rulesOf(target), effect));
-
 /** @internal Names a request in a message. */
 export function showRequest(request: Request): string {
   if (request.kind === "step") return `step "${request.step.name}"`;
@@ -258,7 +254,7 @@ export function toolsOf(run: Caller, metadata: Metadata): RunTools {
     send,
     effect: (target: Target, id: string, request: unknown) =>
       run.request(() => {
-        const effect = effectFor(target, request);
+        const effect = effectOf(rulesOf(target), request);
         const call = { kind: Kind.command, type: nameOf(target), id, name: EFFECT, payload: printEffect(effect) };
         return { ...commandOf(call, metadata), effect };
       }),

@@ -1,21 +1,16 @@
 // Builds the shapes that other libraries have and `t` has no builder for: tuples, and unions of any types.
 import { Numeral } from "./json.js";
 import { type Fields, Mismatch, Schema, UNION_TAG, objectOf, show, t } from "./schema.js";
+import { within } from "./standard.js";
 
 const valuesOf = ({ form }: Schema): readonly string[] => (form.kind === "enum" ? form.values : []);
 
 /** @internal A list with exactly these items. */
-export function tupleOf(items: Schema[]): Schema {
+export function tupleOf(items: Schema[], what = `a list of ${items.length} items`): Schema {
   const read: Schema["read"] = (list, mode) => {
     if (!Array.isArray(list) || list.length !== items.length)
-      throw new Mismatch(`expected a list of ${items.length} items, found ${show(list)}`);
-    return items.map((item, at) => {
-      try {
-        return item.read(list[at], mode);
-      } catch (error) {
-        throw Mismatch.at(`[${at}]`, error);
-      }
-    });
+      throw new Mismatch(`expected ${what}, found ${show(list)}`);
+    return items.map((item, at) => within(`[${at}]`, () => item.read(list[at], mode)));
   };
   const write = (list: unknown) => `[${items.map((item, at) => item.write((list as unknown[])[at])).join()}]`;
   return new Schema({ kind: "any", tuple: items.map(({ form }) => form) }, read, write);

@@ -124,6 +124,10 @@ export function readAnswers(from: Reader, count: number): Answer[] {
   throw new RangeError(`the node's ${answers.length} responses do not match the ${count} calls`);
 }
 
+/** Cuts an error text to what a node takes. The buffer replaces half a character. */
+export const shortened = (error: string): string =>
+  Buffer.from(error.replaceAll("\0", " ")).toString(undefined, 0, 996);
+
 /** Text as it is, other bytes in hexadecimal. */
 export function showCommandId(id: Buffer): string {
   const text = id.toString();
