@@ -69,11 +69,9 @@ export interface EventsOptions extends ReadOptions {
 }
 
 /** The options of `Client.feed`. An event must match all filters that are given. */
-export interface FeedOptions extends CallOptions {
+export interface FeedOptions extends CallOptions, Pick<EventsOptions, "follow"> {
   /** Where to resume: the `position` of an earlier feed event, or "end" for new events only. Default: the start. */
   from?: string | undefined;
-  /** If true, waits for new events instead of ending after the newest, and keeps retrying during an outage. */
-  follow?: boolean | undefined;
   /** Selects only the events of this entity. Requires exactly one aggregate. */
   id?: string | undefined;
   /** Selects only events with this tag. */

@@ -56,6 +56,7 @@ export const isPassing = (error: unknown): boolean =>
 
 /** @internal Drives one run for a session. */
 export class NodeRun implements Driver {
+  readonly id: number;
   readonly run: Run;
   readonly trigger: string;
   /** By their number. A patch has a number, and no operation. */
@@ -68,12 +69,9 @@ export class NodeRun implements Driver {
     private readonly event: RawEvent,
   ) {
     const { shard, offset, index, timeMs } = event.envelope;
+    this.id = started.run;
     this.trigger = `${session.id} ${shard}:${offset}:${index}`;
     this.run = new Run(host.manager, event, this, host.log, started.timeMs || timeMs);
-  }
-
-  get id(): number {
-    return this.started.run;
   }
 
   start(operation: Operation, isForeign: boolean): void {

@@ -214,12 +214,7 @@ export class Scenario<T extends Types> {
   /** Returns a scenario with these events appended to the history. */
   and(...events: Event<T>[]): Scenario<T> {
     this.goOn();
-    return new Scenario(
-      this.target,
-      [...this.#history, ...store(this.target, events, this.#setting)],
-      this.#setting,
-      this.#pending,
-    );
+    return this.#adding(store(this.target, events, this.#setting));
   }
 
   /** Appends an event in its stored form. Use it for an event of an older version, or an event with tags. */
@@ -231,8 +226,7 @@ export class Scenario<T extends Types> {
     check("andStored", options, ["version", "tags"]);
     this.goOn();
     const { version = 1, tags = [] } = options;
-    const event = { name, version, text: t.json.stringify(data), tags, ...stampOf(this.#setting) };
-    return new Scenario(this.target, [...this.#history, event], this.#setting, this.#pending);
+    return this.#adding([{ name, version, text: t.json.stringify(data), tags, ...stampOf(this.#setting) }]);
   }
 
   /** Adds a timer, as if a command had set it now. */
@@ -375,6 +369,10 @@ export class Scenario<T extends Types> {
   #timer(name: string, args: unknown): Timer {
     const [when, command, data] = args as [Date | Duration, string, unknown];
     return this.rules.timer(name, when, command, data);
+  }
+
+  #adding(events: Stored[]): Scenario<T> {
+    return new Scenario(this.target, [...this.#history, ...events], this.#setting, this.#pending);
   }
 
   #planning(plans: Partial<Plans>): Scenario<T> {
