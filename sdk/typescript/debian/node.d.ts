@@ -111,6 +111,7 @@ interface ImportMeta {
 }
 declare module "node:url" {
   export function fileURLToPath(url: string): string;
+  export function pathToFileURL(path: string): { href: string };
 }
 declare module "node:crypto" {
   export class X509Certificate {
@@ -154,7 +155,7 @@ declare module "node:http" {
   export function createServer(answer: (request: Request, response: Response) => void): Server;
 }
 declare module "node:module" {
-  export function createRequire(path: string): (name: string) => unknown;
+  export function createRequire(path: string): { (name: string): unknown; cache: object };
 }
 declare module "node:net" {
   export interface Socket {

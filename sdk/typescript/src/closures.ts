@@ -1,7 +1,10 @@
 // Reads the hidden parts of functions and objects, such as closure variables, through this process's inspector. It
 // opens no port.
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { pathToFileURL } from "node:url";
 import { runInThisContext } from "node:vm";
+import { unlessThrows } from "./log.js";
 
 interface Remote {
   objectId?: string;
@@ -106,10 +109,18 @@ export class Closures {
     };
   }
 
-  /** The loaded files whose URLs pass the test. */
+  /** The loaded files whose URLs pass the test. The inspector forgets a CommonJS module once it is collected. */
   sources(test: (url: string) => boolean): [url: string, text: string][] {
-    const wanted = [...this.#urls].filter(([, url]) => url && test(url));
-    return wanted.map(([scriptId, url]) => [url, this.#post("Debugger.getScriptSource", { scriptId }).scriptSource]);
+    const texts = new Map<string, string | undefined>();
+    for (const path of Object.keys(createRequire(process.execPath).cache ?? {})) {
+      const url = pathToFileURL(path).href;
+      const read = (): string => readFileSync(path, "utf8");
+      if (/\.[cm]?[jt]sx?$/.test(path) && test(url)) texts.set(url, unlessThrows(read));
+    }
+    for (const [scriptId, url] of this.#urls)
+      if (url && test(url) && !texts.get(url))
+        texts.set(url, this.#post("Debugger.getScriptSource", { scriptId }).scriptSource);
+    return Array.from(texts, ([url, text = ""]) => [url, text]);
   }
 
   #fetch(remote: Remote | undefined): unknown {

@@ -168,13 +168,16 @@ test("a constant that is taken for a value of the process still counts for snaps
     import { aggregate, t } from "${DIST}/index.js";
     import { inspectCode } from "${DIST}/declare.js";
     import "./jobs.mjs";
+    import "./setup.cjs";
     const tax = { cutoff: 2026 / 7 }, instance = Math.random();
+    for (let count = 0; globalThis.gc && count < 12; count++) await new Promise(setImmediate).then(() => gc());
     const evolve = { Paid: (state) => void (state.n = tax.cutoff + instance) };
     const state = { n: t.number.default(0) };
     const till = aggregate("till", { state, commands: {}, events: { Paid: {} }, decide: {}, evolve });
     console.log(inspectCode(till.rules).events.get("Paid").evolve_code);`;
-  const files = { "main.mjs": main, "jobs.mjs": JOBS };
+  const files = { "main.mjs": main, "jobs.mjs": JOBS, "setup.cjs": "exports.port = 80;" };
   const before = run(write(files));
-  assert.equal(run(write(files)), before);
+  // Another start, in which the garbage collector takes the script of setup.cjs.
+  assert.equal(execFileSync(process.execPath, ["--expose-gc", write(files)]).toString().trim(), before);
   assert.ok(run(write(files, ["2026", "2025"])) !== before);
 });
