@@ -210,7 +210,8 @@ class World(ClusterTest):
         names = {id: self.client.state(Wallet, id).name for id in self.live(Wallet)}
         owned = {Name.id(name): id for id, name in names.items() if name and not STAND_IN.fullmatch(name)}
         owned = {id: owner for id, owner in owned.items() if owners.get(id) or id not in self.half_erased}
-        checked = {id for id, owner in owners.items() if owner and is_swept} - self.half_erased | owned.keys()
+        excused = {id for id in self.half_erased if owners.get(id) in names}
+        checked = {id for id, owner in owners.items() if owner and is_swept} - excused | owned.keys()
         self.assertEqual({id: owner for id, owner in owners.items() if id in checked}, owned,
                          "the names and their owners differ")
 
