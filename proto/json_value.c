@@ -184,7 +184,7 @@ rt_err pr_json_take_object(
 	if (json_value_is_plain(*text, out_hash) && text->data[0] == '{') {
 		return RT_OK;
 	}
-	RT_TRY(pr_json_load(*text, &value, info));
+	RT_TRY(pr_json_load_wide(*text, &value, info));
 	bool object = json_is_object(value);
 	*out_hash = json_value_hash(value);
 	json_decref(value);
@@ -215,7 +215,11 @@ rt_err pr_json_make_line(struct rt_bytes *text, struct rt_errinfo *info)
 		JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, &why);
 	if (value == NULL) {
 		/* jansson's own text would quote a payload in the log. */
-		return rt_errinfo_set(info, RT_E_INVAL, "not JSON at byte %d", why.position);
+		return rt_errinfo_set(info, RT_E_INVAL, "%s at byte %d",
+			json_error_code(&why) == json_error_null_byte_in_key
+				? "a key has a NUL (\\u0000)"
+				: "not JSON",
+			why.position);
 	}
 	json_decref(value);
 	*text = rt_text_trim(*text);

@@ -9,6 +9,7 @@
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/field.h"
+#include "proto/json_load.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -131,6 +132,11 @@ static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed, 
 		.payload = fields.at[AC_EVENT_PAYLOAD].bytes,
 		.tag_count = fields.count[AC_EVENT_TAG]};
 	rt_err err = result_check_payload(types[index].message, &out->payload, AC_EMIT_BYTES, info);
+	if (err == RT_E_INVAL && types[index].message == NULL) {
+		/* If a NUL is the cause, this names its field in `info`. */
+		const rt_err nul = pr_json_check_nul(out->payload, PR_NUL_IN_KEYS, info);
+		err = nul != RT_OK ? nul : err;
+	}
 	if (err == RT_OK && types[index].message == NULL && out->payload.data[0] != '{') {
 		err = rt_errinfo_set(info, RT_E_INVAL, "not a JSON object");
 	}

@@ -10,6 +10,7 @@
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
+#include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
@@ -124,19 +125,6 @@ static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *ca
 	return proxy->seq > 0 && (proxy->upto_seq == UINT64_MAX || proxy->upto_seq == proxy->seq);
 }
 
-/* Does well-formed JSON have the character 0 in a text? */
-static bool turn_has_nul(struct rt_bytes json)
-{
-	const uint8_t *end = json.data + json.size;
-	for (const uint8_t *at = json.data; (at = memchr(at, '\\', (size_t)(end - at))) != NULL;
-		at += 2) {
-		if (end - at >= 6 && memcmp(at + 1, "u0000", 5) == 0) {
-			return true;
-		}
-	}
-	return false;
-}
-
 /* Returns false if the call has failed, because its JSON contradicts the declaration. */
 static bool turn_check_shape(
 	const struct ac_proxy *proxy, struct ac_call *call, struct rt_bytes payload)
@@ -176,12 +164,13 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 			return false;
 		}
 	}
+	struct rt_errinfo info;
 	/* No text of PostgreSQL can hold it. What timers and process managers pass on is stored
 	 * already. */
 	if (signature.message == NULL && call->in.kind == TROUPE__KIND__KIND_COMMAND &&
-		call->firing == NULL && !ac_call_is_of_process(call) && turn_has_nul(*out)) {
-		ac_call_fail(
-			call, TROUPE__CODE__CODE_BAD_REQUEST, "payload: text has a NUL (\\u0000)");
+		call->firing == NULL && !ac_call_is_of_process(call) &&
+		pr_json_check_nul(*out, PR_NUL_ANYWHERE, &info) != RT_OK) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 		return false;
 	}
 	if (fit->writer != NULL && fit->payload.data != call->in.payload.data) {

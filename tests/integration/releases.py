@@ -190,7 +190,8 @@ class Routing(Releases):
 
     def test_text_with_a_nul_is_malformed(self) -> None:
         self.worker()
-        self.assertIn("text has a NUL", self.do(self.add({"n": 1, "s": "a\0b"})).error)
+        self.assertIn("field s: text has a NUL", self.do(self.add({"n": 1, "s": "a\0b"})).error)
+        self.assertIn("field s: a key has a NUL", self.do(self.add({"n": 1, "s": {"a\0": 1}})).error)
         self.assertEqual(self.do(self.add({"n": 1, "s": "a\\u0000b"})).code, wire.OK)
 
     def test_a_state_that_is_too_large_to_show_is_no_defect(self) -> None:

@@ -341,6 +341,7 @@ class Turns(OneNode):
                 (outcome(event(more=number(2, 2))), "with that version"),
                 (outcome(event(b'{"n":1},"seq":9')), "event Added: not JSON at byte"),
                 (outcome(event(b'{"n":NaN}')), "not JSON"), (outcome(event(b"")), "not JSON"),
+                (outcome(event(b'{"m":{"ann":{"a\\u0000":1}}}')), "event Added: field m: a key has a NUL"),
                 (outcome(event(b"[]")), "not a JSON object"),
                 (outcome(event(b" " * 262145)), "262145 bytes, at most 262144"),
                 (outcome(event() * 1001), "1001 events"),

@@ -77,11 +77,23 @@ static void wide_objects_pass_and_deep_ones_do_not(void **unused)
 	}
 }
 
+static void a_large_float_may_be_written_in_plain_digits(void **unused)
+{
+	(void)unused;
+	struct rt_bytes digits = rt_bytes_str("{\"n\":1,\"v\":100000000000000000000}");
+	struct rt_bytes exponent = rt_bytes_str("{\"n\":1,\"v\":1e20}");
+	uint64_t hashes[2];
+	assert_err(pr_json_take_object(NULL, &digits, &hashes[0], NULL), RT_OK);
+	assert_err(pr_json_take_object(NULL, &exponent, &hashes[1], NULL), RT_OK);
+	assert_int_equal(hashes[0], hashes[1]);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(plain_text_is_judged_and_hashed_as_jansson_does),
 		cmocka_unit_test(wide_objects_pass_and_deep_ones_do_not),
+		cmocka_unit_test(a_large_float_may_be_written_in_plain_digits),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
