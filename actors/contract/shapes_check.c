@@ -346,7 +346,6 @@ static bool shape_check_object(struct cursor *cursor, const struct ac_shape *sha
 
 static bool shape_check_list(struct cursor *cursor, const struct ac_shape *shape)
 {
-	const uint8_t *begin = cursor->at - 1;
 	uint32_t count = 0;
 	for (; cursor->steps > 0 && cursor_has_part(cursor); count++) {
 		if (shape->is_tuple && count >= shape->count) {
@@ -355,9 +354,11 @@ static bool shape_check_list(struct cursor *cursor, const struct ac_shape *shape
 			return shape_within(cursor, AC_FORM_LIST, (struct rt_bytes){0}, count);
 		}
 	}
-	return !shape->is_tuple || count == shape->count ||
-	       shape_fail(cursor, AC_MISMATCH_TYPE, shape,
-		       rt_bytes_of(begin, (size_t)(cursor->at - begin)));
+	if (!shape->is_tuple || count == shape->count) {
+		return true;
+	}
+	cursor->why->length = count;
+	return shape_fail(cursor, AC_MISMATCH_LENGTH, shape, (struct rt_bytes){0});
 }
 
 static bool shape_is_key(struct cursor *cursor, const struct ac_shape *shape, struct rt_bytes key)

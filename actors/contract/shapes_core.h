@@ -46,7 +46,8 @@ struct ac_shapes {
 enum ac_mismatch_cause {
 	AC_MISMATCH_TYPE,
 	AC_MISMATCH_FORMAT,
-	AC_MISMATCH_TAG, /* `shape` is the union */
+	AC_MISMATCH_LENGTH, /* of a tuple */
+	AC_MISMATCH_TAG,    /* `shape` is the union */
 	AC_MISMATCH_KEY,
 	AC_MISMATCH_MISSING,
 	AC_MISMATCH_UNKNOWN, /* `shape` is the object */
@@ -58,6 +59,7 @@ struct ac_mismatch {
 	enum ac_mismatch_cause cause;
 	const struct ac_shape *shape;
 	struct rt_bytes found; /* the JSON of the value */
+	uint32_t length;       /* with AC_MISMATCH_LENGTH: the number of items found */
 	uint32_t depth;        /* the number of steps in `path`, which begins at the innermost */
 	struct ac_path_step {
 		uint8_t in; /* AC_FORM_SHAPE, AC_FORM_LIST or AC_FORM_MAP */

@@ -103,6 +103,21 @@ static void mismatch_add_shape(struct pr_buffer *out, const struct ac_shape *sha
 	}
 }
 
+/* Returns true if the JSON value is written like a whole number, with or without quotes. */
+static bool mismatch_is_whole(struct rt_bytes value)
+{
+	static const char others[] = "\"+-eE";
+	bool has_digit = false;
+	for (size_t i = 0; i < value.size; i++) {
+		const bool is_digit = (uint8_t)(value.data[i] - '0') <= 9;
+		if (!is_digit && memchr(others, value.data[i], sizeof(others) - 1) == NULL) {
+			return false;
+		}
+		has_digit |= is_digit;
+	}
+	return has_digit;
+}
+
 static void mismatch_add_expected(struct pr_buffer *out, const struct ac_mismatch *why)
 {
 	const struct ac_shape *shape = why->shape;
@@ -119,6 +134,12 @@ static void mismatch_add_expected(struct pr_buffer *out, const struct ac_mismatc
 		return;
 	}
 	mismatch_add_shape(out, shape);
+	if (shape->kind == AC_FORM_SCALAR && mismatch_is_whole(why->found)) {
+		pr_buffer_str(out, shape->scalar == PROTOBUF_C_TYPE_INT64
+					   ? " from -2^63 to 2^63 - 1"
+				   : shape->scalar == PROTOBUF_C_TYPE_UINT64 ? " from 0 to 2^64 - 1"
+									     : "");
+	}
 	if (why->cause != AC_MISMATCH_TYPE && shape->kind == AC_FORM_SCALAR &&
 		shape->format[0] != '\0') {
 		pr_buffer_str(out, " in the format ");
@@ -131,7 +152,9 @@ static void mismatch_add_found(struct pr_buffer *out, const struct ac_mismatch *
 {
 	const struct rt_bytes value = why->found;
 	const uint8_t first = value.size > 0 ? value.data[0] : 'n';
-	if (first == '{' || first == '[') {
+	if (why->cause == AC_MISMATCH_LENGTH) {
+		pr_buffer_printf(out, "a list of %u", why->length);
+	} else if (first == '{' || first == '[') {
 		pr_buffer_str(out, first == '{' ? "an object" : "a list");
 	} else if (!quotes && first != 'n') {
 		pr_buffer_str(out, first == '"'                   ? "text"

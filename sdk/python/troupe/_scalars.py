@@ -105,7 +105,8 @@ def _read_int(value: Any) -> int:
     if (type(value) is str and re.fullmatch(r"-?[0-9]{1,19}", value)
             or isinstance(value, float) and abs(value) < _SAFE and _exact(value) == int(value)):
         return _read_int(int(value))
-    raise expected("an integer of 64 bits", value)
+    is_large = isinstance(value, float) and abs(value) >= _SAFE
+    raise expected("an integer in plain digits from 2^53 on" if is_large else "an integer of 64 bits", value)
 
 
 def _write_int(value: Any) -> str:

@@ -228,7 +228,9 @@ function readBigint(value: unknown): bigint {
   const numeral = typeof value === "string" || Number.isSafeInteger(value) ? new Numeral(String(value)) : value;
   const integer = numeral instanceof Numeral ? numeral.integer : numeral;
   if (typeof integer === "bigint" && BigInt.asIntN(64, integer) === integer) return integer;
-  return expected(typeof integer === "bigint" ? "an integer of 64 bits" : "an integer", value);
+  if (typeof integer === "bigint") return expected("an integer of 64 bits", value);
+  const isLarge = Number.isInteger(value) || (value instanceof Numeral && Math.abs(Number(value.text)) >= 2 ** 53);
+  return expected(isLarge ? "a bigint or plain digits from 2^53 on" : "an integer", value);
 }
 
 const INSTANT = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)?(Z|[-+]\d\d(?::?\d\d)?)?$/i;

@@ -9,7 +9,7 @@ const valuesOf = ({ form }: Schema): readonly string[] => (form.kind === "enum" 
 export function tupleOf(items: Schema[], what = `a list of ${items.length} items`): Schema {
   const read: Schema["read"] = (list, mode) => {
     if (!Array.isArray(list) || list.length !== items.length)
-      throw new Mismatch(`expected ${what}, found ${show(list)}`);
+      throw new Mismatch(`expected ${what}, found ${show(list)}${Array.isArray(list) ? ` of ${list.length}` : ""}`);
     return items.map((item, at) => within(`[${at}]`, () => item.read(list[at], mode)));
   };
   const write = (list: unknown) => `[${items.map((item, at) => item.write((list as unknown[])[at])).join()}]`;
