@@ -7,9 +7,8 @@
 #include "cmd/trouped/http/metrics.h"
 #include "runtime/base/hash.h"
 
-const char *td_parameters_find(void *arg, const char *name)
+const struct td_field *td_parameters_field(struct td_request *request, const char *name)
 {
-	struct td_request *request = arg;
 	for (const struct td_field *each = request->head.parameters; each != NULL;
 		each = each->next) {
 		const char *read =
@@ -17,12 +16,19 @@ const char *td_parameters_find(void *arg, const char *name)
 				? each->name
 				: td_decode(&request->arena, each->name, strlen(each->name), true);
 		if (read != NULL && strcasecmp(read, name) == 0) {
-			return each->value == NULL ? NULL
-						   : td_decode(&request->arena, each->value,
-							     strlen(each->value), true);
+			return each;
 		}
 	}
 	return NULL;
+}
+
+const char *td_parameters_find(void *arg, const char *name)
+{
+	struct td_request *request = arg;
+	const struct td_field *field = td_parameters_field(request, name);
+	return field == NULL || field->value == NULL
+		       ? NULL
+		       : td_decode(&request->arena, field->value, strlen(field->value), true);
 }
 
 /* Returns false, and responds with 400, if the parameter is malformed or not declared. */

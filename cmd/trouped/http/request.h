@@ -170,6 +170,8 @@ void td_request_fail(struct td_request *request, int status, const char *text);
 bool td_request_wants_sse(const struct td_request *request);
 
 /* ---- query_parameters.c ---- */
+/* Returns the query parameter as it was sent, which may be without a value, or NULL. */
+const struct td_field *td_parameters_field(struct td_request *request, const char *name);
 /* Returns the decoded value of a query parameter, or NULL; `arg` is the request. */
 const char *td_parameters_find(void *arg, const char *name);
 /* Responds with 400 if a parameter is malformed, unknown, or given twice with different values. */

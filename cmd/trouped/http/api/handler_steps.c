@@ -77,7 +77,8 @@ bool td_v1_boolean(struct td_request *request, const char *name, bool *out)
 {
 	const char *text = troupe_http_parameter(&request->http, name);
 	*out = text != NULL && strcmp(text, "true") == 0;
-	if (text != NULL && !*out && strcmp(text, "false") != 0) {
+	if (text == NULL ? td_parameters_field(request, name) != NULL
+			 : !*out && strcmp(text, "false") != 0) {
 		troupe_http_invalid(&request->http, name, "expected true or false");
 		return false;
 	}
