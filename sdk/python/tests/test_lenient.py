@@ -1,8 +1,9 @@
 """Outside strict mode, a guess about a program fails no call and no test. Nothing is dropped in silence either way."""
 import asyncio
+import json
 import unittest
 from dataclasses import dataclass
-from typing import Iterator, Optional
+from typing import Any, Iterator, Optional
 
 import test_slips
 from bed import Bed
@@ -51,6 +52,24 @@ class Lenient(unittest.TestCase):
 
         self.serve(Sharing)
         self.assertEqual((self.call(Sharing.add("tea"))[0], NONE), (INTERNAL, []))
+
+    def test_an_event_that_no_node_stores_is_reported(self):
+        @dataclass
+        class Noted:
+            note: Any
+
+        class Notes(Aggregate):
+            def evolve(self, event: Noted) -> None:
+                pass
+
+        deepest = json.loads("[" * 31 + "]" * 31)
+        for note, said in (([{"a\0": 1}], "field note: a key has a NUL"), ([deepest], "field note: JSON is nested")):
+            strict(False)
+            given(Notes, Noted(note))
+            self.assertIn(said, self.warnings())
+            strict()
+            self.assertRaisesRegex(AssertionError, said, given, Notes, Noted(note))
+        given(Notes, Noted(deepest), Noted("a\0"))
 
     def test_doubtful_classes_pass_their_tests(self):
         class Sized(Cart):

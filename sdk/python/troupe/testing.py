@@ -93,7 +93,18 @@ def _encoded(model: Model | None, event: object) -> list[Any]:
     except Invalid as error:
         raise AssertionError(f"{event!r} does not survive its encoding: {error}") from None
     _same(model.read_event(name, version, payload), event, "an event does not survive its encoding")
+    if flaw := _unstorable(json.loads(payload)):
+        slips.report(f"event {name.decode()}: field {flaw}, which a node rejects", AssertionError)
     return [name, version, payload, tags]
+
+
+def _unstorable(value: Any, field: str = "", depth: int = 1) -> str:
+    if not isinstance(value, (dict, list)):
+        return ""
+    if depth > 32 or isinstance(value, dict) and "\0" in "".join(value):
+        return f"{field}: " + ("JSON is nested deeper than 32 levels" if depth > 32 else "a key has a NUL")
+    items = value.items() if isinstance(value, dict) else enumerate(value)
+    return next(filter(None, (_unstorable(item, field or str(key), depth + 1) for key, item in items)), "")
 
 
 class Scenario(Generic[A]):

@@ -405,6 +405,7 @@ export class Scenario<T extends Types> {
       if (decision instanceof BadRequest) throw decision;
       const events = decision.events.map(({ type: { name, versions }, data, text, tags }) => {
         same(versions.schema.parse(text), data, `${name} does not survive its encoding`);
+        checkStorable(JSON.parse(text), `event ${name}`);
         return { name, version: versions.newest, text, tags, ...stampOf(this.#setting) };
       });
       return {
@@ -593,4 +594,13 @@ export async function project(projection: Projection, database: Database, ...sce
   )
     assert.fail(`a worker has run ${view.name} in this database; give the test a database of its own`);
   return view;
+}
+
+function checkStorable(value: unknown, place: string, depth = 1): void {
+  if (typeof value !== "object" || value === null) return;
+  if (depth > 32) return doubt(`${place}: JSON is nested deeper than 32 levels, which a node rejects`);
+  for (const [key, item] of Object.entries(value)) {
+    if (key.includes("\0")) doubt(`${place}: a key has a NUL, which a node rejects`);
+    checkStorable(item, depth === 1 ? `${place}: field ${key}` : place, depth + 1);
+  }
 }

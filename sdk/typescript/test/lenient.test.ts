@@ -39,6 +39,24 @@ test("doubtful programs pass, unless they are strict", () => {
   for (const run of doubtful) run();
 });
 
+test("an event that no node stores is reported", () => {
+  const notes = aggregate("notes", {
+    state: {},
+    commands: { Note: { note: t.json } },
+    events: { Noted: { note: t.json } },
+    decide: { Note: (_, data, { emit }) => emit("Noted", data) },
+    evolve: { Noted: () => undefined },
+  });
+  const run = (note: unknown) => given(notes).when("Note", { note });
+  const deepest: unknown = JSON.parse("[".repeat(31) + "]".repeat(31));
+  strict();
+  run(deepest);
+  assert.throws(() => run([deepest]), /Noted: field note: JSON is nested deeper/);
+  assert.throws(() => run([{ "a\0": 1 }]), /Noted: field note: a key has a NUL/);
+  strict(false);
+  run([deepest]);
+});
+
 test("a command that changes the state fails its test", () => {
   assert.throws(() => given(walk).when("Cheat"), /changed the state/);
 });
