@@ -283,8 +283,9 @@ class AsyncClient:
              timeout: float | None = None) -> AsyncIterator[Stored[Any]]:
         """Iterates over the events of all entities of the given types, or of all types if none is given.
 
-        The feed starts after `position`: "" for the beginning, "end" for new events only, or the `resume` value of an
-        earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
+        The feed starts at `position`: "" for the beginning, "end" for new events only, or the `resume` value of an
+        earlier event. That repeats the event's whole page, unless it was the last of the page: skip an event whose
+        `seq` you have handled. Each entity's events arrive in order. With `follow`, it waits for new events and
         resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
         give them all the same `parts` and each a different `part`, counted from 0. The iterator raises `Timeout` if
         it has waited `timeout` seconds for the next event. With `deletions`, it also yields an event with the `name`

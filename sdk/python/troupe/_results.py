@@ -63,7 +63,7 @@ class Stored(Generic[T]):
     tags: tuple[str, ...] = ()
     depends_on: str = ""
     resume: str = field(default="", repr=False)
-    """In a feed, the position to save after handling this event. Resuming there skips no event, but may repeat some."""
+    """In a feed, the position to save after this event. Resuming there repeats its page, unless it ends the page."""
     by: str = ""
     """The name of the token that caused the event, or "" if there was no token."""
     traceparent: str = ""

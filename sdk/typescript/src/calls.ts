@@ -111,7 +111,10 @@ export interface Sent<Reply = unknown> {
 
 /** An event as `Client.feed` yields it for the aggregates `A`. */
 export type FeedEvent<A extends Target = string> = StoredEvent<A extends Aggregate<infer T> ? T : Types> & {
-  /** The position to save after handling this event. Resuming there skips no event, but may repeat some. */
+  /**
+   * The position to save after handling this event. Resuming there repeats the event's whole page, unless it was the
+   * last of the page: skip an event whose `seq` you have handled for its entity.
+   */
   position: string;
 };
 
