@@ -15,7 +15,7 @@
 #define QUEUED_MAX   64u /* samples of a release */
 #define DELAY_MS     3000u /* from a sample to its check, so that a worker first loads what is called */
 #define PAUSE_FACTOR 3u /* times the duration of a check, before that of the next queued sample */
-#define EVERY_MS     10000u /* between the samples that no budget pays for */
+#define EVERY_MS     10000u /* between a release's samples that no budget pays for */
 #define REST_FACTOR  20u    /* times the duration of a check, before such a sample */
 #define REST_MAX_MS  600000u
 #define CALL_MS      60000u
@@ -23,7 +23,8 @@
 #define TEXT_BYTES   400u
 
 enum check_stage {
-	CHECK_STATE,
+	CHECK_HELD,   /* the state in the worker's memory */
+	CHECK_STORED, /* the state that the snapshot and later events give */
 	CHECK_REPLAY,
 	CHECK_SECOND_REPLAY
 };
@@ -41,7 +42,7 @@ struct sample_queue {
 	STAILQ_HEAD(, sample) samples;
 	uint32_t count;
 	uint32_t retired_to; /* the number of retirements that the release should have */
-	uint64_t retire_at_ms, retire_every_ms;
+	uint64_t sample_at_ms, retire_at_ms, retire_every_ms;
 };
 
 struct ac_state_checks {
@@ -52,15 +53,15 @@ struct ac_state_checks {
 	/* They take turns. A check in flight is of the first sample of the first queue. */
 	TAILQ_HEAD(, sample_queue) queues;
 	uint32_t count; /* of the samples in all queues */
-	uint64_t sample_at_ms, began_ms;
+	uint64_t began_ms;
 
 	struct ac_request *request;
 	enum check_stage stage;
 	uint32_t retirements; /* of the release, when the check began */
-	/* The first pair has differed. An erasure or a deletion between two reads can cause that. */
+	/* The first reads have differed. An erasure or a deletion between two reads can cause that. */
 	bool has_differed;
 	uint64_t seq;
-	json_t *state, *replayed;
+	json_t *held, *stored, *replayed;
 };
 
 static void checks_answered(void *owner, const struct ac_call *call);
@@ -84,22 +85,24 @@ static void checks_read(struct ac_state_checks *checks, enum check_stage stage)
 {
 	Troupe__ReadState read = TROUPE__READ_STATE__INIT;
 	uint8_t packed[32];
-	read.at_seq = stage == CHECK_STATE ? 0 : checks->seq;
-	read.from_seq = stage != CHECK_STATE;
+	read.at_seq = stage == CHECK_HELD ? 0 : checks->seq;
+	read.from_seq = stage >= CHECK_REPLAY;
 	checks->stage = stage;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_STATE,
 		.type = rt_bytes_str(ac_type_aggregate(checks_type(checks))->name),
 		.id = rt_bytes_str(checks_current(checks)->id),
 		.payload = rt_bytes_of(packed, troupe__read_state__pack(&read, packed)),
+		.by = rt_bytes_str(stage == CHECK_HELD ? AC_HELD_STATE_BY : ""),
 		.trace.maker = PR_TRACE_NODE};
 	ac_request_send(&checks->port, &checks->request, &in, checks_answered, checks);
 }
 
 static void checks_forget_states(struct ac_state_checks *checks)
 {
-	json_decref(checks->state);
+	json_decref(checks->held);
+	json_decref(checks->stored);
 	json_decref(checks->replayed);
-	checks->state = checks->replayed = NULL;
+	checks->held = checks->stored = checks->replayed = NULL;
 }
 
 /* Frees the first samples of a queue, so that `keep` are left. */
@@ -129,7 +132,7 @@ static void checks_end(struct ac_state_checks *checks, bool has_reported)
 	checks_forget_states(checks);
 	checks_shorten(checks, queue, has_reported ? 0 : queue->count - 1);
 	checks_rotate(checks);
-	checks->sample_at_ms =
+	queue->sample_at_ms =
 		checks_now_ms(checks) + EVERY_MS + (rest_ms < REST_MAX_MS ? rest_ms : REST_MAX_MS);
 	if (checks->count > 0) {
 		rt_timer_start(checks->port.thread, &checks->timer,
@@ -137,7 +140,7 @@ static void checks_end(struct ac_state_checks *checks, bool has_reported)
 	}
 }
 
-/* While workers of several releases serve the type, the two reads may have gone to different code. */
+/* While workers of several releases serve the type, the reads may have gone to different code. */
 static bool checks_are_meaningful(const struct ac_state_checks *checks)
 {
 	const struct ac_type *type = checks_type(checks);
@@ -175,7 +178,7 @@ static void checks_begin(struct rt_thread *thread, struct rt_timer *timer)
 	checks->retirements = ac_release_retirements(checks_type(checks));
 	checks->has_differed = false;
 	if (checks_are_meaningful(checks)) {
-		checks_read(checks, CHECK_STATE);
+		checks_read(checks, CHECK_HELD);
 	} else {
 		checks_end(checks, false);
 	}
@@ -215,9 +218,10 @@ static void checks_report(struct ac_state_checks *checks, const char *what, cons
 static void checks_conclude(struct ac_state_checks *checks, json_t *second)
 {
 	const bool is_repeatable = json_equal(checks->replayed, second);
+	json_t *wrong = json_equal(checks->held, second) ? checks->stored : checks->held;
 	char field[72];
 	snprintf(field, sizeof(field), "field %.64s",
-		checks_find_field(checks->replayed, is_repeatable ? checks->state : second));
+		checks_find_field(checks->replayed, is_repeatable ? wrong : second));
 	if (is_repeatable) {
 		struct sample_queue *queue = TAILQ_FIRST(&checks->queues);
 		queue->retired_to = checks->retirements + 1;
@@ -233,13 +237,16 @@ static void checks_conclude(struct ac_state_checks *checks, json_t *second)
 
 static void checks_take_state(struct ac_state_checks *checks, json_t *state, uint64_t seq)
 {
-	if (checks->stage == CHECK_STATE) {
-		checks->state = json_incref(state);
+	if (checks->stage == CHECK_HELD) {
+		checks->held = json_incref(state);
 		checks->seq = seq;
+		checks_read(checks, CHECK_STORED);
+	} else if (checks->stage == CHECK_STORED) {
+		checks->stored = json_incref(state);
 		checks_read(checks, CHECK_REPLAY);
 	} else if (checks->stage == CHECK_SECOND_REPLAY) {
 		checks_conclude(checks, state);
-	} else if (json_equal(state, checks->state)) {
+	} else if (json_equal(state, checks->held) && json_equal(state, checks->stored)) {
 		checks_end(checks, false);
 	} else if (checks->has_differed) {
 		checks->replayed = json_incref(state);
@@ -247,7 +254,7 @@ static void checks_take_state(struct ac_state_checks *checks, json_t *state, uin
 	} else {
 		checks->has_differed = true;
 		checks_forget_states(checks);
-		checks_read(checks, CHECK_STATE);
+		checks_read(checks, CHECK_HELD);
 	}
 }
 
@@ -257,7 +264,7 @@ static void checks_answered(void *owner, const struct ac_call *call)
 	struct rt_errinfo info = {0};
 	json_t *answer = NULL;
 	/* Its snapshots stay, since nothing else lets it serve. */
-	if (call->out.code == TROUPE__CODE__CODE_QUARANTINED && checks->stage != CHECK_STATE &&
+	if (call->out.code == TROUPE__CODE__CODE_QUARANTINED && checks->stage != CHECK_HELD &&
 		checks_are_meaningful(checks)) {
 		checks_report(checks, "the state",
 			"cannot be replayed: evolve fails on one of its events");
@@ -309,13 +316,14 @@ static void checks_sample(void *arg, struct ac_proxy *proxy, const struct ac_cal
 	if (read != NULL && (!proxy->had_snapshot || read->in.trace.maker == PR_TRACE_NODE)) {
 		return;
 	}
-	const bool is_due = checks->count == 0 && now_ms >= checks->sample_at_ms;
+	/* Each release is due by itself, or a type that is always called first would get all samples. */
+	struct sample_queue *queue = checks_queue_of(checks, assignment->type);
+	const bool is_due = queue->count == 0 && now_ms >= queue->sample_at_ms;
 	const bool is_wanted = !proxy->is_sampled &&
 			       ac_assignment_wants_sample(assignment, proxy->had_snapshot, now_ms);
 	if (!is_due && !is_wanted) {
 		return;
 	}
-	struct sample_queue *queue = checks_queue_of(checks, assignment->type);
 	const uint64_t worker = ac_assignment_worker(assignment);
 	struct rt_bytes type, id;
 	if (read != NULL) {

@@ -1,17 +1,17 @@
 /*
- * state_checks.h - compares the snapshots of workers' entities with replays of their events.
+ * state_checks.h - compares the states and snapshots of workers' entities with replays of their events.
  *
  * A digest cannot see all that `evolve` depends on, so a snapshot may be of other code than its release
  * says. Each snapshot that a worker loads is checked while the worker's budget for that type lasts
  * (actors/work/type_status.c), and later one state now and then:
  *
- *   the state --> a replay --differs--> both again --differ--> a second replay
+ *   held state --> stored state --> a replay --either differs--> all again --differ--> a second replay
  *
  * If the replays agree, an entry in the catalog retires the type's snapshots, and all nodes load its
  * entities again. Otherwise `evolve` is not deterministic, and only the status says so.
  *
- * Threads: one shard thread, which has at most one read in flight. A replay runs beside its entity, so
- * it holds up no command.
+ * Threads: one shard thread, which has at most one read in flight. The held state is read like a query.
+ * The other reads run beside the entity, so they hold up no command.
  */
 #ifndef ACTORS_CHECKS_STATE_CHECKS_H
 #define ACTORS_CHECKS_STATE_CHECKS_H

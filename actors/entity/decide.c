@@ -488,7 +488,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 	call->out.code = TROUPE__CODE__CODE_OK;
 	if (entity->proxy != NULL && !ac_proxy_has_capacity(entity->proxy, call)) {
 		ac_calls_add_first(&entity->waiting, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
+	} else if (call->in.kind == TROUPE__KIND__KIND_QUERY ||
+		   call->in.kind == TROUPE__KIND__KIND_STATE) {
 		decision_query(entity, call);
 	} else {
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);

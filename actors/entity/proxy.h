@@ -49,6 +49,8 @@ enum {
 };
 
 #define AC_PROXY_SWEEP_MS 50u /* interval at which parked proxies are retried */
+/* The `by` of a read of the state that a worker holds. If none does, the store serves the read. */
+#define AC_HELD_STATE_BY  "$held"
 
 struct ac_proxy {
 	struct ac_shard *shard;

@@ -204,6 +204,17 @@ static void not_served(struct ac_shard *shard, struct ac_call *call)
 	ac_answer(shard->host, call);
 }
 
+static bool shard_reads_held_state(const struct ac_shard *shard, const struct ac_call *call)
+{
+	uint8_t pid[PS_PID_MAX];
+	if (call->in.kind != TROUPE__KIND__KIND_STATE ||
+		!rt_bytes_is(call->in.by, AC_HELD_STATE_BY)) {
+		return false;
+	}
+	const struct ac_entity *entity = ac_entity_find(shard, call->hash, ac_call_pid(call, pid));
+	return entity != NULL && entity->proxy != NULL && entity->proxy->whole;
+}
+
 void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 {
 	struct ac_host *host = shard->host;
@@ -226,7 +237,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	if (shard->lock_count > 0 && ac_lock_take(shard, call)) {
 		return;
 	}
-	if (ac_call_reads_store(call)) {
+	if (ac_call_reads_store(call) && !shard_reads_held_state(shard, call)) {
 		ac_shard_read_store(shard, call);
 		return;
 	}

@@ -248,7 +248,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
 /* Serves a query, or a read of state or events, from the records that are committed here. */
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call);
-/* Returns true for a read of state or events, which never goes to an entity in memory. */
+/* Returns true for a read of state or events. Only one by AC_HELD_STATE_BY goes to an entity. */
 bool ac_call_reads_store(const struct ac_call *call);
 #define AC_OFFSET_WAIT_MS 5000u
 /* Adds a record, of an entity or of the shard itself, to the open round. Returns its offset, or 0

@@ -175,6 +175,15 @@ class StateChecks(Deploys):
         until(self, lambda: all(one["releases"][0]["retirements"] for one in self.types()))
         self.assertEqual(self.points(), {EVENTS, 2 * EVENTS})
 
+    def test_a_state_that_is_wrong_only_in_the_memory_of_a_worker_is_replaced(self):
+        self.begin(1, {name: CHANGES[name] for name in ("file.py", "file.mjs")}, ids="")
+        self.ids = ["a"]
+        for name in self.programs:  # One event is too few for a snapshot.
+            self.assertEqual(self.client.command(type_of(name), "a", "Buy", {}).code, OK)
+        Path(self.directory, "rate").write_text("2")
+        until(self, lambda: self.points() == {2})
+        self.assertRegex(until(self, self.alerts)[0], r"field points of \S+/a after event 1 differs")
+
     def test_the_next_release_brings_no_retired_snapshot_back(self):
         self.begin(1, {"file.py": CHANGES["file.py"]})
         self.deploy(2)
