@@ -422,6 +422,16 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 			claims_reject(consumer, holder, &claim, call);
 			return NULL;
 		}
+		if (same && key.runner != 0 && (key.runner & AC_RUNNER_FLAGS) == 0 &&
+			ac_scope_is_narrowed(consumer, join, call->in.position)) {
+			(void)ac_consumers_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
+				"the token %s may not read all entities that %s has followed so "
+				"far, so their events and erasures would be lost. Give it the "
+				"earlier feed permissions or \"projection %s\", or raise the "
+				"version",
+				by, name, name);
+			return NULL;
+		}
 		found = same ? consumer : found;
 	}
 	if (found == NULL && claims_admit_new(host, &key, call)) {

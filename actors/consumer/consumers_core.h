@@ -125,6 +125,20 @@ void ac_consumer_assign(struct ac_consumer *consumer);
 /* Responds to the polls for which there is work, and to polls that have timed out. */
 void ac_consumer_serve(struct ac_consumer *consumer);
 
+/* ---- scope.c ---- */
+
+/* Parses feed permissions, one on each line. The caller frees the result, which has its own copy of the
+ * text. */
+struct ac_permission *ac_scope_parse(struct rt_bytes text, uint32_t *count);
+/* Returns true if these feed permissions lack entities that the consumer's position began with. */
+bool ac_scope_is_narrowed(const struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
+	struct rt_bytes permissions);
+/* Records the feed permissions of a worker that joins, or marks the entry if their scope is another. */
+void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
+	struct rt_bytes permissions);
+/* Removes the mark, and begins again with the scope of the present workers. Leaves `has_skipped` set. */
+void ac_scope_reset(struct ac_consumer *consumer);
+
 /* ---- stream.c ---- */
 /* Selects what a Join asks for with its fields types, tag, json, forgets and changes. */
 void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__Join *join,

@@ -190,6 +190,9 @@ static void listing_add_stop(const struct ac_consumer *consumer, const char *pos
 {
 	const struct ac_queued_event *pending = listing_stop_before(consumer, position);
 	out->error = consumer->error != NULL ? consumer->error : out->error;
+	if (consumer->entry->scope_has_changed && strcmp(consumer->state, "running") == 0) {
+		out->error = (char *)(uintptr_t)AC_CONSUMER_SCOPE_CHANGED;
+	}
 	if (pending != NULL) {
 		out->stopped_at = listing_alloc(arena, PLACE_TEXT);
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", pending->event.shard,

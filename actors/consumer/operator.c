@@ -188,6 +188,13 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 		consumer != NULL; consumer = operator_next(waiter, consumer)) {
 		parked = ac_waiting_skip(consumer) || parked;
 	}
+	for (struct ac_consumer *consumer = named || parked ? NULL : operator_next(waiter, NULL);
+		consumer != NULL; consumer = operator_next(waiter, consumer)) {
+		if (consumer->entry->scope_has_changed) {
+			ac_scope_reset(consumer);
+			parked = true;
+		}
+	}
 	waiter->stage = parked ? STAGE_LISTING : STAGE_NEW;
 	return parked ? ac_consumer_list(waiter)
 		      : ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,

@@ -330,6 +330,7 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 		return false;
 	}
 	uint32_t release = ac_claims_record(consumer, join);
+	ac_scope_note(consumer, join, call->in.position);
 	if (consumer->dirty || waiter->host->saving == consumer) {
 		return false;
 	}

@@ -57,29 +57,6 @@ bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection 
 	       rt_bytes_equal(a->permissions, b->permissions);
 }
 
-/* The parsed permissions point into a copy of their text, which follows them in the same
- * allocation. */
-static void stream_read_permissions(struct ac_stream *stream)
-{
-	struct rt_bytes text = stream->selection.permissions;
-	size_t lines = 1;
-	for (size_t i = 0; i < text.size; i++) {
-		lines += text.data[i] == '\n';
-	}
-	stream->permissions = RT_MUST(malloc(lines * sizeof(struct ac_permission) + text.size + 1));
-	stream->permission_count = 0;
-	char *copy = memcpy(stream->permissions + lines, text.data, text.size + 1);
-	char *rest = NULL;
-	for (char *line = strtok_r(copy, "\n", &rest); line != NULL;
-		line = strtok_r(NULL, "\n", &rest)) {
-		struct ac_permission permissions[AC_VERBS];
-		if (ac_permission_expand(line, permissions) == 1 &&
-			permissions[0].verb == AC_MAY_FEED) {
-			stream->permissions[stream->permission_count++] = permissions[0];
-		}
-	}
-}
-
 static bool stream_may_read(const struct ac_stream *stream, const struct pr_event *event)
 {
 	bool may = stream->selection.permissions.size == 0;
@@ -373,7 +350,7 @@ void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *sel
 		.hurry = true,
 		.selection = {rt_bytes_dup(selection->filter), rt_bytes_dup(selection->permissions),
 			selection->json}};
-	stream_read_permissions(stream);
+	stream->permissions = ac_scope_parse(selection->permissions, &stream->permission_count);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
 		shard->read = shard->origin;

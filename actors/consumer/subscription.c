@@ -286,6 +286,7 @@ bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struc
 		consumer->entry->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 		consumer->entry->since_ms = 0;
 		consumer->entry->has_skipped = false;
+		ac_scope_reset(consumer);
 	}
 	kept->adopted_ms = subscription_adoption_ms(consumer);
 	subscription_set_text(&kept->cluster, consumer->host->options.cluster);

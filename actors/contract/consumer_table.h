@@ -15,19 +15,23 @@
 #include "actors/contract/consumer_table.pb-c.h"
 #include "proto/wire.h"
 
-#define AC_CONSUMERS_TYPE        "$consumers"
+#define AC_CONSUMERS_TYPE       "$consumers"
 /* The name under which the service gets a Skip that was sent to the entity process/NAME. */
-#define AC_CONSUMERS_STORE_SKIP  "StoreSkip"
+#define AC_CONSUMERS_STORE_SKIP "StoreSkip"
 /* Values of Ask.verb for List, which consumers.proto explains. */
-#define AC_CONSUMERS_REREAD      "reread"
-#define AC_CONSUMERS_CURRENT     "current"
-#define AC_CONSUMER_TYPES_MAX    16u /* most aggregate types that a Join may name */
+#define AC_CONSUMERS_REREAD     "reread"
+#define AC_CONSUMERS_CURRENT    "current"
+#define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
 /* A runner says what the token of a projection's worker may do (docs/security.md). The node puts it into
  * the field `permissions` of a Join: 0 without a token, or else these flags below a hash of the token's
  * permissions. */
-#define AC_RUNNER_IS_NAMED       1u /* it has the permission `projection NAME` */
-#define AC_RUNNER_WORKS          2u /* it has `work` for each type of the Join */
-#define AC_RUNNER_FLAGS          3u
+#define AC_RUNNER_IS_NAMED      1u /* it has the permission `projection NAME` */
+#define AC_RUNNER_WORKS         2u /* it has `work` for each type of the Join */
+#define AC_RUNNER_FLAGS         3u
+/* The error of a running consumer whose Registration has `scope_has_changed`. */
+#define AC_CONSUMER_SCOPE_CHANGED                                                             \
+	"its workers' tokens have had different feed permissions, so it may lack events and " \
+	"erasures"
 /* A Wait call asks whether a process manager has finished with certain events. If the caller may
  * not see other entities' ids and errors, the node puts this marker into the call's `position`
  * field, and the response then leaves those details out. */

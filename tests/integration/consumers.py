@@ -718,6 +718,41 @@ class Tokens(Calls, unittest.TestCase):
         with node.client(node.token("later", "read")) as later:
             self.assertEqual(until(self, lambda: join(later).code in (OK, FORBIDDEN) and join(later)).code, FORBIDDEN)
 
+    def test_a_position_is_valid_only_for_the_entities_that_its_tokens_could_read(self):
+        node = self.enterContext(SafeNode(tls=False))
+        self.client, wide, eu, eu_too, eu_named = (
+            self.enterContext(node.client(node.token(f"t{number}", *rights))) for number, rights in enumerate(
+                [["admin"], ["feed account"], ["feed account/eu-*"], ["feed a*/eu-*", "feed account/eu-1", "feed note"],
+                 ["feed account/eu-*", "projection *"]]))
+
+        def run(client, name, **how):
+            return Worker(client, name, kind="KIND_PROJECTION", changes=True, **how)
+
+        def marks(name):
+            one = self.wait_state(name, "running")
+            return "feed permissions" in one["error"], not one["changes"]
+
+        for client in eu, eu_too, eu_named:
+            run(client, "tenant", database="d")
+        self.assertEqual(marks("tenant"), (False, False))
+
+        first = run(wide, "sums", database="d")
+        with self.assertRaisesRegex(wire.CallFailed, "may not read all entities"):
+            run(eu, "sums", database="d")
+        self.assertEqual(marks("sums"), (False, False))
+        first.report(leave=True)
+        run(eu_named, "sums", database="d")
+        self.assertEqual(marks("sums"), (True, True))
+        until(self, lambda: "troupe projection rebuild sums" in str(self.client.status()))
+        self.tell("sums", "Skip", kind="projection")
+        self.assertEqual(marks("sums"), (False, True))
+
+        run(eu, "search", subscription=True)
+        run(self.client, "search", subscription=True)
+        self.assertEqual(marks("search"), (True, True))
+        self.tell("search", "Order", kind="projection", verb="rebuild")
+        self.assertEqual(marks("search"), (False, False))
+
     def test_two_permitted_tokens_join_at_the_same_time(self):
         node = self.enterContext(SafeNode(tls=False))
         clients = [self.enterContext(node.client(node.token(f"t{number}", feed, "projection search")))

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/contract/consumer_table.h"
 #include "actors/contract/removal_log.h"
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
@@ -383,6 +384,11 @@ static void worker_rules_check_consumer(
 		td_alert_list_add(out, w.kind,
 			"%s has been paused for over ten minutes; resume it: troupe %s resume %s",
 			w.who, w.verb, w.name.text);
+	} else if (cmd_text_is(one, PR_FIELD(error), AC_CONSUMER_SCOPE_CHANGED)) {
+		td_alert_list_add(out, w.kind,
+			"%s: " AC_CONSUMER_SCOPE_CHANGED "; give them the same permissions, then: "
+			"troupe projection rebuild %s (skip goes on without those events)",
+			w.who, w.name.text);
 	} else if (parked > 0) {
 		td_alert_list_add(out, w.kind,
 			"%s lacks %llu event%s that it could not apply and has parked (troupe "
