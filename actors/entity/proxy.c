@@ -5,6 +5,8 @@
 #include <stdio.h>
 
 #include "actors/contract/copy_command.h"
+#include "actors/contract/sweep_calls.h"
+#include "actors/entity/hold.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -146,6 +148,12 @@ void ac_proxy_free(struct ac_proxy *proxy)
 }
 
 /* ---- calls ---- */
+bool ac_call_is_state_check(const struct ac_call *call)
+{
+	return call->in.kind == TROUPE__KIND__KIND_STATE && call->in.trace.maker == PR_TRACE_NODE &&
+	       !ac_hold_is_trial(call) && !rt_bytes_is(call->in.by, AC_RETENTION_BY);
+}
+
 /* The shard knows a command id only once it is decided, so its repeat has to wait for that. */
 bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call)
 {

@@ -13,6 +13,7 @@
  *
  *   IDLE --call--> DUE --the worker has the state--> IN_FLIGHT --result, or none--> DUE or IDLE
  *                   |--the worker lacks the history--> READING --a page--> IN_FLIGHT
+ *                   |--the last page had too many events for one turn--> IN_FLIGHT
  *                   |--no worker, or the history is not committed yet--> PARKED --> DUE
  *
  *   proxy.c         the state machine
@@ -114,6 +115,8 @@ void ac_proxy_committed(struct ac_proxy *proxy);
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped);
 
 /* ---- private to the proxy's source files ---- */
+/* Returns true for a read by actors/checks. The node's only other reads of states belong to sweeps. */
+bool ac_call_is_state_check(const struct ac_call *call);
 /* Bracket any code that responds to calls, because a response may drop the shard. ac_proxy_leave
  * schedules the remaining calls, and may free the proxy. */
 void ac_proxy_enter(struct ac_proxy *proxy);
@@ -155,7 +158,7 @@ void ac_proxy_broken(struct ac_proxy *proxy, const char *why);
 void ac_proxy_forget_needs(struct ac_proxy *proxy);
 void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why);
 /* ---- proxy_turn.c ---- */
-void ac_proxy_read(struct ac_proxy *proxy); /* reads the next page of the history */
+void ac_proxy_read(struct ac_proxy *proxy); /* sends the next turn of the history */
 void ac_proxy_end_read(struct ac_proxy *proxy);
 void ac_proxy_ask(struct ac_proxy *proxy); /* sends the waiting calls as a turn without history */
 /* Runs on the shard's thread when a turn comes back from its worker (proxy_result.c). */

@@ -298,10 +298,15 @@ static void result_defect(struct ac_proxy *proxy, const char *what)
 	}
 	ac_proxy_unassign(proxy);
 	struct ac_call *call = ac_calls_take(&proxy->calls);
-	if (call != NULL) {
-		ac_reply_defect(call, aggregate, what);
-		ac_proxy_answer(proxy, call, false);
+	if (call == NULL) {
+		return;
 	}
+	if (ac_call_is_state_check(call)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "%s", what);
+	} else {
+		ac_reply_defect(call, aggregate, what);
+	}
+	ac_proxy_answer(proxy, call, false);
 }
 
 static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
@@ -425,12 +430,27 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 	}
 }
 
+/* Nobody waits for a state check, so it is not worth the risk of losing another worker. */
+static void result_fail_checks(struct ac_proxy *proxy)
+{
+	for (uint32_t left = proxy->calls.count; left > 0; left--) {
+		struct ac_call *call = ac_calls_take(&proxy->calls);
+		if (ac_call_is_state_check(call)) {
+			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the worker is gone");
+			ac_proxy_answer(proxy, call, false);
+		} else {
+			ac_calls_add(&proxy->calls, call);
+		}
+	}
+}
+
 static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 {
-	if (++proxy->losses == LOSSES_MAX) {
+	ac_proxy_unask(proxy);
+	result_fail_checks(proxy);
+	if (proxy->calls.count > 0 && ++proxy->losses == LOSSES_MAX) {
 		proxy->losses = 0;
-		ac_proxy_unask(proxy);
-		if (proxy->calls.count > 0 && proxy->calls.first->in.settled) {
+		if (proxy->calls.first->in.settled) {
 			ac_sessions_note_fatal(proxy->shard->host->proxies.sessions,
 				proxy->assignment.type, proxy->calls.first);
 		}

@@ -14,9 +14,11 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define PAGE_BYTES    (256u * 1024u)  /* of history in one turn */
+#define PAGE_BYTES    (256u * 1024u)  /* of history in one read */
 #define TURN_BYTES    (1024u * 1024u) /* the call that reaches it is the last */
 #define EVENTS_A_CALL 8u              /* so many of the history weigh as much as a call */
+#define LOAD_EVENTS   256u            /* that any turn of a load may have */
+#define CHECK_EVENTS  128u            /* in a turn of a state check, which other calls wait for */
 
 enum {
 	TURN_KEY = 1,
@@ -42,6 +44,9 @@ enum {
 struct ac_history {
 	struct ac_read read;    /* first */
 	struct ac_proxy *proxy; /* NULL: disowned while a reader has it */
+	size_t cursor;          /* the page's first record that has not been sent in full */
+	bool has_rest;          /* the next turn continues this page */
+	uint64_t sent_count;    /* of events */
 };
 
 static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
@@ -274,7 +279,8 @@ static void history_has_gap(struct ac_proxy *proxy)
 }
 
 /* Returns false if the assignment was released. */
-static bool turn_put_record(struct ac_proxy *proxy, struct pr_buffer *text, struct rt_bytes bytes)
+static bool turn_put_record(
+	struct ac_proxy *proxy, struct pr_buffer *text, struct rt_bytes bytes, uint64_t last_seq)
 {
 	struct ps_record record;
 	struct ps_event event;
@@ -283,7 +289,7 @@ static bool turn_put_record(struct ac_proxy *proxy, struct pr_buffer *text, stru
 		return false;
 	}
 	for (uint64_t at = record.first_seq;
-		at <= proxy->upto_seq && ps_record_next_event(&record.events, &event); at++) {
+		at <= last_seq && ps_record_next_event(&record.events, &event); at++) {
 		if (at > proxy->seq && !turn_put_event(proxy, text, &record, &event)) {
 			return false;
 		}
@@ -326,8 +332,45 @@ static bool history_skip(struct ac_proxy *proxy, uint64_t first_seq)
 	return true;
 }
 
+/* Returns the sequence number at which the next turn ends at the latest. The batch limit may have been
+ * reached with cheaper work than this `evolve`, so the turns of a load begin small and at most double. */
+static uint64_t history_turn_end(const struct ac_proxy *proxy)
+{
+	const uint64_t fitting =
+		(uint64_t)ac_session_batch_limit(proxy->assignment.session) * EVENTS_A_CALL;
+	uint64_t count =
+		proxy->history->sent_count < fitting ? proxy->history->sent_count : fitting;
+	if (ac_call_is_state_check(proxy->calls.first)) {
+		count = CHECK_EVENTS;
+	} else if (count < LOAD_EVENTS) {
+		count = LOAD_EVENTS;
+	}
+	return proxy->seq + count < proxy->upto_seq ? proxy->seq + count : proxy->upto_seq;
+}
+
+/* Adds the page's next events to the turn. Returns false if the assignment was released. */
+static bool turn_put_page(
+	struct ac_proxy *proxy, struct pr_buffer *text, size_t *out_bytes, uint64_t *out_offset)
+{
+	struct ac_history *history = proxy->history;
+	const uint64_t last_seq = history_turn_end(proxy);
+	size_t next = history->has_rest ? history->cursor : 0;
+	struct rt_bytes record;
+	history->has_rest = false;
+	while (proxy->seq < last_seq && ac_read_next(&history->read, &next, out_offset, &record)) {
+		if (!turn_put_record(proxy, text, record, last_seq)) {
+			return false;
+		}
+		history->cursor = next - 1;
+		history->has_rest = proxy->seq == last_seq && last_seq < proxy->upto_seq;
+		*out_bytes += history->has_rest ? 0 : record.size;
+	}
+	return true;
+}
+
 static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 {
+	struct ac_history *history = proxy->history;
 	struct ps_snapshot *snapshot = &read->load.snapshot;
 	if (!read->load.has_snapshot) {
 		*snapshot = (struct ps_snapshot){0};
@@ -339,21 +382,18 @@ static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 		return;
 	}
 	struct pr_buffer *text = turn_begin(proxy);
+	proxy->restoring = read->load.has_snapshot && first_seq == 0 && !proxy->begun;
 	pr_buffer_bytes(
-		text, TURN_SNAPSHOT, first_seq == 0 ? snapshot->state : (struct rt_bytes){0});
+		text, TURN_SNAPSHOT, proxy->restoring ? snapshot->state : (struct rt_bytes){0});
 	pr_buffer_varint(text, TURN_FRESH, first_seq != 0);
 	uint64_t before = proxy->seq, offset = snapshot->offset;
-	size_t cursor = 0, bytes = 0;
-	struct rt_bytes record;
-	while (proxy->seq < proxy->upto_seq && ac_read_next(read, &cursor, &offset, &record)) {
-		if (!turn_put_record(proxy, text, record)) {
-			return;
-		}
-		bytes += record.size;
+	size_t bytes = 0;
+	if (!turn_put_page(proxy, text, &bytes, &offset)) {
+		return;
 	}
-	proxy->restoring = read->load.has_snapshot && first_seq == 0;
+	history->sent_count += proxy->seq - before;
 	proxy->had_snapshot = proxy->had_snapshot || proxy->restoring;
-	proxy->whole = !read->load.more || proxy->seq == proxy->upto_seq;
+	proxy->whole = (!read->load.more && !history->has_rest) || proxy->seq == proxy->upto_seq;
 	if (proxy->whole && proxy->entity != NULL && proxy->seq < proxy->entity->seq) {
 		history_has_gap(proxy);
 		return;
@@ -412,13 +452,17 @@ void ac_proxy_read(struct ac_proxy *proxy)
 	struct ac_history *history = proxy->history;
 	const struct ac_call *call = proxy->calls.first;
 	uint8_t pid[PS_PID_MAX];
+	if (history != NULL && history->has_rest) {
+		history_send(proxy, &history->read);
+		return;
+	}
 	proxy->phase = AC_PROXY_READING;
 	if (history != NULL) {
 		ac_read_from(&history->read, proxy->shard->host, history->read.load.next_seq);
 		return;
 	}
 	history = proxy->history = RT_MUST(malloc(sizeof(*history)));
-	history->proxy = proxy;
+	*history = (struct ac_history){.proxy = proxy};
 	ac_read_init(&history->read, proxy->shard, ac_call_pid(call, pid), call->hash);
 	history->read.done = history_page_read;
 	history->read.load.max_bytes = PAGE_BYTES;

@@ -76,6 +76,7 @@ static uint32_t *task_unserved(const struct task *task)
 static void task_send(struct task *task, struct pr_call in)
 {
 	ac_pid_split(task->entity->pid, &in.type, &in.id);
+	in.by = rt_bytes_str(AC_RETENTION_BY);
 	in.trace.maker = PR_TRACE_NODE;
 	ac_request_send(task->retention->port, &task->request, &in, task_answered, task);
 }
@@ -117,7 +118,6 @@ static void task_command(struct task *task)
 					task->deletes ? AC_DELETE_COMMAND : entity->rule->carry),
 				.payload = rt_bytes_str("{}"),
 				.json = true,
-				.by = rt_bytes_str(AC_RETENTION_BY),
 				.position = entity->owners,
 				.expected = task->deletes ? entity->seq + 1 : 0});
 }

@@ -311,6 +311,40 @@ class Turns(OneNode):
         self.assertEqual([a.code for a in answers.result()], [wire.INTERNAL, wire.OK, wire.OK])
         self.assertIn("three workers ended", answers.result()[0].error)
 
+    def test_a_long_history_comes_in_turns_that_begin_small(self) -> None:
+        first = self.worker(snapshot_version=0)
+        self.client.send_batch([self.add({"n": 1, "times": 1000}) for _ in range(2)])
+        first.close()
+        until(self, lambda: not self.sessions())
+        hand = self.hand(snapshot_version=0)
+        answer, sizes = self.later(self.add()), list[int]()
+        while sum(sizes) < 2000:
+            sizes.append(len(hand.take().all[EVENTS]))
+            hand.give()
+        self.assertEqual((sizes[:2], answer.result()[0].payload), ([256, 256], {"total": 2001}))
+
+    def test_a_check_replays_in_small_turns_and_its_failure_is_not_retried_or_logged(self) -> None:
+        deep, sizes = self.hand(), list[int]()
+        self.by_hand(deep, self.add({"n": 1, "times": 600}))
+        self.type += "b"
+        ending = self.hand()
+        self.by_hand(ending, self.add({"n": 1, "times": 600}))
+        while sum(sizes) < 600:
+            sizes.append(len(deep.take().all[EVENTS]))
+            deep.give(outcome(chunk(3, "[" * 40 + "]" * 40)) if sum(sizes) == 600 else None)
+        while not ending.take().all[EVENTS]:
+            ending.give()
+        successor = self.hand()
+        ending.link.close()
+        until(self, lambda: len(self.sessions()) == 1)
+        self.later(self.add(id="other"))
+        with self.subTest("small turns"):
+            self.assertEqual(max(sizes), 128)
+        with self.subTest("no retry"):
+            self.assertEqual(successor.take().data(ID), b"other")
+        successor.give()
+        self.assertNotIn(self.type[:-1] + "|", self.node.log())
+
     def test_workers_that_fall_silent_together_blame_nobody(self) -> None:
         for _ in range(3):
             hand = self.hand(patience_ms=400)
