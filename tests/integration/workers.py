@@ -209,6 +209,14 @@ class Calls(OneNode):
         self.assertEqual(self.do(self.add()).payload, {"total": 316})
         self.assertEqual(len(worker.sessions[1].states), 1)
 
+    def test_a_past_state_that_is_several_turns_after_its_snapshot(self) -> None:
+        self.worker()
+        for n in 1, 2:
+            self.do(self.add({"n": n, "times": 600}))
+        for count in 256, 257, 599:
+            answer = self.client.state(self.type, "a", at_seq=600 + count)
+            self.assertEqual(answer.payload["state"], {"total": 600 + 2 * count})
+
     def test_results_and_histories_of_many_messages(self) -> None:
         first = self.worker(snapshot_version=0)
         answers = self.client.send_batch([self.add({"n": 1, "pad": 200_000, "times": 4}) for _ in range(6)])
