@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from tenants import STAND_IN, Case, Meter, Node, Used, User, totals, until  # noqa: E402
+from tenants import STAND_IN, Case, Email, Meter, Node, Used, User, totals, until  # noqa: E402
+import unpacked  # noqa: E402
 from cli import REFUSED, USAGE  # noqa: E402
 from customers import Member  # noqa: E402
 from receiver import Receiver  # noqa: E402
@@ -312,6 +313,20 @@ class Restores(Case):
         said = self.call("restore", self.backups, "--only", "page/large", "--as", "page/second", code=USAGE).err
         self.assertRegex(said, "event 2 of page/large has .* at most 262144")
         self.assertEqual(self.data(Page, "second"), [])
+
+    def test_a_transaction_that_is_open_at_the_restore_point_is_named_if_an_erasure_follows(self):
+        self.start(User, Email)
+        before = self.call("backup", self.backups, "--json").answer["position"]
+        self.client.together(("5", User.register("secret-5")), Email.claim("secret-5", "5"))
+        after = self.call("backup", self.backups, "--json").answer["position"]
+        self.erase("user/5")
+        self.call("backup", self.backups)
+        locked = ".".join(old if old == new else str(int(old) + 1) if int(new) > int(old) + 1 else old
+                          for old, new in zip(before.split("."), after.split(".")))
+        self.assertIn("repeat the erasures", self.restore("--backup", "2", "--at", locked).err)
+        self.assertEqual(self.restore("--backup", "2").err, "")
+        self.call("sweep", "--now")
+        self.assertEqual(unpacked.found(["secret-5"], self.restored.data), {})
 
     def test_a_transaction_that_lacks_a_part_is_named(self):
         self.start(Meter)

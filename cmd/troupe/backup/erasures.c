@@ -298,6 +298,17 @@ bool tr_erasures_come_later(
 	return entity != NULL && (entity->patched > ends[entity->shard] || entity->is_named);
 }
 
+bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends)
+{
+	const struct erasures_entity *entity;
+	bool does = false;
+	for (size_t cursor = 0;
+		!does && (entity = ps_pid_table_next(&erasures->entities, &cursor)) != NULL;) {
+		does = tr_erasures_come_later(erasures, entity->pid, ends);
+	}
+	return does;
+}
+
 void tr_erasures_list_later_types(
 	const struct tr_erasures *erasures, const uint64_t *ends, struct ps_pid_table *out)
 {

@@ -44,6 +44,8 @@ bool tr_erasures_end_after(
 /* Returns true if the entity is erased after the cut, whose shards end at these offsets. */
 bool tr_erasures_come_later(
 	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends);
+/* Returns true if any entity is, whether or not it was restored. */
+bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends);
 /* Puts the types of the restored ones among these entities into a table of keys. */
 void tr_erasures_list_later_types(
 	const struct tr_erasures *erasures, const uint64_t *ends, struct ps_pid_table *out);

@@ -7,6 +7,7 @@
 #include "actors/contract/timer_calls.h"
 #include "actors/sweep/pending.h"
 #include "persistence/sweep_range.h"
+#include "persistence/together.h"
 #include "runtime/base/clock.h"
 
 #define WHY "held by a restore, because it may have values that were erased"
@@ -15,6 +16,7 @@ struct held_row {
 	struct rt_bytes key; /* the shard, the row's persistence id and its name */
 	uint32_t shard;
 	uint64_t ticket;
+	bool is_lock;
 	struct rt_bytes timers; /* malloc'd: the row as it is to be set */
 };
 
@@ -77,6 +79,13 @@ static void held_take_sweep(struct tr_held_timers *held, const struct tr_stored 
 	ps_sweep_range_done(&sweep.range);
 }
 
+static bool held_may_have_values(const struct tr_held_timers *held, const struct ps_timer *timer)
+{
+	const struct rt_bytes pid = ac_pending_entity_of(timer);
+	return pid.size > 0 && tr_erasures_concern(held->erasures, pid) &&
+	       ac_pending_has_values(&held->erasures->again.plan.subjects.marks, timer);
+}
+
 void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *stored)
 {
 	struct rt_bytes rest = stored->record.timers, packed;
@@ -95,10 +104,10 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 			rt_bytes_free(row->timers);
 			ps_pid_table_remove(&held->pending, rt_bytes_str(key));
 		}
-		const struct rt_bytes pid = ac_pending_entity_of(&timer);
-		if (timer.due_ms != 0 && pid.size > 0 && tr_erasures_concern(held->erasures, pid) &&
-			ac_pending_has_values(&held->erasures->again.plan.subjects.marks, &timer)) {
+		const bool is_lock = rt_bytes_is(timer.pid, PS_TOGETHER_PID);
+		if (timer.due_ms != 0 && (is_lock || held_may_have_values(held, &timer))) {
 			row = ps_pid_table_put(&held->pending, rt_bytes_str(key));
+			row->is_lock = is_lock;
 			row->shard = stored->shard;
 			row->ticket = ps_ticket(stored->offset, i);
 			row->timers = held_pack(timer);
@@ -109,15 +118,19 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 /* The timers of an entity that is deleted at the restore point never fire, and go with its history. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends)
 {
+	const bool erases_later = tr_erasures_any_comes_later(held->erasures, ends);
 	struct held_row *row;
 	for (size_t cursor = 0; (row = ps_pid_table_next(&held->pending, &cursor)) != NULL;) {
 		struct rt_bytes rest = row->timers, packed;
 		struct ps_timer timer;
-		if (rest.size > 0 && ps_timers_next(&rest, &packed, &timer) &&
-			tr_erasures_come_later(
-				held->erasures, ac_pending_entity_of(&timer), ends) &&
-			(timer.queue.size > 0 || !tr_erasures_end_after(held->erasures, timer.pid,
-							 ps_ticket_offset(row->ticket)))) {
+		if (row->is_lock) {
+			held->open_locks += erases_later && rest.size > 0;
+		} else if (rest.size > 0 && ps_timers_next(&rest, &packed, &timer) &&
+			   tr_erasures_come_later(
+				   held->erasures, ac_pending_entity_of(&timer), ends) &&
+			   (timer.queue.size > 0 ||
+				   !tr_erasures_end_after(held->erasures, timer.pid,
+					   ps_ticket_offset(row->ticket)))) {
 			rt_byte_list_add(&held->rows[row->shard], row->timers);
 			row->timers = (struct rt_bytes){0};
 			held->count++;
