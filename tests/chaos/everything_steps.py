@@ -90,6 +90,7 @@ class Steps(World):
         self.client.together((id, Wallet.rename(value)),
                              *(Name.rename(old, value, id) if old else [Name.claim(value, id)]))
         self.planted[value] = id
+        self.renamed.add(value)
 
     @step(1)
     def import_all(self):
@@ -101,7 +102,7 @@ class Steps(World):
         self.planted[value] = id
         run_troupe("import", "-", url=self.url, stdin="".join(json.dumps(one) + "\n" for one in self.imported))
         self.assertIn(id, self.live(Wallet))
-        self.check_files([*self.swept, *self.erased.keys() - self.restored_mail], "an import has brought a value back")
+        self.check_files(self.gone(), "an import has brought a value back")
 
     @step(2)
     def deploy(self):
@@ -154,6 +155,11 @@ class Steps(World):
             self.swept |= {value for value, id in self.planted.items() if id in gone} - self.mailed - self.copied
             self.check_names(is_swept=True)
             self.check_files(self.swept, "the sweep is complete, and a deleted value is in a file")
+            self.check_files(self.restored_names, "the sweep is complete, and a restored lock is in a file")
+            self.restored_names = set()
+
+    def gone(self):
+        return [*self.swept, *self.erased.keys() - self.restored_mail - self.restored_names]
 
     @step(4)
     def erase(self, number):
@@ -180,7 +186,8 @@ class Steps(World):
             self.erased.setdefault(value, counts)
         self.assertEqual([value for value in self.erased if value in str(self.viewed())], [],
                          "the erasure is complete, and a value is in the projection")
-        self.check_files(self.erased.keys() - self.restored_mail, "the erasure is complete, and a value is in a file")
+        self.check_files(self.erased.keys() - self.restored_mail - self.restored_names,
+                         "the erasure is complete, and a value is in a file")
         self.backup()
 
     @step(1)
@@ -295,8 +302,8 @@ class Steps(World):
         self.has_held_runs = self.has_held_runs or done.answer.get("heldRuns", 0) > 0
         self.has_held_timers = self.has_held_timers or done.answer.get("heldTimers", 0) > 0
         self.restored_mail |= self.erased.keys() & self.mailed
-        self.check_files([*self.swept, *self.erased.keys() - self.restored_mail], "a restore has brought a value back",
-                         first.data)
+        self.restored_names = self.erased.keys() & self.renamed
+        self.check_files(self.gone(), "a restore has brought a value back", first.data)
         self.go_on_from(first)
         if done.answer.get("heldTimers"):  # Held mail may have erased values.
             self.call("effects", "drop", "--all")

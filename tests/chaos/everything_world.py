@@ -73,6 +73,8 @@ class World(ClusterTest):
         self.erased = {}  # each erased value, with the number of events that each consumer had got by then
         self.mailed = set()  # the values that are in an effect too, which outlives a deletion
         self.restored_mail = set()  # the erased ones among them. A restore holds such an effect, and cannot change it.
+        self.renamed = set()  # the values that were in the lock of a transaction too
+        self.restored_names = set()  # the erased ones among them, whose ended locks a restore has until a sweep
         self.half_erased = set()  # the names that an incomplete erasure may have removed from only one of two places
         self.copied = set()  # the values that are in a copy of their wallet too
         self.contradictions = []  # They are reported last, so that they hide no loss of data.
