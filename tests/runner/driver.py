@@ -125,11 +125,12 @@ class Driver:
         return self.script_cases(path, run)
 
     def scripts(self, paths, seconds, *words):
-        """One more at a time than there are jobs: they wait for their servers half of the time."""
+        """Two more at a time than there are jobs: they wait for their servers most of the time. That also leaves
+        the background enough work for the idle time of the later stages."""
         def one(path):
             return self.execute([sys.executable, path, *words], path, seconds, SCRIPT_ENV)
 
-        with concurrent.futures.ThreadPoolExecutor(self.args.jobs + 1) as pool:
+        with concurrent.futures.ThreadPoolExecutor(self.args.jobs + 2) as pool:
             return sum(self.script_cases(path, run) for path, run in zip(paths, pool.map(one, paths)))
 
     def script_cases(self, path, run):
