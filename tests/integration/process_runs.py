@@ -248,8 +248,11 @@ class FeedOfOneShard(unittest.TestCase):
             feed = "/v1/feed?shard=%d" % events[0]["shard"]
             for event in events[1:]:
                 time = datetime.fromtimestamp(event["timeMs"] / 1000, timezone.utc).isoformat()[:-6] + "Z"
-                for start in ("&offset=%d" % event["offset"], "&time=" + time):
-                    self.assertEqual(web.get(feed + start + "&limit=1")["events"], [event])
+                # The node's clock ticks apart from this one, so two events can still have one time.
+                earliest = next(one for one in events if one["timeMs"] >= event["timeMs"])
+                for start, expected in ("&offset=%d" % event["offset"], event), ("&time=" + time, earliest):
+                    if expected is not events[0]:  # Another account may have been opened in that millisecond.
+                        self.assertEqual(web.get(feed + start + "&limit=1")["events"], [expected])
             first = web.get(feed + "&time=2001-01-01T00:00:00Z&type=account&id=a&limit=7")
             rest = web.get(feed + "&type=account&id=a&position=" + first["position"])
             self.assertEqual(first["events"] + rest["events"], events)
