@@ -1,6 +1,17 @@
 // The package's public API: define aggregates, process managers, projections and subscriptions, serve them with `work`,
 // and call them through a `Client`. The test kit is in testing.ts.
-export * from "./common.js";
+export { aggregate, refuse } from "./aggregate.js";
+export type {
+  Aggregate,
+  CommandContext,
+  Context,
+  DecideContext,
+  Definition,
+  Deleter,
+  Frozen,
+  Target,
+  Types,
+} from "./aggregate.js";
 export type {
   CallOptions,
   Deletion,
@@ -21,22 +32,34 @@ export type { CredentialOptions } from "./credentials.js";
 export { postgres, sqlite } from "./database.js";
 export type { Database, Row, Sql, Transaction } from "./database.js";
 export type { Effect, EffectAnswer, EffectRequest } from "./effects.js";
+export type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
+export * from "./errors.js";
 export type { Changed, Envelope, StoredEvent } from "./events.js";
+export type { Json } from "./json.js";
 export type { Logger } from "./log.js";
+export type { Metadata } from "./metadata.js";
+export { part } from "./parts.js";
+export type { CommandPart, PartOptions } from "./parts.js";
 export type { Position } from "./position.js";
 export { processManager } from "./process.js";
 export type { ProcessManager, ProcessOptions } from "./process.js";
 export { projection } from "./projection.js";
 export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
+export { EntityExists, EntityNotFound, refusal } from "./refusals.js";
+export type { RefusalClass } from "./refusals.js";
 export { Cancelled, RunFailed, StepFailed } from "./run-errors.js";
 export type { RunHandle, RunOperation, RunState, RunStatus } from "./run-handle.js";
 export type { Schedule, ScheduleOptions, Schedules } from "./schedules.js";
+export { Mismatch, t } from "./schema.js";
+export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
 export { strict } from "./slips.js";
+export { shaped } from "./standard-shape.js";
 export { limit } from "./step.js";
 export type { Limit, LimitOptions, StepContext, StepOptions } from "./step.js";
 export type { Handlers } from "./subscriber.js";
 export { subscription } from "./subscription.js";
 export type { Identified, SubscribedEvent, Subscription, SubscriptionOptions } from "./subscription.js";
+export type { Duration } from "./timers.js";
 export type {
   AwaitedEvent,
   DurableTools,
@@ -48,6 +71,9 @@ export type {
 } from "./tools.js";
 export { unique } from "./unique.js";
 export type { Unique, UniqueOptions } from "./unique.js";
+export { versions } from "./versions.js";
+export type { Versions } from "./versions.js";
 export type { View } from "./view.js";
 export { work } from "./worker.js";
 export type { Part, WorkOptions, Working } from "./worker.js";
+export type { Personal, PersonalFields, PersonalOfEvent } from "./personal.js";
