@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Sequences of everything.py that once failed, and a short one from a new seed."""
 import random
+import re
 import unittest
 
 from everything import draw, play
@@ -50,7 +51,8 @@ class Once(Steps):
         self.note(0)
         self.close(0)
         self.owe()
-        self.assertRegex(self.attempt("sweep", "--now").err, "(?s)subscription reader has not handled.*is not complete")
+        said = "(?s)subscription reader has not handled.*is not complete"  # At first a saga may be behind too.
+        self.wait("a sweep had named the subscription", lambda: re.search(said, self.attempt("sweep", "--now").err))
         self.call("projection", "resume", "reader")
         self.wait("the sweep was complete", lambda: self.sweep() or self.swept)
         self.assertNotIn("the subscription", self.missing())
