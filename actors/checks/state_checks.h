@@ -11,7 +11,7 @@
  * entities again. Otherwise `evolve` is not deterministic, and only the status says so.
  *
  * Threads: one shard thread, which has at most one read in flight. The held state is read like a query.
- * The other reads run beside the entity, so they hold up no command.
+ * The other reads run beside the entity, so a command waits for one of their turns at most.
  */
 #ifndef ACTORS_CHECKS_STATE_CHECKS_H
 #define ACTORS_CHECKS_STATE_CHECKS_H

@@ -88,7 +88,7 @@ static void holds_until_every_cause_is_there(void **state)
 	(void)state;
 	const bool mine[SHARDS] = {true, true, false, true};
 	at((uint64_t[]){1, 1, 1, 1}, mine);
-	const char *causes = "1:3,2:2,3:99"; /* The log's order sees to its own shard. */
+	const char *causes = "1:3,2:2,3:99"; /* A cause in its own shard needs no wait. */
 	assert_false(admit(3, 2, causes, 1));
 	assert_false(ac_projection_tracker_usable(&tracker, (uint64_t[]){0, 0, 0, 0}, 3));
 	assert_int_equal(ac_projection_tracker_release(&tracker), 0);
