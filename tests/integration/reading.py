@@ -71,9 +71,10 @@ class Reading(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(run_troupe("events", "person/ann", "--backwards", "--follow", url=self.node.url).code, USAGE)
         self.assertEqual(self.http.get("/v1/person/ann/events?backwards=true&wait=1s").status, 400)
 
-    async def test_a_switch_without_a_value_is_rejected(self) -> None:
+    async def test_a_switch_without_a_value_is_rejected_unless_it_used_to_be_false(self) -> None:
         for path in ("/v1/person/ann/events?backwards", "/v1/feed?deletions"):
             self.assertEqual(self.http.get(path).json.get("message"), "expected true or false", path)
+        self.assertEqual(self.http.get("/v1/feed?announce").status, 200)
 
     async def test_a_live_feed_yields_deletions_if_it_is_asked_to(self) -> None:
         await self.note("bob", 1)

@@ -73,12 +73,20 @@ bool td_v1_duration(struct td_request *request, const char *name,
 	return true;
 }
 
+/* Clients of 0.16.0 and older may send these switches without a value. */
+static bool switch_may_be_bare(const char *name)
+{
+	return strcmp(name, "announce") == 0 || strcmp(name, "clear") == 0 ||
+	       strcmp(name, "operations") == 0;
+}
+
 bool td_v1_boolean(struct td_request *request, const char *name, bool *out)
 {
 	const char *text = troupe_http_parameter(&request->http, name);
 	*out = text != NULL && strcmp(text, "true") == 0;
-	if (text == NULL ? td_parameters_field(request, name) != NULL
-			 : !*out && strcmp(text, "false") != 0) {
+	const bool is_bare = text == NULL && td_parameters_field(request, name) != NULL;
+	if (is_bare ? !switch_may_be_bare(name)
+		    : text != NULL && !*out && strcmp(text, "false") != 0) {
 		troupe_http_invalid(&request->http, name, "expected true or false");
 		return false;
 	}
