@@ -50,6 +50,10 @@ static enum tr_exit cli_run(struct tr_options *options)
 	if (options->help) {
 		return cli_explain(command->name);
 	}
+	if (strcmp(command->name, "backup") == 0 && strcmp(options->words[0], "expired") == 0) {
+		tr_terminal_error("backing up to ./expired; to select expired files instead, write "
+				  "`troupe backup expired DIR`");
+	}
 	if (command->run != NULL) {
 		enum tr_exit code = tr_endpoint_resolve(options);
 		return code == TR_DONE ? command->run(options) : code;

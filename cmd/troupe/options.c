@@ -144,6 +144,16 @@ static bool options_fall_back(struct tr_options *options)
 	return options->command != NULL;
 }
 
+/* Reads "backup expired" without a directory as a backup to the path "expired", which it was before
+ * 0.12.0. The subcommand has no flag but --help, so any other flag also means a backup. */
+static void options_take_expired_as_path(struct tr_options *options)
+{
+	if (options->command != NULL && strcmp(options->command->name, "backup expired") == 0 &&
+		options->word_count == 0 && !options->help && options_fall_back(options)) {
+		options->words[options->word_count++] = "expired";
+	}
+}
+
 static rt_err take_word(struct tr_options *options, const char *word, struct rt_errinfo *info)
 {
 	if (options->command == NULL) {
@@ -242,6 +252,9 @@ rt_err tr_options_read(
 			only_words = true;
 			at = take_rest(argc, argv, at + 1, out) ? argc : at + 1;
 		} else if (!only_words && strncmp(argv[at], "--", 2) == 0) {
+			if (strcmp(argv[at], "--help") != 0) {
+				options_take_expired_as_path(out);
+			}
 			RT_TRY(take_flag(argc, argv, &at, out, info));
 		} else {
 			RT_TRY(take_word(out, argv[at++], info));
@@ -250,5 +263,6 @@ rt_err tr_options_read(
 	if (out->command == NULL) {
 		(void)options_fall_back(out);
 	}
+	options_take_expired_as_path(out);
 	return options_check(out, info);
 }

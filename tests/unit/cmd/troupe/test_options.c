@@ -281,6 +281,24 @@ static void renamed_options_work_under_both_names(void **state)
 	assert_string_equal(options.token.permissions.at[1], "audit");
 }
 
+static void backup_expired_without_a_directory_is_a_backup_to_that_path(void **state)
+{
+	(void)state;
+	static const char *const lines[][5] = {{"backup", "expired"},
+		{"backup", "expired", "--url", "tcp://a:1"}, {"backup", "--json", "expired"}};
+	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+		assert_err(read_args(lines[i]), RT_OK);
+		assert_string_equal(options.command->name, "backup");
+		assert_int_equal(options.word_count, 1);
+		assert_string_equal(options.words[0], "expired");
+	}
+	assert_err(READ("backup", "expired", "dir"), RT_OK);
+	assert_string_equal(options.command->name, "backup expired");
+	assert_err(READ("backup", "expired", "--help"), RT_OK);
+	assert_string_equal(options.command->name, "backup expired");
+	assert_err(READ("backup", "expired", "--json", "dir"), RT_E_INVAL);
+}
+
 /* Returns the help of a command, or `troupe help` for NULL. The caller frees the text. */
 static char *help_of(const struct tr_command *command)
 {
@@ -351,6 +369,7 @@ int main(void)
 		cmocka_unit_test(what_stands_behind_two_dashes_is_for_the_nodes),
 		cmocka_unit_test(a_read_can_name_the_position_it_must_include),
 		cmocka_unit_test(renamed_options_work_under_both_names),
+		cmocka_unit_test(backup_expired_without_a_directory_is_a_backup_to_that_path),
 		cmocka_unit_test(all_help_fits_100_columns),
 		cmocka_unit_test(the_help_lists_every_command_once_under_a_heading),
 	};
