@@ -226,6 +226,12 @@ const char *troupe_http_caller(struct troupe_http *http)
 	return http->caller;
 }
 
+bool troupe_http_may_send(
+	struct troupe_http *http, const char *type, const char *id, const char *name)
+{
+	return http->may_send == NULL || http->may_send(http->arg, type, id, name);
+}
+
 bool troupe_http_number(
 	struct troupe_http *http, const char *name, int64_t least, int64_t most, int64_t *number)
 {

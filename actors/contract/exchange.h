@@ -42,6 +42,8 @@ struct troupe_http {
 	const char *(*parameter)(void *arg, const char *name);
 	/* Returns the value of a request header, or NULL if it is absent. */
 	const char *(*header)(void *arg, const char *name);
+	/* Returns true if the caller may send the command. NULL permits every command. */
+	bool (*may_send)(void *arg, const char *type, const char *id, const char *name);
 	void *arg;
 	const char *caller; /* name of the caller's token; NULL if the caller has none */
 	bool together_is_on;

@@ -338,6 +338,18 @@ class OneNode(unittest.TestCase):
         self.assertEqual(self.web("lost", "view transfers").get("/transfers/" + UUID).status, 404,
                          "the end of the feed is the gateway's own question")
 
+    def test_a_sharded_note_is_deleted_by_a_token_that_may_not_send_begin(self) -> None:
+        author = self.web("author", "command note/*", "command subject/*")
+        remover = self.web("remover", "command note/* Delete", "command subject/* Release")
+        note = "/sharded/notes/" + author.post("/sharded/notes", {"subject": "milk"})["noteId"]
+        self.assertEqual(remover.delete(note, If_Match="2").status, 409)
+        self.assertEqual([remover.delete(note, Idempotency_Key="1").status for _ in range(2)], [204, 204])
+        self.assertEqual(remover.delete(note).status, 404)
+        again = author.post("/sharded/notes", {"subject": "milk"})
+        self.assertEqual(again.status, 201)
+        releaser = self.web("releaser", "command subject/* Release")
+        self.assertEqual(releaser.delete("/sharded/notes/" + again["noteId"]).status, 403)
+
     def test_who_may_not_write_does_not_learn_that_a_key_was_used(self) -> None:
         owner, other = self.web("owner", "command account/k"), self.web("other", "command account/l")
         owner.post("/v1/account/k/Open", {})

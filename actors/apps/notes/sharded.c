@@ -97,13 +97,18 @@ static void sharded_send(const struct troupe_http_request *request, struct troup
 	}
 }
 
-/* A deletion in single commands needs no read: its reply names the subject. */
+/* A deletion in single commands needs no read: its reply names the subject. A token that may not
+ * send Begin therefore deletes in single commands. */
 static void sharded_start(
 	const struct troupe_http_request *request, struct troupe_http *http, char *subject)
 {
 	struct change *change = request->keep;
 	change->stage = READING;
-	if (change->creates || (request->body == NULL && !troupe_http_together_is_on(http))) {
+	const bool deletes_alone =
+		request->body == NULL &&
+		(!troupe_http_together_is_on(http) ||
+			!troupe_http_may_send(http, "note", request->path[0], "Begin"));
+	if (change->creates || deletes_alone) {
 		sharded_send(request, http, subject, NULL);
 	} else {
 		troupe_http_command(http, "note", request->path[0], "Begin", NULL);

@@ -223,6 +223,11 @@ static void request_call(struct td_request *request, uint32_t kind)
 	}
 }
 
+static bool request_may_send(void *arg, const char *type, const char *id, const char *name)
+{
+	return td_http_auth_may(arg, TROUPE__KIND__KIND_COMMAND, type, id, name);
+}
+
 /* A route of an application may take names from its path, on a node that asks for no token. */
 static void request_forbid_system_calls(struct troupe_http *http)
 {
@@ -487,6 +492,7 @@ static struct td_request *request_new(struct td_http_conn *conn)
 		.arena = &request->arena,
 		.parameter = td_parameters_find,
 		.header = request_get_header,
+		.may_send = request_may_send,
 		.arg = request};
 	memset(request->keep, 0, sizeof(request->keep));
 	return request;

@@ -88,6 +88,10 @@ const char *troupe_http_request_header(struct troupe_http *http, const char *nam
  * not require one. */
 const char *troupe_http_caller(struct troupe_http *http);
 
+/* Returns true if the caller's token permits this command. The test kit permits every command. */
+bool troupe_http_may_send(
+	struct troupe_http *http, const char *type, const char *id, const char *name);
+
 /* Parses a query string parameter into *number, which must lie between least and most. If the
  * parameter is absent, *number is unchanged. Returns false, and sets an error response, if the
  * value is not a number in that range. */
