@@ -163,7 +163,10 @@ class Embedded(Bed):
             async with Worker(Shelf, second, nodes=self.node.url).running():
                 self.fail("the block has begun")
 
-    async def test_a_later_end_is_logged_and_raised_in_the_block(self):
+    def ending_worker(self, is_strict):
+        """Returns a worker, and an event that ends it."""
+        self.addCleanup(strict, _slips.is_strict)
+        strict(is_strict)
         worker, ends = Worker(Cart, nodes=self.node.url), asyncio.Event()
 
         async def serve(ready, joined):
@@ -172,6 +175,21 @@ class Embedded(Bed):
             raise Forbidden("the token was revoked")
 
         worker._serve = serve
+        return worker, ends
+
+    async def test_a_later_end_is_logged_at_once_and_raised_after_the_block(self):
+        (worker, ends), has_finished = self.ending_worker(False), False
+        with self.assertLogs("troupe", "ERROR") as logs, self.assertRaisesRegex(Forbidden, "revoked"):
+            async with worker.running():
+                ends.set()
+                while not logs.output:
+                    await asyncio.sleep(0)
+                await asyncio.sleep(0)
+                has_finished = True
+        self.assertTrue(has_finished)
+
+    async def test_a_later_end_is_raised_in_the_block_in_strict_mode(self):
+        worker, ends = self.ending_worker(True)
         with self.assertLogs("troupe", "ERROR") as logs, self.assertRaisesRegex(Forbidden, "revoked"):
             async with worker.running():
                 ends.set()

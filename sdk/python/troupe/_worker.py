@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any, Union
 
+from . import _slips
 from ._aggregate import Aggregate
 from ._client import AsyncClient
 from ._consumer import Member
@@ -150,7 +151,7 @@ class Worker:
         """Runs the worker for the duration of an `async with` block, which starts once a node has accepted the types.
 
         Raises `Unavailable` if no node has accepted them within `timeout` seconds. By default it waits indefinitely.
-        If the worker ends, the reason is logged, the block is cancelled, and the `async with` raises that reason.
+        If the worker ends, the reason is logged at once, and raised after the block, which strict mode cancels.
         """
         ready, complete, unjoined = asyncio.Event(), asyncio.Event(), set(self._followers)
         block: asyncio.Task[Any] | None = None
@@ -164,8 +165,9 @@ class Worker:
             ready.set()
             complete.set()
             if block and not task.cancelled():
-                logging.getLogger("troupe").error("the worker has ended: %s", task.exception())
-                block.cancel()
+                _slips.log.error("the worker has ended: %s", task.exception())
+                if _slips.is_strict:
+                    block.cancel()
 
         task = asyncio.create_task(self._serve(ready.set, on_join))
         task.add_done_callback(on_end)
@@ -181,7 +183,7 @@ class Worker:
                 block = asyncio.current_task()
                 yield
         except asyncio.CancelledError:
-            if not (block and task.done()) or task.cancelled():
+            if not (_slips.is_strict and block and task.done()) or task.cancelled():
                 raise
             getattr(block, "uncancel", int)()  # It exists from Python 3.11 on.
         finally:
