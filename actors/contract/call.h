@@ -135,7 +135,9 @@ struct rt_bytes ac_call_pid(const struct ac_call *call, void *at);
 /* Returns true if `id` is a valid entity id. AC_ID_NEEDS is the error message for an invalid id;
  * its argument is PR_ID_MAX. */
 bool ac_id_is_good(struct rt_bytes id);
-#define AC_ID_NEEDS "field id: needs 1 to %u bytes without whitespace, control characters or '|'"
+#define AC_ID_NEEDS                                                                     \
+	"field id: needs 1 to %u bytes without whitespace, control characters or '|'; " \
+	"encode other text, for example as base64url"
 /* Splits a persistence id into type and entity id. If it has no '|', which never happens in stored
  * records, all of it is the type. */
 void ac_pid_split(struct rt_bytes pid, struct rt_bytes *type, struct rt_bytes *id);

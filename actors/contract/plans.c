@@ -121,7 +121,8 @@ static rt_err plans_read_timer(
 	struct rt_bytes name = timer->name;
 	if (!ac_timer_name_is_good(name)) {
 		return rt_errinfo_set(reading->info, RT_E_INVAL,
-			"the name of a timer must have " AC_TIMER_NAME_NEEDS ", found \"%.*s\"",
+			"the name of a timer must have " AC_TIMER_NAME_NEEDS
+			", found \"%.*s\"; encode other text, for example as base64url",
 			plans_shown(name), name.size > 0 ? (const char *)name.data : "");
 	}
 	if (timer->command.size == 0) {

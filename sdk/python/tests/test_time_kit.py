@@ -64,7 +64,7 @@ class Mistakes(unittest.TestCase):
              lambda: given(Alarm, Timer("t", Command.json("alarm", "Ring"), days=1))),
             ("expected a command of doer", lambda: returning(Timer("t", RING, days=1))),
             ("1001 timers and effects, and the limit is 1000", lambda: returning(*[Timer.clear("t")] * 1001)),
-            *[("1 to 64 bytes", functools.partial(Timer.clear, name))
+            *[("1 to 64 bytes.*encode other text", functools.partial(Timer.clear, name))
               for name in ("", "a b", "a\n", "$a", "é" * 33, "\ud800", None)],
         ]:
             with self.subTest(problem), self.assertRaisesRegex((TypeError, ValueError), problem):

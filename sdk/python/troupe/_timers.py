@@ -73,7 +73,7 @@ def meaning(command: Command[Any]) -> tuple[str, object]:
 def _checked_name(name: str) -> str:
     if not isinstance(name, str) or not _NAME.fullmatch(name) or len(name.encode()) > 64:
         raise ValueError("the name of a timer must have 1 to 64 bytes, without whitespace, control characters or a "
-                         f"leading $; found {name!r:.100}")
+                         f"leading $; found {name!r:.100}; encode other text, for example with urllib.parse.quote")
     return name
 
 

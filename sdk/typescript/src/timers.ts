@@ -27,6 +27,7 @@ const DAYS_MAX = 365_000;
 const AT_MAX = Date.UTC(9999, 0);
 const PAYLOAD_MAX = 64 << 10;
 const NAME = /^(?!\$)[^\s\p{Cc}\p{Cs}]+$/u;
+const NAME_NEEDS = "1 to 64 bytes, without whitespace, control characters or a leading $";
 
 /** @internal Rounded up. */
 export function millisecondsOf(duration: unknown): number {
@@ -53,7 +54,7 @@ export const isDate = (when: unknown): when is Date => Object.prototype.toString
 /** @internal */
 export function cleared(name: string): Timer {
   if (typeof name !== "string" || !NAME.test(name) || Buffer.byteLength(name) > 64)
-    throw new TypeError("the name must have 1 to 64 bytes, without whitespace, control characters or a leading $");
+    throw new TypeError(`the name must have ${NAME_NEEDS}; encode other text, for example with encodeURIComponent`);
   return { name, atMs: 0, afterMs: 0, command: "", payload: "" };
 }
 

@@ -33,7 +33,7 @@ test("mistakes in timers are named", () => {
   ];
   for (const [problem, when] of whens) fails(problem, () => doing(({ timer }) => timer("t", when as Date, "Do")));
   for (const name of ["", "a b", "a\n", "$a", "é".repeat(33), "\ud800", undefined])
-    fails(/1 to 64 bytes/, () => doing(({ clearTimer }) => clearTimer(name as string)));
+    fails(/1 to 64 bytes.*encode other text/, () => doing(({ clearTimer }) => clearTimer(name as string)));
   fails(/doer has no command Od; there are Do/, () => doing(({ timer }) => timer("t", { ms: 0 }, "Od")));
   fails(/timer "t": field n: no such field/, () => doing(({ timer }) => timer("t", { ms: 0 }, "Do", { n: 1 })));
   fails(/the limit is 65536/, () => given(alarm).when("Set", { name: "t", word: "x".repeat(65_536) }));

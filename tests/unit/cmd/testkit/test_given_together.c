@@ -75,7 +75,7 @@ static void a_process_manager_gets_all_replies_or_the_refusing_part(void **state
 	then_paying_notes("a", 7, "part 1 has 6: too little");
 	then_paying_notes("", 1,
 		"part -1 has -1: part 0: field id: needs 1 to 128 bytes without whitespace, "
-		"control characters or '|'");
+		"control characters or '|'; encode other text, for example as base64url");
 	then_coins("a", 4);
 }
 
