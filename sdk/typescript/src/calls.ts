@@ -123,6 +123,8 @@ export type Deletion = Omit<Envelope, "name"> & { name: "$Deleted"; data: undefi
 
 /** @internal The events in a page of a backward read, whose caller usually wants only a few. */
 export const BACKWARD_PAGE = 200;
+/** @internal The longest that a call waits for a worker of this process to start, or for a feed to find its end. */
+export const HOLD_MS = 5000;
 /** @internal The names of `CallOptions`. */
 export const CALL = ["timeoutMs", "signal", "traceparent"];
 /** A read that passed over one of these would give other events or another state than its caller means. */
@@ -175,6 +177,12 @@ export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
   } catch (error) {
     throw new BadRequest(textOf(error));
   }
+}
+
+/** @internal Encodes an event of a test in its newest version. */
+export function encodeEvent(target: Target, name: string, data: unknown): { version: number; text: string } {
+  const versions = rulesOf(target)?.events.find(name).versions;
+  return { version: versions?.newest ?? 1, text: payloadOf(versions?.schema, data) };
 }
 
 /** @internal Notes the id of a command in the error with which its call rejects. */

@@ -22,8 +22,7 @@ interface Watched {
   readonly before: unknown[] | undefined;
 }
 
-/** @internal */
-export interface Finding {
+interface Finding {
   message: string;
   /**
    * True if steps with options were started with different values, and would all run with the same ones. A step without

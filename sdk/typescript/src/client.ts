@@ -1,7 +1,7 @@
 // `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, HOLD_MS, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, Deletion, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
 import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions, WithDeletions } from "./calls.js";
@@ -40,8 +40,6 @@ export interface ClientOptions extends CredentialOptions {
 type JsonObject = Record<string, Json>;
 
 const POLL_MS = 10_000;
-/** The longest that a call waits for a worker of this process to start, or for a feed to find its end. */
-const HOLD_MS = 5000;
 const READ = [...CALL, "stale", "after"];
 const OPTIONS = {
   "new Client": ["nodes", "timeoutMs", "token", "ca"],
@@ -332,16 +330,12 @@ export class Client {
 
   /** Iterates over the entities of an aggregate, sorted by id: `for await (const { id } of client.entities(order))`. */
   async *entities(aggregate: Target, options: EntitiesOptions = {}): AsyncGenerator<ListedEntity, void> {
-    yield* allEntities((page) => this.#entityPage(aggregate, page), options);
+    yield* allEntities((page) => this.entityPage(aggregate, page), options);
   }
 
   /** Resolves with one page of the entities of an aggregate, sorted by id. */
   async entityPage(aggregate: Target, options: EntityPageOptions = {}): Promise<EntityPage> {
     check("entityPage", options);
-    return this.#entityPage(aggregate, options);
-  }
-
-  async #entityPage(aggregate: Target, options: EntityPageOptions): Promise<EntityPage> {
     const call = { kind: Kind.entities, type: nameOf(aggregate), payload: JSON.stringify(pageRequest(options)) };
     return replyOf(await this.call(call, options)) as EntityPage;
   }

@@ -4,7 +4,7 @@
 import type { Aggregate, Types } from "./aggregate.js";
 import { type Json, Numeral, parseJson } from "./json.js";
 import { type Rules, Table } from "./rules.js";
-import { Mismatch, type Mode, Schema, show, t } from "./schema.js";
+import { Mismatch, type Mode, Schema, expected, integerOf, show, t } from "./schema.js";
 import { within } from "./standard.js";
 import { tupleOf } from "./union.js";
 
@@ -48,19 +48,9 @@ type Values = Record<string, unknown>;
 const schemaOf = (read: (value: unknown, mode?: Mode) => unknown, write: (value: never) => string): Schema =>
   new Schema({ kind: "any" }, read, write as (value: unknown) => string);
 
-function expected(what: string, value: unknown): never {
-  throw new Mismatch(`expected ${what}, found ${show(value)}`);
-}
-
 /** A field's name may be "constructor" or "__proto__", which every object inherits. */
 const fieldOf = (values: Values, name: string): unknown =>
   name in Object.prototype && !Object.hasOwn(values, name) ? undefined : values[name];
-
-function integerOf(value: unknown): bigint | undefined {
-  const numeral = typeof value === "string" || Number.isSafeInteger(value) ? new Numeral(String(value)) : value;
-  const integer = numeral instanceof Numeral ? numeral.integer : numeral;
-  return typeof integer === "bigint" ? integer : undefined;
-}
 
 const UINT64 = schemaOf((value) => {
   const integer = integerOf(value) ?? BigInt(-1);

@@ -169,11 +169,9 @@ export class Credentials {
     const found = [...text.matchAll(PEM)].map(([, body]) => Buffer.from(body, "base64"));
     const expected = `${place}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found`;
     if (found.length === 0) throw new TypeError(`${expected} none`);
-    try {
-      return contextOf(found);
-    } catch {
-      throw new TypeError(`${expected} a damaged certificate`);
-    }
+    const context = unlessThrows(() => contextOf(found));
+    if (!context) throw new TypeError(`${expected} a damaged certificate`);
+    return context;
   }
 
   #check(node: Address): void {

@@ -82,8 +82,7 @@ export interface Asked {
 
 /** @internal The command by which any entity has an effect. */
 export const EFFECT = "$Effect";
-/** @internal */
-export const DONE: EffectAnswer = { ok: true, status: 200, body: "", error: "", tries: 1, key: "" };
+const DONE: EffectAnswer = { ok: true, status: 200, body: "", error: "", tries: 1, key: "" };
 
 const SIZE_MAX = 128 << 10;
 const ADDRESS = /^https?:\/\/(?:\[[0-9a-f:.]+\]|[a-z0-9._-]{1,253})(?::(\d{1,5}))?(?:[/?#].*)?$/i;

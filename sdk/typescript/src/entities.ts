@@ -53,11 +53,12 @@ export async function* allEntities(
   options: EntitiesOptions,
 ): AsyncGenerator<ListedEntity, void> {
   checkCallOptions("entities", options, [...CALL, "prefix", "after"]);
+  const { timeoutMs, signal, traceparent, prefix } = options;
   let { after } = options;
   do {
-    const page = await read({ ...options, after, limit: PAGE_MAX });
+    const page = await read({ timeoutMs, signal, traceparent, prefix, after, limit: PAGE_MAX });
     for (const entity of page.entities) {
-      options.signal?.throwIfAborted();
+      signal?.throwIfAborted();
       yield entity;
     }
     after = page.next;

@@ -54,8 +54,8 @@ export interface Page {
 
 /** @internal The name of the last event of a deleted entity, which readers get only if they ask for it. */
 export const DELETED = "$Deleted";
-/** @internal The name of the notice that events of an entity were erased or redacted. */
-export const CHANGED = "$Changed";
+/** The name of the notice that events of an entity were erased or redacted. */
+const CHANGED = "$Changed";
 /** @internal */
 export const isNotice = ({ name }: Envelope): boolean => name === DELETED || name === CHANGED;
 

@@ -1,6 +1,6 @@
 // The `Client` of troupe/browser, which calls a node's HTTP API and needs nothing but `fetch`.
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { BACKWARD_PAGE, CALL, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
+import { BACKWARD_PAGE, CALL, HOLD_MS, checkCallOptions, checkFilters, firstSeqOf } from "./calls.js";
 import { payloadOf, rulesOf, withCommandId } from "./calls.js";
 import type { CallOptions, WithDeletions } from "./calls.js";
 import type * as rpc from "./calls.js";
@@ -66,8 +66,6 @@ interface Result {
 
 /** Below the idle timeouts that proxies usually have. */
 const POLL_MS = 20_000;
-/** The longest that a command waits for a feed to find its end. */
-const HOLD_MS = 5000;
 
 function baseOf(url: unknown): string {
   if (typeof url !== "string" || !/^(?:https?:\/\/[^\s/?#@]+)?(?:\/[^\s?#]*)?$/i.test(url))
@@ -337,16 +335,12 @@ export class Client {
 
   /** Iterates over the entities of an aggregate, sorted by id: `for await (const { id } of client.entities(order))`. */
   async *entities(aggregate: Target, options: EntitiesOptions = {}): AsyncGenerator<ListedEntity, void> {
-    yield* allEntities((page) => this.#entityPage(aggregate, page), options);
+    yield* allEntities((page) => this.entityPage(aggregate, page), options);
   }
 
   /** Resolves with one page of the entities of an aggregate, sorted by id. */
   async entityPage(aggregate: Target, options: EntityPageOptions = {}): Promise<EntityPage> {
     checkCallOptions("entityPage", options, [...CALL, "prefix", "after", "limit"]);
-    return this.#entityPage(aggregate, options);
-  }
-
-  async #entityPage(aggregate: Target, options: EntityPageOptions): Promise<EntityPage> {
     const request = { path: [nameOf(aggregate)], parameters: pageRequest(options) };
     return (await this.#call(request, options, "entities")).json as unknown as EntityPage;
   }

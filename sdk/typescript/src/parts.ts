@@ -93,11 +93,8 @@ export function checkList(parts: unknown, mark: string, example: string): void {
 export function checkDistinct(parts: readonly Address[], advice = "each entity may have only one part"): void {
   parts.forEach(({ type, id }, index) => {
     const first = parts.findIndex((other) => other.type === type && other.id === id);
-    if (first < index)
-      throw blame(new BadRequest(`parts ${first} and ${index} are both for ${type}/${id}; ${advice}`), index, {
-        type,
-        id,
-      });
+    const problem = `parts ${first} and ${index} are both for ${type}/${id}; ${advice}`;
+    if (first < index) throw blame(new BadRequest(problem), index, parts[index]);
   });
 }
 

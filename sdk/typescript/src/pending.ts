@@ -4,8 +4,7 @@ import { type Metadata, NO_METADATA } from "./metadata.js";
 import type { Plans } from "./rules.js";
 import type { Timer } from "./timers.js";
 
-/** @internal */
-export interface Waiting {
+interface Waiting {
   readonly key: string;
   readonly effect: Asked;
   /** The metadata of the command that requested the effect. */

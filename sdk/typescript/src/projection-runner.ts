@@ -12,7 +12,7 @@ import { offsetsOf } from "./position.js";
 import type { Projection } from "./projection.js";
 import { Reader, Writer } from "./protobuf.js";
 import { CannotShadow } from "./shadow.js";
-import { EventFailed, Replaced, Stale, Tables } from "./tables.js";
+import { EventFailed, REPLACED, Replaced, Stale, Tables } from "./tables.js";
 import { onAbort, pause } from "./wait.js";
 import { Kind } from "./wire.js";
 
@@ -203,11 +203,7 @@ class Writing extends Consumer {
       }
       if (await this.#wasReplaced(error)) {
         runner.wake();
-        return session.report({
-          ticket,
-          status: Status.failed,
-          error: "the projection's tables were replaced by a rebuild",
-        });
+        return session.report({ ticket, status: Status.failed, error: REPLACED });
       }
       runner.complain(error, this);
       for (const { envelope } of events) this.failed.set(envelope.shard, envelope.offset);

@@ -185,7 +185,8 @@ export function show(value: unknown): string {
   return Array.isArray(value) ? "a list" : isObject(value) ? "an object" : `a ${tagOf(value)}`;
 }
 
-function expected(what: string, value: unknown): never {
+/** @internal */
+export function expected(what: string, value: unknown): never {
   throw new Mismatch(`expected ${what}, found ${show(value)}`);
 }
 
@@ -224,11 +225,17 @@ function readNumber(value: unknown): number {
   return held ? number : expected("a number that a double can hold exactly", value);
 }
 
-function readBigint(value: unknown): bigint {
+/** @internal */
+export function integerOf(value: unknown): bigint | undefined {
   const numeral = typeof value === "string" || Number.isSafeInteger(value) ? new Numeral(String(value)) : value;
   const integer = numeral instanceof Numeral ? numeral.integer : numeral;
-  if (typeof integer === "bigint" && BigInt.asIntN(64, integer) === integer) return integer;
-  if (typeof integer === "bigint") return expected("an integer of 64 bits", value);
+  return typeof integer === "bigint" ? integer : undefined;
+}
+
+function readBigint(value: unknown): bigint {
+  const integer = integerOf(value);
+  if (integer !== undefined)
+    return BigInt.asIntN(64, integer) === integer ? integer : expected("an integer of 64 bits", value);
   const isLarge = Number.isInteger(value) || (value instanceof Numeral && Math.abs(Number(value.text)) >= 2 ** 53);
   return expected(isLarge ? "a bigint or plain digits from 2^53 on" : "an integer", value);
 }

@@ -66,6 +66,10 @@ const search = (db: Statements, path: string) => db.rows("SELECT set_config('sea
 const searchPath = async (db: Statements) => (await db.column("SELECT current_setting('search_path')"))[0];
 const addKey = ([child, key, definition]: string[]) => `ALTER TABLE ${child} ADD CONSTRAINT ${key} ${definition}`;
 
+const cannotShadow = (why: string) => (error: unknown) => {
+  throw isContention(error) ? error : new CannotShadow(`${why}: ${textOf(error)}`);
+};
+
 /** Foreign keys are checked at the end of a statement, so the order of the tables does not matter. */
 const atOnce = (statements: string[]) =>
   `WITH ${statements.map((sql, n) => `troupe_${n} AS (${sql})`).join()} SELECT 1`;
@@ -103,9 +107,7 @@ export class PostgresShadow extends Shadow {
     // First without the live schema, where a DROP TABLE IF EXISTS in "create" would find the live table.
     await setUp(this.place)
       .catch(() => setUp(`${this.place}, ${live}`))
-      .catch((error: unknown) => {
-        throw isContention(error) ? error : new CannotShadow(`"create" fails in an empty schema: ${textOf(error)}`);
-      });
+      .catch(cannotShadow('"create" fails in an empty schema'));
     await search(db, live);
     await this.#checkStrays(db, '"create"', false);
     const made = await db.column(this.#query(RELATIONS));
@@ -180,11 +182,7 @@ export class PostgresShadow extends Shadow {
   async #move(db: Statements, relations: string[][]): Promise<void> {
     // One at a time, since a table takes its sequences along.
     for (let move; (move = (await db.column(this.#query(MOVES))).at(0));) {
-      await db.script(move).catch((error: unknown) => {
-        throw isContention(error)
-          ? error
-          : new CannotShadow(`"drop" does not drop all that "create" creates: ${textOf(error)}`);
-      });
+      await db.script(move).catch(cannotShadow('"drop" does not drop all that "create" creates'));
     }
     const names = relations.map(([name]) => name);
     await db.script(...(await db.column(this.#query(DEFAULT_GRANTS, await oidsOf(db, names)))));

@@ -13,8 +13,8 @@ export type Handlers<T extends Types, Tools> = {
   [K in Name<T["events"]>]?: (event: T["events"][K], context: WithMetadata<Envelope> & Tools) => unknown;
 };
 
-/** As many as a feed filters by. */
-const TYPES_MAX = 16;
+/** @internal As many as a feed filters by. */
+export const TYPES_MAX = 16;
 
 export class Subscriber<Tools> {
   readonly #sources = new Map<string, { target: Target; handlers: Handlers<Types, Tools> }>();

@@ -8,7 +8,7 @@ import { type ProjectionOptions, callingModule } from "./projection.js";
 import { Writer } from "./protobuf.js";
 import { show } from "./schema.js";
 import { checkOptions } from "./slips.js";
-import { Subscriber } from "./subscriber.js";
+import { Subscriber, TYPES_MAX } from "./subscriber.js";
 
 /** An event's envelope, as a subscription receives it. */
 export type Identified = WithMetadata<Envelope> & {
@@ -39,7 +39,6 @@ export interface SubscriptionOptions extends Pick<ProjectionOptions, "tag" | "ca
 
 const OPTIONS = ["tag", "version", "start", "batch", "causeWaitMs", "forget", "changed"];
 const BATCH_MAX = 2000;
-const TYPES_MAX = 16;
 
 const kindOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 const padded = (value: number, digits: number): string => String(value).padStart(digits, "0");

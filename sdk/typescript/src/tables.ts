@@ -23,6 +23,8 @@ export class Stale extends Error {}
 
 /** @internal The generation that was to be written is no longer the live one, or no longer being rebuilt. */
 export class Replaced extends Error {}
+/** @internal */
+export const REPLACED = "the projection's tables were replaced by a rebuild";
 
 /** @internal */
 export class EventFailed extends Error {
@@ -112,8 +114,7 @@ export class Tables {
     const row = await layout.row(db, this.#shadow?.prefix, isLast);
     const isLive = async (stored: number) =>
       [0, version].includes(stored) && (await layout.storedState(db))?.live.generation === generation;
-    if (!row || !(this.#shadow ?? (await isLive(row.version))))
-      throw new Replaced("the projection's tables were replaced by a rebuild");
+    if (!row || !(this.#shadow ?? (await isLive(row.version)))) throw new Replaced(REPLACED);
     const markers = `SELECT 1 FROM ${this.#parked} WHERE name = ? AND shard < 0`;
     if (row.position === TORN || (!isLast && (await db.has(markers, this.#name)))) {
       const advice = `fix the function and run: troupe projection rebuild ${this.#name}`;

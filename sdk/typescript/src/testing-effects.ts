@@ -1,5 +1,6 @@
 // Shows effects in the form in which the test kit lists and compares them.
 import type { Asked } from "./effects.js";
+import { unlessThrows } from "./log.js";
 import { t } from "./schema.js";
 
 /** A pending effect in its stored form. A limit of 0 means that the default applies. */
@@ -23,11 +24,8 @@ export interface Requested {
 function bodyOf(body: Buffer, type: string | undefined): unknown {
   const text = body.toString();
   if (!Buffer.from(text).equals(body)) return Uint8Array.from(body);
-  try {
-    return type === "application/json" ? t.json.parse(text) : text;
-  } catch {
-    return text;
-  }
+  const json = type === "application/json" ? unlessThrows(() => t.json.parse(text)) : undefined;
+  return json === undefined ? text : json;
 }
 
 /** @internal */

@@ -1,7 +1,7 @@
 // The test kit for process managers: `reacts`, and the descriptions of what it expects and simulates.
 import assert from "node:assert/strict";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { payloadOf, rulesOf } from "./calls.js";
+import { encodeEvent, payloadOf, rulesOf } from "./calls.js";
 import { EFFECT, type Effect, effectOf } from "./effects.js";
 import { Refused } from "./errors.js";
 import { blankEnvelope } from "./events.js";
@@ -111,9 +111,9 @@ export function arrives<T extends Types>(after: Duration, aggregate: Target<T>, 
   const entries = Object.entries(event as object);
   if (entries.length !== 1) throw new TypeError("arrives: expected one event, as in { Approved: {} }");
   const [[name, data]] = entries;
-  const versions = rulesOf(aggregate)?.events.find(name).versions;
-  const envelope = { ...blankEnvelope(), type: nameOf(aggregate), id, name, version: versions?.newest ?? 1 };
-  return { afterMs: millisecondsOf(after), event: { envelope, payload: payloadOf(versions?.schema, data) } };
+  const { version, text } = encodeEvent(aggregate, name, data);
+  const envelope = { ...blankEnvelope(), type: nameOf(aggregate), id, name, version };
+  return { afterMs: millisecondsOf(after), event: { envelope, payload: text } };
 }
 
 /** The options of `reacts`. */

@@ -30,7 +30,7 @@ export async function deliver<T>(
     return await read();
   };
   const events = scenarios
-    .flatMap((scenario) => [...scenario.feed(subscription.options.tag), ...scenario.notices()])
+    .flatMap((scenario) => scenario.feed(subscription.options.tag, true))
     .map(({ envelope, payload }) => ({ envelope: { ...envelope, offset: ++lastOffset }, payload }));
   const result = await pass(events);
   const first = structuredClone(result);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { payloadOf, rulesOf } from "./calls.js";
+import { encodeEvent, payloadOf, rulesOf } from "./calls.js";
 import type { Database } from "./database.js";
 import { inspectCode } from "./declare.js";
 import { type Asked, type Effect, answered, effectOf } from "./effects.js";
@@ -116,16 +116,7 @@ const stampOf = ({ timeMs, metadata }: Setting) => ({ timeMs, metadata: parseMet
 function store(target: Target, events: object[], setting: Setting): Stored[] {
   return events
     .flatMap((event) => Object.entries(event))
-    .map(([name, data]) => {
-      const versions = rulesOf(target)?.events.find(name).versions;
-      return {
-        name,
-        version: versions?.newest ?? 1,
-        text: payloadOf(versions?.schema, data),
-        tags: [],
-        ...stampOf(setting),
-      };
-    });
+    .map(([name, data]) => ({ name, ...encodeEvent(target, name, data), tags: [], ...stampOf(setting) }));
 }
 
 /** Where `replay` begins. */
@@ -445,19 +436,14 @@ export class Scenario<T extends Types> {
     return { ...blankEnvelope(), type: nameOf(this.target), id: this.#setting.id, seq, offset: seq };
   }
 
-  /** @internal The notice that a projection gets of its deletion, if there is one. */
-  notices(): RawEvent[] {
-    const seq = this.#history.length + 1;
-    const envelope = { ...this.#envelope(seq), name: DELETED };
-    return this.#pending.isDeleted ? [{ envelope, payload: "{}" }] : [];
-  }
-
-  /** @internal Its events as a feed brings them. */
-  feed(tag: string | undefined): RawEvent[] {
+  /** @internal Its events as a feed brings them, and with `deletions` the notice of its deletion. */
+  feed(tag: string | undefined, deletions = false): RawEvent[] {
     const { commandId } = this.#setting;
-    return this.#history
+    const events = this.#history
       .map(({ text, ...event }, i) => ({ envelope: { ...this.#envelope(i + 1), commandId, ...event }, payload: text }))
       .filter(({ envelope }) => !tag || envelope.tags.includes(tag));
+    if (!deletions || !this.#pending.isDeleted) return events;
+    return [...events, { envelope: { ...this.#envelope(this.#history.length + 1), name: DELETED }, payload: "{}" }];
   }
 }
 
@@ -575,9 +561,7 @@ export function given<T extends Types>(aggregate: Target<T>, ...events: Event<T>
 export interface History {
   readonly state: unknown;
   /** @internal */
-  feed(tag: string | undefined): RawEvent[];
-  /** @internal */
-  notices(): RawEvent[];
+  feed(tag: string | undefined, deletions?: boolean): RawEvent[];
 }
 
 /**
@@ -587,11 +571,7 @@ export interface History {
  */
 export async function project(projection: Projection, database: Database, ...scenarios: History[]): Promise<View> {
   const view = projection.into(database);
-  if (
-    !(await view.fill(
-      scenarios.flatMap((scenario) => [...scenario.feed(projection.options.tag), ...scenario.notices()]),
-    ))
-  )
+  if (!(await view.fill(scenarios.flatMap((scenario) => scenario.feed(projection.options.tag, true)))))
     assert.fail(`a worker has run ${view.name} in this database; give the test a database of its own`);
   return view;
 }

@@ -51,6 +51,12 @@ export function millisecondsOf(duration: unknown): number {
 /** @internal */
 export const isDate = (when: unknown): when is Date => Object.prototype.toString.call(when) === "[object Date]";
 
+/** @internal On the wire 0 is no time at all, and any time in the past is as good as another. */
+export function dueMsOf(when: Date, prefix = ""): number {
+  if (when.getTime() <= AT_MAX) return Math.max(1, when.getTime());
+  throw new RangeError(`${prefix}expected a time before the year 9999, found ${when.toUTCString()}`);
+}
+
 /** @internal */
 export function cleared(name: string): Timer {
   if (typeof name !== "string" || !NAME.test(name) || Buffer.byteLength(name) > 64)
@@ -63,11 +69,7 @@ export function timerOf(name: string, when: Date | Duration, command: string, pa
   const timer = { ...cleared(name), command, payload };
   const size = Buffer.byteLength(payload);
   if (size > PAYLOAD_MAX) throw new RangeError(`its command has ${size} bytes, and the limit is ${PAYLOAD_MAX}`);
-  if (!isDate(when)) return { ...timer, afterMs: millisecondsOf(when) };
-  if (!(when.getTime() <= AT_MAX))
-    throw new RangeError(`expected a time before the year 9999, found ${when.toUTCString()}`);
-  // On the wire 0 is no time at all, and any time in the past is as good as another.
-  return { ...timer, atMs: Math.max(1, when.getTime()) };
+  return isDate(when) ? { ...timer, atMs: dueMsOf(when) } : { ...timer, afterMs: millisecondsOf(when) };
 }
 
 /** @internal */

@@ -10,7 +10,7 @@ import { type CommandPart, checkAlone, encodeParts } from "./parts.js";
 import { type Schema, show } from "./schema.js";
 import { checkOptions, strictly } from "./slips.js";
 import { type StepContext, StepFunction, type StepOptions, labelOf, lengthOf } from "./step.js";
-import { type Duration, isDate, millisecondsOf } from "./timers.js";
+import { type Duration, dueMsOf, isDate, millisecondsOf } from "./timers.js";
 import { transactionOf } from "./together.js";
 import { type Call, Kind } from "./wire.js";
 
@@ -208,11 +208,7 @@ function togetherOf(given: readonly CommandPart[], options: Options): Call {
 function sleepOf(name: string, length: number | Duration | Date): Request {
   if (typeof name !== "string") throw new TypeError('sleep: expected a name first, as in sleep("pause", 1000)');
   const place = `sleep "${labelOf("sleep", "a name", name)}"`;
-  if (isDate(length)) {
-    if (!(length.getTime() <= Date.UTC(9999, 0)))
-      throw new RangeError(`${place}: expected a time before the year 9999, found ${length.toUTCString()}`);
-    return { kind: "sleep", name, durationMs: 0, untilMs: Math.max(1, length.getTime()) };
-  }
+  if (isDate(length)) return { kind: "sleep", name, durationMs: 0, untilMs: dueMsOf(length, `${place}: `) };
   const ms = typeof length === "number" ? Math.max(0, length) : about(place, () => millisecondsOf(length));
   return { kind: "sleep", name, durationMs: about(place, () => Math.max(1, millisecondsOf({ ms }))), untilMs: 0 };
 }
