@@ -269,7 +269,7 @@ static void checks_answered(void *owner, const struct ac_call *call)
 		checks_report(checks, "the state",
 			"cannot be replayed: evolve fails on one of its events");
 	} else if (call->out.code != TROUPE__CODE__CODE_OK || !checks_are_meaningful(checks) ||
-		   pr_json_load(call->out.payload, &answer, &info) != RT_OK) {
+		   pr_json_load_wide(call->out.payload, &answer, &info) != RT_OK) {
 		checks_end(checks, false);
 	} else {
 		checks_take_state(checks, json_object_get(answer, "state"), call->out.seq);

@@ -59,7 +59,8 @@ import { readFileSync } from "node:fs";
 import { aggregate, t, work } from "%(root)s/build/typescript/node_modules/troupe/dist/index.js";
 %(before)s
 await work([aggregate("%(type)s", {
-  state: { points: t.int.default(0) }, commands: { Buy: {} }, events: { Bought: {} }, queries: { Show: {} },
+  state: { points: t.int.default(0), limit: t.number.default(1e20) },  // JSON has it in digits beyond 64 bits.
+  commands: { Buy: {} }, events: { Bought: {} }, queries: { Show: {} },
   decide: { Buy: (_, __, { emit }) => emit("Bought") }, answer: { Show: ({ points }) => points },
   evolve: { Bought: (state) => { state.points += %(points)s; } },
 })]);
