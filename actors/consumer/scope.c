@@ -95,8 +95,12 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 	}
 	permissions = permissions.size > 0 ? permissions : rt_bytes_str(EVERYTHING);
 	if (known.size == 0) {
-		entry->scope = RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
-		consumer->dirty = true;
+		/* The entry was admitted without this text, which must not crowd out other tokens. */
+		if (ac_claims_fits(consumer)) {
+			entry->scope =
+				RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
+			consumer->dirty = true;
+		}
 	} else if (!scope_includes(permissions, known, join) ||
 		   !scope_includes(known, permissions, join)) {
 		rt_log(RT_LOG_WARN, "consumer", "%s %s: " AC_CONSUMER_SCOPE_CHANGED,

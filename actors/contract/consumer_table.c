@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/contract/consumer_table.pb-c.h"
+#include "actors/contract/out.h"
 
 struct consumer_table {
 	Troupe__Consumer__Row **rows; /* each is one allocation, with its key and value */
@@ -111,6 +112,7 @@ static bool consumer_table_answer(
 {
 	(void)query;
 	(void)message;
+	out->message_limit = out->limit; /* A table may be larger than an ordinary reply. */
 	consumer_table_save(state, out);
 	return true;
 }

@@ -753,6 +753,16 @@ class Tokens(Calls, unittest.TestCase):
         self.tell("search", "Order", kind="projection", verb="rebuild")
         self.assertEqual(marks("search"), (False, False))
 
+    def test_the_permissions_of_many_projections_leave_the_registry_usable(self):
+        node = self.enterContext(SafeNode(tls=False))
+        self.client = self.enterContext(node.client(
+            node.token("many", *(f"feed account/{number:0128}" for number in range(64)))))
+        for problem in "not yet", "":  # The first Joins record no permissions, like those before an upgrade.
+            for number in range(48):  # That is more than a reply's 256 KiB, and than new consumers may fill.
+                Worker(self.client, f"p{number}", kind="KIND_PROJECTION", database="d", problem=problem)
+        with node.client(node.token("other", "feed account")) as other:
+            Worker(other, "sums", kind="KIND_PROJECTION", database="d")
+
     def test_two_permitted_tokens_join_at_the_same_time(self):
         node = self.enterContext(SafeNode(tls=False))
         clients = [self.enterContext(node.client(node.token(f"t{number}", feed, "projection search")))
