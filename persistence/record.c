@@ -437,7 +437,8 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      (head->permissions == 0 ? 0 : 2 + SENDER_BYTES) +
 		      pr_wide_bytes_size(head->metadata) + pr_wide_number_size(head->catalog_mark) +
 		      pr_wide_number_size(head->boundary) + pr_wide_number_size(head->needs_sweep) +
-		      pr_wide_bytes_size(head->together) + pr_wide_bytes_size(head->owners);
+		      pr_wide_number_size(head->stripped) + pr_wide_bytes_size(head->together) +
+		      pr_wide_bytes_size(head->owners);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -494,6 +495,7 @@ uint8_t *ps_record_encode(
 	at = pr_wide_number_put(at, REC_CATALOG_MARK, head->catalog_mark);
 	at = pr_wide_number_put(at, REC_BOUNDARY, head->boundary);
 	at = pr_wide_number_put(at, REC_NEEDS_SWEEP, head->needs_sweep);
+	at = pr_wide_number_put(at, REC_STRIPPED, head->stripped);
 	at = pr_wide_bytes_put(at, REC_TOGETHER, head->together);
 	at = pr_wide_bytes_put(at, REC_OWNERS, head->owners);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));

@@ -115,9 +115,8 @@ struct ps_record {
 	uint32_t boundary; /* an enum ps_boundary */
 	/* A log with this record must apply the sweep with this number before it is served; or 0. */
 	uint64_t needs_sweep;
-	/* Only patches and sweeps set these two fields. ps_record_encode leaves them out. */
-	uint32_t patches;
-	uint32_t stripped; /* an enum ps_stripped */
+	uint32_t patches;  /* Only patches set it. ps_record_encode leaves it out. */
+	uint32_t stripped; /* an enum ps_stripped, from a sweep or a restore */
 };
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them

@@ -10,11 +10,11 @@ from datetime import datetime, timedelta, timezone
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from tenants import STAND_IN, Case, Email, Meter, Node, Used, User, totals, until  # noqa: E402
 import unpacked  # noqa: E402
-from cli import REFUSED, USAGE  # noqa: E402
+from cli import DONE, REFUSED, USAGE  # noqa: E402
 from customers import Member  # noqa: E402
 from receiver import Receiver  # noqa: E402
 from removing import rows  # noqa: E402
-from troupe import Aggregate, NotFound, command, process, subscription  # noqa: E402
+from troupe import Aggregate, Gone, NotFound, command, process, subscription  # noqa: E402
 
 
 class LateConsumers(Case):
@@ -314,19 +314,43 @@ class Restores(Case):
         self.assertRegex(said, "event 2 of page/large has .* at most 262144")
         self.assertEqual(self.data(Page, "second"), [])
 
-    def test_a_transaction_that_is_open_at_the_restore_point_is_named_if_an_erasure_follows(self):
-        self.start(User, Email)
-        before = self.call("backup", self.backups, "--json").answer["position"]
-        self.client.together(("5", User.register("secret-5")), Email.claim("secret-5", "5"))
-        after = self.call("backup", self.backups, "--json").answer["position"]
+    def test_a_transaction_that_is_open_at_the_restore_point_stores_no_erased_value(self):
+        self.start(Meter, User)
+        self.client.send("m", Meter.install("5"))
+        self.client.send("5", User.register("secret-5"))
+        self.client.send("6", User.register("mail"))
+        parts = ("m", Meter.tell("secret-5")), ("5", User.greet_later(2)), ("6", User.greet())
+        before = self.call("backup", self.backups, "--json").answer["position"].split(".")
+        ends = [sent.position for sent in self.client.together(*parts, command_id=b"once")]
+        self.assertEqual(len({end.shard for end in ends}), 3)
+        self.call("backup", self.backups, "--keep", "900d")
+        self.call("timers", "user/5", "--clear", "hello")
         self.erase("user/5")
-        self.call("backup", self.backups)
-        locked = ".".join(old if old == new else str(int(old) + 1) if int(new) > int(old) + 1 else old
-                          for old, new in zip(before.split("."), after.split(".")))
-        self.assertIn("repeat the erasures", self.restore("--backup", "2", "--at", locked).err)
-        self.assertEqual(self.restore("--backup", "2").err, "")
-        self.call("sweep", "--now")
-        self.assertEqual(unpacked.found(["secret-5"], self.restored.data), {})
+        self.call("backup", self.backups, "--keep", "900d")
+
+        def restore(written, *words, **options):
+            """That many parts have written their first record: two locks, and then the verdict."""
+            at = list(before)
+            for end, is_lock in zip(ends[:written], (True, True, False)):
+                at[1 + end.shard] = str(end.offset - is_lock)
+            return self.restore("--backup", "2", "--at", ".".join(at), *words, parts=[Meter, User], **options)
+
+        for written in 2, 3:
+            with self.subTest(written=written):
+                said = restore(written)
+                self.assertEqual((said.err, said.answer["heldTimers"]), ("", written - 2))
+                visits = self.data(Meter, "m")[1:]
+                self.assertEqual((len(visits), self.client.state(User, "6").greetings), (written - 2,) * 2)
+                if visits:
+                    self.assertRegex(visits[0].address, STAND_IN)
+                    with self.assertRaisesRegex(Gone, "its reply was erased"):
+                        self.client.together(*parts, command_id=b"once")
+                    until(self, lambda: "held by a restore" in self.call("timers", "--failing").out)
+                    self.call("timers", "user/5", "--clear", "hello")
+                until(self, lambda: self.attempt("sweep", "--now").code == DONE
+                      and not unpacked.found(["secret-5"], self.restored.data))
+        restore(3, "--undo-erasures")
+        self.assertEqual(self.data(Meter, "m")[1].address, "secret-5")
 
     def test_a_transaction_that_lacks_a_part_is_named(self):
         self.start(Meter)

@@ -107,6 +107,10 @@ class Meter(Aggregate):
         return Visited(address)
 
     @command
+    def tell(self, address: str) -> Reply[str, Visited]:
+        return Reply(address, Visited(address))
+
+    @command
     def remove(self, address: str) -> tuple[Visited, Delete]:
         return Visited(address), Delete()
 

@@ -16,7 +16,7 @@ struct held_row {
 	struct rt_bytes key; /* the shard, the row's persistence id and its name */
 	uint32_t shard;
 	uint64_t ticket;
-	bool is_lock;
+	bool is_of_transaction; /* a lock or a verdict, which is kept as it is */
 	struct rt_bytes timers; /* malloc'd: the row as it is to be set */
 };
 
@@ -42,6 +42,14 @@ void tr_held_timers_done(struct tr_held_timers *held)
 
 static struct rt_bytes held_pack(struct ps_timer timer)
 {
+	const size_t size = ps_timer_size(&timer);
+	uint8_t *packed = RT_MUST(malloc(size));
+	(void)ps_timer_put(packed, &timer);
+	return rt_bytes_of(packed, size);
+}
+
+static struct ps_timer held_hold(struct ps_timer timer)
+{
 	timer.is_new = false;
 	timer.error = rt_bytes_str(WHY);
 	if (rt_bytes_is(timer.pid, AC_EFFECTS_PID)) {
@@ -53,10 +61,7 @@ static struct rt_bytes held_pack(struct ps_timer timer)
 		timer.error =
 			rt_bytes_str(WHY "; `troupe timers TYPE/ID` takes --release or --clear");
 	}
-	const size_t size = ps_timer_size(&timer);
-	uint8_t *packed = RT_MUST(malloc(size));
-	(void)ps_timer_put(packed, &timer);
-	return rt_bytes_of(packed, size);
+	return timer;
 }
 
 /* The record that has ended a row may have been swept before it was backed up. The sweep then says so. */
@@ -107,10 +112,10 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 		const bool is_lock = rt_bytes_is(timer.pid, PS_TOGETHER_PID);
 		if (timer.due_ms != 0 && (is_lock || held_may_have_values(held, &timer))) {
 			row = ps_pid_table_put(&held->pending, rt_bytes_str(key));
-			row->is_lock = is_lock;
+			row->is_of_transaction = is_lock;
 			row->shard = stored->shard;
 			row->ticket = ps_ticket(stored->offset, i);
-			row->timers = held_pack(timer);
+			row->timers = held_pack(is_lock ? timer : held_hold(timer));
 		}
 	}
 }
@@ -118,22 +123,53 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 /* The timers of an entity that is deleted at the restore point never fire, and go with its history. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends)
 {
-	const bool erases_later = tr_erasures_any_comes_later(held->erasures, ends);
 	struct held_row *row;
 	for (size_t cursor = 0; (row = ps_pid_table_next(&held->pending, &cursor)) != NULL;) {
 		struct rt_bytes rest = row->timers, packed;
 		struct ps_timer timer;
-		if (row->is_lock) {
-			held->open_locks += erases_later && rest.size > 0;
-		} else if (rest.size > 0 && ps_timers_next(&rest, &packed, &timer) &&
-			   tr_erasures_come_later(
-				   held->erasures, ac_pending_entity_of(&timer), ends) &&
-			   (timer.queue.size > 0 ||
-				   !tr_erasures_end_after(held->erasures, timer.pid,
-					   ps_ticket_offset(row->ticket)))) {
+		if (!row->is_of_transaction && rest.size > 0 &&
+			ps_timers_next(&rest, &packed, &timer) &&
+			tr_erasures_come_later(
+				held->erasures, ac_pending_entity_of(&timer), ends) &&
+			(timer.queue.size > 0 || !tr_erasures_end_after(held->erasures, timer.pid,
+							 ps_ticket_offset(row->ticket)))) {
 			rt_byte_list_add(&held->rows[row->shard], row->timers);
 			row->timers = (struct rt_bytes){0};
 			held->count++;
 		}
 	}
+}
+
+void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *record,
+	const uint64_t *ends, struct pr_buffer *out)
+{
+	struct rt_bytes rest = record->timers, packed;
+	struct ps_timer timer;
+	while (ps_timers_next(&rest, &packed, &timer)) {
+		struct ps_timer named = timer;
+		named.pid = timer.pid.size > 0 ? timer.pid : record->pid;
+		const bool holds =
+			timer.due_ms != 0 && held_may_have_values(held, &named) &&
+			tr_erasures_come_later(held->erasures, ac_pending_entity_of(&named), ends);
+		packed = held_pack(holds ? held_hold(timer) : timer);
+		pr_buffer_add(out, rt_bytes_chars(packed), packed.size);
+		rt_bytes_free(packed);
+		held->count += holds;
+	}
+	RT_ASSERT(!out->failed);
+}
+
+bool tr_held_timers_next_of_transaction(const struct tr_held_timers *held, size_t *cursor,
+	uint32_t *out_shard, struct ps_timer *out)
+{
+	const struct held_row *row;
+	while ((row = ps_pid_table_next(&held->pending, cursor)) != NULL) {
+		struct rt_bytes rest = row->timers, packed;
+		if (row->is_of_transaction && rest.size > 0 &&
+			ps_timers_next(&rest, &packed, out)) {
+			*out_shard = row->shard;
+			return true;
+		}
+	}
+	return false;
 }

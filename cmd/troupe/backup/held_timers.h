@@ -11,19 +11,22 @@
 
 struct tr_held_timers {
 	struct tr_erasures *erasures;
-	struct ps_pid_table pending; /* the rows of erased entities that are set so far */
+	struct ps_pid_table pending; /* the rows of erased entities and of transactions */
 	struct rt_byte_list *rows; /* for each shard, the `timers` of the records that hold them */
 	uint64_t count;
-	/* Locks of transactions that are open at the restore point, if an erasure follows it. They cannot be
-	 * held, because the last part may have committed. */
-	uint64_t open_locks;
 };
 
 void tr_held_timers_init(struct tr_held_timers *held, struct tr_erasures *erasures);
 void tr_held_timers_done(struct tr_held_timers *held);
 /* Pass each restored record. */
 void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *stored);
-/* Fills in `rows` and the counts. `ends` has the last restored offset of each shard. */
+/* Fills in `rows` and `count`. `ends` has the last restored offset of each shard. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends);
+/* Appends the timers of a record that is written after the restore, and holds those that need it. */
+void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *record,
+	const uint64_t *ends, struct pr_buffer *out);
+/* Iterates over the locks and verdicts at the restore point, if anything was ever erased or deleted. */
+bool tr_held_timers_next_of_transaction(const struct tr_held_timers *held, size_t *cursor,
+	uint32_t *out_shard, struct ps_timer *out);
 
 #endif

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "cmd/troupe/backup/open_locks.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "sharding/replica/restart_mark.h"
@@ -137,12 +138,7 @@ static rt_err restoring_copy(struct tr_restoring *restoring)
 		RT_TRY(restoring_mark(restoring, log));
 	}
 	tr_held_timers_conclude(&restoring->held, restoring->cut.ends);
-	if (restoring->held.open_locks > 0) {
-		tr_terminal_error("transactions are open at the restore point (%" PRIu64
-				  " locks), and may store values that were erased later; once the "
-				  "node runs, repeat the erasures and redactions since that point",
-			restoring->held.open_locks);
-	}
+	tr_open_locks_erase(&restoring->held, backup, restoring->cut.ends);
 	struct ps_backup *newest = restoring->erasures->newest;
 	struct ps_pid_table untold = {.entry_size = sizeof(struct rt_bytes)};
 	tr_erasures_list_later_types(restoring->erasures, restoring->cut.ends, &untold);
