@@ -6,7 +6,11 @@
  * permissions with which the position began. A worker with another scope marks the entry, and gets no
  * session before the mark is durable.
  */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "actors/consumer/consumers_core.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
 #define EVERYTHING "feed *"
@@ -90,19 +94,20 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
 	const struct rt_bytes known = rt_bytes_str(entry->scope);
+	char hash[18];
 	if (!scope_applies(consumer, join) || entry->scope_has_changed) {
 		return;
 	}
 	permissions = permissions.size > 0 ? permissions : rt_bytes_str(EVERYTHING);
+	snprintf(hash, sizeof(hash), "#%016" PRIx64, rt_hash(permissions.data, permissions.size));
 	if (known.size == 0) {
 		/* The entry was admitted without this text, which must not crowd out other tokens. */
-		if (ac_claims_fits(consumer)) {
-			entry->scope =
-				RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
-			consumer->dirty = true;
-		}
-	} else if (!scope_includes(permissions, known, join) ||
-		   !scope_includes(known, permissions, join)) {
+		permissions = ac_claims_fits(consumer) ? permissions : rt_bytes_str(hash);
+		entry->scope = RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
+		consumer->dirty = true;
+	} else if (known.data[0] == '#' ? !rt_bytes_is(known, hash)
+					: !scope_includes(permissions, known, join) ||
+						  !scope_includes(known, permissions, join)) {
 		rt_log(RT_LOG_WARN, "consumer", "%s %s: " AC_CONSUMER_SCOPE_CHANGED,
 			ac_consumer_kind_name(consumer), entry->name);
 		entry->scope_has_changed = entry->has_skipped = consumer->dirty = true;

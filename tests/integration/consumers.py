@@ -762,6 +762,11 @@ class Tokens(Calls, unittest.TestCase):
                 Worker(self.client, f"p{number}", kind="KIND_PROJECTION", database="d", problem=problem)
         with node.client(node.token("other", "feed account")) as other:
             Worker(other, "sums", kind="KIND_PROJECTION", database="d")
+        Worker(self.client, "p47", kind="KIND_PROJECTION", database="d")
+        self.client = self.enterContext(node.client(node.token("admin", "admin")))
+        self.assertNotIn("feed permissions", self.wait_state("p47", "running")["error"])
+        Worker(self.client, "p47", kind="KIND_PROJECTION", database="d")
+        self.assertIn("feed permissions", self.wait_state("p47", "running")["error"])
 
     def test_two_permitted_tokens_join_at_the_same_time(self):
         node = self.enterContext(SafeNode(tls=False))
