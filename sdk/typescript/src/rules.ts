@@ -192,10 +192,12 @@ class Deciding implements DecideContext, Deleter {
 }
 
 function checked(schema: Schema, value: unknown, what: string, name: string): { data: unknown; text: string } {
-  return about(`${what} ${name}`, () => {
+  try {
     const data = schema.accept(value);
     return { data, text: schema.writeToSend(data) };
-  });
+  } catch (error) {
+    throw new TypeError(`${what} ${name}: ${textOf(error)}`, { cause: error });
+  }
 }
 
 function printReply(schema: Schema | undefined, reply: unknown, name: string): string {
