@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from tenants import STAND_IN, Case, Email, Meter, Node, Used, User, totals, until  # noqa: E402
+from tenants import STAND_IN, Case, Meter, Node, Used, User, totals, until  # noqa: E402
 import unpacked  # noqa: E402
 from cli import DONE, REFUSED, USAGE  # noqa: E402
 from customers import Member  # noqa: E402
