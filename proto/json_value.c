@@ -71,11 +71,26 @@ static bool plain_take(struct plain *scan, const char *word)
 	return true;
 }
 
+/* Returns true if all eight bytes are ASCII, and none is a control character, quote or backslash. A
+ * subtraction sets the high bit of a byte that is below its operand. */
+static bool plain_is_ordinary(const uint8_t *at)
+{
+	const uint64_t ones = UINT64_MAX / 255;
+	uint64_t word;
+	memcpy(&word, at, sizeof(word));
+	return ((word | (word - ones * ' ') | ((word ^ ones * '"') - ones) |
+			((word ^ ones * '\\') - ones)) &
+		       ones * 0x80) == 0;
+}
+
 /* Behind its first quote. */
 static bool plain_text(struct plain *scan, uint64_t *hash)
 {
 	const uint8_t *begin = scan->at, *at = begin;
 	unsigned bits = 0;
+	while (scan->end - at >= 8 && plain_is_ordinary(at)) {
+		at += 8;
+	}
 	while (at < scan->end && *at != '"' && *at != '\\' && *at >= ' ') {
 		bits |= *at++;
 	}

@@ -31,7 +31,8 @@ static void plain_text_is_judged_and_hashed_as_jansson_does(void **unused)
 {
 	(void)unused;
 	static const char whole[] = "{\"a\":-10,\"b\": [1.50,0,true,{},[],999999999999999999],"
-				    "\"c\":{\"a\":null,\"b\":false,\"\":\"z\xc3\xa9\"},\"d\":-0.0}";
+				    "\"c\":{\"a\":null,\"b\":false,\"\":\"z\xc3\xa9\"},\"d\":-0.0,"
+				    "\"e\":\"a text of several words of eight bytes\"}";
 	static const char bytes[] = "{}[]\",:.- \t\\019eabn\xc3\xa9"; /* and NUL */
 	struct rt_random random;
 	uint32_t good = 0;
