@@ -3,12 +3,14 @@
 import os
 import shutil
 import sys
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from tenants import STAND_IN, Case, Meter, Node, Used, User, totals, until  # noqa: E402
+from tenants import STAND_IN, Case, Meter, Node, Registered, Used, User, totals, until  # noqa: E402
 import unpacked  # noqa: E402
 from cli import DONE, REFUSED, USAGE  # noqa: E402
 from customers import Member  # noqa: E402
@@ -351,6 +353,48 @@ class Restores(Case):
                       and not unpacked.found(["secret-5"], self.restored.data))
         restore(3, "--undo-erasures")
         self.assertEqual(self.data(Meter, "m")[1].address, "secret-5")
+
+    def test_a_committed_transaction_completes_if_only_the_log_of_removals_has_the_redaction(self):
+        self.start(Meter, User)
+        shards = {id: self.client.send(id, Meter.visit("secret-5")).position.shard for id in "mnop"}
+        meter = max(shards, key=shards.get)
+        user = next(id for id in "123456" if self.client.send(id, User.register("mail")).position.shard < shards[meter])
+        at = self.call("backup", self.backups, "--json").answer["position"].split(".")
+        release, verdict = (sent.position for sent in self.client.together((meter, Meter.use(1)), (user, User.greet())))
+        at[1 + release.shard], at[1 + verdict.shard] = str(release.offset - 1), str(verdict.offset)
+        self.call("backup", self.backups, "--keep", "900d")
+        self.call("redact", "meter/" + meter, "1", "--set", "address=x", "--why", "ticket 7")
+        self.call("delete", "meter/" + meter, "--why", "gone", "--now")
+        self.pass_days(36)
+        self.pass_days(4)
+        self.call("backup", self.backups, "--keep", "900d", "--full")
+        self.restore("--backup", "2", "--at", ".".join(at), parts=[Meter, User])
+        self.assertEqual((self.client.state(Meter, meter).total, self.client.state(User, user).greetings), (1, 1))
+
+    def test_an_undecided_transaction_is_given_up_if_the_entity_that_it_creates_is_erased_and_swept(self):
+        class Visitor(Aggregate):
+            @command
+            def register(self, mail: str) -> Registered:
+                is_deciding.set()
+                may_end.wait()
+                return Registered(mail)
+
+            def evolve(self, event: Registered) -> None:
+                pass
+
+        is_deciding, may_end = threading.Event(), threading.Event()
+        self.start(Meter, Visitor)
+        with ThreadPoolExecutor() as pool:
+            sent = pool.submit(self.client.together, ("m", Meter.use(1)), ("5", Visitor.register("secret-5")))
+            is_deciding.wait()
+            self.attempt("backup", self.backups, "--keep", "900d")
+            may_end.set()
+        sent.result()
+        self.call("delete", "visitor/5", "--why", "she asked", "--now")
+        self.erase("user/5")
+        self.call("backup", self.backups, "--keep", "900d", "--full")
+        self.restore("--backup", "1", parts=[Meter, Visitor])
+        self.assertEqual(self.client.send("m", Meter.use(1)).seq, 1)
 
     def test_a_transaction_that_lacks_a_part_is_named(self):
         self.start(Meter)

@@ -301,7 +301,12 @@ bool tr_erasures_come_later(
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends)
 {
 	const struct erasures_entity *entity;
-	bool does = false;
+	/* An erasure leaves no patch if its entities were deleted before it. */
+	bool does = erasures->again.after_ms != 0 && erasures->again.erasures.count > 0;
+	for (size_t cursor = 0;
+		!does && (entity = ps_pid_table_next(&erasures->logged, &cursor)) != NULL;) {
+		does = entity->patched > ends[entity->shard];
+	}
 	for (size_t cursor = 0;
 		!does && (entity = ps_pid_table_next(&erasures->entities, &cursor)) != NULL;) {
 		does = tr_erasures_come_later(erasures, entity->pid, ends);
@@ -321,6 +326,12 @@ void tr_erasures_list_later_types(
 			(void)ps_pid_table_put(out, type);
 		}
 	}
+}
+
+bool tr_erasures_exist(const struct tr_erasures *erasures)
+{
+	return erasures->entities.count > 0 || erasures->logged.count > 0 ||
+	       erasures->again.erasures.count > 0;
 }
 
 bool tr_erasures_concern(const struct tr_erasures *erasures, struct rt_bytes pid)

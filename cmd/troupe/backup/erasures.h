@@ -36,6 +36,8 @@ RT_NODISCARD rt_err tr_erasures_apply(
  * `ends` has the last restored offset of each shard. */
 void tr_erasures_report(
 	const struct tr_erasures *erasures, const uint64_t *ends, bool json, struct pr_buffer *out);
+/* Returns true if anything is known to be erased or deleted. Restoring records does not change the result. */
+bool tr_erasures_exist(const struct tr_erasures *erasures);
 /* Returns true if the entity has been erased or deleted at some time. */
 bool tr_erasures_concern(const struct tr_erasures *erasures, struct rt_bytes pid);
 /* Returns true if a tombstone of such an entity was restored after this offset. */
@@ -44,7 +46,7 @@ bool tr_erasures_end_after(
 /* Returns true if the entity is erased after the cut, whose shards end at these offsets. */
 bool tr_erasures_come_later(
 	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends);
-/* Returns true if any entity is, whether or not it was restored. */
+/* Returns true if any erasure or redaction follows the cut, whether or not its entities were restored. */
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends);
 /* Puts the types of the restored ones among these entities into a table of keys. */
 void tr_erasures_list_later_types(

@@ -99,7 +99,7 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 		held_take_sweep(held, stored);
 	}
 	for (uint32_t i = 0;
-		held->erasures->entities.count > 0 && ps_timers_next(&rest, &packed, &timer); i++) {
+		tr_erasures_exist(held->erasures) && ps_timers_next(&rest, &packed, &timer); i++) {
 		char key[PS_PID_MAX + PS_TIMER_NAME_MAX + 16];
 		timer.pid = timer.pid.size > 0 ? timer.pid : stored->record.pid;
 		snprintf(key, sizeof(key), "%u %.*s %.*s", stored->shard, RT_BYTES_ARG(timer.pid),
