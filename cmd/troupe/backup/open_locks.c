@@ -111,7 +111,10 @@ static void locks_erase_one(struct tr_held_timers *held, struct ps_backup *backu
 	if (verdict == NULL) {
 		locks_put(held, shard, &(struct ps_timer){.name = row.name, .pid = row.pid});
 	} else if (verdict->code == 0) {
-		if (tr_erasures_come_later(held->erasures, stored.record.pid, ends)) {
+		/* The prepared record may be the first one of its entity that names an erased subject. */
+		if (tr_erasures_come_later(held->erasures, stored.record.pid, ends) ||
+			ac_subjects_are_named(
+				&held->erasures->again.plan.subjects, &stored.record)) {
 			locks_patch(held->erasures, backup, &stored, &together);
 		}
 		row.what = locks_pack(held, stored.record, ends);
