@@ -80,4 +80,9 @@ bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
 /* Returns AC_RUN_QUEUE_NONE for the queues of other rows than heads and backlogs. */
 enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
 
+/* The error of a run that a restore holds. It is stored, and the engine knows such a run by it. */
+#define AC_RUN_HELD_FOR_ERASURE                                                               \
+	"its journal may hold values that were erased after the restore point, and it could " \
+	"send them; skip or cancel the run, or continue it"
+
 #endif

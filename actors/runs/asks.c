@@ -471,8 +471,12 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
-		run->head.continued = run->head.continued ||
-				      (rt_bytes_is(name, "Continue") && ask_may_continue(run));
+		/* The stand-ins in its event may change its commands, which nobody has accepted yet. */
+		const bool is_erased =
+			run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0;
+		run->head.continued =
+			run->head.continued ||
+			(rt_bytes_is(name, "Continue") && ask_may_continue(run) && !is_erased);
 		if (run->head.held && ask->call->in.position.size == 0) { /* only for an operator */
 			run->head.held = false;
 			ac_run_recover(run);

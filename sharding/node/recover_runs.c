@@ -7,9 +7,6 @@
 #include "sharding/shard.h"
 
 #define RECORD_BYTES (768u * 1024u)
-#define ERASED_ERROR                                                                          \
-	"its journal may hold values that were erased after the restore point, and it could " \
-	"send them; skip or cancel the run, or continue it"
 #define TORN_ERROR                                                                               \
 	"a recovery has lost some parts of its transaction, and has listed the others as torn; " \
 	"correct those entities by hand and skip the run, since to continue it would send all "  \
@@ -327,7 +324,8 @@ static void journal_hold_erased(struct repair *repair, struct journal *journal)
 		journal->queue = AC_RUN_QUEUE_NONE;
 		journal->is_changed = true;
 	} else if (journal->head->op_count > 0) {
-		journal_hold(repair, journal, ERASED_ERROR);
+		journal_hold(repair, journal, AC_RUN_HELD_FOR_ERASURE);
+		journal->head->continued = false;
 	}
 }
 

@@ -178,6 +178,8 @@ class Restores(unittest.TestCase):
         alert, = until(self, lambda: [text for text in self.call("status", "--json").answer.get("attention", [])
                                       if "asking has stopped" in text])
         self.assertRegex(alert, r"erased after the restore point[^;]*\).*; check the run's entities")
+        self.call("process", "continue", "asking", str(asked.position))
+        until(self, lambda: "another value of field" in self.client.run_of("asking", asked).status().reason)
         self.call("process", "skip", "asking", str(asked.position))
         until(self, lambda: run_troupe("sweep", "--now", url=self.node.url).code == DONE)
         self.assertEqual(unpacked.found(["Elm Street 1"], self.node.data), {})
