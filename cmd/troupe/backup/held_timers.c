@@ -16,7 +16,7 @@ struct held_row {
 	struct rt_bytes key; /* the shard, the row's persistence id and its name */
 	uint32_t shard;
 	uint64_t ticket;
-	bool is_of_transaction; /* a lock or a verdict, which is kept as it is */
+	bool is_lock;           /* `timers` then has the row unchanged */
 	struct rt_bytes timers; /* malloc'd: the row as it is to be set */
 };
 
@@ -109,10 +109,11 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 			rt_bytes_free(row->timers);
 			ps_pid_table_remove(&held->pending, rt_bytes_str(key));
 		}
-		const bool is_lock = rt_bytes_is(timer.pid, PS_TOGETHER_PID);
+		const bool is_lock =
+			rt_bytes_is(timer.pid, PS_TOGETHER_PID) && timer.payload.size > 0;
 		if (timer.due_ms != 0 && (is_lock || held_may_have_values(held, &timer))) {
 			row = ps_pid_table_put(&held->pending, rt_bytes_str(key));
-			row->is_of_transaction = is_lock;
+			row->is_lock = is_lock;
 			row->shard = stored->shard;
 			row->ticket = ps_ticket(stored->offset, i);
 			row->timers = held_pack(is_lock ? timer : held_hold(timer));
@@ -127,8 +128,7 @@ void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends)
 	for (size_t cursor = 0; (row = ps_pid_table_next(&held->pending, &cursor)) != NULL;) {
 		struct rt_bytes rest = row->timers, packed;
 		struct ps_timer timer;
-		if (!row->is_of_transaction && rest.size > 0 &&
-			ps_timers_next(&rest, &packed, &timer) &&
+		if (!row->is_lock && rest.size > 0 && ps_timers_next(&rest, &packed, &timer) &&
 			tr_erasures_come_later(
 				held->erasures, ac_pending_entity_of(&timer), ends) &&
 			(timer.queue.size > 0 || !tr_erasures_end_after(held->erasures, timer.pid,
@@ -159,14 +159,13 @@ void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *re
 	RT_ASSERT(!out->failed);
 }
 
-bool tr_held_timers_next_of_transaction(const struct tr_held_timers *held, size_t *cursor,
+bool tr_held_timers_next_lock(const struct tr_held_timers *held, size_t *cursor,
 	uint32_t *out_shard, struct ps_timer *out)
 {
 	const struct held_row *row;
 	while ((row = ps_pid_table_next(&held->pending, cursor)) != NULL) {
 		struct rt_bytes rest = row->timers, packed;
-		if (row->is_of_transaction && rest.size > 0 &&
-			ps_timers_next(&rest, &packed, out)) {
+		if (row->is_lock && rest.size > 0 && ps_timers_next(&rest, &packed, out)) {
 			*out_shard = row->shard;
 			return true;
 		}

@@ -11,7 +11,7 @@
 
 struct tr_held_timers {
 	struct tr_erasures *erasures;
-	struct ps_pid_table pending; /* the rows of erased entities and of transactions */
+	struct ps_pid_table pending; /* the rows of erased entities, and all locks */
 	struct rt_byte_list *rows; /* for each shard, the `timers` of the records that hold them */
 	uint64_t count;
 };
@@ -25,8 +25,8 @@ void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends);
 /* Appends the timers of a record that is written after the restore, and holds those that need it. */
 void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *record,
 	const uint64_t *ends, struct pr_buffer *out);
-/* Iterates over the locks and verdicts at the restore point, if anything was ever erased or deleted. */
-bool tr_held_timers_next_of_transaction(const struct tr_held_timers *held, size_t *cursor,
+/* Iterates over the open locks at the restore point, if anything was ever erased or deleted. */
+bool tr_held_timers_next_lock(const struct tr_held_timers *held, size_t *cursor,
 	uint32_t *out_shard, struct ps_timer *out);
 
 #endif

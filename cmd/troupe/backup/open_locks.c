@@ -8,7 +8,13 @@
 
 struct locks_verdict {
 	struct rt_bytes id;
+	bool is_known;
 	uint32_t code;
+};
+
+struct locks_reading {
+	struct ps_pid_table verdicts; /* of the transactions that have an open lock */
+	uint64_t end;                 /* the last restored offset of the shard that is read */
 };
 
 struct locks_search {
@@ -96,19 +102,25 @@ static void locks_put(struct tr_held_timers *held, uint32_t shard, const struct 
 	rt_byte_list_add(&held->rows[shard], rt_bytes_of(packed, size));
 }
 
+static bool locks_read(
+	const struct ps_timer *row, struct ps_record *out_prepared, struct ps_together *out)
+{
+	return ps_record_decode(row->what, out_prepared) == RT_OK &&
+	       ps_together_unpack(out_prepared->together, out);
+}
+
 static void locks_erase_one(struct tr_held_timers *held, struct ps_backup *backup,
 	const uint64_t *ends, const struct ps_pid_table *verdicts, uint32_t shard,
 	struct ps_timer row)
 {
 	struct tr_stored stored = {.shard = shard, .offset = ends[shard], .bytes = row.what};
 	struct ps_together together;
-	if (ps_record_decode(row.what, &stored.record) != RT_OK ||
-		!ps_together_unpack(stored.record.together, &together)) {
+	if (!locks_read(&row, &stored.record, &together)) {
 		return;
 	}
 	const struct locks_verdict *verdict =
 		ps_pid_table_find(verdicts, rt_bytes_of(together.id, PR_TOGETHER_ID));
-	if (verdict == NULL) {
+	if (!verdict->is_known) {
 		locks_put(held, shard, &(struct ps_timer){.name = row.name, .pid = row.pid});
 	} else if (verdict->code == 0) {
 		/* The prepared record may be the first one of its entity that names an erased subject. */
@@ -124,29 +136,70 @@ static void locks_erase_one(struct tr_held_timers *held, struct ps_backup *backu
 	}
 }
 
-/* A verdict stays until the lock before it is released, so the last open lock of a decided transaction
- * has one. */
-void tr_open_locks_erase(
-	struct tr_held_timers *held, struct ps_backup *backup, const uint64_t *ends)
+static void locks_note_verdict(struct locks_reading *reading, struct rt_bytes packed)
 {
-	struct ps_pid_table verdicts = {.entry_size = sizeof(struct locks_verdict)};
 	struct ps_together together;
+	struct locks_verdict *verdict = ps_together_unpack(packed, &together)
+						? ps_pid_table_find(&reading->verdicts,
+							  rt_bytes_of(together.id, PR_TOGETHER_ID))
+						: NULL;
+	if (verdict != NULL) {
+		verdict->is_known = true;
+		verdict->code = together.code;
+	}
+}
+
+/* Either sign can be missing: a sweep may leave only the row of a part's record, and a recovery can bring
+ * a lock back whose verdict's row was cleared. */
+static bool locks_visit_restored(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct locks_reading *reading = arg;
+	struct ps_record record, prepared;
+	struct rt_bytes packed;
+	struct ps_timer row;
+	if (offset > reading->end || ps_record_decode(bytes, &record) != RT_OK) {
+		return offset <= reading->end;
+	}
+	if (!ps_together_prepared(&record, &prepared)) {
+		locks_note_verdict(reading, record.together);
+	}
+	while (ps_timers_next(&record.timers, &packed, &row)) {
+		if (rt_bytes_is(row.pid, PS_TOGETHER_PID) && row.payload.size == 0) {
+			locks_note_verdict(reading, row.what);
+		}
+	}
+	return true;
+}
+
+rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup,
+	const uint64_t *ends, struct rt_errinfo *info)
+{
+	struct locks_reading reading = {.verdicts.entry_size = sizeof(struct locks_verdict)};
+	struct ps_together together;
+	struct ps_record prepared;
 	struct ps_timer row;
 	uint32_t shard;
+	rt_err err = RT_OK;
 	if (!tr_erasures_any_comes_later(held->erasures, ends)) {
-		return;
+		return RT_OK;
 	}
-	for (size_t cursor = 0; tr_held_timers_next_of_transaction(held, &cursor, &shard, &row);) {
-		if (row.payload.size == 0 && ps_together_unpack(row.what, &together)) {
-			struct locks_verdict *verdict = ps_pid_table_put(
-				&verdicts, rt_bytes_of(together.id, PR_TOGETHER_ID));
-			verdict->code = together.code;
+	for (size_t cursor = 0; tr_held_timers_next_lock(held, &cursor, &shard, &row);) {
+		if (locks_read(&row, &prepared, &together)) {
+			(void)ps_pid_table_put(
+				&reading.verdicts, rt_bytes_of(together.id, PR_TOGETHER_ID));
 		}
 	}
-	for (size_t cursor = 0; tr_held_timers_next_of_transaction(held, &cursor, &shard, &row);) {
-		if (row.payload.size > 0) {
-			locks_erase_one(held, backup, ends, &verdicts, shard, row);
-		}
+	for (shard = 0; err == RT_OK && reading.verdicts.count > 0 && shard + 1 < backup->log_count;
+		shard++) {
+		const struct ps_backup_span all = {
+			.log = shard, .last = backup->part_count - 1, .from = 1};
+		reading.end = ends[shard];
+		err = ps_backup_read(backup, &all, locks_visit_restored, &reading, info);
 	}
-	ps_pid_table_clear(&verdicts);
+	for (size_t cursor = 0;
+		err == RT_OK && tr_held_timers_next_lock(held, &cursor, &shard, &row);) {
+		locks_erase_one(held, backup, ends, &reading.verdicts, shard, row);
+	}
+	ps_pid_table_clear(&reading.verdicts);
+	return err;
 }

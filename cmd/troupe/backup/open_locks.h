@@ -12,7 +12,7 @@
 
 /* Adds the changed locks to held->rows, after tr_held_timers_conclude. `ends` has the last restored
  * offset of each shard. An entity whose patch cannot be found is named on standard error. */
-void tr_open_locks_erase(
-	struct tr_held_timers *held, struct ps_backup *backup, const uint64_t *ends);
+RT_NODISCARD rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup,
+	const uint64_t *ends, struct rt_errinfo *info);
 
 #endif
