@@ -75,7 +75,7 @@ class World(ClusterTest):
         self.restored_mail = set()  # the erased ones among them. A restore holds such an effect, and cannot change it.
         self.renamed = set()  # the values that were in the lock of a transaction too
         self.restored_names = set()  # the erased ones among them, whose ended locks a restore has until a sweep
-        self.half_erased = set()  # the names that an incomplete erasure may have removed from only one of two places
+        self.half_erased = set()  # the names that an erasure may have removed from only one of two places
         self.copied = set()  # the values that are in a copy of their wallet too
         self.contradictions = []  # They are reported last, so that they hide no loss of data.
         self.addCleanup(self.assertEqual, self.contradictions, [])  # for tests that do not finish
