@@ -32,6 +32,14 @@ struct sh_snapshot {
 	uint8_t bytes[];
 };
 
+/* Returns true if a sweep or a patch may have removed or changed the events of a snapshot. */
+static bool snapshots_is_outdated(const struct sh_group *group, uint64_t offset)
+{
+	const struct ps_sweep_status sweeps =
+		ps_sweep_status_of(group->region->host.store, group->shard.index);
+	return offset <= sweeps.newest || offset <= sweeps.needed || offset <= sweeps.patched;
+}
+
 /* ---- out ---- */
 static bool snapshots_is_due(const struct sh_region *region, uint64_t seq)
 {
@@ -46,8 +54,11 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	const struct sh_group *group = sh_region_group(region, shard->index);
 	const struct sh_members *set = &sh_raft_members(sh_replica_raft(group->replica))->members;
 	uint64_t transfer_target = group->transfer.to;
+	/* A follower that lacks a later patch would keep the patched state beside the old events, and a
+	 * recovery from that node would use it. */
 	if (set->count < 2 || snapshot->state.size > STATE_MAX ||
-		(transfer_target == 0 && !snapshots_is_due(region, snapshot->seq))) {
+		(transfer_target == 0 && !snapshots_is_due(region, snapshot->seq)) ||
+		snapshots_is_outdated(group, snapshot->offset)) {
 		return;
 	}
 	Troupe__Cluster__EntitySnapshot one = TROUPE__CLUSTER__ENTITY_SNAPSHOT__INIT;
@@ -96,14 +107,6 @@ static struct sh_snapshot *snapshots_copy(const Troupe__Cluster__EntitySnapshot 
 		.version = from->version,
 		.state = rt_bytes_of(kept->bytes + from->pid.len, from->state.len)};
 	return kept;
-}
-
-/* Returns true if a sweep or a patch may have removed or changed the events of a snapshot. */
-static bool snapshots_is_outdated(const struct sh_group *group, uint64_t offset)
-{
-	const struct ps_sweep_status sweeps =
-		ps_sweep_status_of(group->region->host.store, group->shard.index);
-	return offset <= sweeps.newest || offset <= sweeps.needed || offset <= sweeps.patched;
 }
 
 static void snapshots_take(struct sh_region *region, const Troupe__Cluster__EntitySnapshot *one)
