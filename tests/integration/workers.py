@@ -80,7 +80,8 @@ def event(payload: bytes = b'{"n":1}', name: str = "Added", more: bytes = b"") -
 class OneNode(unittest.TestCase):
     """Each test has a type of its own."""
 
-    args = ["--workers", "2", "--shards", "4", "--snapshot-every", "10", "--roles", "write"]
+    args = ["--workers", "2", "--shards", "4", "--snapshot-every", "10", "--roles", "write",
+            "--check-states", "no"]  # On a slow machine a `Hand` would take a check for the turn of its call.
     count = 0
 
     @classmethod
@@ -331,28 +332,6 @@ class Turns(OneNode):
             hand.give()
         self.assertEqual((sizes[:2], answer.result()[0].payload), ([256, 256], {"total": 2001}))
 
-    def test_a_check_replays_in_small_turns_and_its_failure_is_not_retried_or_logged(self) -> None:
-        deep, sizes = self.hand(), list[int]()
-        self.by_hand(deep, self.add({"n": 1, "times": 600}))
-        self.type += "b"
-        ending = self.hand()
-        self.by_hand(ending, self.add({"n": 1, "times": 600}))
-        while sum(sizes) < 600:
-            sizes.append(len(deep.take().all[EVENTS]))
-            deep.give(outcome(chunk(3, "[" * 40 + "]" * 40)) if sum(sizes) == 600 else None)
-        while not ending.take().all[EVENTS]:
-            ending.give()
-        successor = self.hand()
-        ending.link.close()
-        until(self, lambda: len(self.sessions()) == 1)
-        self.later(self.add(id="other"))
-        with self.subTest("small turns"):
-            self.assertEqual(max(sizes), 128)
-        with self.subTest("no retry"):
-            self.assertEqual(successor.take().data(ID), b"other")
-        successor.give()
-        self.assertNotIn(self.type[:-1] + "|", self.node.log())
-
     def test_workers_that_fall_silent_together_blame_nobody(self) -> None:
         for _ in range(3):
             hand = self.hand(patience_ms=400)
@@ -459,6 +438,32 @@ class Turns(OneNode):
         hand.take()
         self.restart()
         self.assertEqual(answer.result()[0].error, "the node is shutting down")
+
+
+class Checks(OneNode):
+    args = OneNode.args[:-2]
+
+    def test_a_check_replays_in_small_turns_and_its_failure_is_not_retried_or_logged(self) -> None:
+        deep, sizes = self.hand(), list[int]()
+        self.by_hand(deep, self.add({"n": 1, "times": 600}))
+        self.type += "b"
+        ending = self.hand()
+        self.by_hand(ending, self.add({"n": 1, "times": 600}))
+        while sum(sizes) < 600:
+            sizes.append(len(deep.take().all[EVENTS]))
+            deep.give(outcome(chunk(3, "[" * 40 + "]" * 40)) if sum(sizes) == 600 else None)
+        while not ending.take().all[EVENTS]:
+            ending.give()
+        successor = self.hand()
+        ending.link.close()
+        until(self, lambda: len(self.sessions()) == 1)
+        self.later(self.add(id="other"))
+        with self.subTest("small turns"):
+            self.assertEqual(max(sizes), 128)
+        with self.subTest("no retry"):
+            self.assertEqual(successor.take().data(ID), b"other")
+        successor.give()
+        self.assertNotIn(self.type[:-1] + "|", self.node.log())
 
 
 class Crowds(OneNode):
