@@ -15,7 +15,7 @@ from node import ROOT, Node, until
 from work_module import BUILT, ROUGH, Worker, module
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
-from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient  # noqa: E402
+from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient, TroupeClient  # noqa: E402
 
 EMPTY_STORE = ROOT + "/tests/fixtures/empty-0.14.0.tar.gz"  # It has four shards, and the feature `runs` off.
 
@@ -83,7 +83,9 @@ class OnTheEngine(Case):
         self.assertEqual((self.count("target"), self.count("behind")), (1500, 0))
         self.assertEqual([(run["id"], run["state"]) for run in self.troupe("process", "runs").lines],
                          [("poisoned", "halted"), ("poisoned", "queued")])
-        waited = self.wait(place, 1)
+        # A retrying client would repeat the TIMEOUT until no time is left for the reason.
+        with TroupeClient(self.node.host, self.node.port) as once:
+            waited = once.query("$consumers", "echo", "Wait", {"position": place, "wait_ms": 1})
         self.assertEqual(waited.code, TIMEOUT)
         self.assertIn("must have a type, id, name and message", waited.error)
 
