@@ -81,9 +81,12 @@ def kill_family(leader, marker):
     """
     wanted = marker.encode() + b"="
     deadline = time.monotonic() + 30  # for a process that is stuck in the kernel
+    family: set[int] = set()
     while time.monotonic() < deadline:
         everyone = list(_processes())
-        family = {pid for pid, _, session, environment in everyone if session == leader or wanted in environment}
+        # A process that is dying may have lost its parent and its environment, so it stays in the family.
+        family = {pid for pid, _, session, environment in everyone
+                  if pid in family or session == leader or wanted in environment}
         if not family:
             return
         while children := {pid for pid, parent, _, _ in everyone if parent in family} - family:
