@@ -77,7 +77,7 @@ def ask(node: Node, token: str | None, method: str, path: str, body: bytes | Non
 
 
 def events_by(node: SafeNode, token: str) -> list[str | None]:
-    """Of every event that there is."""
+    """Of every event that there is, sorted, since the feed mixes the shards in any order."""
     found: list[str | None] = []
     answer = {"more": True, "position": ""}
     with Web(node, token=token) as web:
@@ -85,7 +85,7 @@ def events_by(node: SafeNode, token: str) -> list[str | None]:
             body = web.get("/v1/feed?position=%s" % answer["position"]).body
             found += [event.get("by") for event in body["events"]]
             answer = body
-    return found
+    return sorted(found, key=str)
 
 
 def views_of(node: Node, token: str) -> list[dict[str, Any]]:
