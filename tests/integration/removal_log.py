@@ -371,6 +371,51 @@ class Restores(Case):
         self.restore("--backup", "2", "--at", ".".join(at), parts=[Meter, User])
         self.assertEqual((self.client.state(Meter, meter).total, self.client.state(User, user).greetings), (1, 1))
 
+    def restore_without_the_release(self, before_sweep, after_sweep):
+        """Restores a transaction that has committed, and whose lock of meter m ends in no record of the backup."""
+        class Valve(Aggregate):
+            @command
+            def open(self) -> Used:
+                is_deciding.set()
+                may_end.wait()
+                return Used(1)
+
+            def evolve(self, event: Used) -> None:
+                pass
+
+        is_deciding, may_end = threading.Event(), threading.Event()
+        self.start(Meter, Valve)
+        self.client.send("m", Meter.install("5"))
+        with ThreadPoolExecutor() as pool:
+            sent = pool.submit(self.client.together, ("m", Meter.tell("secret-5")), ("5", Valve.open()), command_id=b"1")
+            is_deciding.wait()
+            at = self.call("backup", self.backups, "--keep", "900d", "--json").answer["position"].split(".")
+            may_end.set()
+        release, verdict = (one.position for one in sent.result())
+        self.assertNotEqual(release.shard, verdict.shard)
+        at[1 + verdict.shard] = str(verdict.offset)
+        before_sweep()
+        self.call("delete", "meter/m", "--why", "gone", "--now")
+        after_sweep()
+        self.call("backup", self.backups, "--keep", "900d")
+        return self.restore("--at", ".".join(at), "--accept-loss", parts=[Meter, Valve]).err
+
+    def test_a_committed_transaction_is_erased_although_the_backup_lacks_its_end(self):
+        def erase():
+            self.attempt("erase", "user/5", "--why", "ticket 7")  # After the sweep no event names her.
+
+        for moment, steps in ("before", (erase, lambda: None)), ("after", (lambda: None, erase)):
+            with self.subTest(erased=moment + " the sweep"):
+                self.assertEqual(self.restore_without_the_release(*steps), "")
+                self.assertRegex(self.data(Meter, "m")[1].address, STAND_IN)
+                until(self, lambda: self.attempt("sweep", "--now").code == DONE
+                      and not unpacked.found(["secret-5"], self.restored.data))
+
+    def test_its_entity_is_named_if_a_redaction_follows(self):
+        said = self.restore_without_the_release(
+            lambda: self.call("redact", "meter/m", "2", "--set", "address=x", "--why", "ticket 7"), lambda: None)
+        self.assertRegex(said, "meter/m may have erased values again: .* the backup lacks the end of it")
+
     def test_an_undecided_transaction_is_given_up_if_the_entity_that_it_creates_is_erased_and_swept(self):
         class Visitor(Aggregate):
             @command

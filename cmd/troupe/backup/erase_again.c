@@ -75,7 +75,10 @@ static void again_take_erasure(
 {
 	Troupe__Sweeps__Erasure *erasure =
 		pr_validate_unpack_large(&troupe__sweeps__erasure__descriptor, NULL, payload);
-	if (erasure != NULL && !erasure->redacts && time_ms > again->after_ms) {
+	const bool counts = erasure != NULL && time_ms > again->after_ms;
+	again->has_redactions = again->has_redactions || (counts && erasure->redacts);
+	if (counts && !erasure->redacts) {
+		again->newest_ms = time_ms > again->newest_ms ? time_ms : again->newest_ms;
 		struct again_erasure *logged = ps_pid_table_put(
 			&again->erasures, rt_bytes_of(&erasure->id, sizeof(erasure->id)));
 		Troupe__Sweeps__Erasure *old = logged->erasure;
@@ -223,12 +226,17 @@ static void again_note_owned(struct again_pass *pass, const struct ps_record *re
 	}
 }
 
-static void again_give_up(struct again_entity *entity, const struct rt_errinfo *why)
+void tr_erase_again_warn(struct rt_bytes pid, const struct rt_errinfo *why)
 {
 	struct rt_bytes type, id;
-	ac_pid_split(entity->pid, &type, &id);
+	ac_pid_split(pid, &type, &id);
 	tr_terminal_error("%.*s/%.*s may have erased values again: %s; run the erasure again",
 		RT_BYTES_ARG(type), RT_BYTES_ARG(id), why->text);
+}
+
+static void again_give_up(struct again_entity *entity, const struct rt_errinfo *why)
+{
+	tr_erase_again_warn(entity->pid, why);
 	ac_draft_free(entity->draft);
 	entity->draft = NULL;
 }
@@ -348,5 +356,78 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 	}
 	ps_pid_table_clear(&pass.entities);
 	ps_pid_table_clear(&pass.owned);
+	return err;
+}
+
+/* ---- a record that is not in the log ---- */
+
+struct again_history {
+	struct ac_plan *plan;
+	const struct tr_stored *next;
+	struct ac_draft *draft;
+	uint64_t from; /* the offset at which the last entity with this id begins */
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+static void again_take_history(struct again_history *history, const struct tr_stored *stored)
+{
+	if (history->draft == NULL ||
+		(stored->record.first_seq == 1 && stored->offset > history->from)) {
+		ac_draft_free(history->draft);
+		history->draft = ac_draft_new(
+			history->plan, history->next->record.pid, history->next->offset);
+		history->from = stored->offset;
+		history->err = RT_OK;
+	}
+	if (history->err == RT_OK) {
+		history->err =
+			ac_draft_take(history->draft, stored->offset, stored->bytes, history->info);
+	}
+}
+
+static bool again_visit_history(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct again_history *history = arg;
+	struct tr_stored stored = {.offset = offset, .bytes = bytes};
+	if (offset < history->next->offset && ps_record_decode(bytes, &stored.record) == RT_OK &&
+		stored.record.event_count > 0 &&
+		rt_bytes_equal(stored.record.pid, history->next->record.pid)) {
+		again_take_history(history, &stored);
+	}
+	return offset < history->next->offset;
+}
+
+rt_err tr_erase_again_next(struct tr_erase_again *again, struct ps_backup *backup,
+	const struct tr_stored *next, struct rt_bytes *out, struct rt_errinfo *info)
+{
+	struct again_history history = {
+		.plan = &again->plan, .next = next, .from = 1, .info = info};
+	struct ac_drafted drafted = {0};
+	struct ps_patches patches = {0};
+	rt_err err = RT_E_AGAIN;
+	*out = (struct rt_bytes){0};
+	if (again->plan.subjects.by_key.count == 0 || next->record.event_count == 0) {
+		return RT_OK;
+	}
+	again->plan.shard = next->shard;
+	while (err == RT_E_AGAIN) {
+		const struct ps_backup_span span = {
+			.log = next->shard, .last = backup->part_count - 1, .from = history.from};
+		history.err = RT_OK;
+		err = ps_backup_read(backup, &span, again_visit_history, &history, info);
+		if (err == RT_OK) {
+			again_take_history(&history, next);
+			err = history.err;
+		}
+	}
+	err = err == RT_OK ? ac_draft_finish(history.draft, &drafted, info) : err;
+	if (drafted.patch.size > 0 &&
+		ps_patches_add_patch(&patches, next->record.pid, drafted.patch)) {
+		err = ps_patches_apply(&patches, next->offset, next->bytes, out, info);
+	}
+	ps_patches_done(&patches);
+	rt_bytes_free(drafted.patch);
+	ac_draft_free(history.draft);
 	return err;
 }

@@ -10,6 +10,7 @@
 #define CMD_TROUPE_BACKUP_ERASE_AGAIN_H
 
 #include "actors/sweep/plan.h"
+#include "cmd/troupe/backup/restore_point.h"
 #include "persistence/backup/backup.h"
 #include "persistence/patch.h"
 
@@ -20,6 +21,8 @@ struct tr_erase_again {
 	Troupe__Sweeps__Start request;
 	struct ac_plan plan;
 	uint64_t unfinished; /* erasures that are not repeated */
+	uint64_t newest_ms;  /* when the last of those erasures began, or 0 */
+	bool has_redactions; /* they cannot be drafted */
 };
 
 void tr_erase_again_init(struct tr_erase_again *again, uint64_t after_ms, uint32_t shard_count);
@@ -41,5 +44,12 @@ struct tr_erase_again_shard {
 /* An entity that cannot be changed is named on standard error. */
 RT_NODISCARD rt_err tr_erase_again_run(struct tr_erase_again *again,
 	const struct tr_erase_again_shard *shard, struct rt_errinfo *info);
+
+/* Erases in a record that is not in the log, and follows its entity's records below next->offset.
+ * Sets *out to the malloc'd result, or to nothing if the record stays as it is. */
+RT_NODISCARD rt_err tr_erase_again_next(struct tr_erase_again *again, struct ps_backup *backup,
+	const struct tr_stored *next, struct rt_bytes *out, struct rt_errinfo *info);
+/* Names an entity that cannot be changed on standard error. */
+void tr_erase_again_warn(struct rt_bytes pid, const struct rt_errinfo *why);
 
 #endif

@@ -263,13 +263,27 @@ static struct erasures_entity *erasures_find(
 	return entity;
 }
 
+rt_err tr_erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *stored,
+	struct rt_bytes patched, struct rt_errinfo *info)
+{
+	struct ps_sweep_edit edit = {.record = stored->record, .effect = PS_SWEEP_CLEARS};
+	struct pr_buffer record = {0};
+	edit.bytes = patched.size > 0 ? patched : stored->bytes;
+	edit.strips = edit.record.stripped == PS_STRIPPED_NOT && edit.record.command_id.size > 0;
+	ps_sweep_rewrite(&edit, edit.record.needs_sweep, &record);
+	rt_bytes_free(patched);
+	pr_buffer_clear(&erasures->record); /* `stored` may have pointed into it. */
+	erasures->record = record;
+	stored->bytes = rt_bytes_of(record.data, record.size);
+	return tr_stored_decode(stored, info);
+}
+
 rt_err tr_erasures_apply(
 	struct tr_erasures *erasures, struct tr_stored *stored, struct rt_errinfo *info)
 {
 	struct erasures_entity *entity = stored->record.kind == PS_KIND_COMMAND
 						 ? erasures_find(erasures, &stored->record)
 						 : NULL;
-	struct ps_sweep_edit edit = {.record = stored->record, .effect = PS_SWEEP_CLEARS};
 	struct rt_bytes patched;
 	if (entity != NULL) {
 		entity->is_restored = true;
@@ -283,12 +297,7 @@ rt_err tr_erasures_apply(
 	RT_TRY(ps_patches_apply(
 		&erasures->patches[stored->shard], stored->offset, stored->bytes, &patched, info));
 	entity->is_erased = entity->is_erased || patched.size > 0;
-	edit.bytes = patched.size > 0 ? patched : stored->bytes;
-	edit.strips = edit.record.stripped == PS_STRIPPED_NOT && edit.record.command_id.size > 0;
-	ps_sweep_rewrite(&edit, edit.record.needs_sweep, &erasures->record);
-	rt_bytes_free(patched);
-	stored->bytes = rt_bytes_of(erasures->record.data, erasures->record.size);
-	return tr_stored_decode(stored, info);
+	return tr_erasures_rewrite(erasures, stored, patched, info);
 }
 
 bool tr_erasures_come_later(

@@ -7,7 +7,6 @@
 #include "actors/contract/timer_calls.h"
 #include "actors/sweep/pending.h"
 #include "persistence/sweep_range.h"
-#include "persistence/together.h"
 #include "runtime/base/clock.h"
 
 #define WHY "held by a restore, because it may have values that were erased"
@@ -159,16 +158,25 @@ void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *re
 	RT_ASSERT(!out->failed);
 }
 
-bool tr_held_timers_next_lock(const struct tr_held_timers *held, size_t *cursor,
-	uint32_t *out_shard, struct ps_timer *out)
+bool tr_held_timers_next_lock(
+	const struct tr_held_timers *held, size_t *cursor, struct tr_open_lock *out)
 {
 	const struct held_row *row;
 	while ((row = ps_pid_table_next(&held->pending, cursor)) != NULL) {
 		struct rt_bytes rest = row->timers, packed;
-		if (row->is_lock && rest.size > 0 && ps_timers_next(&rest, &packed, out)) {
-			*out_shard = row->shard;
+		if (row->is_lock && rest.size > 0 && ps_timers_next(&rest, &packed, &out->row) &&
+			ps_record_decode(out->row.what, &out->prepared.record) == RT_OK &&
+			ps_together_unpack(out->prepared.record.together, &out->together)) {
+			out->prepared.shard = row->shard;
+			out->prepared.offset = ps_ticket_offset(row->ticket);
+			out->prepared.bytes = out->row.what;
 			return true;
 		}
 	}
 	return false;
+}
+
+void tr_held_timers_put(struct tr_held_timers *held, uint32_t shard, struct ps_timer row)
+{
+	rt_byte_list_add(&held->rows[shard], held_pack(row));
 }

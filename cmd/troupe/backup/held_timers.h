@@ -8,12 +8,19 @@
 #define CMD_TROUPE_BACKUP_HELD_TIMERS_H
 
 #include "cmd/troupe/backup/erasures.h"
+#include "persistence/together.h"
 
 struct tr_held_timers {
 	struct tr_erasures *erasures;
 	struct ps_pid_table pending; /* the rows of erased entities, and all locks */
 	struct rt_byte_list *rows; /* for each shard, the `timers` of the records that hold them */
 	uint64_t count;
+};
+
+struct tr_open_lock {
+	struct ps_timer row;
+	struct tr_stored prepared; /* with the offset of the lock */
+	struct ps_together together;
 };
 
 void tr_held_timers_init(struct tr_held_timers *held, struct tr_erasures *erasures);
@@ -26,7 +33,9 @@ void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends);
 void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *record,
 	const uint64_t *ends, struct pr_buffer *out);
 /* Iterates over the open locks at the restore point, if anything was ever erased or deleted. */
-bool tr_held_timers_next_lock(const struct tr_held_timers *held, size_t *cursor,
-	uint32_t *out_shard, struct ps_timer *out);
+bool tr_held_timers_next_lock(
+	const struct tr_held_timers *held, size_t *cursor, struct tr_open_lock *out);
+/* Adds a row to `rows`, as it is. */
+void tr_held_timers_put(struct tr_held_timers *held, uint32_t shard, struct ps_timer row);
 
 #endif

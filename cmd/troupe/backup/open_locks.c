@@ -1,10 +1,7 @@
 /* open_locks.c - clears the locks that have no verdict, and erases the prepared records of the others. */
 #include "cmd/troupe/backup/open_locks.h"
 
-#include "actors/contract/call.h"
-#include "cmd/troupe/terminal.h"
 #include "persistence/events.h"
-#include "persistence/together.h"
 
 struct locks_verdict {
 	struct rt_bytes id;
@@ -18,8 +15,7 @@ struct locks_reading {
 };
 
 struct locks_search {
-	const struct ps_record *prepared;
-	const struct ps_together *together;
+	const struct tr_open_lock *lock;
 	uint64_t offset; /* of the release, or 0 */
 };
 
@@ -30,27 +26,27 @@ static bool locks_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct ps_together together;
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK || record.kind != PS_KIND_COMMAND ||
-		record.together.size == 0 || !rt_bytes_equal(record.pid, search->prepared->pid)) {
+		record.together.size == 0 ||
+		!rt_bytes_equal(record.pid, search->lock->prepared.record.pid)) {
 		return true;
 	}
 	if (ps_together_unpack(record.together, &together) &&
-		memcmp(together.id, search->together->id, PR_TOGETHER_ID) == 0) {
+		memcmp(together.id, search->lock->together.id, PR_TOGETHER_ID) == 0) {
 		search->offset = offset;
 	}
 	return false;
 }
 
-static void locks_find_release(
-	struct locks_search *search, struct ps_backup *backup, uint32_t shard, uint64_t after)
+static rt_err locks_find_release(
+	struct locks_search *search, struct ps_backup *backup, struct rt_errinfo *info)
 {
-	struct rt_errinfo info = {0};
-	if (backup != NULL && search->offset == 0) {
-		const struct ps_backup_span rest = {
-			.log = shard, .last = backup->part_count - 1, .from = after + 1};
-		search->offset = ps_backup_read(backup, &rest, locks_visit, search, &info) == RT_OK
-					 ? search->offset
-					 : 0;
+	if (backup == NULL || search->offset != 0) {
+		return RT_OK;
 	}
+	const struct ps_backup_span rest = {.log = search->lock->prepared.shard,
+		.last = backup->part_count - 1,
+		.from = search->lock->prepared.offset + 1};
+	return ps_backup_read(backup, &rest, locks_visit, search, info);
 }
 
 /* Returns the record, malloc'd, with its timers held. */
@@ -71,69 +67,51 @@ static struct rt_bytes locks_pack(
 	return rt_bytes_of(bytes, size);
 }
 
-/* Replaces stored->record, the prepared one, by what the patches have made of its release. */
-static void locks_patch(struct tr_erasures *erasures, struct ps_backup *backup,
-	struct tr_stored *stored, const struct ps_together *together)
+/* Gives the prepared record the patches of its release, which a sweep may have kept out of the backup.
+ * Whatever they leave is erased by a draft. `stored` is valid after an error too. */
+static rt_err locks_patch(struct tr_erasures *erasures, struct ps_backup *backup,
+	const uint64_t *ends, const struct tr_open_lock *lock, struct tr_stored *stored,
+	struct rt_errinfo *info)
 {
-	const struct ps_record prepared = stored->record;
-	struct locks_search search = {&prepared, together, 0};
+	const bool is_later = tr_erasures_come_later(erasures, lock->prepared.record.pid, ends);
+	struct locks_search search = {.lock = lock};
 	struct rt_errinfo why = {0};
-	struct rt_bytes type, id;
-	locks_find_release(&search, backup, stored->shard, stored->offset);
-	locks_find_release(&search, erasures->newest, stored->shard, stored->offset);
-	stored->offset = search.offset;
-	if (search.offset == 0 || tr_erasures_apply(erasures, stored, &why) != RT_OK) {
-		stored->record = prepared;
-		ac_pid_split(prepared.pid, &type, &id);
-		tr_terminal_error(
-			"%.*s/%.*s may have erased values again: %s; run the erasure again",
-			RT_BYTES_ARG(type), RT_BYTES_ARG(id),
-			search.offset != 0 ? why.text
-					   : "its transaction is open at the restore point, and "
-					     "the newest generation lacks the end of it");
+	struct rt_bytes drafted;
+	rt_err err = locks_find_release(&search, backup, &why);
+	err = err == RT_OK ? locks_find_release(&search, erasures->newest, &why) : err;
+	if (search.offset != 0) {
+		stored->offset = search.offset;
+		err = tr_erasures_apply(erasures, stored, &why);
+		stored->offset = lock->prepared.offset;
+	} else if (err == RT_OK && is_later &&
+		   (erasures->again.has_redactions || erasures->again.newest_ms == 0)) {
+		err = rt_errinfo_set(&why, RT_E_NOTFOUND,
+			"its transaction is open at the restore point, and the backup lacks the "
+			"end of it");
 	}
+	RT_TRY(tr_erase_again_next(&erasures->again, backup, stored, &drafted, info));
+	if (is_later || drafted.size > 0) {
+		RT_TRY(tr_erasures_rewrite(erasures, stored, drafted, info));
+	}
+	return err == RT_OK ? RT_OK : rt_errinfo_set(info, err, "%s", why.text);
 }
 
-static void locks_put(struct tr_held_timers *held, uint32_t shard, const struct ps_timer *row)
+static void locks_complete(struct tr_held_timers *held, struct ps_backup *backup,
+	const uint64_t *ends, const struct tr_open_lock *lock)
 {
-	const size_t size = ps_timer_size(row);
-	uint8_t *packed = RT_MUST(malloc(size));
-	(void)ps_timer_put(packed, row);
-	rt_byte_list_add(&held->rows[shard], rt_bytes_of(packed, size));
-}
-
-static bool locks_read(
-	const struct ps_timer *row, struct ps_record *out_prepared, struct ps_together *out)
-{
-	return ps_record_decode(row->what, out_prepared) == RT_OK &&
-	       ps_together_unpack(out_prepared->together, out);
-}
-
-static void locks_erase_one(struct tr_held_timers *held, struct ps_backup *backup,
-	const uint64_t *ends, const struct ps_pid_table *verdicts, uint32_t shard,
-	struct ps_timer row)
-{
-	struct tr_stored stored = {.shard = shard, .offset = ends[shard], .bytes = row.what};
-	struct ps_together together;
-	if (!locks_read(&row, &stored.record, &together)) {
-		return;
+	struct tr_stored stored = lock->prepared;
+	struct ps_timer row = lock->row;
+	struct rt_errinfo why = {0};
+	/* The prepared record may be the first one of its entity that names an erased subject. */
+	if ((tr_erasures_concern(held->erasures, stored.record.pid) ||
+		    ac_subjects_are_named(&held->erasures->again.plan.subjects, &stored.record)) &&
+		locks_patch(held->erasures, backup, ends, lock, &stored, &why) != RT_OK) {
+		tr_erase_again_warn(lock->prepared.record.pid, &why);
 	}
-	const struct locks_verdict *verdict =
-		ps_pid_table_find(verdicts, rt_bytes_of(together.id, PR_TOGETHER_ID));
-	if (!verdict->is_known) {
-		locks_put(held, shard, &(struct ps_timer){.name = row.name, .pid = row.pid});
-	} else if (verdict->code == 0) {
-		/* The prepared record may be the first one of its entity that names an erased subject. */
-		if (tr_erasures_come_later(held->erasures, stored.record.pid, ends) ||
-			ac_subjects_are_named(
-				&held->erasures->again.plan.subjects, &stored.record)) {
-			locks_patch(held->erasures, backup, &stored, &together);
-		}
-		row.what = locks_pack(held, stored.record, ends);
-		row.is_new = false;
-		locks_put(held, shard, &row);
-		rt_bytes_free(row.what);
-	}
+	row.what = locks_pack(held, stored.record, ends);
+	row.is_new = false;
+	tr_held_timers_put(held, stored.shard, row);
+	rt_bytes_free(row.what);
 }
 
 static void locks_note_verdict(struct locks_reading *reading, struct rt_bytes packed)
@@ -175,21 +153,18 @@ rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup
 	const uint64_t *ends, struct rt_errinfo *info)
 {
 	struct locks_reading reading = {.verdicts.entry_size = sizeof(struct locks_verdict)};
-	struct ps_together together;
-	struct ps_record prepared;
-	struct ps_timer row;
-	uint32_t shard;
+	struct tr_open_lock lock;
+	bool follows = tr_erasures_any_comes_later(held->erasures, ends);
 	rt_err err = RT_OK;
-	if (!tr_erasures_any_comes_later(held->erasures, ends)) {
-		return RT_OK;
+	for (size_t cursor = 0; tr_held_timers_next_lock(held, &cursor, &lock);) {
+		(void)ps_pid_table_put(
+			&reading.verdicts, rt_bytes_of(lock.together.id, PR_TOGETHER_ID));
+		/* A position has no time, and an erasure of swept entities leaves no patch. */
+		follows =
+			follows || held->erasures->again.newest_ms >= lock.prepared.record.time_ms;
 	}
-	for (size_t cursor = 0; tr_held_timers_next_lock(held, &cursor, &shard, &row);) {
-		if (locks_read(&row, &prepared, &together)) {
-			(void)ps_pid_table_put(
-				&reading.verdicts, rt_bytes_of(together.id, PR_TOGETHER_ID));
-		}
-	}
-	for (shard = 0; err == RT_OK && reading.verdicts.count > 0 && shard + 1 < backup->log_count;
+	follows = follows && reading.verdicts.count > 0;
+	for (uint32_t shard = 0; follows && err == RT_OK && shard + 1 < backup->log_count;
 		shard++) {
 		const struct ps_backup_span all = {
 			.log = shard, .last = backup->part_count - 1, .from = 1};
@@ -197,8 +172,15 @@ rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup
 		err = ps_backup_read(backup, &all, locks_visit_restored, &reading, info);
 	}
 	for (size_t cursor = 0;
-		err == RT_OK && tr_held_timers_next_lock(held, &cursor, &shard, &row);) {
-		locks_erase_one(held, backup, ends, &reading.verdicts, shard, row);
+		follows && err == RT_OK && tr_held_timers_next_lock(held, &cursor, &lock);) {
+		const struct locks_verdict *verdict = ps_pid_table_find(
+			&reading.verdicts, rt_bytes_of(lock.together.id, PR_TOGETHER_ID));
+		if (!verdict->is_known) {
+			tr_held_timers_put(held, lock.prepared.shard,
+				(struct ps_timer){.name = lock.row.name, .pid = lock.row.pid});
+		} else if (verdict->code == 0) {
+			locks_complete(held, backup, ends, &lock);
+		}
 	}
 	ps_pid_table_clear(&reading.verdicts);
 	return err;
