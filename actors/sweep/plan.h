@@ -26,6 +26,7 @@
 #define AC_PLAN_BYTES  (32u << 20)
 /* An entity gets the carry command when it has an event that is older than this part of `keep`. */
 #define AC_CARRY_SHARE 4u
+#define AC_COPIES_MAX  100u
 
 /* What the survey has found of an entity. */
 struct ac_plan_entity {
@@ -90,7 +91,9 @@ struct ac_plan {
 	struct ac_removals removals;
 	/* The log has rows that have ended and may have the subjects' values, although no entity does. */
 	bool has_old_rows;
-	struct pr_buffer kept_keys; /* Shard.metadata; it outlives ac_plan_done */
+	struct pr_buffer kept_keys;  /* Shard.metadata; it outlives ac_plan_done */
+	char *copies[AC_COPIES_MAX]; /* Shard.copies, malloc'd; they outlive it too */
+	size_t copy_count;
 	char pending_why[RT_ERRINFO_TEXT];
 	struct ac_replaced replaced;
 	Troupe__Sweeps__Counts counts;

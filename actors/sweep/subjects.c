@@ -216,6 +216,24 @@ bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record 
 	return named;
 }
 
+static bool subjects_have_entity(
+	struct ac_subjects *subjects, struct rt_bytes type, uint64_t id_hash)
+{
+	return ps_pid_table_find(&subjects->by_key, subjects_key(subjects, type, id_hash)) != NULL;
+}
+
+bool ac_subjects_have_original(struct ac_subjects *subjects, const struct ps_record *record)
+{
+	struct rt_bytes type, id;
+	uint64_t original;
+	if (!ac_owners_get(record->owners, "", &original)) {
+		return false;
+	}
+	ac_pid_split(record->pid, &type, &id);
+	return subjects_have_entity(subjects, type, original) &&
+	       !subjects_have_entity(subjects, type, ac_id_hash(id));
+}
+
 void ac_subjects_note_owners(
 	struct ac_subjects *subjects, const struct ps_record *record, struct rt_bytes *owners)
 {

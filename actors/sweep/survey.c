@@ -257,6 +257,16 @@ static rt_err survey_note_named(
 				 "of them");
 }
 
+static void survey_note_copy(struct ac_plan *plan, const struct ps_record *record)
+{
+	if (plan->request->n_subjects > 0 && plan->copy_count < AC_COPIES_MAX &&
+		ac_subjects_have_original(&plan->subjects, record)) {
+		char *name = RT_MUST(strndup(rt_bytes_chars(record->pid), record->pid.size));
+		name[strcspn(name, "|")] = '/';
+		plan->copies[plan->copy_count++] = name;
+	}
+}
+
 static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals__Owned *owned)
 {
 	struct ps_record record;
@@ -264,6 +274,9 @@ static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals
 	RT_TRY(ps_store_get(plan->store, plan->shard, owned->offset, &bytes, &plan->info));
 	rt_err err = ps_record_decode(bytes, &record);
 	record.owners = rt_bytes_of(owned->owners.data, owned->owners.len);
+	if (err == RT_OK && record.event_count > 0) {
+		survey_note_copy(plan, &record);
+	}
 	if (err == RT_OK && record.event_count > 0 &&
 		ac_subjects_are_named(&plan->subjects, &record)) {
 		struct ac_plan_touched *entity = ps_pid_table_put(&plan->touched, record.pid);
@@ -358,6 +371,7 @@ static rt_err survey_take_record(
 			return survey_note_entries(plan, record);
 		} else if (record->event_count > 0) {
 			RT_TRY(survey_note_events(plan, offset, record, type));
+			survey_note_copy(plan, record);
 			return ac_sweep_rewrites(plan->request)
 				       ? survey_note_named(plan, offset, record)
 				       : RT_OK;

@@ -89,6 +89,9 @@ static void run_free(struct run *run)
 	ac_plan_done(&run->plan);
 	ac_journals_done(&run->plan.journals);
 	pr_buffer_clear(&run->plan.kept_keys);
+	while (run->plan.copy_count > 0) {
+		free(run->plan.copies[--run->plan.copy_count]);
+	}
 	while (run->finding_count > 0) {
 		troupe__sweeps__finding__free_unpacked(run->findings[--run->finding_count], NULL);
 	}
@@ -474,6 +477,8 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 		report.entities = run->findings;
 		report.n_entities = run->finding_count;
 		report.metadata = run->plan.kept_keys.data;
+		report.copies = run->plan.copies;
+		report.n_copies = run->plan.copy_count;
 		report.holders = run->plan.journals.named;
 		report.n_holders = run->plan.journals.named_count;
 		if (run->plan.journals.changed.offset != 0 &&

@@ -165,12 +165,11 @@ class Steps(World):
     def erase(self, number):
         id = self.choose(Wallet, number)
         self.owe()
-        # A copy loses its name too, but its claim goes only with its own id (docs/together.md).
-        self.half_erased |= {Name.id(value) for value, owner in self.planted.items() if owner == id + "-copy"}
+        values = [value for value, owner in self.planted.items() if owner in (id, id + "-copy")]
         if self.attempt("erase", "wallet/" + id, "--why", "asked", timeout="10").code == DONE:
-            self.check_erased([value for value, owner in self.planted.items() if owner == id])
+            self.check_erased(values)
         else:
-            self.half_erased |= {Name.id(value) for value, owner in self.planted.items() if owner == id}
+            self.half_erased |= {Name.id(value) for value in values}
 
     @step(1)
     def redact(self, number):

@@ -120,6 +120,27 @@ class Marks(Case):
         self.erase("user/5")
         self.assertRegex(self.client.state(User, "5-copy").mail, STAND_IN)
 
+    def test_what_names_a_person_by_the_id_of_a_copy_is_erased_too(self):
+        self.start(User, Email, Meter)
+        for id in "56":
+            self.client.send(id, User.register("first"))
+        self.call("backup", self.backups)
+        for id in "56":
+            self.call("restore", self.backups, "--only", "user/" + id, "--as", f"user/{id}-copy")
+            self.client.together((id + "-copy", User.register("secret-" + id)), Email.claim("secret-" + id, id + "-copy"))
+            self.client.send("m" + id, Meter.install(id + "-copy"))
+            self.client.send("m" + id, Meter.visit("secret-" + id))
+        self.call("backup", self.backups)
+        self.assertIn("meter/m5: 1 events", self.call("erase", "user/5", "--find").out)
+        erased = self.erase("user/5", "--json")
+        self.assertEqual((erased.answer["changed"], erased.err.count("user/5-copy is a copy")), (4, 1))
+        self.call("backup", self.backups)
+        for _ in "erased", "restored":
+            self.assertEqual([self.client.query(Email.id("secret-" + id), Email.owner_()) for id in "56"], [None, "6-copy"])
+            self.assertRegex(self.data(Meter, "m5")[1].address, STAND_IN)
+            self.assertEqual(self.data(Meter, "m6")[1].address, "secret-6")
+            self.assertEqual(self.restore("--backup", "2", parts=[User, Email, Meter]).err, "")
+
     def test_marked_metadata_goes_and_the_rest_stays(self):
         self.start(User)
         self.client.send("5", User.register("ann"), metadata={"tenant": "acme", "ip": "192.0.2.7", "note": "for ann"})

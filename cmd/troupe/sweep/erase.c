@@ -6,24 +6,16 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/sweep/sweep.h"
 #include "cmd/troupe/terminal.h"
-#include "persistence/pid_table.h"
 #include "proto/json_value.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/printable.h"
 #include "runtime/base/text.h"
 
-#define SUBJECTS_BYTES (200u * 1024u) /* so that they fit into one call */
-#define INPUT_BYTES    (4u << 20)
-
-struct erasing {
-	char *subjects[AC_SUBJECTS_MAX];
-	size_t count, bytes;
-	struct ps_pid_table known;
-};
+#define INPUT_BYTES (4u << 20)
 
 /* `line` is 0 for an argument. */
-static bool erasing_add(struct erasing *erasing, struct rt_bytes typed, size_t line)
+static bool erasing_add(struct tr_subjects *subjects, struct rt_bytes typed, size_t line)
 {
 	const struct rt_bytes subject = rt_text_trim(rt_text_unquote(rt_text_trim(typed)));
 	if (line != 0 && subject.size == 0) {
@@ -42,29 +34,19 @@ static bool erasing_add(struct erasing *erasing, struct rt_bytes typed, size_t l
 		return TR_FAIL(false, "%sexpected KIND/ID such as customer/42, found \"%.*s\"",
 			place, RT_BYTES_ARG(rt_text_truncate(subject, 80)));
 	}
-	if (ps_pid_table_find(&erasing->known, subject) != NULL) {
-		return true;
-	}
-	erasing->bytes += subject.size + 4;
-	if (erasing->count == AC_SUBJECTS_MAX || erasing->bytes > SUBJECTS_BYTES) {
-		return TR_FAIL(false,
-			"%sone erasure takes up to %u subjects and %u KiB; split the list", place,
-			AC_SUBJECTS_MAX, SUBJECTS_BYTES / 1024);
-	}
-	(void)ps_pid_table_put(&erasing->known, subject);
-	erasing->subjects[erasing->count++] =
-		RT_MUST(strndup((const char *)subject.data, subject.size));
-	return true;
+	return tr_subjects_add(subjects, subject) ||
+	       TR_FAIL(false, "%s" TR_SUBJECTS_LIMIT, place, AC_SUBJECTS_MAX, TR_SUBJECTS_KIB);
 }
 
-static bool erasing_add_lines(struct erasing *erasing, struct rt_bytes text)
+static bool erasing_add_lines(struct tr_subjects *subjects, struct rt_bytes text)
 {
 	bool good = true;
 	size_t line = 1, from = 0;
 	for (size_t at = 0; good && at <= text.size; at++) {
 		const uint8_t c = at < text.size ? text.data[at] : '\n';
 		if (c == '\n' || c == '\r' || (c == 0x1a && at + 1 == text.size)) {
-			good = erasing_add(erasing, rt_bytes_of(text.data + from, at - from), line);
+			good = erasing_add(
+				subjects, rt_bytes_of(text.data + from, at - from), line);
 			line += c != '\r' || at + 1 == text.size || text.data[at + 1] != '\n';
 			from = at + 1;
 		}
@@ -72,7 +54,7 @@ static bool erasing_add_lines(struct erasing *erasing, struct rt_bytes text)
 	return good;
 }
 
-static bool erasing_read_input(struct erasing *erasing)
+static bool erasing_read_input(struct tr_subjects *subjects)
 {
 	char *input = RT_MUST(malloc(INPUT_BYTES + 1)), *converted = NULL;
 	struct rt_bytes text = rt_bytes_of(input, fread(input, 1, INPUT_BYTES + 1, stdin));
@@ -85,7 +67,7 @@ static bool erasing_read_input(struct erasing *erasing)
 		text = rt_bytes_of(text.data + 2, text.size - 2);
 		text = rt_bytes_of(converted, rt_text_utf16_decode(&text, encoding, converted));
 	}
-	good = good && erasing_add_lines(erasing, rt_text_strip_bom(text));
+	good = good && erasing_add_lines(subjects, rt_text_strip_bom(text));
 	free(converted);
 	free(input);
 	return good;
@@ -104,26 +86,21 @@ static enum tr_exit erase_run(const struct tr_options *options, Troupe__Sweeps__
 enum tr_exit tr_erase(const struct tr_options *options)
 {
 	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
-	struct erasing *erasing = RT_MUST(calloc(1, sizeof(*erasing)));
+	struct tr_subjects *subjects = tr_subjects_new();
 	bool good = true;
-	erasing->known.entry_size = sizeof(struct rt_bytes);
 	for (size_t i = 0; good && i < options->word_count; i++) {
 		good = strcmp(options->words[i], "-") == 0
-			       ? erasing_read_input(erasing)
-			       : erasing_add(erasing, rt_bytes_str(options->words[i]), 0);
+			       ? erasing_read_input(subjects)
+			       : erasing_add(subjects, rt_bytes_str(options->words[i]), 0);
 	}
-	if (good && erasing->count == 0) {
+	if (good && subjects->count == 0) {
 		good = TR_FAIL(
 			false, "standard input names nobody; write one KIND/ID on each line");
 	}
-	start.subjects = erasing->subjects;
-	start.n_subjects = erasing->count;
+	start.subjects = subjects->names;
+	start.n_subjects = subjects->count;
 	const enum tr_exit code = good ? erase_run(options, &start) : TR_USAGE;
-	for (size_t i = 0; i < erasing->count; i++) {
-		free(erasing->subjects[i]);
-	}
-	ps_pid_table_clear(&erasing->known);
-	free(erasing);
+	tr_subjects_free(subjects);
 	return code;
 }
 

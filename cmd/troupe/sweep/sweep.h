@@ -9,7 +9,9 @@
 
 #include <jansson.h>
 
+#include "actors/contract/sweep_calls.h"
 #include "cmd/troupe/client.h"
+#include "persistence/pid_table.h"
 #include "proto/sweeps.pb-c.h"
 
 #define TR_SWEEP_POLL_MS 100u
@@ -29,6 +31,21 @@ bool tr_sweep_has_reason(const struct tr_options *options);
 /* Runs a sweep and prints what it removes. Unless it is a dry run, waits until all replicas have
  * applied it. It chooses start->id. */
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start);
+
+/* ---- subjects.c ---- */
+
+#define TR_SUBJECTS_KIB   200u /* so that they fit into one call */
+#define TR_SUBJECTS_LIMIT "one erasure takes up to %u subjects and %u KiB; split the list"
+
+struct tr_subjects {
+	char *names[AC_SUBJECTS_MAX];
+	size_t count, bytes;
+	struct ps_pid_table known;
+};
+struct tr_subjects *tr_subjects_new(void);
+void tr_subjects_free(struct tr_subjects *subjects);
+/* Copies the name, unless the list has it. Returns false if the list is full. */
+bool tr_subjects_add(struct tr_subjects *subjects, struct rt_bytes name);
 
 /* ---- receipts.c ---- */
 
