@@ -126,9 +126,10 @@ class Marks(Case):
             self.client.send(id, User.register("first"))
         self.call("backup", self.backups)
         for id in "56":
-            self.call("restore", self.backups, "--only", "user/" + id, "--as", f"user/{id}-copy")
-            self.client.together((id + "-copy", User.register("secret-" + id)), Email.claim("secret-" + id, id + "-copy"))
-            self.client.send("m" + id, Meter.install(id + "-copy"))
+            copy = id + "-copy"
+            self.call("restore", self.backups, "--only", "user/" + id, "--as", "user/" + copy)
+            self.client.together((copy, User.register("secret-" + id)), Email.claim("secret-" + id, copy))
+            self.client.send("m" + id, Meter.install(copy))
             self.client.send("m" + id, Meter.visit("secret-" + id))
         self.call("backup", self.backups)
         self.assertIn("meter/m5: 1 events", self.call("erase", "user/5", "--find").out)
@@ -136,7 +137,8 @@ class Marks(Case):
         self.assertEqual((erased.answer["changed"], erased.err.count("user/5-copy is a copy")), (4, 1))
         self.call("backup", self.backups)
         for _ in "erased", "restored":
-            self.assertEqual([self.client.query(Email.id("secret-" + id), Email.owner_()) for id in "56"], [None, "6-copy"])
+            owners = [self.client.query(Email.id("secret-" + id), Email.owner_()) for id in "56"]
+            self.assertEqual(owners, [None, "6-copy"])
             self.assertRegex(self.data(Meter, "m5")[1].address, STAND_IN)
             self.assertEqual(self.data(Meter, "m6")[1].address, "secret-6")
             self.assertEqual(self.restore("--backup", "2", parts=[User, Email, Meter]).err, "")

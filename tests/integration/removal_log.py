@@ -387,7 +387,8 @@ class Restores(Case):
         self.start(Meter, Valve)
         self.client.send("m", Meter.install("5"))
         with ThreadPoolExecutor() as pool:
-            sent = pool.submit(self.client.together, ("m", Meter.tell("secret-5")), ("5", Valve.open()), command_id=b"1")
+            sent = pool.submit(self.client.together, ("m", Meter.tell("secret-5")), ("5", Valve.open()),
+                               command_id=b"once")
             is_deciding.wait()
             at = self.call("backup", self.backups, "--keep", "900d", "--json").answer["position"].split(".")
             may_end.set()
