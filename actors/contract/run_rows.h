@@ -84,5 +84,7 @@ enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
 #define AC_RUN_HELD_FOR_ERASURE                                                               \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"
+/* Begins the error of such a run if it has gone on, and differs from its journal. */
+#define AC_RUN_HAS_STAND_INS "the run's event has stand-ins for erased values"
 
 #endif

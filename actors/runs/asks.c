@@ -472,11 +472,13 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
 		/* The stand-ins in its event may change its commands, which nobody has accepted yet. */
-		const bool is_erased =
-			run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0;
+		run->head.erased =
+			run->head.erased ||
+			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
+		const bool accepts = run->head.erased ? run->head.differs && !run->head.held
+						      : ask_may_continue(run);
 		run->head.continued =
-			run->head.continued ||
-			(rt_bytes_is(name, "Continue") && ask_may_continue(run) && !is_erased);
+			run->head.continued || (rt_bytes_is(name, "Continue") && accepts);
 		if (run->head.held && ask->call->in.position.size == 0) { /* only for an operator */
 			run->head.held = false;
 			ac_run_recover(run);

@@ -191,6 +191,15 @@ static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *b
 	char added[AC_ENTRY_TEXT], missing[AC_ENTRY_TEXT];
 	ac_op_describe(now, before, added);
 	ac_op_describe(before, NULL, missing);
+	if (run->head.erased) {
+		ac_run_halt(run, true,
+			AC_RUN_HAS_STAND_INS
+			", and to continue could repeat what it has done: it has "
+			"%s where its journal has %s. Do the rest by hand, and end it: troupe "
+			"process skip %s %u:%llu",
+			added, missing, name, shard, offset);
+		return;
+	}
 	ac_run_halt(run, true,
 		"this run differs from an earlier one: it has %s, which %s, where that had %s, "
 		"which "

@@ -7,6 +7,7 @@
 
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/removal_log.h"
+#include "actors/contract/run_rows.h"
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "proto/status_fields.h"
@@ -216,6 +217,12 @@ static void worker_rules_say_stopped(
 			w->who, w->at,
 			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
 			w->error.text, w->runs, w->name.text, place);
+	} else if (rt_bytes_has_prefix(rt_bytes_str(w->error.text), AC_RUN_HAS_STAND_INS)) {
+		td_alert_list_add(out, w->kind,
+			"%s has stopped%s (" AC_RUN_HAS_STAND_INS
+			", and no longer fits its journal)%s; "
+			"do the rest by hand, and end it: troupe process skip %s %s",
+			w->who, w->at, w->runs, w->name.text, place);
 	} else if (cmd_flag_of(one, PR_FIELD(differs))) {
 		/* The error has its own advice, for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
