@@ -258,7 +258,8 @@ static const struct ac_subject *draft_find_owner(
 		return owner;
 	}
 	named->missed = named->missed || !named->known;
-	return named->last;
+	return named->last != NULL && subjects->record_ms <= named->last->until_ms ? named->last
+										   : NULL;
 }
 
 static void draft_note_subject(

@@ -176,6 +176,18 @@ class Restores(Case):
         self.restore("--backup", "1", parts=[Meter], lacks=["secret-5"])
         self.assertRegex(self.data(Meter, "m")[0].address, STAND_IN)
 
+    def test_a_value_from_after_the_erasure_stays(self):
+        self.start(Meter)
+        for sent in Meter.install("5"), Meter.visit("old-street"):
+            self.client.send("m", sent)
+        self.erase("user/5")
+        self.client.send("m", Meter.visit("new-street"))
+        position = self.call("backup", self.backups, "--json").answer["position"]
+        self.call("restore", self.backups, "--only", "meter/m", "--as", "meter/copy")
+        self.assertEqual(self.data(Meter, "copy")[2].address, "new-street")
+        self.restore("--at", position, parts=[Meter], lacks=["old-street"])
+        self.assertEqual(self.data(Meter, "m")[2].address, "new-street")
+
     def test_a_tombstone_without_its_history_is_erased_again(self):
         self.start(Meter, User)
         self.client.send("5", User.register("mail"))
