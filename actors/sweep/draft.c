@@ -30,7 +30,7 @@ enum {
 
 struct draft_text {
 	struct rt_bytes key; /* a hash of the text */
-	uint64_t number;
+	uint64_t numbers[2]; /* of its stand-in */
 };
 
 struct draft_name {
@@ -146,19 +146,26 @@ static bool draft_is_stand_in(struct rt_bytes text)
 	return at == text.size && dashes == 1;
 }
 
+static uint64_t *draft_numbers_of(struct ac_draft *draft, uint64_t hash)
+{
+	struct draft_text *known =
+		ps_pid_table_put(&draft->texts, rt_bytes_of(&hash, sizeof(hash)));
+	return known->numbers;
+}
+
 /* Equal texts get the same stand-in, so that a text which is a key in the state still replays. The
  * second number counts from the clock, because a restored cluster uses offsets again. */
 static void draft_put_stand_in(
 	struct ac_draft *draft, const struct ac_value *value, struct rt_bytes text)
 {
 	const uint64_t hash = rt_hash(text.data, text.size);
-	struct draft_text *known =
-		ps_pid_table_put(&draft->texts, rt_bytes_of(&hash, sizeof(hash)));
+	uint64_t *numbers = draft_numbers_of(draft, hash);
 	char stand_in[64];
-	known->number = known->number != 0 ? known->number
-					   : draft->plan->now_ms % TEXT_BASES + draft->texts.count;
-	snprintf(stand_in, sizeof(stand_in), ERASED "%" PRIu64 "-%" PRIu64, draft->number,
-		known->number);
+	if (numbers[1] == 0) {
+		numbers[0] = draft->number;
+		numbers[1] = draft->plan->now_ms % TEXT_BASES + draft->texts.count;
+	}
+	snprintf(stand_in, sizeof(stand_in), ERASED "%" PRIu64 "-%" PRIu64, numbers[0], numbers[1]);
 	ac_value_put_text(value, stand_in, &draft->insert);
 }
 
@@ -556,6 +563,81 @@ rt_err ac_draft_take(
 				 "the change of event %" PRIu64
 				 " does not fit into a record of 1 MiB",
 				 record.first_seq);
+}
+
+/* ---- records that have their patches ---- */
+
+/* The values of one mark: first those before the patches, and then the same ones after them. */
+struct draft_lesson {
+	struct ac_draft *draft;
+	uint64_t *hashes;
+	size_t count, cap, next;
+};
+
+static void draft_learn_text(void *arg, const struct ac_value *value)
+{
+	struct draft_lesson *lesson = arg;
+	struct pr_buffer *text = &lesson->draft->old;
+	const bool is_text = ac_value_read(value, text) == AC_VALUE_TEXT && text->size > 0;
+	RT_ARRAY_GROW(lesson->hashes, lesson->cap, lesson->count + 1);
+	lesson->hashes[lesson->count++] = is_text ? rt_hash(text->data, text->size) : 0;
+}
+
+static void draft_learn_stand_in(void *arg, const struct ac_value *value)
+{
+	struct draft_lesson *lesson = arg;
+	struct pr_buffer *text = &lesson->draft->old;
+	if (lesson->next++ < lesson->count && ac_value_read(value, text) == AC_VALUE_TEXT &&
+		draft_is_stand_in(rt_bytes_of(text->data, text->size))) {
+		uint64_t *numbers =
+			draft_numbers_of(lesson->draft, lesson->hashes[lesson->next - 1]);
+		char *dash;
+		pr_buffer_add(text, "", 1);
+		numbers[0] = strtoull(text->data + strlen(ERASED), &dash, 10);
+		numbers[1] = strtoull(dash + (*dash != '\0'), NULL, 10);
+	}
+}
+
+static void draft_learn_event(struct ac_draft *draft, const struct ps_event *event,
+	struct ac_fields before, struct ac_fields after)
+{
+	for (size_t i = 0; i < draft->personal.count; i++) {
+		const Troupe__Work__Personal *mark = draft->personal.marks[i];
+		struct draft_lesson lesson = {.draft = draft};
+		const struct ac_subject *named;
+		/* A redaction may have corrected the id, and an erasure replaces one that is personal. */
+		if (mark->by[0] != '\0' &&
+			ac_subjects_read_owner(&draft->plan->subjects, mark,
+				draft_hides_id(draft, mark) ? before : after, &named)) {
+			draft->owners[i].first = draft->owners[i].last = named;
+			draft->owners[i].known = true;
+		}
+		if (mark->field[0] != '\0' && ac_mark_is_of(mark, event)) {
+			ac_fields_find(before, rt_bytes_str(mark->field),
+				&(struct ac_fields_search){false, draft_learn_text, &lesson});
+			ac_fields_find(after, rt_bytes_str(mark->field),
+				&(struct ac_fields_search){false, draft_learn_stand_in, &lesson});
+		}
+		free(lesson.hashes);
+	}
+}
+
+void ac_draft_learn(struct ac_draft *draft, uint64_t offset, const struct ps_record *before,
+	const struct ps_record *after)
+{
+	const struct ac_registry *registry = draft->plan->registry;
+	struct rt_bytes rest[2] = {before->events, after->events};
+	struct ps_event events[2];
+	struct ac_fields fields[2];
+	draft_begin_record(draft, offset, after);
+	while (draft->type != NULL && ps_record_next_event(&rest[0], &events[0]) &&
+		ps_record_next_event(&rest[1], &events[1])) {
+		if (!ac_event_is_deleted(events[0].manifest) &&
+			ac_fields_of(registry, draft->type, &events[0], &fields[0]) &&
+			ac_fields_of(registry, draft->type, &events[1], &fields[1])) {
+			draft_learn_event(draft, &events[0], fields[0], fields[1]);
+		}
+	}
 }
 
 /* ---- the patch ---- */

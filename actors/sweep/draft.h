@@ -22,6 +22,11 @@ void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL *
 RT_NODISCARD rt_err ac_draft_take(
 	struct ac_draft *draft, uint64_t offset, struct rt_bytes bytes, struct rt_errinfo *info);
 
+/* Takes an earlier record of the entity that is not to be changed, before and after its patches. The draft
+ * learns whom it names, and reuses its stand-ins. */
+void ac_draft_learn(struct ac_draft *draft, uint64_t offset, const struct ps_record *before,
+	const struct ps_record *after);
+
 struct ac_drafted {
 	struct rt_bytes patch; /* a malloc'd Patch; empty if nothing has to change */
 	uint64_t events;       /* that it changes */

@@ -147,6 +147,10 @@ class Views(Case):
         until(self, lambda: total() == [1])
 
 
+def nothing():
+    pass
+
+
 class Restores(Case):
     def test_an_older_generation_is_erased_again_after_the_patch_and_the_tombstone_are_gone(self):
         self.start(User)
@@ -383,7 +387,7 @@ class Restores(Case):
         self.restore("--backup", "2", "--at", ".".join(at), parts=[Meter, User])
         self.assertEqual((self.client.state(Meter, meter).total, self.client.state(User, user).greetings), (1, 1))
 
-    def restore_without_the_release(self, before_sweep, after_sweep):
+    def restore_without_the_release(self, before_sweep, after_sweep, before_lock=nothing):
         """Restores a transaction that has committed, and whose lock of meter m ends in no record of the backup."""
         class Valve(Aggregate):
             @command
@@ -397,10 +401,11 @@ class Restores(Case):
 
         is_deciding, may_end = threading.Event(), threading.Event()
         self.start(Meter, Valve)
-        self.client.send("m", Meter.install("5"))
+        for earlier in Meter.install("5"), Meter.visit("secret-5"):
+            self.client.send("m", earlier)
+        before_lock()
         with ThreadPoolExecutor() as pool:
-            sent = pool.submit(self.client.together, ("m", Meter.tell("secret-5")), ("5", Valve.open()),
-                               command_id=b"once")
+            sent = pool.submit(self.client.together, ("m", Meter.visit_twice("secret-5")), ("5", Valve.open()))
             is_deciding.wait()
             at = self.call("backup", self.backups, "--keep", "900d", "--json").answer["position"].split(".")
             may_end.set()
@@ -411,23 +416,37 @@ class Restores(Case):
         self.call("delete", "meter/m", "--why", "gone", "--now")
         after_sweep()
         self.call("backup", self.backups, "--keep", "900d")
-        return self.restore("--at", ".".join(at), "--accept-loss", parts=[Meter, Valve]).err
+        return self.restore("--at", ".".join(at), "--accept-loss", parts=[Meter, Valve])
+
+    def attempt_erasure(self):
+        """It is not complete if no event names the user any more, or a timer is pending."""
+        self.attempt("erase", "user/5", "--why", "ticket 7")
 
     def test_a_committed_transaction_is_erased_although_the_backup_lacks_its_end(self):
-        def erase():
-            self.attempt("erase", "user/5", "--why", "ticket 7")  # After the sweep no event names her.
-
-        for moment, steps in ("before", (erase, lambda: None)), ("after", (lambda: None, erase)):
+        erase = self.attempt_erasure
+        for moment, steps in {"before": (erase, nothing), "after": (nothing, erase)}.items():
             with self.subTest(erased=moment + " the sweep"):
-                self.assertEqual(self.restore_without_the_release(*steps), "")
-                self.assertRegex(self.data(Meter, "m")[1].address, STAND_IN)
+                said = self.restore_without_the_release(*steps)
+                self.assertEqual((said.err, said.answer["heldTimers"]), ("", 1))
+                _, earlier, prepared = self.data(Meter, "m")
+                self.assertRegex(prepared.address, STAND_IN)
+                self.assertEqual(prepared, earlier)
+                self.call("timers", "meter/m", "--clear", "visit")
                 until(self, lambda: self.attempt("sweep", "--now").code == DONE
                       and not unpacked.found(["secret-5"], self.restored.data))
 
+    def test_it_keeps_its_values_if_a_redaction_has_given_the_entity_another_owner(self):
+        def correct():
+            self.call("backup", self.backups, "--keep", "900d")
+            self.call("redact", "meter/m", "1", "--set", 'tenant="6"', "--why", "ticket 7")
+
+        said = self.restore_without_the_release(nothing, self.attempt_erasure, correct)
+        self.assertEqual(self.data(Meter, "m")[2].address, "secret-5", said.err)
+
     def test_its_entity_is_named_if_a_redaction_follows(self):
         said = self.restore_without_the_release(
-            lambda: self.call("redact", "meter/m", "2", "--set", "address=x", "--why", "ticket 7"), lambda: None)
-        self.assertRegex(said, "meter/m may have erased values again: .* the backup lacks the end of it")
+            lambda: self.call("redact", "meter/m", "3", "--set", "address=x", "--why", "ticket 7"), nothing)
+        self.assertRegex(said.err, "meter/m may have erased values again: .* the backup lacks the end of it")
 
     def test_an_undecided_transaction_is_given_up_if_the_entity_that_it_creates_is_erased_and_swept(self):
         class Visitor(Aggregate):

@@ -107,6 +107,10 @@ class Meter(Aggregate):
         return Visited(address)
 
     @command
+    def visit_twice(self, address: str) -> tuple[Visited, Timer]:
+        return Visited(address), Timer("visit", Meter.visit(address), after=timedelta(days=300))
+
+    @command
     def tell(self, address: str) -> Reply[str, Visited]:
         return Reply(address, Visited(address))
 

@@ -230,7 +230,8 @@ void tr_erase_again_warn(struct rt_bytes pid, const struct rt_errinfo *why)
 {
 	struct rt_bytes type, id;
 	ac_pid_split(pid, &type, &id);
-	tr_terminal_error("%.*s/%.*s may have erased values again: %s; run the erasure again",
+	tr_terminal_error(
+		"%.*s/%.*s may have erased values again: %s; run the erasure or redaction again",
 		RT_BYTES_ARG(type), RT_BYTES_ARG(id), why->text);
 }
 
@@ -363,70 +364,67 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 
 struct again_history {
 	struct ac_plan *plan;
+	struct ps_patches *patches;
 	const struct tr_stored *next;
 	struct ac_draft *draft;
-	uint64_t from; /* the offset at which the last entity with this id begins */
 	rt_err err;
 	struct rt_errinfo *info;
 };
 
-static void again_take_history(struct again_history *history, const struct tr_stored *stored)
+/* The id may have been used before. */
+static void again_begin_history(struct again_history *history, const struct ps_record *record)
 {
-	if (history->draft == NULL ||
-		(stored->record.first_seq == 1 && stored->offset > history->from)) {
+	if (history->draft == NULL || record->first_seq == 1) {
 		ac_draft_free(history->draft);
 		history->draft = ac_draft_new(
 			history->plan, history->next->record.pid, history->next->offset);
-		history->from = stored->offset;
-		history->err = RT_OK;
-	}
-	if (history->err == RT_OK) {
-		history->err =
-			ac_draft_take(history->draft, stored->offset, stored->bytes, history->info);
 	}
 }
 
 static bool again_visit_history(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct again_history *history = arg;
-	struct tr_stored stored = {.offset = offset, .bytes = bytes};
-	if (offset < history->next->offset && ps_record_decode(bytes, &stored.record) == RT_OK &&
-		stored.record.event_count > 0 &&
-		rt_bytes_equal(stored.record.pid, history->next->record.pid)) {
-		again_take_history(history, &stored);
+	struct ps_record before, after;
+	struct rt_bytes patched;
+	if (offset >= history->next->offset || ps_record_decode(bytes, &before) != RT_OK ||
+		before.event_count == 0 || !rt_bytes_equal(before.pid, history->next->record.pid)) {
+		return offset < history->next->offset;
 	}
-	return offset < history->next->offset;
+	history->err = ps_patches_apply(history->patches, offset, bytes, &patched, history->info);
+	if (history->err == RT_OK &&
+		ps_record_decode(patched.size > 0 ? patched : bytes, &after) == RT_OK) {
+		again_begin_history(history, &before);
+		ac_draft_learn(history->draft, offset, &before, &after);
+	}
+	rt_bytes_free(patched);
+	return history->err == RT_OK;
 }
 
-rt_err tr_erase_again_next(struct tr_erase_again *again, struct ps_backup *backup,
+rt_err tr_erase_again_next(struct tr_erase_again *again, const struct tr_erase_again_shard *shard,
 	const struct tr_stored *next, struct rt_bytes *out, struct rt_errinfo *info)
 {
+	const struct ps_backup_span span = {
+		.log = shard->shard, .last = shard->backup->part_count - 1, .from = 1};
 	struct again_history history = {
-		.plan = &again->plan, .next = next, .from = 1, .info = info};
+		.plan = &again->plan, .patches = shard->patches, .next = next, .info = info};
 	struct ac_drafted drafted = {0};
-	struct ps_patches patches = {0};
-	rt_err err = RT_E_AGAIN;
+	struct ps_patches own = {0};
 	*out = (struct rt_bytes){0};
 	if (again->plan.subjects.by_key.count == 0 || next->record.event_count == 0) {
 		return RT_OK;
 	}
-	again->plan.shard = next->shard;
-	while (err == RT_E_AGAIN) {
-		const struct ps_backup_span span = {
-			.log = next->shard, .last = backup->part_count - 1, .from = history.from};
-		history.err = RT_OK;
-		err = ps_backup_read(backup, &span, again_visit_history, &history, info);
-		if (err == RT_OK) {
-			again_take_history(&history, next);
-			err = history.err;
-		}
+	again->plan.shard = shard->shard;
+	rt_err err = ps_backup_read(shard->backup, &span, again_visit_history, &history, info);
+	err = err == RT_OK ? history.err : err;
+	again_begin_history(&history, &next->record);
+	for (bool takes = err == RT_OK; takes; takes = err == RT_E_AGAIN) {
+		err = ac_draft_take(history.draft, next->offset, next->bytes, info);
 	}
 	err = err == RT_OK ? ac_draft_finish(history.draft, &drafted, info) : err;
-	if (drafted.patch.size > 0 &&
-		ps_patches_add_patch(&patches, next->record.pid, drafted.patch)) {
-		err = ps_patches_apply(&patches, next->offset, next->bytes, out, info);
+	if (drafted.patch.size > 0 && ps_patches_add_patch(&own, next->record.pid, drafted.patch)) {
+		err = ps_patches_apply(&own, next->offset, next->bytes, out, info);
 	}
-	ps_patches_done(&patches);
+	ps_patches_done(&own);
 	rt_bytes_free(drafted.patch);
 	ac_draft_free(history.draft);
 	return err;

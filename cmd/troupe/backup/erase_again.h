@@ -46,9 +46,11 @@ RT_NODISCARD rt_err tr_erase_again_run(struct tr_erase_again *again,
 	const struct tr_erase_again_shard *shard, struct rt_errinfo *info);
 
 /* Erases in a record that is not in the log, and follows its entity's records below next->offset.
- * Sets *out to the malloc'd result, or to nothing if the record stays as it is. */
-RT_NODISCARD rt_err tr_erase_again_next(struct tr_erase_again *again, struct ps_backup *backup,
-	const struct tr_stored *next, struct rt_bytes *out, struct rt_errinfo *info);
+ * Sets *out to the malloc'd result, or to nothing if the record stays as it is. It adds no patch,
+ * and does not call `found`. */
+RT_NODISCARD rt_err tr_erase_again_next(struct tr_erase_again *again,
+	const struct tr_erase_again_shard *shard, const struct tr_stored *next,
+	struct rt_bytes *out, struct rt_errinfo *info);
 /* Names an entity that cannot be changed on standard error. */
 void tr_erase_again_warn(struct rt_bytes pid, const struct rt_errinfo *why);
 

@@ -263,7 +263,8 @@ static struct erasures_entity *erasures_find(
 	return entity;
 }
 
-rt_err tr_erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *stored,
+/* Changes the record to the malloc'd `patched`, unless that is empty, and removes its reply. */
+static rt_err erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *stored,
 	struct rt_bytes patched, struct rt_errinfo *info)
 {
 	struct ps_sweep_edit edit = {.record = stored->record, .effect = PS_SWEEP_CLEARS};
@@ -297,7 +298,25 @@ rt_err tr_erasures_apply(
 	RT_TRY(ps_patches_apply(
 		&erasures->patches[stored->shard], stored->offset, stored->bytes, &patched, info));
 	entity->is_erased = entity->is_erased || patched.size > 0;
-	return tr_erasures_rewrite(erasures, stored, patched, info);
+	return erasures_rewrite(erasures, stored, patched, info);
+}
+
+rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
+	const uint64_t *ends, struct tr_stored *next, struct rt_errinfo *info)
+{
+	const struct tr_erase_again_shard shard = {
+		.backup = backup, .shard = next->shard, .patches = &erasures->patches[next->shard]};
+	struct rt_bytes drafted;
+	RT_TRY(tr_erase_again_next(&erasures->again, &shard, next, &drafted, info));
+	if (drafted.size > 0) {
+		struct erasures_entity *entity =
+			ps_pid_table_put(&erasures->entities, next->record.pid);
+		entity->shard = next->shard;
+		entity->is_named = entity->is_erased = entity->is_restored = true;
+	}
+	return tr_erasures_come_later(erasures, next->record.pid, ends)
+		       ? erasures_rewrite(erasures, next, drafted, info)
+		       : RT_OK;
 }
 
 bool tr_erasures_come_later(

@@ -32,9 +32,9 @@ void tr_erasures_done(struct tr_erasures *erasures);
 /* Changes the record, whose new bytes are then valid until the next call. */
 RT_NODISCARD rt_err tr_erasures_apply(
 	struct tr_erasures *erasures, struct tr_stored *stored, struct rt_errinfo *info);
-/* Does so by the malloc'd record `patched`, unless that is empty, and removes the reply. */
-RT_NODISCARD rt_err tr_erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *stored,
-	struct rt_bytes patched, struct rt_errinfo *info);
+/* Does so for a record that is not in the log, and follows its entity's records below next->offset. */
+RT_NODISCARD rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
+	const uint64_t *ends, struct tr_stored *next, struct rt_errinfo *info);
 /* Appends what was erased again, and which deleted entities are back, as lines or JSON members.
  * `ends` has the last restored offset of each shard. */
 void tr_erasures_report(

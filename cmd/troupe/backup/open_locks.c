@@ -76,7 +76,6 @@ static rt_err locks_patch(struct tr_erasures *erasures, struct ps_backup *backup
 	const bool is_later = tr_erasures_come_later(erasures, lock->prepared.record.pid, ends);
 	struct locks_search search = {.lock = lock};
 	struct rt_errinfo why = {0};
-	struct rt_bytes drafted;
 	rt_err err = locks_find_release(&search, backup, &why);
 	err = err == RT_OK ? locks_find_release(&search, erasures->newest, &why) : err;
 	if (search.offset != 0) {
@@ -89,10 +88,7 @@ static rt_err locks_patch(struct tr_erasures *erasures, struct ps_backup *backup
 			"its transaction is open at the restore point, and the backup lacks the "
 			"end of it");
 	}
-	RT_TRY(tr_erase_again_next(&erasures->again, backup, stored, &drafted, info));
-	if (is_later || drafted.size > 0) {
-		RT_TRY(tr_erasures_rewrite(erasures, stored, drafted, info));
-	}
+	RT_TRY(tr_erasures_apply_next(erasures, backup, ends, stored, info));
 	return err == RT_OK ? RT_OK : rt_errinfo_set(info, err, "%s", why.text);
 }
 

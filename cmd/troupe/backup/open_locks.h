@@ -10,7 +10,7 @@
 
 #include "cmd/troupe/backup/held_timers.h"
 
-/* Adds the changed locks to held->rows, after tr_held_timers_conclude. `ends` has the last restored
+/* Adds the changed locks to held->rows, before tr_held_timers_conclude. `ends` has the last restored
  * offset of each shard. An entity that cannot be changed is named on standard error. */
 RT_NODISCARD rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup,
 	const uint64_t *ends, struct rt_errinfo *info);

@@ -137,8 +137,8 @@ static rt_err restoring_copy(struct tr_restoring *restoring)
 	for (uint32_t log = 0; log < backup->log_count; log++) {
 		RT_TRY(restoring_mark(restoring, log));
 	}
-	tr_held_timers_conclude(&restoring->held, restoring->cut.ends);
 	RT_TRY(tr_open_locks_erase(&restoring->held, backup, restoring->cut.ends, info));
+	tr_held_timers_conclude(&restoring->held, restoring->cut.ends);
 	struct ps_backup *newest = restoring->erasures->newest;
 	struct ps_pid_table untold = {.entry_size = sizeof(struct rt_bytes)};
 	tr_erasures_list_later_types(restoring->erasures, restoring->cut.ends, &untold);
