@@ -31,8 +31,9 @@
 #define AC_META_CARRY      "Carry"
 #define AC_META_KEEP_MS    (7 * AC_DAY_MS)
 #define AC_LEFT_ENTITIES   "entities" /* in Outcome.left */
-#define AC_SUBJECTS_MAX    4000u      /* of one erasure */
-#define AC_WHY_MAX         200u       /* bytes of a reason, so that the audit log keeps all of it */
+#define AC_COPIES_MAX      100u
+#define AC_SUBJECTS_MAX    4000u /* of one erasure */
+#define AC_WHY_MAX         200u  /* bytes of a reason, so that the audit log keeps all of it */
 #define AC_DAY_MS          (UINT64_C(24) * 60 * 60 * 1000)
 #define AC_TOMBSTONE_MS    (35 * AC_DAY_MS) /* after which a sweep frees a deleted entity's id */
 #define AC_SWEEPS_ARE_OFF                                                                        \

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "actors/contract/call.h"
+#include "actors/contract/owners.h"
 #include "actors/sweep/plan.h"
 #include "persistence/patch.h"
 #include "persistence/timer_rows.h"
@@ -109,7 +110,8 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	}
 }
 
-/* The tombstone's values may belong to somebody whom only its history names. Call it before the record
+/* The tombstone's values may belong to somebody whom only its history names, and other entities may
+ * still name a copy. Call it before the record
  * is counted. */
 static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset,
 	const struct ps_record *record)
@@ -123,7 +125,8 @@ static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity,
 		ac_subjects_note_owners(&plan->subjects, record, &entity->owners);
 	} else if (offset == entity->ends && offset == entity->cut && entity->seq == 0 &&
 		   entity->owners.size > 0 &&
-		   (record->event_count > 1 || record->metadata.size + record->answer.size > 0)) {
+		   (record->event_count > 1 || record->metadata.size + record->answer.size > 0 ||
+			   ac_owners_get(entity->owners, "", &(uint64_t){0}))) {
 		ac_removals_add_owners(plan, offset, entity->owners);
 	}
 }

@@ -26,7 +26,6 @@
 #define AC_PLAN_BYTES  (32u << 20)
 /* An entity gets the carry command when it has an event that is older than this part of `keep`. */
 #define AC_CARRY_SHARE 4u
-#define AC_COPIES_MAX  100u
 
 /* What the survey has found of an entity. */
 struct ac_plan_entity {

@@ -263,6 +263,12 @@ static void survey_note_copy(struct ac_plan *plan, const struct ps_record *recor
 		ac_subjects_have_original(&plan->subjects, record)) {
 		char *name = RT_MUST(strndup(rt_bytes_chars(record->pid), record->pid.size));
 		name[strcspn(name, "|")] = '/';
+		for (size_t i = 0; i < plan->copy_count; i++) {
+			if (strcmp(plan->copies[i], name) == 0) {
+				free(name); /* Each carry repeats the owners. */
+				return;
+			}
+		}
 		plan->copies[plan->copy_count++] = name;
 	}
 }

@@ -120,28 +120,25 @@ class Marks(Case):
         self.erase("user/5")
         self.assertRegex(self.client.state(User, "5-copy").mail, STAND_IN)
 
-    def test_what_names_a_person_by_the_id_of_a_copy_is_erased_too(self):
+    def test_an_erasure_is_not_complete_while_values_are_under_the_id_of_a_copy(self):
         self.start(User, Email, Meter)
-        for id in "56":
-            self.client.send(id, User.register("first"))
+        self.client.send("5", User.register("first"))
         self.call("backup", self.backups)
-        for id in "56":
-            copy = id + "-copy"
-            self.call("restore", self.backups, "--only", "user/" + id, "--as", "user/" + copy)
-            self.client.together((copy, User.register("secret-" + id)), Email.claim("secret-" + id, copy))
-            self.client.send("m" + id, Meter.install(copy))
-            self.client.send("m" + id, Meter.visit("secret-" + id))
-        self.call("backup", self.backups)
-        self.assertIn("meter/m5: 1 events", self.call("erase", "user/5", "--find").out)
-        erased = self.erase("user/5", "--json")
-        self.assertEqual((erased.answer["changed"], erased.err.count("user/5-copy is a copy")), (4, 1))
-        self.call("backup", self.backups)
-        for _ in "erased", "restored":
-            owners = [self.client.query(Email.id("secret-" + id), Email.owner_()) for id in "56"]
-            self.assertEqual(owners, [None, "6-copy"])
-            self.assertRegex(self.data(Meter, "m5")[1].address, STAND_IN)
-            self.assertEqual(self.data(Meter, "m6")[1].address, "secret-6")
-            self.assertEqual(self.restore("--backup", "2", parts=[User, Email, Meter]).err, "")
+        for copy in "a", "b":
+            self.call("restore", self.backups, "--only", "user/5", "--as", "user/" + copy)
+        self.client.together(("a", User.register("secret-a")), Email.claim("secret-a", "a"))
+        for sent in Meter.install("b"), Meter.visit("secret-b"):
+            self.client.send("m", sent)
+        self.call("delete", "user/b", "--why", "gone", "--now")
+        self.assertIn("user/a is a copy", self.call("erase", "user/5", "--find").err)
+        said = self.erase("user/5", code=REFUSED).err
+        for words in "user/a is a copy", "user/b is a copy", "2 events have values under the id of a copy":
+            self.assertIn(words, said)
+        self.assertEqual(self.data(Meter, "m")[1].address, "secret-b")
+        self.assertEqual(self.erase("user/5", "user/a", "user/b").err, "")
+        self.assertRegex(self.data(Meter, "m")[1].address, STAND_IN)
+        self.assertIsNone(self.client.query(Email.id("secret-a"), Email.owner_()))
+        self.erase("user/5")
 
     def test_marked_metadata_goes_and_the_rest_stays(self):
         self.start(User)

@@ -50,10 +50,11 @@ enum left {
 	LEFT_PROJECTIONS,
 	LEFT_CONSUMERS,
 	LEFT_NODES,
+	LEFT_COPIES,
 	LEFT_KINDS
 };
 static const char *const left_names[LEFT_KINDS] = {
-	AC_LEFT_ENTITIES, "timers", "runs", "projections", "consumers", "nodes"};
+	AC_LEFT_ENTITIES, "timers", "runs", "projections", "consumers", "nodes", "copies"};
 
 struct sweeping {
 	bool left[LEFT_KINDS];
@@ -63,9 +64,8 @@ struct sweeping {
 	bool has_named_keys;
 	const struct tr_options *options;
 	struct troupe_client *client;
-	struct tr_subjects *subjects; /* the request's, and then the copies of their entities */
+	struct tr_subjects *copies; /* of the subjects' entities */
 	Troupe__Sweeps__Counts counts;
-	Troupe__Sweeps__Counts earlier; /* what was changed before the copies were known */
 	uint64_t sweeps[TR_SHARDS_MAX]; /* of each shard */
 	bool open[TR_SHARDS_MAX];       /* the shard's result is still missing */
 	uint32_t shard_count, open_count;
@@ -179,13 +179,14 @@ static void sweeping_take_rewrite(struct sweeping *sweeping, const Troupe__Sweep
 	for (size_t i = 0; i < shard->named.len && i < sizeof(sweeping->named); i++) {
 		sweeping->named[i] |= shard->named.data[i];
 	}
+	bool has_all_copies = shard->n_copies < AC_COPIES_MAX;
 	for (size_t i = 0; i < shard->n_copies; i++) {
-		if (!tr_subjects_add(sweeping->subjects, rt_bytes_str(shard->copies[i]))) {
-			tr_terminal_error("the copy %s is left out: " TR_SUBJECTS_LIMIT,
-				shard->copies[i], AC_SUBJECTS_MAX, TR_SUBJECTS_KIB);
-			sweeping_fall_short(sweeping, LEFT_ENTITIES);
-			break;
-		}
+		has_all_copies &= tr_subjects_add(sweeping->copies, rt_bytes_str(shard->copies[i]));
+	}
+	if (!has_all_copies) {
+		tr_terminal_error(
+			"shard %u may have more copies than are named here", shard->shard);
+		sweeping_fall_short(sweeping, LEFT_COPIES);
 	}
 	if (shard->changed != NULL) {
 		const struct rt_bytes packed = pr_pack(&shard->changed->base);
@@ -325,10 +326,6 @@ static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Sta
 static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
 {
 	const bool dry_run = start->dry_run;
-	Troupe__Sweeps__Counts counts = sweeping->counts;
-	for (size_t i = 0; i < COUNT_LINES; i++) {
-		*counts_field(&counts, i) += *counts_field(&sweeping->earlier, i);
-	}
 	const size_t shown = ac_sweep_rewrites(start)
 				     ? offsetof(Troupe__Sweeps__Counts, changed_events)
 				     : offsetof(Troupe__Sweeps__Counts, records);
@@ -339,14 +336,15 @@ static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Star
 		pr_json_bool(&text, "dry_run", dry_run);
 		pr_json_bool(&text, "partial", sweeping->partial);
 		for (unsigned i = 0; i < descriptor->n_fields; i++) {
-			const char *field = (const char *)&counts + descriptor->fields[i].offset;
+			const char *field =
+				(const char *)&sweeping->counts + descriptor->fields[i].offset;
 			pr_json_uint(&text, descriptor->fields[i].name,
 				*(const uint64_t *)(const void *)field);
 		}
 		pr_buffer_str(&text, "}\n");
 	}
 	for (size_t i = 0; !sweeping->options->json && i < COUNT_LINES; i++) {
-		const uint64_t count = *counts_field(&counts, i);
+		const uint64_t count = *counts_field(&sweeping->counts, i);
 		if (count_lines[i].at == shown || count > 0) {
 			pr_buffer_printf(&text, "%15s  %s\n", tr_format_integer(count).text,
 				count_lines[i].label);
@@ -542,62 +540,64 @@ static enum tr_exit sweeping_await(struct sweeping *sweeping, const Troupe__Swee
 	return code;
 }
 
-static void sweeping_clear(struct sweeping *sweeping)
+static struct sweeping *sweeping_new(const struct tr_options *options, struct troupe_client *client)
+{
+	struct sweeping *sweeping = RT_MUST(calloc(1, sizeof(*sweeping)));
+	sweeping->options = options;
+	sweeping->client = client;
+	sweeping->heard_ms = rt_clock_now_ms();
+	sweeping->copies = tr_subjects_new();
+	return sweeping;
+}
+
+static void sweeping_free(struct sweeping *sweeping)
 {
 	for (size_t i = 0; i < sweeping->changed_count; i++) {
 		troupe__sweeps__changed__free_unpacked(sweeping->changed[i], NULL);
 	}
 	pr_buffer_clear(&sweeping->entities);
-	*sweeping = (struct sweeping){.options = sweeping->options,
-		.client = sweeping->client,
-		.subjects = sweeping->subjects,
-		.earlier = sweeping->earlier,
-		.has_named_keys = sweeping->has_named_keys,
-		.heard_ms = rt_clock_now_ms()};
+	tr_subjects_free(sweeping->copies);
+	free(sweeping);
 }
 
-/* Other entities may name a person by the id of a copy, so the erasure is repeated with these ids. */
-static enum tr_exit sweeping_plan_with_copies(
-	struct sweeping *sweeping, Troupe__Sweeps__Start *start)
+/* Other entities may name a person by the id of a copy. They are not erased unasked, because the original's
+ * id may be somebody else's by now, or in this cluster. */
+static enum tr_exit sweeping_check_copies(
+	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
 {
-	Troupe__Sweeps__Start wider = *start;
-	enum tr_exit code = sweeping_plan(sweeping, wider);
-	wider.subjects = sweeping->subjects->names;
-	while (code == TR_DONE && sweeping->subjects->count > wider.n_subjects) {
-		if (!start->dry_run) {
-			sweeping->left[LEFT_ENTITIES] = true;
-			(void)sweeping_store_receipt(sweeping, start);
-			sweeping->earlier.changed += sweeping->counts.changed;
-			sweeping->earlier.changed_events += sweeping->counts.changed_events;
-			sweeping->earlier.stripped += sweeping->counts.stripped;
-		}
-		for (size_t i = wider.n_subjects; i < sweeping->subjects->count; i++) {
-			tr_terminal_error(
-				"%s is a copy, and counts as the same person", wider.subjects[i]);
-		}
-		sweeping_clear(sweeping);
-		wider.n_subjects = sweeping->subjects->count;
-		wider.id = ++start->id;
-		code = sweeping_plan(sweeping, wider);
+	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
+	struct sweeping *trial = sweeping_new(sweeping->options, sweeping->client);
+	start.id = first->id + 2;
+	start.now = start.dry_run = trial->has_named_keys = true;
+	start.subjects = sweeping->copies->names;
+	start.n_subjects = sweeping->copies->count;
+	const enum tr_exit code = first->dry_run ? TR_DONE : sweeping_plan(trial, start);
+	for (size_t i = 0; i < start.n_subjects; i++) {
+		tr_terminal_error(
+			"%s is a copy of one of them; if it is the same person, erase it too",
+			start.subjects[i]);
 	}
+	if (trial->counts.changed_events > 0) {
+		tr_terminal_error("%" PRIu64 " events have values under the id of a copy",
+			trial->counts.changed_events);
+	}
+	if (trial->counts.changed_events > 0 || trial->code != TR_DONE) {
+		sweeping_fall_short(sweeping, LEFT_COPIES);
+	}
+	sweeping_free(trial);
 	return code;
 }
 
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start)
 {
-	struct sweeping *sweeping = RT_MUST(calloc(1, sizeof(*sweeping)));
-	sweeping->options = options;
-	sweeping->client = tr_client_open(options);
-	sweeping->heard_ms = rt_clock_now_ms();
+	struct sweeping *sweeping = sweeping_new(options, tr_client_open(options));
 	start->id = rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
-	sweeping->subjects = tr_subjects_new();
-	for (size_t i = 0; i < start->n_subjects; i++) {
-		(void)tr_subjects_add(sweeping->subjects, rt_bytes_str(start->subjects[i]));
-	}
-	enum tr_exit code =
-		sweeping->client != NULL ? sweeping_plan_with_copies(sweeping, start) : TR_USAGE;
+	enum tr_exit code = sweeping->client != NULL ? sweeping_plan(sweeping, *start) : TR_USAGE;
 	if (code == TR_DONE && sweeping->changed_count > 0) {
 		code = sweeping_plan_journals(sweeping, start);
+	}
+	if (code == TR_DONE && sweeping->copies->count > 0) {
+		code = sweeping_check_copies(sweeping, start);
 	}
 	/* A tombstone outlives the sweep that ends its entity's timers, or releases its unique values. */
 	if (code == TR_DONE && start->frees && !start->dry_run &&
@@ -623,9 +623,7 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 		code = sweeping_await(sweeping, start);
 	}
 	code = code == TR_DONE ? sweeping->code : code;
-	sweeping_clear(sweeping);
-	tr_subjects_free(sweeping->subjects);
-	free(sweeping);
+	sweeping_free(sweeping);
 	return code;
 }
 
