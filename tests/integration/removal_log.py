@@ -445,7 +445,7 @@ class Restores(Case):
 
     def test_its_entity_is_named_if_a_redaction_follows(self):
         said = self.restore_without_the_release(
-            lambda: self.call("redact", "meter/m", "3", "--set", "address=x", "--why", "ticket 7"), nothing)
+            lambda: self.attempt("redact", "meter/m", "3", "--set", "address=x", "--why", "ticket 7"), nothing)
         self.assertRegex(said.err, "meter/m may have erased values again: .* the backup lacks the end of it")
 
     def test_an_undecided_transaction_is_given_up_if_the_entity_that_it_creates_is_erased_and_swept(self):
