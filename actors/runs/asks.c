@@ -459,6 +459,17 @@ static bool ask_may_continue(const struct ac_run *run)
 	       run->head.held || ac_run_is_retrying(run);
 }
 
+/* Returns true if the run has stopped at a difference, or at a command in doubt. */
+static bool ask_has_shown_risk(const struct ac_run *run)
+{
+	bool has = run->head.differs;
+	for (uint32_t i = 0; i < run->op_count; i++) {
+		const struct ac_op *op = run->ops[i];
+		has = has || (ac_op_is_pending(op) && op->doubt_ms != 0 && op->failing_ms != 0);
+	}
+	return has && !run->head.held;
+}
+
 static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 {
 	const struct rt_bytes name = ask->call->in.name;
@@ -475,8 +486,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 		run->head.erased =
 			run->head.erased ||
 			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
-		const bool accepts = run->head.erased ? run->head.differs && !run->head.held
-						      : ask_may_continue(run);
+		const bool accepts =
+			run->head.erased ? ask_has_shown_risk(run) : ask_may_continue(run);
 		run->head.continued =
 			run->head.continued || (rt_bytes_is(name, "Continue") && accepts);
 		if (run->head.held && ask->call->in.position.size == 0) { /* only for an operator */
