@@ -216,22 +216,32 @@ bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record 
 	return named;
 }
 
-static bool subjects_have_entity(
-	struct ac_subjects *subjects, struct rt_bytes type, uint64_t id_hash)
+static bool subjects_have_id(struct ac_subjects *subjects, struct rt_bytes kind, uint64_t id_hash)
 {
-	return ps_pid_table_find(&subjects->by_key, subjects_key(subjects, type, id_hash)) != NULL;
+	return ps_pid_table_find(&subjects->by_key, subjects_key(subjects, kind, id_hash)) != NULL;
 }
 
-bool ac_subjects_have_original(struct ac_subjects *subjects, const struct ps_record *record)
+struct rt_bytes ac_subjects_find_original(
+	struct ac_subjects *subjects, const struct ps_record *record)
 {
 	struct rt_bytes type, id;
 	uint64_t original;
 	if (!ac_owners_get(record->owners, "", &original)) {
-		return false;
+		return (struct rt_bytes){0};
 	}
 	ac_pid_split(record->pid, &type, &id);
-	return subjects_have_entity(subjects, type, original) &&
-	       !subjects_have_entity(subjects, type, ac_id_hash(id));
+	const struct ac_personal personal = ac_marks_of(&subjects->marks, type).personal;
+	/* The type itself is the kind of the owners of unique values. */
+	for (size_t i = 0; i <= personal.count; i++) {
+		const Troupe__Work__Personal *mark = i < personal.count ? personal.marks[i] : NULL;
+		const struct rt_bytes kind = mark != NULL ? rt_bytes_str(mark->subject) : type;
+		if ((mark == NULL || mark->by[0] == '\0') &&
+			subjects_have_id(subjects, kind, original) &&
+			!subjects_have_id(subjects, kind, ac_id_hash(id))) {
+			return kind;
+		}
+	}
+	return (struct rt_bytes){0};
 }
 
 void ac_subjects_note_owners(

@@ -45,8 +45,10 @@ bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Pe
 	struct ac_fields message, const struct ac_subject **out);
 /* Returns true if the record names one of the subjects, or if this node cannot tell. */
 bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record *record);
-/* Returns true if the record is of a copy of an entity that is a subject, and the copy is none. */
-bool ac_subjects_have_original(struct ac_subjects *subjects, const struct ps_record *record);
+/* If the record is of a copy whose original's id is a subject's, and whose own id is not, returns the kind
+ * of that subject. Otherwise the result is empty. */
+struct rt_bytes ac_subjects_find_original(
+	struct ac_subjects *subjects, const struct ps_record *record);
 /* Updates a malloc'd list of owners (actors/contract/owners.h) by the ids in the record's events. */
 void ac_subjects_note_owners(
 	struct ac_subjects *subjects, const struct ps_record *record, struct rt_bytes *owners);

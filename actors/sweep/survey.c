@@ -14,6 +14,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/text.h"
 
 static uint64_t survey_ago_ms(const struct ac_plan *plan, uint64_t ms)
 {
@@ -259,18 +260,23 @@ static rt_err survey_note_named(
 
 static void survey_note_copy(struct ac_plan *plan, const struct ps_record *record)
 {
-	if (plan->request->n_subjects > 0 && plan->copy_count < AC_COPIES_MAX &&
-		ac_subjects_have_original(&plan->subjects, record)) {
-		char *name = RT_MUST(strndup(rt_bytes_chars(record->pid), record->pid.size));
-		name[strcspn(name, "|")] = '/';
-		for (size_t i = 0; i < plan->copy_count; i++) {
-			if (strcmp(plan->copies[i], name) == 0) {
-				free(name); /* Each carry repeats the owners. */
-				return;
-			}
-		}
-		plan->copies[plan->copy_count++] = name;
+	const struct rt_bytes kind =
+		plan->request->n_subjects > 0 && plan->copy_count < AC_COPIES_MAX
+			? ac_subjects_find_original(&plan->subjects, record)
+			: (struct rt_bytes){0};
+	struct rt_bytes type, id;
+	if (kind.size == 0) {
+		return;
 	}
+	ac_pid_split(record->pid, &type, &id);
+	char *name = rt_text_format("%.*s/%.*s", RT_BYTES_ARG(kind), RT_BYTES_ARG(id));
+	for (size_t i = 0; i < plan->copy_count; i++) {
+		if (strcmp(plan->copies[i], name) == 0) {
+			free(name); /* Each carry repeats the owners. */
+			return;
+		}
+	}
+	plan->copies[plan->copy_count++] = name;
 }
 
 static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals__Owned *owned)

@@ -140,6 +140,18 @@ class Marks(Case):
         self.assertIsNone(self.client.query(Email.id("secret-a"), Email.owner_()))
         self.erase("user/5")
 
+    def test_a_copy_is_named_by_the_kind_of_its_marks(self):
+        class Profile(User):
+            pass
+
+        self.start(Profile, Meter)
+        self.client.send("5", Profile.register("first"))
+        self.call("backup", self.backups)
+        self.call("restore", self.backups, "--only", "profile/5", "--as", "profile/a")
+        for sent in Meter.install("a"), Meter.visit("secret"):
+            self.client.send("m", sent)
+        self.assertIn("user/a is a copy", self.erase("user/5", code=REFUSED).err)
+
     def test_marked_metadata_goes_and_the_rest_stays(self):
         self.start(User)
         self.client.send("5", User.register("ann"), metadata={"tenant": "acme", "ip": "192.0.2.7", "note": "for ann"})
