@@ -164,6 +164,18 @@ rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what)
 	return code;
 }
 
+rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
+	struct rt_errinfo *info, const char *what)
+{
+	struct rt_errinfo own = {0};
+	const bool is_io = strncmp(message, "IO error", 8) == 0;
+	const rt_err code = ps_db_error(message, &own, what);
+	if (is_io || code == RT_E_CORRUPT) {
+		ps_health_note_read(store, shard, code, own.text);
+	}
+	return rt_errinfo_set(info, code, "%s", own.text);
+}
+
 rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what)
 {
 	struct rt_errinfo own = {0};
@@ -506,7 +518,8 @@ rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt
 	char *value = rocksdb_get_cf(store->rocks.db, store->rocks.point,
 		store->rocks.family[family], (const char *)key.data, key.size, &size, &message);
 	if (message != NULL) {
-		return ps_db_error(message, info, "read a stored log offset");
+		return ps_db_read_error(
+			store, PS_NO_SHARD, message, info, "read a stored log offset");
 	}
 	rt_err err = value == NULL
 			     ? RT_OK
@@ -523,6 +536,9 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 	memcpy(iter->lower, range->lower.data, range->lower.size);
 	memcpy(iter->upper, range->upper.data, range->upper.size);
 	iter->lower_size = range->lower.size;
+	iter->store = store;
+	iter->shard =
+		family != PS_META && range->lower.size >= 2 ? ps_get_u16(iter->lower) : PS_NO_SHARD;
 	iter->options = rocksdb_readoptions_create();
 	rocksdb_readoptions_set_iterate_lower_bound(
 		iter->options, (const char *)iter->lower, range->lower.size);
@@ -567,5 +583,6 @@ rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *w
 	rocksdb_iter_get_error(iter->it, &message);
 	rocksdb_iter_destroy(iter->it);
 	rocksdb_readoptions_destroy(iter->options);
-	return message == NULL ? RT_OK : ps_db_error(message, info, what);
+	return message == NULL ? RT_OK
+			       : ps_db_read_error(iter->store, iter->shard, message, info, what);
 }

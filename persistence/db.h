@@ -16,6 +16,7 @@
 #include <stdatomic.h>
 #include <uv.h>
 
+#include "persistence/health.h"
 #include "persistence/journal.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
@@ -156,6 +157,7 @@ struct ps_store {
 
 	/* Any thread. */
 	struct ps_counts counts;
+	struct ps_health health;
 	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* of table files in tmp_dir */
 	_Atomic bool space_low;
@@ -176,6 +178,9 @@ struct ps_store {
 /* Converts and frees a RocksDB error message. Returns RT_E_NOSPACE, RT_E_CORRUPT or RT_E_IO, and
  * sets `info` to "what: message". */
 rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what);
+/* Like ps_db_error, for a failed read, which counts against the store's health. */
+rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
+	struct rt_errinfo *info, const char *what);
 /* Like ps_db_error, for a failed write. The store accepts no more writes afterwards. */
 rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what);
 /* If err is an error, fails the store with the text in `info`. Returns err. */
@@ -208,6 +213,8 @@ rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt
 /* An iterator over keys in [lower, upper) of a family. */
 struct ps_iter {
 	rocksdb_iterator_t *it;
+	struct ps_store *store;
+	uint32_t shard; /* or PS_NO_SHARD */
 	rocksdb_readoptions_t *options;
 	uint8_t lower[PS_KEY_NAMED + 1], upper[PS_KEY_NAMED + 1];
 	size_t lower_size;

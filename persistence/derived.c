@@ -145,7 +145,9 @@ static rt_err index_end(struct ps_store *store, struct ps_iter *iter, const stru
 	char *message, rt_err err, struct rt_errinfo *info)
 {
 	rt_err ended = ps_iter_done(iter, info, "read index");
-	ended = message == NULL ? ended : ps_db_error(message, info, "read index");
+	ended = message == NULL
+			? ended
+			: ps_db_read_error(store, entity->shard, message, info, "read index");
 	if (ended != RT_OK || err == RT_OK || err == RT_E_FULL) {
 		return ended;
 	}

@@ -28,7 +28,9 @@ struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
 rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info)
 {
 	rt_err err = ps_iter_done(&ids->iter, info, "read index");
-	err = ids->message == NULL ? err : ps_db_error(ids->message, info, "read index");
+	err = ids->message == NULL ? err
+				   : ps_db_read_error(ids->iter.store, ids->iter.shard,
+					     ids->message, info, "read index");
 	free(ids);
 	return err;
 }

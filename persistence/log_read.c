@@ -140,6 +140,10 @@ static rt_err read_journal(struct log_reader *reader, size_t count, uint64_t *se
 	uv_mutex_unlock(&store->tails);
 	rt_err err = ps_journal_fetch(store->journal, &reader->fetch, reader->info);
 	ps_journal_release(store->journal);
+	if (err != RT_OK && !read_was_cut(reader)) {
+		ps_health_note_read(store, reader->fetch.shard, err,
+			reader->info != NULL ? reader->info->text : "the journal");
+	}
 	return err;
 }
 
@@ -326,7 +330,8 @@ static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *tak
 		if (err != RT_OK) {
 			rocksdb_free(messages[i]);
 		} else if (messages[i] != NULL) {
-			err = ps_db_error(messages[i], reader->info, "read record");
+			err = ps_db_read_error(reader->store, reader->fetch.shard, messages[i],
+				reader->info, "read record");
 		} else if (values[i] == NULL) {
 			err = pick_missing(reader, offsets[i], take, arg);
 		} else {

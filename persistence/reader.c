@@ -1,6 +1,7 @@
 /* reader.c - the reader threads and their two job queues. */
 #include "persistence/reader.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 
@@ -13,10 +14,17 @@
 
 STAILQ_HEAD(queue, ps_job);
 
+struct reader_thread {
+	struct ps_reader *reader;
+	uv_thread_t thread;
+	bool is_working;             /* under the reader's lock */
+	uint64_t cpu_ns, blocked_ms; /* as ps_reader_blocked_ms last saw them */
+};
+
 struct ps_reader {
 	/* Set at start. */
 	struct ps_store *store;
-	uv_thread_t *threads;
+	struct reader_thread *threads;
 	uint32_t thread_count;
 
 	/* Under lock. */
@@ -81,9 +89,11 @@ static struct reader_current reader_next_job(struct ps_reader *reader)
 
 /* Accounts for the previous job, and waits for the next. Returns false if the thread is to stop. */
 static bool reader_take(
-	struct ps_reader *reader, struct reader_current *current, struct reader_held *held)
+	struct reader_thread *self, struct reader_current *current, struct reader_held *held)
 {
+	struct ps_reader *reader = self->reader;
 	uv_mutex_lock(&reader->lock);
+	self->is_working = false;
 	if (current->began_ns != 0) {
 		ps_read_share_note(&reader->share, current->low_priority,
 			(int64_t)(uv_hrtime() - current->began_ns));
@@ -101,6 +111,7 @@ static bool reader_take(
 	current->job = NULL;
 	if (reader->waiting_jobs > 0) {
 		*current = reader_next_job(reader);
+		self->is_working = true;
 	}
 	uv_mutex_unlock(&reader->lock);
 	return current->job != NULL;
@@ -108,18 +119,18 @@ static bool reader_take(
 
 static void reader_run(void *arg)
 {
-	struct ps_reader *reader = arg;
+	struct reader_thread *self = arg;
 	prctl(PR_SET_NAME, "ps-reader");
 	rocksdb_set_perf_level(rocksdb_disable);
 	struct reader_current current = {0};
 	struct reader_held held = {0};
-	while (reader_take(reader, &current, &held)) {
+	while (reader_take(self, &current, &held)) {
 		if (held.first != NULL &&
 			(current.low_priority || current.job->thread != held.first->thread ||
 				uv_hrtime() - held.since_ns >= HOLD_NS)) {
 			reader_hand_back(&held);
 		}
-		current.job->work(current.job, reader->store);
+		current.job->work(current.job, self->reader->store);
 		reader_hold(&held, current.job);
 		if (current.low_priority) {
 			reader_hand_back(&held);
@@ -161,7 +172,7 @@ void ps_reader_stop(struct ps_reader *reader)
 	uv_mutex_unlock(&reader->lock);
 	uv_cond_broadcast(&reader->queued);
 	for (uint32_t i = 0; i < reader->thread_count; i++) {
-		uv_thread_join(&reader->threads[i]);
+		uv_thread_join(&reader->threads[i].thread);
 	}
 	uv_cond_destroy(&reader->queued);
 	uv_mutex_destroy(&reader->lock);
@@ -178,15 +189,18 @@ rt_err ps_reader_start(
 			"cannot start %u reader threads; the limit is 64", threads);
 	}
 	struct ps_reader *reader = RT_MUST(calloc(1, sizeof(*reader)));
-	uv_thread_t *list = RT_MUST(calloc(threads, sizeof(*list)));
+	struct reader_thread *list = RT_MUST(calloc(threads, sizeof(*list)));
 	reader->store = store;
 	reader->threads = list;
 	STAILQ_INIT(&reader->jobs);
 	STAILQ_INIT(&reader->low_priority);
 	int failed = uv_mutex_init(&reader->lock) | uv_cond_init(&reader->queued);
 	RT_ASSERT(failed == 0);
-	while (reader->thread_count < threads &&
-		uv_thread_create(&list[reader->thread_count], reader_run, reader) == 0) {
+	for (struct reader_thread *one = list; one < list + threads; one++) {
+		one->reader = reader;
+		if (uv_thread_create(&one->thread, reader_run, one) != 0) {
+			break;
+		}
 		reader->thread_count++;
 	}
 	if (reader->thread_count < threads) {
@@ -200,4 +214,30 @@ rt_err ps_reader_start(
 uint32_t ps_reader_threads(const struct ps_reader *reader)
 {
 	return reader->thread_count;
+}
+
+static uint64_t reader_cpu_ns(const struct reader_thread *one)
+{
+	struct timespec used = {0};
+	clockid_t clock;
+	if (pthread_getcpuclockid(one->thread, &clock) == 0) {
+		(void)clock_gettime(clock, &used);
+	}
+	return (uint64_t)used.tv_sec * 1000000000u + (uint64_t)used.tv_nsec;
+}
+
+uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
+{
+	uint64_t most_ms = 0;
+	uv_mutex_lock(&reader->lock); /* A thread that is working cannot end meanwhile. */
+	for (struct reader_thread *one = reader->threads;
+		one < reader->threads + reader->thread_count; one++) {
+		const uint64_t cpu_ns = one->is_working ? reader_cpu_ns(one) : 0;
+		one->blocked_ms =
+			cpu_ns != 0 && cpu_ns == one->cpu_ns ? one->blocked_ms + elapsed_ms : 0;
+		one->cpu_ns = cpu_ns;
+		most_ms = one->blocked_ms > most_ms ? one->blocked_ms : most_ms;
+	}
+	uv_mutex_unlock(&reader->lock);
+	return most_ms;
 }

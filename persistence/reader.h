@@ -38,6 +38,9 @@ RT_NODISCARD rt_err ps_reader_start(
 /* Finishes the queued jobs and stops the threads. Does nothing if reader is NULL. */
 void ps_reader_stop(struct ps_reader *reader);
 uint32_t ps_reader_threads(const struct ps_reader *reader);
+/* Returns for how long a job has been running without using the CPU, as when a read hangs. It counts only
+ * the `elapsed_ms` between its calls, which must all come from one thread. */
+uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms);
 RT_NODISCARD rt_err ps_reader_submit(
 	struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job);
 

@@ -57,7 +57,8 @@ static rt_err snapshots_get_current(const struct snapshot_search *search)
 		rocks->family[PS_SNAPSHOTS], (const char *)key, size, &message);
 	if (row == NULL) {
 		return message == NULL ? RT_E_NOTFOUND
-				       : ps_db_error(message, search->info, "read snapshot");
+				       : ps_db_read_error(search->store, search->entity.shard,
+						 message, search->info, "read snapshot");
 	}
 	const char *value = rocksdb_pinnableslice_value(row, &size);
 	rt_err err = snapshots_take_row(search, CURRENT, rt_bytes_of(value, size));

@@ -25,7 +25,8 @@ static rt_err entity_trim_put_rest(
 	rocksdb_pinnableslice_t *row = rocksdb_get_pinned_cf(rocks->db, rocks->point,
 		rocks->family[PS_INDEX], (const char *)key, key_size, &message);
 	if (message != NULL) {
-		return ps_db_error(message, trim->info, "read index");
+		return ps_db_read_error(
+			trim->store, trim->shard, message, trim->info, "read index");
 	}
 	if (row != NULL) {
 		rocksdb_pinnableslice_destroy(row);

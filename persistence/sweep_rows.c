@@ -62,7 +62,8 @@ rt_err ps_sweep_rows_load(struct ps_store *store, uint32_t shard, struct rt_erri
 	char *row = rocksdb_get_cf(store->rocks.db, store->rocks.point,
 		store->rocks.family[PS_INDEX], (const char *)key.data, key.size, &size, &message);
 	if (message != NULL) {
-		return ps_db_error(message, info, "read the state of sweeps");
+		return ps_db_read_error(
+			store, PS_NO_SHARD, message, info, "read the state of sweeps");
 	}
 	const bool good = row == NULL || size >= STATE_LEAST * 8;
 	for (size_t i = 0; good && row != NULL && i < size / 8 && i < STATE_NUMBERS; i++) {
@@ -194,7 +195,9 @@ static rt_err window_end_timer(
 	RT_TRY(sweep_lock(run));
 	char *due = rocksdb_get_cf(rocks->db, rocks->point, rocks->family[PS_TIMERS],
 		(const char *)name.data, name.size, &size, &message);
-	rt_err err = message == NULL ? RT_OK : ps_db_error(message, &run->info, "read timer");
+	rt_err err = message == NULL ? RT_OK
+				     : ps_db_read_error(run->store, run->shard, message, &run->info,
+					       "read timer");
 	if (due != NULL && size >= 8 && ps_get_u64((const uint8_t *)due + size - 8) == ticket) {
 		window_delete(window, PS_TIMERS, rt_bytes_of(due, size));
 		window_delete(window, PS_TIMERS, name);

@@ -43,6 +43,14 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.job }} is full, or will be within four hours."
           runbook: docs/operate.md#troupediskfull
+      - alert: TroupeDataDamaged
+        expr: max by (job) (troupe_trouble{kind="data_damaged"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A checksum has failed in {{ $labels.job }}."
+          runbook: docs/operate.md#troupedatadamaged
       - alert: TroupeNodeDown
         expr: max by (job) (troupe_trouble{kind="node_down"}) == 1
         for: 2m

@@ -5,6 +5,7 @@
 
 #include "actors/contract/crashes.h"
 #include "actors/contract/features.h"
+#include "persistence/health.h"
 #include "persistence/sweep.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
@@ -65,6 +66,11 @@ static void add_store(struct pr_buffer *text, const struct sh_node *node)
 	pr_json_uint(text, PR_FIELD(sweeping), status_count_sweeping(node));
 	pr_json_text(text, PR_FIELD(sweepStall), stats.sweep_stall);
 	pr_json_bool(text, PR_FIELD(spaceLow), stats.space_low);
+	const enum ps_ailment ailment = ps_health_ailment(node->store, rt_clock_now_ms());
+	pr_json_bool(text, PR_FIELD(sick), ailment != PS_WELL);
+	pr_json_text(text, PR_FIELD(ailment), ps_ailment_text(ailment));
+	pr_json_text(text, PR_FIELD(damage), ps_health_damage(node->store));
+	pr_json_uint(text, PR_FIELD(failedReads), ps_health_failed_reads(node->store));
 	pr_json_bool(text, PR_FIELD(failed), stats.failed);
 	pr_json_text(text, PR_FIELD(failure), stats.failure);
 	pr_buffer_str(text, "}");

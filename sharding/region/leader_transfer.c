@@ -1,6 +1,9 @@
 /* leader_transfer.c - transfers a group's leadership to another node, so that callers notice only a
  * pause. New calls are held from the start of the transfer. Once the shard has nothing in flight,
- * the replica starts Raft's leadership transfer. The held calls then go to the new leader. */
+ * the replica starts Raft's leadership transfer. The held calls then go to the new leader.
+ *
+ * A sick disk may never finish what is in flight, so such a node waits only briefly. It needs no write
+ * for the transfer, and its commands in flight end with UNKNOWN. */
 #include "sharding/region/region_core.h"
 
 #define TRANSFERS_MIN       2u
@@ -9,6 +12,7 @@
 #define HOLD_OFF_MS         3000u /* after one that brought leadership here */
 #define NEAR_ENTRIES        1000u
 #define READY_ENTRIES       64u
+#define SICK_WAIT_MS        100u
 
 static bool transfer_is_near(const struct sh_raft *raft, uint64_t node)
 {
@@ -68,7 +72,7 @@ uint32_t sh_transfers_max(uint32_t groups)
 
 static bool transfer_may_begin(const struct sh_region *region)
 {
-	return region->transfers.count < sh_transfers_max(region->count);
+	return region->disk.gives_up || region->transfers.count < sh_transfers_max(region->count);
 }
 
 bool sh_transfer_is_possible(const struct sh_group *group)
@@ -122,7 +126,7 @@ static void transfer_try(
 void sh_transfer_away(struct sh_group *group, uint64_t now_ms)
 {
 	uint64_t transfer_target = transfer_best(sh_replica_raft(group->replica), false);
-	transfer_try(group, transfer_target, false, now_ms);
+	transfer_try(group, transfer_target, group->region->disk.gives_up, now_ms);
 }
 
 void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
@@ -161,9 +165,14 @@ static void transfer_advance(struct sh_group *group, uint64_t now_ms)
 	struct sh_transfer *transfer = &group->transfer;
 	bool quiet = group->shard.pending_count == 0 && group->shard.entry_count == 0 &&
 		     raft->commit == raft->last && !sh_transfer_awaits_callers(group);
-	if (!transfer->asked && quiet) {
+	const bool is_overdue =
+		group->region->disk.gives_up &&
+		now_ms + raft->settings.election_ms >= transfer->until_ms + SICK_WAIT_MS;
+	if (!transfer->asked && (quiet || is_overdue)) {
 		transfer->asked = true;
-		ac_shard_snapshot_hot(&group->shard);
+		if (quiet) {
+			ac_shard_snapshot_hot(&group->shard);
+		}
 		rt_err err = sh_replica_transfer(group->replica, now_ms, transfer->to);
 		sh_region_check(group, err);
 		if (err != RT_OK) {

@@ -111,10 +111,14 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 	}
 }
 
-/* This node leads the group and cannot read it all, or has no room for its commands. */
+/* This node leads the group and cannot read it all, has no room for its commands, or has a sick disk. */
 static bool reconcile_is_unfit(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
+	if (region->disk.gives_up && group->transfer.to == 0 &&
+		group->serve.state != SH_NOT_LEADING && sh_transfer_is_possible(group)) {
+		return true;
+	}
 	return group->transfer.to == 0 &&
 	       ((group->serve.state == SH_PREPARING && group->serve.unreadable_why[0] != '\0') ||
 		       (group->serve.state == SH_SERVING && region->space.scarce &&

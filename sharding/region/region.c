@@ -36,6 +36,7 @@ void sh_region_check(struct sh_group *group, rt_err err)
 /* Hand-overs and routed calls may make records, records make messages, so in this order. */
 static void region_serve(struct sh_region *region)
 {
+	sh_disk_turn(region);
 	sh_timeouts_run(region);
 	sh_calls_turn(region);
 	sh_rounds_submit(region);

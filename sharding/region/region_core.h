@@ -17,6 +17,7 @@
 #include "actors/timers/timers.h"
 #include "actors/together/together.h"
 #include "persistence/catchup.h"
+#include "persistence/health.h"
 #include "persistence/reader.h"
 #include "persistence/sweep.h"
 #include "proto/call_kinds.h"
@@ -394,6 +395,33 @@ struct sh_space {
  * leaderships to other nodes. */
 void sh_space_tick(struct sh_region *region);
 
+/* ---- disk_health.c: a disk that hangs, fails or is slow ---- */
+struct sh_disk_health {
+	enum ps_ailment ailment; /* of the node, at the last tick */
+	bool gives_up;           /* the node is sick, and its peers have had time to say so too */
+	uint64_t ticked_ms, sick_ms;
+	uint64_t failed_reads;
+	uint32_t rounds;   /* that the writer has */
+	uint64_t stuck_ms; /* for which it has finished none of them */
+	/* One round at a time is timed against the other replicas of a group that this node leads. */
+	struct sh_race {
+		const void *round; /* NULL if there is none */
+		const struct sh_group *group;
+		uint64_t term, offset, began_ms;
+		uint64_t
+			limit_ms; /* when this node's write counts as slow; 0 until they have committed it */
+	} race;
+	uint32_t lost_races;    /* in a row */
+	uint64_t lost_since_ms; /* when the first of them began */
+	uint64_t limit_ms;      /* of the last one */
+	uint64_t slow_since_ms; /* since when all rounds have taken longer than that; or 0 */
+};
+/* `led` is a group with new records in the round that this node leads, or NULL. */
+void sh_disk_submitted(struct sh_region *region, const void *round, const struct sh_group *led);
+void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submitted_ms);
+void sh_disk_turn(struct sh_region *region); /* at the end of each turn */
+void sh_disk_tick(struct sh_region *region, uint64_t now_ms);
+
 /* ---- report.c: tables from the coordinator, reports to it ---- */
 struct sh_report {
 	Troupe__Cluster__ClusterTable *table; /* the newest cluster table; NULL until one arrives */
@@ -523,6 +551,7 @@ struct sh_region {
 	struct sh_transfers transfers;
 	struct sh_report report;
 	struct sh_space space;
+	struct sh_disk_health disk;
 	struct sh_coord coord;
 	struct ac_sweeps *sweeps;
 	struct ac_state_checks *checks;

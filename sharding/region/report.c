@@ -206,6 +206,7 @@ static void report_fill(struct sh_region *region, struct report_buffer *buffer)
 	buffer->report.version = region->report.table == NULL ? 0 : region->report.table->version;
 	buffer->report.instance = region->options.instance;
 	buffer->report.space_low = region->host.read_only;
+	buffer->report.sick = region->disk.ailment != PS_WELL;
 	if (region->options.coordinator != NULL) {
 		buffer->report.build = region->options.coordinator->build;
 		const char *zone = region->options.coordinator->zone;

@@ -37,14 +37,15 @@ bool sh_serve_is_consistent(const struct sh_group *group)
 }
 
 /* This node should not become leader while it catches up, needs a sweep or cannot decode the log. Nor during the
- * dedupe warm-up, whose reads would delay its calls, or while its disk is too full to accept
- * commands. */
+ * dedupe warm-up, whose reads would delay its calls, or while its disk is sick, or too full to
+ * accept commands. */
 void sh_serve_set_behind(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
 	const struct sh_serve *serve = &group->serve;
 	sh_replica_set_behind(group->replica, serve->catching || serve->unreadable_why[0] != '\0' ||
 						      region->warmup.told || region->space.scarce ||
+						      region->disk.ailment != PS_WELL ||
 						      ps_sweep_blocks_leader(serve_sweeps(group)));
 }
 

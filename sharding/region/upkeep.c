@@ -43,6 +43,7 @@ static void upkeep_run(struct rt_thread *thread, struct rt_timer *timer)
 		return;
 	}
 	upkeep->wanted = region->transfers.count > 0;
+	sh_disk_tick(region, now_ms);
 	sh_secret_tick(region);
 	sh_serve_tick(region);
 	sh_reset_tick(region, now_ms);

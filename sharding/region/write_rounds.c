@@ -12,6 +12,7 @@
 struct sh_round_writes {
 	struct sh_region *region;
 	struct sh_round_writes *next;
+	uint64_t submitted_ms;
 	uint32_t count;
 	struct {
 		struct sh_group *group;
@@ -89,6 +90,7 @@ static void rounds_durable(struct ps_round *round, rt_err err)
 	struct sh_region *region = writes->region;
 	ps_round_release(round);
 	uint64_t now_ms = sh_region_now_ms(region);
+	sh_disk_durable(region, writes, writes->submitted_ms);
 	for (uint32_t i = 0; i < writes->count && err == RT_OK && !sh_region_is_dropped(region);
 		i++) {
 		struct sh_group *group = writes->part[i].group;
@@ -191,6 +193,17 @@ static rt_err rounds_propose_all(struct sh_region *region)
 	return RT_OK;
 }
 
+static const struct sh_group *rounds_find_led(const struct sh_round_writes *writes)
+{
+	for (uint32_t i = 0; i < writes->count; i++) {
+		const struct sh_raft *raft = sh_replica_raft(writes->part[i].group->replica);
+		if (sh_raft_leads(raft) && raft->commit < raft->last && raft->stored < raft->last) {
+			return writes->part[i].group;
+		}
+	}
+	return NULL;
+}
+
 void sh_rounds_submit(struct sh_region *region)
 {
 	struct ac_host *host = &region->host;
@@ -209,6 +222,9 @@ void sh_rounds_submit(struct sh_region *region)
 		ps_round_release(round);
 		return;
 	}
+	writes->submitted_ms = sh_region_now_ms(region);
+	sh_disk_submitted(
+		region, writes, region->disk.race.round == NULL ? rounds_find_led(writes) : NULL);
 	round->done = rounds_durable;
 	round->arg = writes;
 	ps_writer_submit(host->writer, round);

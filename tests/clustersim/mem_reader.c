@@ -57,6 +57,14 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, stru
 	return RT_OK;
 }
 
+/* These reads are slow at worst. */
+uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
+{
+	(void)reader;
+	(void)elapsed_ms;
+	return 0;
+}
+
 rt_err ps_reader_start(
 	struct ps_store *store, uint32_t threads, struct ps_reader **out, struct rt_errinfo *info)
 {

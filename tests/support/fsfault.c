@@ -3,12 +3,13 @@
  *
  * FS_FAULT   op:mode[:after[:ppm]], several separated by commas.
  *              op     sync (fsync, fdatasync, sync_file_range), write (write, pwrite and their
- *                     vectors), open (creating), rename, alloc (fallocate)
+ *                     vectors), read (pread), open (creating), rename, alloc (fallocate)
  *              mode   EIO, ENOSPC: the call fails and does nothing
  *                     late: it is done, and EIO is answered all the same
  *                     lie: success is answered and nothing done (sync only)
  *                     short: half is written (write only)
  *                     slow: it is done FS_SLOW_MS later, and the trigger file grows by a byte
+ *                     hang: it is done once the trigger file is gone
  *                     kill: SIGKILL instead of the call; killed: SIGKILL right after it
  *                     stop: SIGSTOP before the call, which is done after SIGCONT
  *              after  the first so many - 1 matching calls are left alone
@@ -30,6 +31,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -43,6 +45,7 @@ enum op {
 	OP_OPEN,
 	OP_RENAME,
 	OP_ALLOC,
+	OP_READ,
 	OPS
 };
 enum mode {
@@ -56,6 +59,7 @@ enum mode {
 	KILLED,
 	SLOW,
 	STOP,
+	HANG,
 	MODES
 };
 
@@ -73,9 +77,9 @@ static const char *match, *trigger;
 static _Atomic uint64_t dice;
 static long slow_ms;
 
-static const char *const op_names[OPS] = {"sync", "write", "open", "rename", "alloc"};
+static const char *const op_names[OPS] = {"sync", "write", "open", "rename", "alloc", "read"};
 static const char *const mode_names[MODES] = {
-	"pass", "EIO", "ENOSPC", "late", "lie", "short", "kill", "killed", "slow", "stop"};
+	"pass", "EIO", "ENOSPC", "late", "lie", "short", "kill", "killed", "slow", "stop", "hang"};
 
 static int find(const char *const *names, int count, const char *word)
 {
@@ -149,6 +153,18 @@ static void dawdle(void)
 	nanosleep(&(struct timespec){slow_ms / 1000, slow_ms % 1000 * 1000000}, NULL);
 }
 
+/* Like a call that hangs in the kernel, it uses no CPU meanwhile. */
+static void hang(void)
+{
+	char event[sizeof(struct inotify_event) + 256];
+	const int watcher = inotify_init1(IN_CLOEXEC);
+	if (inotify_add_watch(watcher, trigger, IN_DELETE_SELF) >= 0) {
+		while (read(watcher, event, sizeof(event)) < 0 && errno == EINTR) {
+		}
+	}
+	close(watcher);
+}
+
 /* What is to happen to this call. Dies here for KILL. errno is the program's. */
 static enum mode judge(enum op op, int fd, const char *path)
 {
@@ -177,6 +193,9 @@ static enum mode judge(enum op op, int fd, const char *path)
 	}
 	if (mode == SLOW) {
 		dawdle();
+	}
+	if (mode == HANG) {
+		hang();
 	}
 	errno = saved;
 	return mode;
@@ -262,6 +281,20 @@ EXPORT ssize_t pwrite64(int fd, const void *data, size_t size, off64_t at)
 	REAL(pwrite64)
 	enum mode mode = judge(OP_WRITE, fd, NULL);
 	return answer(mode, prevents(mode) ? 0 : real(fd, data, cut(mode, size), at));
+}
+
+EXPORT ssize_t pread(int fd, void *data, size_t size, off_t at)
+{
+	REAL(pread)
+	enum mode mode = judge(OP_READ, fd, NULL);
+	return answer(mode, prevents(mode) ? 0 : real(fd, data, size, at));
+}
+
+EXPORT ssize_t pread64(int fd, void *data, size_t size, off64_t at)
+{
+	REAL(pread64)
+	enum mode mode = judge(OP_READ, fd, NULL);
+	return answer(mode, prevents(mode) ? 0 : real(fd, data, size, at));
 }
 
 EXPORT ssize_t writev(int fd, const struct iovec *parts, int count)

@@ -13,6 +13,7 @@ enum replica_state {
 	REPLICA_MISSING,
 	REPLICA_UNREACHABLE,
 	REPLICA_NO_SPACE,
+	REPLICA_SICK,
 	REPLICA_NOT_HEARD,
 	REPLICA_BEHIND
 };
@@ -71,6 +72,9 @@ static enum replica_state quorum_replica_state(
 	if (member->space_low) {
 		return REPLICA_NO_SPACE; /* It could not take commands as the next leader. */
 	}
+	if (member->is_sick) {
+		return REPLICA_SICK;
+	}
 	if (!quorum_has_records(evidence, group, replica)) {
 		return REPLICA_BEHIND;
 	}
@@ -113,6 +117,7 @@ static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
 	static const char *const words[] = {[REPLICA_MISSING] = "has no replica yet",
 		[REPLICA_UNREACHABLE] = "is unreachable",
 		[REPLICA_NO_SPACE] = "has a full disk",
+		[REPLICA_SICK] = "has a sick disk",
 		[REPLICA_NOT_HEARD] = "has not answered the leader lately"};
 	enum replica_state state = quorum_replica_state(evidence, group, member->node);
 	const struct tr_member_name name = tr_table_member(member);

@@ -126,8 +126,10 @@ static void add_members(const struct tr_topology *topology, struct pr_buffer *ou
 		pr_buffer_printf(out,
 			"%5" PRIu64 "  %-*.*s  %-8s  %-11s  %8" PRIu64 "  %7" PRIu64 "  %-9s  ",
 			member->node, width, width, member->name[0] != '\0' ? member->name : "-",
-			member->space_low && tr_member_is(member, "up") ? "no space"
-									: member->state,
+			!tr_member_is(member, "up") ? member->state
+			: member->space_low         ? "no space"
+			: member->is_sick           ? "sick"
+						    : "up",
 			member->node == topology->coordinator ? "coordinator"
 			: tr_member_is(member, "left")        ? "-"
 							      : "member",

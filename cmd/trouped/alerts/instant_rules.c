@@ -1,4 +1,4 @@
-/* instant_rules.c - raises alerts for a full disk, stopped views, quarantined entities, expiring
+/* instant_rules.c - raises alerts for a full or sick disk, stopped views, quarantined entities, expiring
  * tokens, mixed versions and a filling catalog. */
 #include "cmd/trouped/alerts/instant_rules.h"
 
@@ -43,6 +43,33 @@ static void instant_disk(
 			"node's data; to check the free space: df -h %s",
 			subject->on, td_count_of(store, PR_FIELD(freeBytes)) >> 20,
 			td_count_of(store, PR_FIELD(lowBytes)) >> 20, subject->data.text);
+	}
+}
+
+static void instant_sickness(
+	const json_t *store, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	const char *damage = cmd_text_of(store, PR_FIELD(damage));
+	if (damage[0] != '\0' && subject->nodes > 1) {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sStored data is damaged (%s), so other nodes lead the shards if they "
+			"can; "
+			"unless they have this alert too, they have the data, so start this node "
+			"with an empty "
+			"directory, " TD_DRAIN "%s",
+			subject->on, damage, subject->word);
+	} else if (damage[0] != '\0') {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sStored data is damaged (%s), so the calls that need it fail; restore a "
+			"backup; to "
+			"list the damage, stop the node and run: troupe verify %s",
+			subject->on, damage, subject->data.text);
+	} else if (cmd_flag_of(store, PR_FIELD(sick))) {
+		td_alert_list_add(out, TD_NODE_SLOW,
+			"%sThe disk is sick (%s), so other nodes lead the shards if they can, "
+			"until it has been "
+			"well for 10 s; look for the cause on that machine: journalctl -e -k",
+			subject->on, cmd_text_of(store, PR_FIELD(ailment)));
 	}
 }
 
@@ -210,6 +237,7 @@ void td_instant_rules_check(
 	}
 	instant_attention(json_object_get(status, PR_FIELD(attention)), subject, out);
 	instant_disk(json_object_get(status, PR_FIELD(store)), subject, out);
+	instant_sickness(json_object_get(status, PR_FIELD(store)), subject, out);
 	instant_sweeps(status, subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
 		instant_projection(json_array_get(views, i), subject, out);

@@ -60,6 +60,7 @@ static const struct {
 } alerts[] = {
 	{"majority_lost", NULL, AC_MAY_STATUS},
 	{"disk_full", NULL, AC_MAY_STATUS},
+	{"data_damaged", NULL, AC_MAY_STATUS},
 	{"node_down", NULL, AC_MAY_STATUS},
 	{"redundancy_low", NULL, AC_MAY_STATUS},
 	{"node_slow", NULL, AC_MAY_STATUS},

@@ -180,6 +180,24 @@ static bool health_fail_disk_full(struct td_request *request, const json_t *stat
 	return low;
 }
 
+/* A node that no other can relieve stays ready, or a load balancer would have none left. */
+static bool health_fail_sick(struct td_request *request, const json_t *status)
+{
+	const json_t *store = json_object_get(status, PR_FIELD(store));
+	const json_t *threads = json_object_get(status, PR_FIELD(threads));
+	bool fails = cmd_flag_of(store, PR_FIELD(sick));
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		const json_t *groups =
+			json_object_get(json_array_get(threads, i), PR_FIELD(groups));
+		fails = fails && cmd_number_of(groups, PR_FIELD(led)) == 0;
+	}
+	if (fails) {
+		troupe_http_fail(&request->http, 503, "the node's disk is sick: %s",
+			cmd_text_of(store, PR_FIELD(ailment)));
+	}
+	return fails;
+}
+
 static void health_evaluate(struct td_request *request, bool writes, bool views)
 {
 	const struct td_http_server_options *options = &request->server->options;
@@ -188,7 +206,7 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 	if (cmd_number_of(status, PR_FIELD(silentMs)) > SILENT_MS &&
 		json_object_get(status, PR_FIELD(threads)) == NULL) {
 		health_unavailable(request, "a shard thread is not responding");
-	} else if (health_fail_leaderless(request, status)) {
+	} else if (health_fail_leaderless(request, status) || health_fail_sick(request, status)) {
 		/* Nothing else counts then. */
 	} else if (views && options->caught_up != NULL && !options->caught_up(options->views.arg)) {
 		health_unavailable(request, "the views have not caught up");

@@ -37,7 +37,8 @@ function nodeCard(one, groups, self) {
 	return el("li", {class: "card"},
 		el("div", {class: "title"}, el("strong", null, one.name || `node ${one.node}`,
 			one.node === self ? el("span", {class: "quiet"}, " this one") : null),
-		badge(!heard ? "silent" : one.spaceLow ? "disk full" : one.state, heard && one.state === "up" && !one.spaceLow)),
+		badge(!heard ? "silent" : one.spaceLow ? "disk full" : one.sick ? "sick" : one.state,
+			heard && one.state === "up" && !one.spaceLow && !one.sick)),
 		groups ? facts([["Leads", count(one.leaders)], ["Holds", count(one.replicas)],
 			["Behind", plural(lag, "record")], ["Silent for", !heard && one.heardMs > 0 && lasting(one.heardMs), true]]) : null);
 }
