@@ -19,7 +19,7 @@ struct pr_status_fields {
 	/* The top level: values, then objects and lists. "workers" is the old name of "threads". */
 	char version, commit, storeFormat, cluster, node, uptimeMs, callsUnderWay, silentMs,
 		serving, why, stranded, roles, instance, commandsAt, ready, viewBytes, offsets,
-		metaOffset, replication;
+		metaOffset, replication, damagedFrames, lastDamagedFrom, lastDamagedAgoMs;
 	char attention, troubles, peers, nodes, otherVersions, features, store, shards, feeds,
 		memory, backup, tls, tokens, traces, effects, rpc, catalog, sessions, workerTypes,
 		threads, workers, projections, consumers;

@@ -236,6 +236,7 @@ static void status_add_brief(struct status_walk *walk)
 	pr_buffer_str(text, "}");
 	pr_json_key(text, PR_FIELD(otherVersions));
 	sh_peers_add_versions(node->membership.peers, text);
+	sh_peers_add_damaged_frames(node->membership.peers, text);
 	pr_json_uint(text, PR_FIELD(uptimeMs), (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	pr_json_uint(text, PR_FIELD(callsUnderWay), atomic_load(&node->calls));
 	pr_json_uint(text, PR_FIELD(silentMs), status_silent_ms(node));

@@ -381,6 +381,19 @@ void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState 
 	}
 }
 
+void sh_peers_add_damaged_frames(const struct sh_peers *peers, struct pr_buffer *text)
+{
+	const struct sh_damaged_frames damaged =
+		peers != NULL && peers->transport != NULL
+			? sh_transport_damaged_frames(peers->transport)
+			: (struct sh_damaged_frames){0};
+	pr_json_uint(text, PR_FIELD(damagedFrames), damaged.count);
+	if (damaged.count > 0) {
+		pr_json_uint(text, PR_FIELD(lastDamagedFrom), damaged.from);
+		pr_json_uint(text, PR_FIELD(lastDamagedAgoMs), rt_clock_now_ms() - damaged.at_ms);
+	}
+}
+
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url)
 {
 	uv_mutex_lock(&peers->lock);

@@ -60,6 +60,8 @@ void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState 
 /* Appends a JSON array of the members that are known to run another version than this node. Appends
  * [] if peers is NULL. */
 void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text);
+/* Appends the status fields about frames whose checksum was wrong. peers may be NULL. */
+void sh_peers_add_damaged_frames(const struct sh_peers *peers, struct pr_buffer *text);
 /* Records that a node reports this URL as its address, and dials it there unless it is already
  * connected. */
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);

@@ -21,8 +21,9 @@
 
 /* The range of versions of the node-to-node protocol that this build supports. */
 #define SH_VERSION_MIN         1u
-#define SH_VERSION_MAX         2u
+#define SH_VERSION_MAX         3u
 #define SH_VERSION_COMPRESSION 2u /* the first version with compressed frames */
+#define SH_VERSION_CHECKSUMS   3u /* the first one whose frames have checksums */
 
 #define SH_HANDSHAKE_HEAD 8u
 #define SH_HANDSHAKE_MAX  4096u /* maximum bytes of a handshake, header included */

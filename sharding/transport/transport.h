@@ -144,6 +144,13 @@ RT_NODISCARD rt_err sh_transport_send_compressed(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
 
+struct sh_damaged_frames {
+	uint64_t count;
+	uint64_t from, at_ms; /* the sender of the last one, and when it came by rt_clock_now_ms */
+};
+/* Counts the frames whose checksum was wrong. Each has closed its connection. */
+struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *transport);
+
 /* Lets the caller poll for frames of the RAFT and CALL lanes instead of the transport's thread,
  * which saves a thread switch per frame. Returns a descriptor that the transport owns, valid until
  * close; call sh_transport_take whenever it is readable. In case the caller is busy, the

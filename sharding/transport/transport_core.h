@@ -26,6 +26,7 @@
 
 #include <uv.h>
 
+#include "runtime/base/hash.h"
 #include "sharding/transport/handshake.h"
 
 #define SH_REMOTES_MAX       2048u /* maximum number of nodes in a transport's lifetime */
@@ -41,6 +42,15 @@
 /* Bytes of the little-endian length before each frame; length 0 is a ping or pong. */
 #define SH_LENGTH            4u
 #define SH_LENGTH_COMPRESSED (UINT32_C(1) << 31) /* marks a compressed frame (compress.h) */
+/* From SH_VERSION_CHECKSUMS on, the length is followed by a checksum of itself and one of the frame.
+ * Without the first, the receiver would wait for the rest of a frame whose length has changed. */
+#define SH_CHECKSUM          4u
+#define SH_HEAD_MAX          (SH_LENGTH + 2 * SH_CHECKSUM)
+
+static inline uint32_t sh_checksum(const uint8_t *bytes, size_t size)
+{
+	return (uint32_t)rt_hash(bytes, size);
+}
 
 struct sh_watch {
 	/* Called with the epoll events that occurred. */
@@ -83,7 +93,7 @@ struct sh_outbound {
 	/* Protects watch.tls while open: senders write, the I/O thread reads. */
 	uv_mutex_t tls_lock;
 
-	_Atomic bool compresses; /* the peer reads compressed frames; written under `lock` */
+	_Atomic uint32_t version; /* of the protocol on this connection; written under `lock` */
 
 	uv_mutex_t lock;               /* protects the fields below */
 	bool is_open;                  /* the connection accepts frames */
@@ -185,6 +195,8 @@ struct sh_transport {
 	uv_mutex_t io_lock;
 	_Atomic bool stopping;
 	uv_mutex_t lock; /* protects the URLs of remotes, and the creation of a remote */
+
+	_Atomic uint64_t damaged_frames, damaged_from, damaged_ms; /* struct sh_damaged_frames */
 
 	_Atomic uint32_t count;
 	struct sh_remote *remotes[SH_REMOTES_MAX];

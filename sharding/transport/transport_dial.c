@@ -240,7 +240,7 @@ static void outbound_establish(
 	uv_mutex_lock(&outbound->lock);
 	RT_ASSERT(!outbound->is_open && outbound->queue == NULL && !outbound->sending);
 	outbound->is_open = true;
-	outbound->compresses = welcome->version_max >= SH_VERSION_COMPRESSION;
+	outbound->version = welcome->version_max;
 	uv_mutex_unlock(&outbound->lock);
 	sh_remote_update(remote, NULL);
 }

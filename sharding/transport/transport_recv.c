@@ -7,6 +7,7 @@
 #include <sys/uio.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "sharding/transport/compress.h"
 #include "sharding/transport/socket.h"
@@ -19,6 +20,7 @@ struct sh_box {
 	struct sh_inbound *inbound;
 	size_t size; /* of the whole box */
 	bool compressed;
+	uint32_t checksum; /* if the connection has them */
 	struct sh_frame frame;
 	uint8_t data[];
 };
@@ -55,11 +57,38 @@ static struct sh_box *box_decompress(struct sh_box *compressed)
 	return box;
 }
 
+static bool inbound_has_checksums(const struct sh_inbound *inbound)
+{
+	return inbound->hello->version_max >= SH_VERSION_CHECKSUMS;
+}
+
+/* Returns why the connection must be closed. Like any broken connection, that loses only messages. */
+static const char *inbound_note_damage(const struct sh_inbound *inbound)
+{
+	struct sh_transport *transport = inbound->transport;
+	transport->damaged_from = inbound->hello->who.node;
+	transport->damaged_ms = rt_clock_now_ms();
+	transport->damaged_frames++;
+	return "the checksum of a frame is wrong";
+}
+
+struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *transport)
+{
+	const uint64_t count = transport->damaged_frames; /* It is written last. */
+	return (struct sh_damaged_frames){count, transport->damaged_from, transport->damaged_ms};
+}
+
 /* Takes ownership of the box. Sets *why if the connection must be closed. */
 static void inbound_deliver(struct sh_box *box, const char **why)
 {
 	struct sh_inbound *inbound = box->inbound;
 	struct sh_transport *transport = inbound->transport;
+	if (inbound_has_checksums(inbound) &&
+		box->checksum != sh_checksum(box->data, box->frame.bytes.size)) {
+		free(box);
+		*why = inbound_note_damage(inbound);
+		return;
+	}
 	if (box->compressed && (box = box_decompress(box)) == NULL) {
 		*why = "a frame cannot be decompressed";
 		return;
@@ -150,10 +179,20 @@ static size_t inbound_take(
 	}
 	const uint64_t word = rt_get_le(rest.data, SH_LENGTH);
 	const size_t size = word & ~SH_LENGTH_COMPRESSED;
-	rest = rt_bytes_of(rest.data + SH_LENGTH, rest.size - SH_LENGTH);
+	const uint8_t *head = rest.data;
+	const size_t head_size = inbound_has_checksums(inbound) ? SH_HEAD_MAX : SH_LENGTH;
 	if (word == 0) {
 		*pinged = true;
 		return SH_LENGTH;
+	}
+	if (rest.size < head_size) {
+		return 0;
+	}
+	rest = rt_bytes_of(rest.data + head_size, rest.size - head_size);
+	if (head_size > SH_LENGTH &&
+		rt_get_le(head + SH_LENGTH, SH_CHECKSUM) != sh_checksum(head, SH_LENGTH)) {
+		*why = inbound_note_damage(inbound);
+		return 0;
 	}
 	if (size > SH_FRAME_MAX) {
 		*why = "a frame is too large or malformed";
@@ -167,15 +206,16 @@ static size_t inbound_take(
 		*why = "out of memory for a frame";
 		return 0;
 	}
+	box->checksum = (uint32_t)rt_get_le(head + head_size - SH_CHECKSUM, SH_CHECKSUM);
 	if (size > rest.size) { /* The rest of the frame is read straight into the box. */
 		memcpy(box->data, rest.data, rest.size);
 		inbound->big = box;
 		inbound->big_have = rest.size;
-		return SH_LENGTH + rest.size;
+		return head_size + rest.size;
 	}
 	memcpy(box->data, rest.data, size);
 	inbound_deliver(box, why);
-	return SH_LENGTH + size;
+	return head_size + size;
 }
 
 /* NULL: all is well. */

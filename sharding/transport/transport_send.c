@@ -23,12 +23,13 @@ static struct sh_chunk *chunk_new(size_t capacity)
 	return chunk;
 }
 
-static void chunk_put(struct sh_chunk *chunk, struct rt_bytes frame, uint32_t flags)
+static void chunk_put(struct sh_chunk *chunk, struct rt_bytes head, struct rt_bytes frame)
 {
 	uint8_t *at = chunk->data + chunk->used;
-	RT_ASSERT(SH_LENGTH + frame.size <= chunk->capacity - chunk->used);
-	memcpy(rt_put_le(at, frame.size | flags, SH_LENGTH), frame.data, frame.size);
-	chunk->used += SH_LENGTH + frame.size;
+	RT_ASSERT(head.size + frame.size <= chunk->capacity - chunk->used);
+	memcpy(at, head.data, head.size);
+	memcpy(at + head.size, frame.data, frame.size);
+	chunk->used += head.size + frame.size;
 }
 
 static void queue_link(struct sh_outbound *outbound, struct sh_chunk *chunk)
@@ -38,11 +39,11 @@ static void queue_link(struct sh_outbound *outbound, struct sh_chunk *chunk)
 }
 
 /* own: a chunk that the frame is in already, because it is large. */
-static rt_err queue_put(
-	struct sh_outbound *outbound, struct rt_bytes frame, uint32_t flags, struct sh_chunk *own)
+static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes head, struct rt_bytes frame,
+	struct sh_chunk *own)
 {
 	const struct sh_transport *transport = outbound->remote->transport;
-	size_t need = SH_LENGTH + frame.size;
+	size_t need = head.size + frame.size;
 	/* One frame always fits, whatever the limit. */
 	if (outbound->queued != 0 && outbound->queued + need > transport->options.queue_bytes) {
 		return RT_E_FULL;
@@ -61,7 +62,7 @@ static rt_err queue_put(
 		outbound->spare = NULL;
 		queue_link(outbound, last);
 	}
-	chunk_put(last, frame, flags);
+	chunk_put(last, head, frame);
 	outbound->queued += need;
 	return RT_OK;
 }
@@ -194,20 +195,34 @@ static void outbound_write(struct sh_outbound *outbound)
 	(void)sh_watch_want(outbound->remote->transport, &outbound->watch, EPOLLIN | EPOLLOUT);
 }
 
-static rt_err outbound_send(struct sh_outbound *outbound, struct rt_bytes frame, uint32_t flags)
+static struct rt_bytes outbound_write_head(
+	uint8_t out[SH_HEAD_MAX], uint32_t version, struct rt_bytes frame, uint32_t flags)
 {
+	uint8_t *at = rt_put_le(out, frame.size | flags, SH_LENGTH);
+	if (version >= SH_VERSION_CHECKSUMS) {
+		at = rt_put_le(at, sh_checksum(out, SH_LENGTH), SH_CHECKSUM);
+		at = rt_put_le(at, sh_checksum(frame.data, frame.size), SH_CHECKSUM);
+	}
+	return rt_bytes_of(out, (size_t)(at - out));
+}
+
+static rt_err outbound_send(
+	struct sh_outbound *outbound, uint32_t version, struct rt_bytes frame, uint32_t flags)
+{
+	uint8_t bytes[SH_HEAD_MAX];
+	const struct rt_bytes head = outbound_write_head(bytes, version, frame, flags);
 	struct sh_chunk *own = NULL;
-	if (SH_LENGTH + frame.size > CHUNK_BYTES) {
-		own = chunk_new(SH_LENGTH + frame.size);
+	if (head.size + frame.size > CHUNK_BYTES) {
+		own = chunk_new(head.size + frame.size);
 		if (own == NULL) {
 			return RT_E_NOMEM;
 		}
-		chunk_put(own, frame, flags);
+		chunk_put(own, head, frame);
 	}
 	uv_mutex_lock(&outbound->lock);
-	/* A node of an older version may have replaced the peer since the frame was compressed. */
-	const bool usable = outbound->is_open && (flags == 0 || outbound->compresses);
-	rt_err err = usable ? queue_put(outbound, frame, flags, own) : RT_E_CLOSED;
+	/* A node of another version may have replaced the peer meanwhile. */
+	const bool usable = outbound->is_open && outbound->version == version;
+	rt_err err = usable ? queue_put(outbound, head, frame, own) : RT_E_CLOSED;
 	bool start = err == RT_OK && !outbound->sending && flight_load(outbound);
 	if (start) {
 		atomic_fetch_add(&outbound->writers, 1);
@@ -225,12 +240,14 @@ static rt_err outbound_send(struct sh_outbound *outbound, struct rt_bytes frame,
 
 rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame, bool compress)
 {
-	const struct rt_bytes compressed =
-		compress && outbound->compresses ? sh_compress(frame) : (struct rt_bytes){0};
+	const uint32_t version = outbound->version;
+	const struct rt_bytes compressed = compress && version >= SH_VERSION_COMPRESSION
+						   ? sh_compress(frame)
+						   : (struct rt_bytes){0};
 	if (compressed.data == NULL) {
-		return outbound_send(outbound, frame, 0);
+		return outbound_send(outbound, version, frame, 0);
 	}
-	rt_err err = outbound_send(outbound, compressed, SH_LENGTH_COMPRESSED);
+	rt_err err = outbound_send(outbound, version, compressed, SH_LENGTH_COMPRESSED);
 	rt_bytes_free(compressed);
 	return err;
 }

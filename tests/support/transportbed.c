@@ -520,8 +520,8 @@ void bed_fake_done(struct bed_fake *fake)
 struct sh_handshake bed_hello(uint64_t id, uint64_t target, enum sh_lane lane)
 {
 	struct sh_handshake hello = {.kind = SH_HELLO,
-		.version_min = SH_VERSION_MAX,
-		.version_max = SH_VERSION_MAX,
+		.version_min = SH_VERSION_COMPRESSION, /* The fake's frames have no checksums. */
+		.version_max = SH_VERSION_COMPRESSION,
 		.lane = lane,
 		.target = target,
 		.who = {.node = id,

@@ -76,7 +76,7 @@ struct bed_fake {
 	nng_aio *aio;
 	nng_stream *lane[SH_LANES];
 	struct sh_handshake heard;
-	uint32_t version; /* of the protocol, in its welcomes; 0 means the newest */
+	uint32_t version; /* of the protocol, in its welcomes; 0 means that of bed_hello */
 };
 void bed_fake_listen(struct bed_fake *fake);
 /* Accepts one connection and reads its hello into heard; its lane is open then. */

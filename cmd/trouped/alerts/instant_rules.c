@@ -73,6 +73,23 @@ static void instant_sickness(
 	}
 }
 
+static void instant_frames(
+	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	enum {
+		LASTS_MS = 600000
+	};
+	if (td_count_of(status, PR_FIELD(damagedFrames)) > 0 &&
+		td_count_of(status, PR_FIELD(lastDamagedAgoMs)) < LASTS_MS) {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sA message from node %llu was damaged on its way and has been discarded; "
+			"check the network "
+			"and the memory of both machines; to compare the replicas: troupe cluster "
+			"check",
+			subject->on, td_count_of(status, PR_FIELD(lastDamagedFrom)));
+	}
+}
+
 static void instant_sweeps(
 	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -238,6 +255,7 @@ void td_instant_rules_check(
 	instant_attention(json_object_get(status, PR_FIELD(attention)), subject, out);
 	instant_disk(json_object_get(status, PR_FIELD(store)), subject, out);
 	instant_sickness(json_object_get(status, PR_FIELD(store)), subject, out);
+	instant_frames(status, subject, out);
 	instant_sweeps(status, subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
 		instant_projection(json_array_get(views, i), subject, out);

@@ -79,6 +79,8 @@ static const struct family families[] = {
 		"stale.")},
 	{FAMILY("requests_in_flight", top, callsUnderWay,
 		"Calls in flight in this node, including those forwarded by other nodes.")},
+	{FAMILY("damaged_frames_total", top, damagedFrames,
+		"Frames from other nodes whose checksum was wrong.")},
 	{FAMILY("features_off", features, off,
 		"Features of this version that wait for troupe cluster upgrade.")},
 	{FAMILY("catalog_bytes", catalog, bytes,

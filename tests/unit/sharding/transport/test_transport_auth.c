@@ -202,11 +202,11 @@ static void refuses_another_version(void **state)
 	bed_fake_dial(&fake, &one, SH_LANE_RAFT);
 	bed_fake_greet(&fake, SH_LANE_RAFT, hello);
 	assert_int_equal(fake.heard.kind, SH_REFUSAL);
-	assert_non_null(strstr(fake.heard.text, "speaks versions 1 to 2 of the protocol"));
+	assert_non_null(strstr(fake.heard.text, "speaks versions 1 to 3 of the protocol"));
 	assert_non_null(
-		strstr(fake.heard.text, "not 3 to 5 (node 1 at tcp://127.0.0.1:7000 refuses "
+		strstr(fake.heard.text, "not 4 to 6 (node 1 at tcp://127.0.0.1:7000 refuses "
 					"node 2 at tcp://127.0.0.1:7000)"));
-	bed_wait_log("not 3 to 5");
+	bed_wait_log("not 4 to 6");
 	bed_fake_done(&fake);
 	/* A range that overlaps is welcome, in the newest both speak. */
 	hello.version_min = SH_VERSION_MIN;

@@ -1,4 +1,4 @@
-/* Compressed frames between nodes, and what is sent to a node that cannot read them. */
+/* Compressed and checksummed frames between nodes, and what is sent to a node that cannot read them. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,10 +121,46 @@ static void rejects_frames_that_are_malformed_or_expand_too_much(void **state)
 	assert_closes_the_connection(rt_bytes_of(zeros, size));
 }
 
+/* Sends an intact frame, and then one with this bit flipped. Pings follow, as they do on a real connection. */
+static void assert_is_discarded(size_t bit)
+{
+	struct bed_fake fake = {0};
+	struct sh_handshake hello = bed_hello(2, 1, SH_LANE_RAFT);
+	uint8_t wire[2 * SH_HEAD_MAX + 8] = {8};
+	hello.version_max = SH_VERSION_CHECKSUMS;
+	memset(wire + SH_HEAD_MAX, 7, 8);
+	rt_put_le(wire + SH_LENGTH, sh_checksum(wire, SH_LENGTH), SH_CHECKSUM);
+	rt_put_le(wire + SH_LENGTH + SH_CHECKSUM, sh_checksum(wire + SH_HEAD_MAX, 8), SH_CHECKSUM);
+	bed_log_begin();
+	bed_prepare(&one, 1);
+	one.keep = true;
+	bed_start(&one);
+	bed_fake_dial(&fake, &one, SH_LANE_RAFT);
+	bed_fake_greet(&fake, SH_LANE_RAFT, hello);
+	bed_fake_send(&fake, SH_LANE_RAFT, wire, sizeof(wire));
+	bed_wait_frames(&one, 2, SH_LANE_RAFT, 1);
+	wire[bit / 8] ^= (uint8_t)(1u << bit % 8);
+	bed_fake_send(&fake, SH_LANE_RAFT, wire, sizeof(wire));
+	bed_wait_log("the checksum of a frame is wrong");
+	assert_int_equal(bed_frames(&one, 2, SH_LANE_RAFT), 1);
+	assert_int_equal(sh_transport_damaged_frames(one.transport).from, 2);
+	bed_fake_done(&fake);
+	bed_done(&one);
+}
+
+static void discards_a_frame_in_which_any_bit_has_changed(void **state)
+{
+	(void)state;
+	for (size_t bit = 0; bit < (size_t)8 * (SH_HEAD_MAX + 8); bit++) {
+		assert_is_discarded(bit);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(delivers_the_original_frames),
+		cmocka_unit_test(discards_a_frame_in_which_any_bit_has_changed),
 		cmocka_unit_test(compresses_only_for_a_peer_that_supports_it),
 		cmocka_unit_test(rejects_frames_that_are_malformed_or_expand_too_much),
 	};
