@@ -8,9 +8,9 @@
 
 /* ---- nodes ---- */
 
-/* A newer node is heard at the address of this one: it lost its data and joined again, so its old
- * number will not be back. */
-static bool decide_is_replaced(
+/* Returns the newer node that is heard at the address of this one, or 0. Most likely it has lost its data
+ * and joined again, so its old number will not be back. */
+static uint64_t decide_find_successor(
 	const struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
 {
 	for (uint32_t i = 0; i < coordinator->reports.node_count; i++) {
@@ -18,10 +18,10 @@ static bool decide_is_replaced(
 		if (seen->node > member->node && member->peer[0] != '\0' &&
 			strcmp(seen->peer, member->peer) == 0 &&
 			sh_coordinator_reaches(coordinator, seen->node)) {
-			return true;
+			return seen->node;
 		}
 	}
-	return false;
+	return 0;
 }
 
 /* The last node that is up is never declared dead. */
@@ -36,7 +36,7 @@ static bool decide_alive(
 	message.node = member->node;
 	message.alive = dead;
 	bool waits = silent < coordinator->state->dead_after_ms &&
-		     (silent < SH_REACH_MS || !decide_is_replaced(coordinator, member));
+		     (silent < SH_REACH_MS || decide_find_successor(coordinator, member) == 0);
 	if (dead ? !heard : (last || heard || waits)) {
 		return false;
 	}
@@ -117,6 +117,26 @@ static bool decide_leave(struct sh_coordinator *coordinator, const Troupe__Clust
 	return sh_coordinator_command(coordinator, "Leave", &message.base);
 }
 
+/* The address alone does not suffice, since nodes may have swapped theirs. */
+static bool decide_retire(struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
+{
+	Troupe__Cluster__Remove message = TROUPE__CLUSTER__REMOVE__INIT;
+	const Troupe__Cluster__Member *successor =
+		member->state == SH_NODE_DEAD ? sh_cluster_node(coordinator->state,
+							decide_find_successor(coordinator, member))
+					      : NULL;
+	if (successor == NULL || member->name[0] == '\0' ||
+		strcmp(successor->name, member->name) != 0 ||
+		!decide_is_empty(coordinator, member->node)) {
+		return false;
+	}
+	rt_log(RT_LOG_INFO, "coordinator",
+		"node %" PRIu64 " is removed, because node %" PRIu64 " has replaced it",
+		member->node, successor->node);
+	message.node = member->node;
+	return sh_coordinator_command(coordinator, "Remove", &message.base);
+}
+
 static bool decide_nodes(struct sh_coordinator *coordinator)
 {
 	const Troupe__Cluster__ClusterState *state = coordinator->state;
@@ -127,7 +147,8 @@ static bool decide_nodes(struct sh_coordinator *coordinator)
 			(decide_alive(coordinator, member, up) ||
 				decide_urls(coordinator, member) ||
 				decide_build_and_zone(coordinator, member) ||
-				decide_leave(coordinator, member))) {
+				decide_leave(coordinator, member) ||
+				decide_retire(coordinator, member))) {
 			return true;
 		}
 	}

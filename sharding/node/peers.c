@@ -284,6 +284,7 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 {
 	struct sh_peers *peers = arg;
 	if (rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_OTHER) ||
+		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NODE) ||
 		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NEW)) {
 		return; /* Another node has that address now; the member may return. */
 	}

@@ -33,6 +33,7 @@
 /* Prefixes of refusals which only mean that another node now has the dialled URL, and not that the
  * cluster rejects the caller. */
 #define SH_REFUSAL_OTHER "this is cluster "
+#define SH_REFUSAL_NODE  "the caller wanted node "
 #define SH_REFUSAL_NEW   "this node has no data"
 
 enum sh_handshake_kind {

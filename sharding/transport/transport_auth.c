@@ -149,7 +149,7 @@ bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *he
 	}
 	if (hello->target != self->node) {
 		return auth_refuse(transport, who, why,
-			"the caller wanted node %" PRIu64 ", this is node %" PRIu64, hello->target,
+			SH_REFUSAL_NODE "%" PRIu64 ", this is node %" PRIu64, hello->target,
 			self->node);
 	}
 	if (who->node == self->node) {
