@@ -168,7 +168,9 @@ rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 	struct rt_errinfo *info, const char *what)
 {
 	struct rt_errinfo own = {0};
-	const bool is_io = strncmp(message, "IO error", 8) == 0;
+	const bool is_io = strncmp(message, "IO error", 8) == 0 &&
+			   strstr(message, "Too many open files") == NULL &&
+			   strstr(message, "Cannot allocate memory") == NULL;
 	const rt_err code = ps_db_error(message, &own, what);
 	if (is_io || code == RT_E_CORRUPT) {
 		ps_health_note_read(store, shard, code, own.text);

@@ -6,6 +6,11 @@
 #include "persistence/db.h"
 #include "runtime/base/log.h"
 
+#define ACUTE_MS     5000u
+#define LASTS_MS     10000u
+#define LASTS_MAX_MS 640000u
+#define RELAPSE_MS   600000u /* after the end of the last ailment */
+
 void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, const char *why)
 {
 	struct ps_health *health = &store->health;
@@ -37,19 +42,42 @@ const char *ps_health_damage(const struct ps_store *store)
 	return atomic_load(&store->health.has_damage_text) ? store->health.damage : "";
 }
 
+uint64_t ps_health_stall_ns(const struct ps_store *store)
+{
+	return atomic_load(&store->counts.stall_ns);
+}
+
+/* A node that leads nothing reads little, so a disk that stays bad seems to recover. */
 void ps_health_note_symptom(struct ps_store *store, enum ps_ailment ailment, uint64_t now_ms)
 {
-	atomic_store(&store->health.ailment, ailment);
-	atomic_store(&store->health.until_ms, now_ms + PS_RECOVERY_MS);
+	struct ps_health *health = &store->health;
+	const uint64_t lasts_ms = atomic_load(&health->lasts_ms);
+	atomic_store(&health->ailment, ailment);
+	const uint64_t ended_ms = atomic_exchange(&health->symptom_ms, now_ms) + lasts_ms;
+	if (lasts_ms == 0 || now_ms >= ended_ms + RELAPSE_MS) {
+		atomic_store(&health->lasts_ms, LASTS_MS);
+	} else if (now_ms >= ended_ms && lasts_ms < LASTS_MAX_MS) {
+		atomic_store(&health->lasts_ms, 2 * lasts_ms);
+	}
 }
 
 enum ps_ailment ps_health_ailment(const struct ps_store *store, uint64_t now_ms)
 {
-	if (atomic_load(&store->health.has_damage_text)) {
+	const struct ps_health *health = &store->health;
+	const uint64_t lasts_ms = atomic_load(&health->lasts_ms);
+	if (atomic_load(&health->has_damage_text)) {
 		return PS_DAMAGED;
 	}
-	return now_ms < atomic_load(&store->health.until_ms) ? atomic_load(&store->health.ailment)
-							     : PS_WELL;
+	return lasts_ms != 0 && now_ms < atomic_load(&health->symptom_ms) + lasts_ms
+		       ? atomic_load(&health->ailment)
+		       : PS_WELL;
+}
+
+bool ps_health_is_acute(const struct ps_store *store, uint64_t now_ms)
+{
+	const enum ps_ailment ailment = ps_health_ailment(store, now_ms);
+	return ailment == PS_DAMAGED ||
+	       (ailment != PS_WELL && now_ms < atomic_load(&store->health.symptom_ms) + ACUTE_MS);
 }
 
 const char *ps_ailment_text(enum ps_ailment ailment)

@@ -9,8 +9,7 @@
 
 #include "persistence/store.h"
 
-#define PS_RECOVERY_MS 10000u /* an ailment lasts for so long after its last symptom */
-#define PS_NO_SHARD    UINT32_MAX
+#define PS_NO_SHARD UINT32_MAX
 
 enum ps_ailment {
 	PS_WELL,
@@ -23,7 +22,8 @@ enum ps_ailment {
 
 struct ps_health {
 	_Atomic uint64_t failed_reads;
-	_Atomic uint64_t until_ms;
+	_Atomic uint64_t symptom_ms,
+		lasts_ms; /* when the last one was seen, and for how long it counts */
 	_Atomic enum ps_ailment ailment;
 	_Atomic bool is_damaged, has_damage_text;
 	char damage[RT_ERRINFO_TEXT + 24]; /* written once, before `has_damage_text` */
@@ -35,8 +35,14 @@ uint64_t ps_health_failed_reads(const struct ps_store *store);
 /* Returns the shard and the file of the first failed checksum, or "". */
 const char *ps_health_damage(const struct ps_store *store);
 
+/* Grows while the writer waits for the indexer or for a checkpoint. */
+uint64_t ps_health_stall_ns(const struct ps_store *store);
+
+/* The ailment lasts for 10 s after its last symptom, and twice as long after each relapse. */
 void ps_health_note_symptom(struct ps_store *store, enum ps_ailment ailment, uint64_t now_ms);
 enum ps_ailment ps_health_ailment(const struct ps_store *store, uint64_t now_ms);
+/* Returns true if the store is damaged, or has had a symptom in the last 5 s. */
+bool ps_health_is_acute(const struct ps_store *store, uint64_t now_ms);
 /* Returns a clause such as "its writes hang", or "" for PS_WELL. */
 const char *ps_ailment_text(enum ps_ailment ailment);
 

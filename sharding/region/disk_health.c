@@ -8,16 +8,16 @@
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-#define TICK_MAX_MS    250u
-#define OUTRUN_MS      2000u /* a write hangs if the other replicas have made it */
-#define STUCK_MS       5000u /* otherwise */
-#define BLOCKED_MS     2500u /* of a read */
-#define SLOWER_TIMES   4u
-#define SLOWER_MS      100u
-#define LOST_RACES     5u
-#define LOST_MS        3000u
-#define STILL_SLOW_MS  1000u
-#define PEERS_HEARD_MS 500u /* If they are sick too, their responses say so by then. */
+#define TICK_MAX_MS   250u
+#define OUTRUN_MS     2000u  /* a write hangs if the other replicas have made it */
+#define STUCK_MS      5000u  /* otherwise */
+#define HELD_MS       30000u /* if it waits for the indexer or a checkpoint, as under heavy load */
+#define BLOCKED_MS    2500u  /* of a read */
+#define SLOWER_TIMES  4u
+#define SLOWER_MS     100u
+#define LOST_RACES    5u
+#define LOST_MS       3000u
+#define STILL_SLOW_MS 1000u
 
 /* ---- writes ---- */
 
@@ -31,6 +31,7 @@ void sh_disk_submitted(struct sh_region *region, const void *round, const struct
 			.group = led,
 			.term = raft->term,
 			.offset = raft->last,
+			.stall_ns = ps_health_stall_ns(region->host.store),
 			.began_ms = sh_region_now_ms(region)};
 	}
 }
@@ -53,7 +54,8 @@ static void disk_end_race(struct sh_region *region, uint64_t now_ms)
 	struct sh_disk_health *disk = &region->disk;
 	const struct sh_race race = disk->race;
 	disk->race.round = NULL;
-	if (race.limit_ms == 0 || now_ms - race.began_ms <= race.limit_ms) {
+	if (race.limit_ms == 0 || now_ms - race.began_ms <= race.limit_ms ||
+		race.stall_ns != ps_health_stall_ns(region->host.store)) {
 		disk->lost_races = 0;
 		return;
 	}
@@ -69,7 +71,7 @@ void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submi
 	struct sh_disk_health *disk = &region->disk;
 	const uint64_t now_ms = sh_region_now_ms(region);
 	disk->rounds--;
-	disk->stuck_ms = 0;
+	disk->stuck_ms = disk->held_ms = 0;
 	if (round == disk->race.round) {
 		disk_end_race(region, now_ms);
 	}
@@ -92,10 +94,16 @@ static enum ps_ailment disk_find_symptom(struct sh_region *region, uint64_t elap
 	const struct sh_race *race = &disk->race;
 	const uint64_t failed_before = disk->failed_reads;
 	disk->failed_reads = ps_health_failed_reads(region->host.store);
+	const uint64_t stall_ns = ps_health_stall_ns(region->host.store);
 	disk->stuck_ms += disk->rounds > 0 ? elapsed_ms : 0;
+	if (stall_ns != disk->stall_ns) {
+		disk->stall_ns = stall_ns;
+		disk->held_ms += disk->stuck_ms;
+		disk->stuck_ms = 0;
+	}
 	const bool is_outrun =
 		race->round != NULL && race->limit_ms != 0 && disk->stuck_ms > race->limit_ms;
-	if (disk->stuck_ms >= (is_outrun ? OUTRUN_MS : STUCK_MS)) {
+	if (disk->stuck_ms >= (is_outrun ? OUTRUN_MS : STUCK_MS) || disk->held_ms >= HELD_MS) {
 		return PS_WRITES_HANG;
 	}
 	if (rt_thread_index(region->host.thread) == 0 && region->host.reader != NULL &&
@@ -133,7 +141,11 @@ void sh_disk_tick(struct sh_region *region, uint64_t now_ms)
 	disk->ailment = ps_health_ailment(region->host.store, now_ms);
 	disk->sick_ms =
 		before != PS_WELL && disk->ailment != PS_WELL ? disk->sick_ms + elapsed_ms : 0;
-	disk->gives_up = disk->sick_ms >= PEERS_HEARD_MS;
+	/* If the peers are sick too, they notice within a tick, and recover a little earlier or later. */
+	disk->gives_up =
+		region->count > 0 && ps_health_is_acute(region->host.store, now_ms) &&
+		disk->sick_ms >= TICK_MAX_MS + 2 * sh_replica_raft(region->groups[0].replica)
+							       ->settings.heartbeat_ms;
 	if (disk->ailment == before) {
 		return;
 	}

@@ -126,7 +126,7 @@ static void transfer_try(
 void sh_transfer_away(struct sh_group *group, uint64_t now_ms)
 {
 	uint64_t transfer_target = transfer_best(sh_replica_raft(group->replica), false);
-	transfer_try(group, transfer_target, group->region->disk.gives_up, now_ms);
+	transfer_try(group, transfer_target, false, now_ms);
 }
 
 void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
@@ -145,7 +145,9 @@ void sh_transfer_hold_off(struct sh_group *group)
 /* ---- transfers in progress ---- */
 static void transfer_give_up(struct sh_group *group, uint64_t now_ms)
 {
-	group->transfer.quiet_until_ms = now_ms + QUIET_MS;
+	const uint32_t election_ms = sh_replica_raft(group->replica)->settings.election_ms;
+	group->transfer.quiet_until_ms =
+		now_ms + (group->region->disk.gives_up ? election_ms : QUIET_MS);
 	group->region->counts.transfers_failed++;
 	transfer_forget(group);
 	sh_calls_wake(group);

@@ -115,8 +115,10 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 static bool reconcile_is_unfit(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
-	if (region->disk.gives_up && group->transfer.to == 0 &&
-		group->serve.state != SH_NOT_LEADING && sh_transfer_is_possible(group)) {
+	const struct sh_raft *raft = sh_replica_raft(group->replica);
+	/* The state is still SH_NOT_LEADING if the disk hangs at the term's first record. */
+	if (region->disk.gives_up && group->transfer.to == 0 && sh_raft_leads(raft) &&
+		raft->lead.transferee == 0 && sh_transfer_is_possible(group)) {
 		return true;
 	}
 	return group->transfer.to == 0 &&

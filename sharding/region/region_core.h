@@ -398,16 +398,17 @@ void sh_space_tick(struct sh_region *region);
 /* ---- disk_health.c: a disk that hangs, fails or is slow ---- */
 struct sh_disk_health {
 	enum ps_ailment ailment; /* of the node, at the last tick */
-	bool gives_up;           /* the node is sick, and its peers have had time to say so too */
+	bool gives_up; /* it is acute, and the peers have had time to say that they are sick too */
 	uint64_t ticked_ms, sick_ms;
-	uint64_t failed_reads;
+	uint64_t failed_reads, stall_ns; /* of the store, at the last tick */
+	uint64_t held_ms;  /* for which the writer has waited for the indexer or a checkpoint */
 	uint32_t rounds;   /* that the writer has */
 	uint64_t stuck_ms; /* for which it has finished none of them */
 	/* One round at a time is timed against the other replicas of a group that this node leads. */
 	struct sh_race {
 		const void *round; /* NULL if there is none */
 		const struct sh_group *group;
-		uint64_t term, offset, began_ms;
+		uint64_t term, offset, began_ms, stall_ns;
 		uint64_t
 			limit_ms; /* when this node's write counts as slow; 0 until they have committed it */
 	} race;

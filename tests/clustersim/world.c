@@ -133,7 +133,9 @@ static void pause_node(struct cs *cs, struct cs_node *node)
 
 static void stall(struct cs *cs, struct cs_node *node)
 {
-	uint64_t until = cs->now + cs_below(cs, CS_MS(800));
+	const uint64_t drawn = cs_below(cs, CS_MS(800));
+	uint64_t until =
+		cs->now + (drawn % 16 == 0 ? 10 * drawn : drawn); /* Then the node is sick. */
 	CS_TRACE(cs, "n%u its disk stalls until %.6f", node->id, (double)until / 1e6);
 	mem_disk_stall(node->disk, until);
 }

@@ -66,9 +66,8 @@ static void instant_sickness(
 			subject->on, damage, subject->data.text);
 	} else if (cmd_flag_of(store, PR_FIELD(sick))) {
 		td_alert_list_add(out, TD_NODE_SLOW,
-			"%sThe disk is sick (%s), so other nodes lead the shards if they can, "
-			"until it has been "
-			"well for 10 s; look for the cause on that machine: journalctl -e -k",
+			"%sThe disk is sick (%s), so other nodes lead the shards if they can; look "
+			"for the cause on that machine: journalctl -e -k",
 			subject->on, cmd_text_of(store, PR_FIELD(ailment)));
 	}
 }
