@@ -1,5 +1,5 @@
-/* How long a store counts as sick. */
 /* Threads: one. */
+/* How long a store counts as sick. */
 #include <stdlib.h>
 
 #include "persistence/db.h"
