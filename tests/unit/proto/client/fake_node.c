@@ -406,7 +406,7 @@ bool answer_in_pieces(int listener, sem_t *begun, sem_t *go_on)
 	return sent == reply_size;
 }
 
-int listen_raw(char *url, size_t size)
+static int bind_raw(char *url, size_t size)
 {
 	int listener = socket(AF_INET, SOCK_STREAM, 0);
 	int yes = 1; /* the port is used again at once */
@@ -415,13 +415,20 @@ int listen_raw(char *url, size_t size)
 		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t length = sizeof(address);
 	assert_int_equal(bind(listener, (struct sockaddr *)&address, length), 0);
-	assert_int_equal(listen(listener, 4), 0);
 	assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &length), 0);
 	snprintf(url, size, "tcp://127.0.0.1:%d", ntohs(address.sin_port));
 	return listener;
 }
 
+int listen_raw(char *url, size_t size)
+{
+	const int listener = bind_raw(url, size);
+	assert_int_equal(listen(listener, 4), 0);
+	return listener;
+}
+
+/* The socket stays open, or a test that runs beside this one could get the port. */
 void url_of_nobody(char *url, size_t size)
 {
-	close(listen_raw(url, size));
+	(void)bind_raw(url, size);
 }
