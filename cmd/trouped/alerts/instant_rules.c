@@ -52,11 +52,10 @@ static void instant_sickness(
 	const char *damage = cmd_text_of(store, PR_FIELD(damage));
 	if (damage[0] != '\0' && subject->nodes > 1) {
 		td_alert_list_add(out, TD_DATA_DAMAGED,
-			"%sStored data is damaged (%s), so other nodes lead the shards if they "
-			"can; "
-			"unless they have this alert too, they have the data, so start this node "
-			"with an empty "
-			"directory, " TD_DRAIN "%s",
+			"%sStored data is damaged (%s), so other nodes lead the shards if "
+			"they can. Keep this data directory until a replacement has caught "
+			"up, since other copies may be damaged too; let the node join again "
+			"from a new directory, " TD_DRAIN "%s",
 			subject->on, damage, subject->word);
 	} else if (damage[0] != '\0') {
 		td_alert_list_add(out, TD_DATA_DAMAGED,
