@@ -574,7 +574,8 @@ static enum tr_exit sweeping_check_copies(
 	const enum tr_exit code = first->dry_run ? TR_DONE : sweeping_plan(trial, start);
 	for (size_t i = 0; i < start.n_subjects; i++) {
 		tr_terminal_error(
-			"%s is a copy of one of them; if it is the same person, erase it too",
+			"%s is a copy of a subject's entity; if it is the same person, erase "
+			"it too",
 			start.subjects[i]);
 	}
 	if (trial->counts.changed_events > 0) {
