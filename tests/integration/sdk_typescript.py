@@ -34,9 +34,10 @@ def run_file(path: str, program: str = "node", **settings: str) -> None:
 
 
 def run_with_node(path: str, program: str = "node", **settings: str) -> None:
+    checks = "no" if path.endswith("/worker.test.js") else "yes"  # That file counts the calls of evolve.
     with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
         with Node(args=["--shards", "4", "--roles", "write,view,effects", "--effects-allow", "127.0.0.1:*",
-                        "--rpc", f"ipc://{folder}/node"]) as node:
+                        "--rpc", f"ipc://{folder}/node", "--check-states", checks]) as node:
             run_file(path, program, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node",
                      NODE_HTTP="http://%s:%d" % node.http, **settings)
 

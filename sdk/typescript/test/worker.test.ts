@@ -59,7 +59,7 @@ test("results of megabytes arrive, and states beyond the budget are made again",
     assert.equal(evolved.count, before);
     await Promise.all(range(30).map((i) => client.send(type, `e${i % 15}`, "Note", { size: 100_000 })));
     assert.equal(await client.query(type, "old", "Total"), 7);
-    assert.ok(evolved.count > before); // The node may also check the state against a replay.
+    assert.ok(evolved.count > before);
     assert.ok((await client.state(type, "e0")).state.notes.join("") === "é".repeat(200_000));
   };
   await working([type], body, { memoryMb: 1 });
