@@ -178,7 +178,8 @@ rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 	return rt_errinfo_set(info, code, "%s", own.text);
 }
 
-rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what)
+static rt_err db_fail(struct ps_store *store, char *message, bool is_damage,
+	struct rt_errinfo *info, const char *what)
 {
 	struct rt_errinfo own = {0};
 	rt_err code = ps_db_error(message, &own, what);
@@ -188,6 +189,7 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 	uv_mutex_lock(&store->lock);
 	if (!atomic_load_explicit(&store->failed, memory_order_relaxed)) {
 		snprintf(store->failure, sizeof(store->failure), "%.255s", own.text);
+		store->failed_by_damage = is_damage || code == RT_E_CORRUPT;
 		/* Release: a thread that sees `failed` may read the text under the lock. */
 		atomic_store_explicit(&store->failed, true, memory_order_release);
 	}
@@ -196,10 +198,16 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 	return code;
 }
 
+rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what)
+{
+	return db_fail(store, message, false, info, what);
+}
+
 rt_err ps_db_stop(struct ps_store *store, rt_err err, const struct rt_errinfo *info)
 {
 	if (err != RT_OK) {
-		(void)ps_db_fail(store, RT_MUST(strdup(info->text)), NULL, "store");
+		(void)db_fail(
+			store, RT_MUST(strdup(info->text)), err == RT_E_CORRUPT, NULL, "store");
 	}
 	return err;
 }

@@ -166,8 +166,9 @@ struct ps_store {
 	 * indexer. */
 	_Atomic bool index_waits;
 	_Atomic bool failed;
-	uv_mutex_t lock; /* guards the two texts, and goes with the condition `space` */
-	uv_cond_t space; /* signalled when a backlog shrinks or the store fails */
+	bool failed_by_damage; /* under `lock` */
+	uv_mutex_t lock;       /* guards the two texts, and goes with the condition `space` */
+	uv_cond_t space;       /* signalled when a backlog shrinks or the store fails */
 	char failure[256], sweep_stall[256];
 	/* The sweeper's: the format says that the store is swept; many command ids were deleted. */
 	bool swept, dedupe_is_stale;

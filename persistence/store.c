@@ -143,6 +143,7 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		began_ns != 0 && now_ns > began_ns ? (now_ns - began_ns) / RT_NS_PER_MS : 0;
 	rt_latency_snapshot(&store->counts.sync_times, &out->sync_times);
 	uv_mutex_lock(&store->lock);
+	out->is_damaged = store->failed_by_damage;
 	memcpy(out->failure, store->failure, sizeof(out->failure));
 	memcpy(out->sweep_stall, store->sweep_stall, sizeof(out->sweep_stall));
 	uv_mutex_unlock(&store->lock);

@@ -265,6 +265,7 @@ struct ps_store_stats {
 	uint64_t stall_ns;   /* how long writes have waited for indexing or checkpoints, in total */
 	uint64_t syncing_ms; /* how long the sync in progress has been running */
 	bool failed;         /* true if a write or sync failed; `failure` has the reason */
+	bool is_damaged;     /* it has failed because of damaged data */
 	bool space_low;
 	char failure[256];
 	char sweep_stall[256]; /* why a sweep or a purge cannot go on; empty if it can */

@@ -24,6 +24,7 @@
 #include "cmd/trouped/local_socket.h"
 #include "cmd/trouped/memory_budget.h"
 #include "cmd/trouped/node_status_hooks.h"
+#include "cmd/trouped/restart.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "cmd/trouped/security_config.h"
 #include "cmd/trouped/shutdown.h"
@@ -137,6 +138,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 		.hooks = td_node_hooks_table(&server->hooks),
 		.crash_log = true,
 		.failed = td_shutdown_on_storage_failure,
+		.restart = td_shutdown_on_restart,
 	};
 	return sh_node_new(&options, server->registry, &server->node, info);
 }
@@ -665,6 +667,7 @@ static int daemon_run(struct server *server)
 	if (server->config.ephemeral) {
 		td_ephemeral_remove(&server->config);
 	}
+	td_shutdown_restart_if_asked();
 	return td_shutdown_exit_code(code);
 }
 
@@ -676,6 +679,7 @@ int main(int argc, char **argv)
 	struct server server = {0};
 	struct rt_errinfo info = {0};
 	int code = EXIT_SUCCESS;
+	td_restart_remember(argv);
 	rt_err err = td_config_read(argc, (const char *const *)argv, &server.config, &info);
 	td_security_hide_secrets(&server.config, argc, argv);
 	if (server.config.help) {

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "cmd/trouped/assert_handler.h"
+#include "cmd/trouped/restart.h"
 #include "proto/client/monotonic.h"
 #include "runtime/base/log.h"
 
@@ -26,7 +27,7 @@ static sem_t something_happened;
 static volatile sig_atomic_t stop_signal;
 static volatile sig_atomic_t late_exit_code;
 static volatile sig_atomic_t starting;
-static struct reason failure, refusal;
+static struct reason failure, refusal, restart;
 static _Atomic bool has_left; /* the cluster, on purpose */
 
 static void on_stop_signal(int number)
@@ -45,6 +46,7 @@ static void on_stop_signal(int number)
 static void on_late(int number)
 {
 	(void)number;
+	td_shutdown_restart_if_asked();
 	_Exit(late_exit_code);
 }
 
@@ -96,6 +98,19 @@ void td_shutdown_on_refused(void *arg, const char *why)
 	reason_set(&refusal, why);
 }
 
+void td_shutdown_on_restart(void *arg, const char *why)
+{
+	(void)arg;
+	reason_set(&restart, why);
+}
+
+void td_shutdown_restart_if_asked(void)
+{
+	if (reason_is_set(&restart) && stop_signal == 0 && !has_left) {
+		td_restart_now(&stop_signal);
+	}
+}
+
 void td_shutdown_on_left(void *arg)
 {
 	(void)arg;
@@ -113,7 +128,7 @@ bool td_shutdown_requested(void *arg)
 {
 	(void)arg;
 	return stop_signal != 0 || reason_is_set(&failure) || reason_is_set(&refusal) ||
-	       td_shutdown_has_left();
+	       reason_is_set(&restart) || td_shutdown_has_left();
 }
 
 /* By a clock that nobody sets. */
@@ -130,6 +145,10 @@ int td_shutdown_await(void)
 {
 	while (!td_shutdown_requested(NULL)) {
 		(void)sem_wait(&something_happened);
+	}
+	if (reason_is_set(&restart) && stop_signal == 0 && !has_left) {
+		rt_log(RT_LOG_WARN, "trouped", "restarting for a repair: %s", restart.text);
+		return TD_EXIT_STORAGE;
 	}
 	if (reason_is_set(&failure)) {
 		rt_log(RT_LOG_ERROR, "trouped", "storage failed, stopping: %s", failure.text);

@@ -1,8 +1,8 @@
 /*
  * shutdown.h - decides when the process exits, and with which exit code.
  *
- * A shutdown is caused by a signal, by a storage failure, by the cluster refusing this node, or by
- * the node having left its cluster.
+ * A shutdown is caused by a signal, by a storage failure, by the cluster refusing this node, by the
+ * node having left its cluster, or by a repair that needs a restart.
  *
  * Threads:  the functions that take `arg`, which they ignore, may be called from any thread. Call
  *           the others from the main thread.
@@ -18,9 +18,10 @@
 void td_shutdown_catch_signals(void);
 void td_shutdown_end_startup(void);
 
-/* These three callbacks for the node each request a shutdown, and record its cause. */
+/* These callbacks for the node each request a shutdown, and record its cause. */
 void td_shutdown_on_storage_failure(void *arg, const char *why);
 void td_shutdown_on_refused(void *arg, const char *why);
+void td_shutdown_on_restart(void *arg, const char *why);
 void td_shutdown_on_left(void *arg);
 bool td_shutdown_requested(void *arg);
 bool td_shutdown_has_left(void);
@@ -32,6 +33,9 @@ int td_shutdown_await(void);
 /* Starts the shutdown deadline: if stopping the node takes longer than 4.7 s, the process exits
  * with `code` anyway. */
 void td_shutdown_begin(int code);
+/* Executes the program again if the node has asked for that, and no signal has asked it to stop. The
+ * deadline does the same. */
+void td_shutdown_restart_if_asked(void);
 /* Returns the final exit code after the node has stopped: `code`, or TD_EXIT_STORAGE if storage
  * failed during an otherwise clean shutdown. */
 int td_shutdown_exit_code(int code);

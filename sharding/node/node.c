@@ -1,5 +1,6 @@
 /* node.c - creates, starts, drains and closes a node, and wires its regions to the store, feed and
  * peers. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -89,6 +90,14 @@ static void drop_region(struct rt_thread *thread, struct rt_post *post)
 	free(post);
 }
 
+bool sh_node_restart(struct sh_node *node, const char *why)
+{
+	if (node->options.restart != NULL) {
+		node->options.restart(node->options.arg, why);
+	}
+	return node->options.restart != NULL;
+}
+
 static void store_failed(void *arg, rt_err err)
 {
 	struct sh_node *node = arg;
@@ -97,7 +106,14 @@ static void store_failed(void *arg, rt_err err)
 	}
 	struct ps_store_stats stats;
 	ps_store_stats(node->store, &stats);
+	if (stats.failure[0] == '\0') {
+		snprintf(stats.failure, sizeof(stats.failure), "a replica cannot go on: %s",
+			rt_err_text(err));
+	}
 	rt_log(RT_LOG_ERROR, "node", "the store failed (%s): %s", rt_err_text(err), stats.failure);
+	if (stats.is_damaged) {
+		(void)sh_refill_request(node, SH_REFILL_DAMAGED, stats.failure);
+	}
 	for (uint32_t i = 0; i < node->thread_count; i++) {
 		struct rt_post *post = RT_MUST(calloc(1, sizeof(*post)));
 		*post = (struct rt_post){.run = drop_region};
@@ -276,6 +292,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 				.arg = node},
 			.node = node->self.node,
 			.founder = node->self.founder,
+			.has_amnesia = sh_refill_reason(node)[0] != '\0',
 			.election_ms = o->cluster.election_ms,
 			.heartbeat_ms = o->cluster.heartbeat_ms,
 			.seed = sh_node_random(),
@@ -387,6 +404,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	uv_mutex_init(&node->mutex);
 	sh_check_queue_init(&node->catalog.checks);
 	uv_cond_init(&node->changed);
+	node->refill = sh_refill_new(node);
 	rt_err err = sh_node_listen(node, info);
 	if (err != RT_OK) {
 		sh_node_close(node);
@@ -396,7 +414,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	return RT_OK;
 }
 
-rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
+static rt_err node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
 	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
@@ -405,6 +423,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	node->sweeps = sh_sweeps_new(node);
 	open_processes(node);
 	RT_TRY(open_regions(node, info));
+	RT_TRY(sh_refill_start(node, info));
 	RT_TRY(rt_system_start(node->system, info));
 	node->running = true;
 	sh_node_on_threads(node, start_region);
@@ -413,6 +432,12 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	}
 	sh_admission_set(node, SH_ADMISSION_OPEN, "");
 	return RT_OK;
+}
+
+rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
+{
+	const rt_err err = node_start(node, info);
+	return err == RT_E_CORRUPT ? sh_refill_on_damaged_start(node, info) : err;
 }
 
 static void drop_rest(struct sh_node *node, struct sh_region *region)
@@ -498,6 +523,7 @@ void sh_node_close(struct sh_node *node)
 		rt_system_stop(node->system);
 	}
 	sh_crash_log_stop();
+	sh_refill_stop(node);
 	sh_peers_close(node->membership.peers);
 	for (uint32_t i = 0; node->regions != NULL && i < node->thread_count; i++) {
 		sh_region_free(node->regions[i]);
@@ -516,6 +542,7 @@ void sh_node_close(struct sh_node *node)
 	sh_tails_free(node->tails);
 	sh_usage_free(node->usage);
 	free(node->sweeps);
+	sh_refill_free(node->refill);
 	ps_store_close(node->store);
 	sh_node_unlisten(node);
 	free(atomic_load(&node->rpc));

@@ -101,6 +101,9 @@ struct sh_node_options {
 	struct sh_node_hooks hooks;
 	/* Called once, on any thread, if a write or sync of the store fails. */
 	void (*failed)(void *arg, const char *why);
+	/* Asks, on any thread, that the node is closed and started again, because a repair needs that.
+	 * If it is NULL, the node repairs nothing that needs a restart. */
+	void (*restart)(void *arg, const char *why);
 	void *arg;
 };
 

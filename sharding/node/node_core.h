@@ -31,6 +31,7 @@
 #include "sharding/node/node.h"
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
+#include "sharding/node/refill.h"
 #include "sharding/node/routes.h"
 #include "sharding/node/self.h"
 #include "sharding/region/region.h"
@@ -102,6 +103,7 @@ struct sh_node {
 	struct sh_membership membership;
 	struct sh_catalog catalog;
 	struct sh_routes routes;
+	struct sh_refill *refill;
 
 	struct ps_store *store;
 	struct ps_writer *writer;
@@ -141,6 +143,9 @@ void sh_node_on_threads(
 void sh_node_step_done(void *node);
 /* Completes an admitted call: runs its `done`, and stops counting it as in flight. */
 void sh_node_answered(struct sh_node *node, struct ac_call *call);
+/* Asks for the node to be closed and started again. Returns false if its process cannot do that. Any
+ * thread may call it. */
+bool sh_node_restart(struct sh_node *node, const char *why);
 /* A seed that differs between nodes, and between two starts of one. */
 uint64_t sh_node_random(void);
 

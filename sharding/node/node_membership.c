@@ -58,7 +58,7 @@ static bool membership_file_exists(const char *dir, const char *name)
 
 bool sh_node_has_data(const char *dir)
 {
-	return membership_file_exists(dir, "db");
+	return membership_file_exists(dir, "db") || membership_file_exists(dir, SH_REFILLING);
 }
 
 bool sh_node_is_blank(const char *dir)
@@ -110,10 +110,8 @@ static rt_err keep_members(struct sh_node *node, struct rt_errinfo *info)
 static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
 	const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
 {
-	struct sh_self self = {.node = joined->node};
+	struct sh_self self = {.node = joined->node, .incarnation = node->self.incarnation};
 	uint8_t row[SH_SELF_BYTES];
-	rt_log(RT_LOG_INFO, "node", "joined cluster %s as node %llu", joined->cluster,
-		(unsigned long long)joined->node);
 	RT_TRY(write_members(store->dir, joined, info));
 	memcpy(self.cluster, joined->cluster, SH_ID_CHARS);
 	memcpy(self.key, node->self.key, SH_ID_CHARS);
@@ -139,10 +137,27 @@ static rt_err make_store(
 	}
 	RT_TRY(sh_bootstrap_run(node, &joined, info));
 	sh_admission_set(node, SH_ADMISSION_QUEUE, "the node is opening its store");
+	if (joined != NULL) {
+		rt_log(RT_LOG_INFO, "node", "joined cluster %s as node %llu", joined->cluster,
+			(unsigned long long)joined->node);
+	}
 	store->create = true;
 	rt_err err = joined == NULL ? ps_store_open(store, &node->store, info)
 				    : make_joined(node, store, joined, info);
 	troupe__cluster__joined__free_unpacked(joined, NULL);
+	return err;
+}
+
+/* Opens the store, or an empty one for the same member in place of a damaged one. */
+static rt_err open_or_renew(
+	struct sh_node *node, struct ps_store_options *store, struct rt_errinfo *info)
+{
+	Troupe__Cluster__Joined *member = NULL;
+	RT_TRY(sh_refill_set_aside(node, &member, info));
+	store->create = member != NULL;
+	const rt_err err = member != NULL ? make_joined(node, store, member, info)
+					  : ps_store_open(store, &node->store, info);
+	troupe__cluster__joined__free_unpacked(member, NULL);
 	return err;
 }
 
@@ -155,6 +170,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	}
 	RT_TRY(sh_self_open(node->store, &node->self, info));
 	RT_TRY(keep_members(node, info));
+	RT_TRY(sh_refill_open(node, info));
 	RT_TRY(sh_node_open_features(node, info));
 	RT_TRY(sh_copy_mark_renew(o->dir, node->store, &node->copied_ms, info));
 	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
@@ -175,7 +191,7 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 		.free_space_low_bytes = o->reserve_bytes,
 		.journal_bytes = o->journal_bytes,
 		.leave_tail = true};
-	rt_err err = ps_store_open(&store, &node->store, info);
+	rt_err err = open_or_renew(node, &store, info);
 	bool absent = err == RT_E_NOTFOUND && o->create;
 	if (err == RT_OK && membership_file_exists(o->dir, SH_STRANDED)) {
 		return sh_bootstrap_strand(node, NULL);
@@ -300,6 +316,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	(void)packed;
 	sh_node_take_features(node, state);
 	sh_node_take_members(node, state);
+	sh_refill_note_state(node, state);
 	sh_node_tell_workers(node, state);
 	sh_routes_update(&node->routes, node->self.cluster, state);
 	atomic_store_explicit(&node->membership.heard, true, memory_order_relaxed);

@@ -71,6 +71,7 @@ static void add_store(struct pr_buffer *text, const struct sh_node *node)
 	pr_json_text(text, PR_FIELD(ailment), ps_ailment_text(ailment));
 	pr_json_text(text, PR_FIELD(damage), ps_health_damage(node->store));
 	pr_json_uint(text, PR_FIELD(failedReads), ps_health_failed_reads(node->store));
+	sh_refill_add_status(node, text);
 	pr_json_bool(text, PR_FIELD(failed), stats.failed);
 	pr_json_text(text, PR_FIELD(failure), stats.failure);
 	pr_buffer_str(text, "}");
@@ -292,7 +293,10 @@ void sh_node_answer_swept(struct sh_node *node, struct ac_call *call)
 	ps_store_stats(node->store, &stats);
 	pr_buffer_str(&text, "{");
 	pr_json_uint(&text, "node", node->self.node);
-	pr_json_text(&text, "stall", stats.sweep_stall);
+	const bool has_old_files = sh_refill_has_set_aside(node);
+	pr_json_text(&text, "stall",
+		has_old_files ? "the directory " SH_SET_ASIDE " has not been deleted yet"
+			      : stats.sweep_stall);
 	pr_json_raw(&text, "shards", "[");
 	for (uint32_t shard = 0; shard < node->shard_count; shard++) {
 		const struct ps_sweep_status sweeps = ps_sweep_status_of(node->store, shard);
@@ -300,7 +304,7 @@ void sh_node_answer_swept(struct sh_node *node, struct ac_call *call)
 		pr_json_bool(&text, "stored", ps_store_last_offset(node->store, shard) > 0);
 		pr_json_uint(&text, "newest", sweeps.newest);
 		pr_json_uint(&text, "applied", sweeps.applied);
-		pr_json_bool(&text, "purged", !sweeps.has_residue);
+		pr_json_bool(&text, "purged", !sweeps.has_residue && !has_old_files);
 		pr_buffer_str(&text, "}");
 	}
 	pr_buffer_str(&text, "]}");

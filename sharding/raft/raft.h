@@ -8,7 +8,9 @@
  * has compacted its log; a follower that needs older entries gets an *install*, which is Raft's
  * snapshot install done by copying the shard's records. A *round* is a numbered heartbeat to all
  * peers; the responses confirm leadership. An *offer* is an APPEND that the replica still has to
- * fill with records.
+ * fill with records. A member has *amnesia* if it may have forgotten votes and acknowledgements; it
+ * then takes no part until the others have committed a *fence*, an entry newer than all that it
+ * can have forgotten (docs/replication.md).
  *
  * Purity:  the core has no clock, I/O, threads or random source. Times are milliseconds of the
  *          caller's monotonic clock; an older time counts as the newest time seen.
@@ -82,8 +84,11 @@ struct sh_raft_message {
 	uint64_t index;
 	/* Term of the entry at index, in APPEND, VOTE, INSTALL and the last CHUNK. */
 	uint64_t log_term;
-	uint64_t commit; /* in APPEND: the leader's commit index */
-	uint64_t hint;   /* in a rejecting APPEND_RESULT: the index to send first next time */
+	/* In APPEND: the leader's commit index. In APPEND_RESULT: the nonce of a sender with amnesia. */
+	uint64_t commit;
+	/* In a rejecting APPEND_RESULT: the index to send first next time. In APPEND: the receiver's
+	 * nonce, once its fence is committed. */
+	uint64_t hint;
 	/* Number of the heartbeat round that confirms leadership; a result echoes the newest round
 	 * that its sender has seen. */
 	uint64_t round;
@@ -212,6 +217,8 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	/* The peer's last response had SH_FLAG_LISTENS (sh_raft_set_listens). */
 	bool listens;
 	uint64_t commit_sent; /* the newest commit index that was sent to the peer */
+	/* While the peer has amnesia: its nonce, and the index of its fence. Otherwise fence is 0. */
+	uint64_t nonce, fence;
 };
 
 /* Identifies a log entry: any two logs that have this term at this index have the same entry
@@ -219,6 +226,9 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 struct sh_raft_entry_id {
 	uint64_t index, term;
 };
+
+/* The term of the vote floor of a member with amnesia. No log reaches that floor. */
+#define SH_TERM_UNKNOWN UINT64_MAX
 
 /* Lists the indexes at which the term (runs) and the membership (sets) change. The first element of
  * each array is in force at the floor; the others lie above the floor. */
@@ -338,7 +348,8 @@ RT_NODISCARD rt_err sh_raft_propose(struct sh_raft *raft, uint32_t count, uint64
  * Returns RT_E_FENCED if this node is not the leader. Returns RT_E_AGAIN during a leadership
  * transfer, while an earlier change or the term's first entry is uncommitted, or if the new voter
  * is not yet a member, is silent, or lags by more than the window. Returns RT_E_INVAL if the change
- * affects more than one node or leaves no voter. */
+ * affects more than one node or leaves no voter. An unchanged membership is accepted only as a
+ * fence (sh_raft_needs_fence). */
 RT_NODISCARD rt_err sh_raft_propose_members(
 	struct sh_raft *raft, const struct sh_members *members, uint64_t *out_index);
 /* Reports that the log is durable up to index. Pass the generation that came with SH_OUT_APPEND; a
@@ -419,6 +430,14 @@ static inline bool sh_raft_leads(const struct sh_raft *raft)
 {
 	return raft->role == SH_LEADER;
 }
+static inline bool sh_raft_has_amnesia(const struct sh_raft *raft)
+{
+	return raft->vote_floor.term == SH_TERM_UNKNOWN;
+}
+/* Returns true if the log reaches the vote floor, and so makes up for all that was discarded or lost. */
+bool sh_raft_is_whole(const struct sh_raft *raft);
+/* Returns true if this node leads, and a peer with amnesia waits for it to append any entry. */
+bool sh_raft_needs_fence(const struct sh_raft *raft);
 /* Asserts every invariant of the struct. For debugging and the simulator. */
 void sh_raft_check(const struct sh_raft *raft);
 

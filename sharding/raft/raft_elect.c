@@ -56,27 +56,31 @@ static bool up_to_date(const struct sh_raft *raft, uint64_t term, uint64_t index
 	       sh_core_at_least(term, index, raft->vote_floor.term, raft->vote_floor.index);
 }
 
+bool sh_raft_is_whole(const struct sh_raft *raft)
+{
+	return up_to_date(raft, sh_raft_term_at(raft, raft->last), raft->last);
+}
+
 /* Voters stand for election, if their log is as good as any that they had before. So does a member
  * that is losing its vote or being removed: it may be the only one with the entry that says so
  * [D 4.2.2]. If another node has that entry too, its answer tells. */
 bool sh_core_may_campaign(const struct sh_raft *raft)
 {
-	return !raft->removed && !raft->install.running &&
-	       up_to_date(raft, sh_raft_term_at(raft, raft->last), raft->last) &&
+	return !raft->removed && !raft->install.running && sh_raft_is_whole(raft) &&
 	       (sh_core_votes(raft, raft->settings.node) || removal_in_log(raft) ||
 		       demotion_in_log(raft));
 }
 
 /* A member without a vote never stands. But it asks for pre-votes when it hears from no leader: if
  * it was removed, an answer tells. Else it would take its old state for the newest for ever. So
- * does a node whose log does not name it: it may have been removed while it fetched the log. */
+ * does a node whose log does not name it or is not whole: it may have been removed meanwhile. */
 static bool may_ask(const struct sh_raft *raft)
 {
 	return sh_core_may_campaign(raft) ||
 	       (!raft->removed && !raft->install.running &&
 		       (raft->last > 0 || sh_members_find(&sh_raft_members(raft)->members,
 						  raft->settings.node) >= 0) &&
-		       !sh_core_votes(raft, raft->settings.node));
+		       (!sh_core_votes(raft, raft->settings.node) || !sh_raft_is_whole(raft)));
 }
 
 /* The delay grows with a voter's rank, turned by the shard, so that voters stand one after the
@@ -172,7 +176,9 @@ void sh_core_campaign(struct sh_raft *raft, bool pre)
 		return;
 	}
 	become_candidate(raft, pre);
-	grant_by(raft, raft->settings.node);
+	if (sh_raft_is_whole(raft)) {
+		grant_by(raft, raft->settings.node);
+	}
 	if (!has_quorum(raft)) {
 		candidate_ask(raft, pre);
 	} else if (pre) {

@@ -24,6 +24,27 @@ static struct sh_raft_message *follower_answer(struct sh_raft *raft, uint64_t to
 	return result;
 }
 
+/* Differs from start to start, so the leader's response shows that the fence is newer than the loss. */
+static uint64_t follower_nonce(const struct sh_raft *raft)
+{
+	return raft->settings.seed >> 2 | 1;
+}
+
+/* A member with amnesia may have voted in a newer term, so it neither acknowledges entries nor
+ * confirms rounds. Returns true once the others have committed its fence. No election or commit that
+ * counted on the forgotten state can then succeed any more, and the fence becomes its vote floor. */
+static bool follower_is_fenced(struct sh_raft *raft, const struct sh_raft_message *m)
+{
+	if (m->hint != follower_nonce(raft)) {
+		sh_core_send(raft, SH_MSG_APPEND_RESULT, m->from)->commit = follower_nonce(raft);
+		return false;
+	}
+	raft->vote_floor = (struct sh_raft_entry_id){.index = m->commit, .term = m->term};
+	raft->vote = raft->vote != 0 ? raft->vote : m->from;
+	sh_core_emit_hard(raft);
+	return true;
+}
+
 /* What is durable here, as far as it is known to be the leader's [D 3.5, 10.2.1]: an entry of an
  * earlier leader may be stored and still not be in this one's log. */
 void sh_core_acknowledge(struct sh_raft *raft)
@@ -117,6 +138,9 @@ void sh_core_on_append(
 		return;
 	}
 	follower_hear(raft, m);
+	if (sh_raft_has_amnesia(raft) && !follower_is_fenced(raft, m)) {
+		return;
+	}
 	if (raft->install.running) {
 		/* Any committed log will do. The leader of the newer term is the one that
 		 * answers. */
@@ -164,7 +188,7 @@ static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message
  * it. */
 void sh_core_on_install(struct sh_raft *raft, const struct sh_raft_message *m)
 {
-	if (m->term < raft->term || raft->role == SH_LEADER) {
+	if (m->term < raft->term || raft->role == SH_LEADER || sh_raft_has_amnesia(raft)) {
 		return;
 	}
 	follower_hear(raft, m);

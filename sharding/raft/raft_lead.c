@@ -209,8 +209,10 @@ rt_err sh_raft_propose_members(
 		return err;
 	}
 	const struct sh_raft_set *set = sh_raft_members(raft);
+	const bool is_fence =
+		sh_members_distance(&set->members, members) == 0 && sh_raft_needs_fence(raft);
 	if (!sh_members_valid(members) || sh_members_voter_count(members) == 0 ||
-		sh_members_distance(&set->members, members) != 1) {
+		(sh_members_distance(&set->members, members) != 1 && !is_fence)) {
 		return RT_E_INVAL;
 	}
 	if (raft->commit < raft->lead.noop || set->index > raft->commit ||

@@ -8,8 +8,8 @@
  *     v
  *   INSTALL ----- it has the entry at the floor -----> PROBE
  *
- * Invariant: match < next <= last + 1. match only grows, because a peer never loses what it has
- *            acknowledged in this term.
+ * Invariant: match < next <= last + 1. match only grows, unless the peer has lost what it had
+ *            acknowledged.
  */
 #include <string.h>
 
@@ -89,6 +89,7 @@ static struct sh_raft_message *send_append(
 	append->index = before;
 	append->log_term = sh_raft_term_at(raft, before);
 	append->commit = raft->commit;
+	append->hint = peer->fence != 0 && raft->commit >= peer->fence ? peer->nonce : 0;
 	append->count = count;
 	append->round = raft->round;
 	append->stamp = raft->round_at;
@@ -238,6 +239,27 @@ void sh_core_peers_sync(struct sh_raft *raft)
 	}
 }
 
+/* Starts over with a peer that has lost data. Its earlier responses carry an older round. */
+static void peer_forget(struct sh_raft *raft, struct sh_raft_peer *peer)
+{
+	raft->round++;
+	raft->round_at = raft->now;
+	*peer = (struct sh_raft_peer){.node = peer->node,
+		.next = raft->last + 1,
+		.heard_at = peer->heard_at,
+		.round = raft->round};
+}
+
+bool sh_raft_needs_fence(const struct sh_raft *raft)
+{
+	for (int i = 0; raft->role == SH_LEADER && i < sh_core_member_count(raft); i++) {
+		if (raft->lead.peers[i].fence > raft->last) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* What was lost on the way is sent again. */
 static void peer_retry(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
@@ -308,6 +330,23 @@ static void on_match(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t i
 	}
 }
 
+/* The fence is the next entry, which the peer cannot have acknowledged before its loss. */
+static void on_amnesia(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t nonce)
+{
+	if (peer->nonce != nonce || peer->fence == 0) {
+		peer_forget(raft, peer);
+		peer->nonce = nonce;
+		peer->fence = raft->last + 1;
+	}
+}
+
+/* A rejection from a newer round than all acknowledgements cannot be a late one. */
+static bool has_lost_entries(const struct sh_raft_peer *peer, const struct sh_raft_message *m)
+{
+	return (m->flags & SH_FLAG_REJECT) != 0 && m->round > peer->round &&
+	       m->index <= peer->match && peer->state != SH_PEER_INSTALL;
+}
+
 rt_err sh_core_on_append_result(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (raft->role != SH_LEADER || m->term != raft->term) {
@@ -320,9 +359,17 @@ rt_err sh_core_on_append_result(struct sh_raft *raft, const struct sh_raft_messa
 	if (m->index > raft->last || m->round > raft->round || m->stamp > raft->now) {
 		return RT_E_PROTO;
 	}
+	if (m->commit != 0) {
+		on_amnesia(raft, peer, m->commit);
+		return RT_OK;
+	}
+	if (has_lost_entries(peer, m)) {
+		peer_forget(raft, peer);
+	}
 	if (m->round < peer->round) {
 		return RT_OK; /* a later answer came before it, or it is from an earlier membership */
 	}
+	peer->fence = 0;
 	peer->heard_at = raft->now;
 	peer->behind = (m->flags & SH_FLAG_BEHIND) != 0;
 	peer->listens = (m->flags & SH_FLAG_LISTENS) != 0;

@@ -102,6 +102,7 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 	uint64_t leader = sh_leader_of(group);
 	int at = sh_members_find(members, raft->settings.node);
 	bool stands_by = at >= 0 ? (members->voters >> at & 1) == 0 : raft->last > 0;
+	stands_by = stands_by || (at >= 0 && !sh_raft_is_whole(raft));
 	bool lost = raft->role == SH_PRE_CANDIDATE && !sh_members_votes(members, leader);
 	if ((stands_by || lost) && leader != 0 && leader != raft->settings.node) {
 		if (lost) {
@@ -127,13 +128,49 @@ static bool reconcile_is_unfit(const struct sh_group *group)
 			       region->transfers.done == NULL && sh_transfer_is_possible(group)));
 }
 
+/* Without a leader, a group that has moved away may still depend on what this node has set aside. */
+static bool reconcile_is_filled(const struct sh_group *group)
+{
+	const struct sh_region *region = group->region;
+	const Troupe__Cluster__Placement *target = sh_report_target(region, group->shard.index);
+	const struct sh_raft *raft = sh_replica_raft(group->replica);
+	if (target == NULL || sh_leader_of(group) == 0) {
+		return false;
+	}
+	return sh_cluster_holds(target, region->options.node) || sh_group_is_member(group)
+		       ? sh_raft_is_whole(raft) && group->serve.committed >= raft->vote_floor.index
+		       : true;
+}
+
+static void reconcile_count_unfilled(struct sh_region *region)
+{
+	uint32_t count = 0;
+	for (uint32_t i = 0; i < region->count; i++) {
+		count += !reconcile_is_filled(&region->groups[i]);
+	}
+	region->unfilled = count;
+}
+
+uint32_t sh_region_unfilled(const struct sh_region *region)
+{
+	return region->unfilled;
+}
+
 void sh_reconcile(struct sh_region *region, uint64_t now_ms)
 {
+	if (region->unfilled > 0) {
+		reconcile_count_unfilled(region);
+	}
 	for (uint32_t i = 0; i < region->count && !sh_region_is_dropped(region); i++) {
 		struct sh_group *group = &region->groups[i];
 		const Troupe__Cluster__Placement *target =
 			sh_report_target(region, group->shard.index);
-		if (reconcile_is_unfit(group)) {
+		const struct sh_raft *raft = sh_replica_raft(group->replica);
+		if (group->serve.state == SH_SERVING && group->transfer.to == 0 &&
+			sh_raft_needs_fence(raft)) {
+			const struct sh_members same = sh_raft_members(raft)->members;
+			reconcile_change(group, &same);
+		} else if (reconcile_is_unfit(group)) {
 			sh_transfer_away(group, now_ms);
 		} else if (group->serve.state == SH_SERVING && group->transfer.to == 0 &&
 			   target != NULL && target->n_replicas > 0 &&

@@ -97,7 +97,9 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 		.mark_every = options->mark_every,
 		.cache_bytes = options->cache_bytes,
 		.port = &sh_region_port,
-		.arg = group};
+		.arg = group,
+		.has_amnesia = options->has_amnesia};
+	region->unfilled += options->has_amnesia;
 	if (options->founder) {
 		replica.first =
 			(struct sh_members){.node = {options->node}, .count = 1, .voters = 1};

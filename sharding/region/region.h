@@ -62,7 +62,8 @@ struct sh_region_options {
 
 	/* ---- this node ---- */
 	uint64_t node;
-	bool founder; /* new groups start with this node as their only member */
+	bool founder;     /* new groups start with this node as their only member */
+	bool has_amnesia; /* passed to each replica (struct sh_replica_options) */
 	/* Raft election timeout and heartbeat interval; 0 means 1,000 and 100. */
 	uint32_t election_ms, heartbeat_ms;
 	uint32_t mark_every, cache_bytes; /* passed to each replica (struct sh_replica_options) */
@@ -186,6 +187,9 @@ bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Returns how many of the region's groups have no known leader, or are led by this node but not
  * served yet. */
 uint32_t sh_region_leaderless(const struct sh_region *region);
+/* Returns how many groups of a region that started with amnesia still lack records or a leader. Any
+ * thread may call it. */
+uint32_t sh_region_unfilled(const struct sh_region *region);
 /* Appends the JSON members "groups":{...},"followers":[...] to out: statistics of the region's
  * groups, and the lag of each follower in the groups that this node leads. */
 void sh_region_status(const struct sh_region *region, struct pr_buffer *out);

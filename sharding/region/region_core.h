@@ -521,6 +521,7 @@ struct sh_region {
 	void (*started)(void *arg);
 	void *started_arg;
 	bool had_peers; /* the stored table listed other nodes when the region was opened */
+	_Atomic uint32_t unfilled; /* see sh_region_unfilled; reconcile.c counts it down */
 
 	/* ---- used in every turn ---- */
 	struct sh_out_queue outs; /* output queue shared by all replicas */

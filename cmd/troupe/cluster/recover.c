@@ -1,6 +1,7 @@
 /* recover.c - troupe cluster recover: turns a stopped node's data into a new cluster after the
  * other nodes are lost. */
 #include "sharding/node/recover.h"
+#include "sharding/node/refill.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -55,6 +56,7 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 	}
 	if (err == RT_OK) { /* The operator has decided how the node goes on. */
 		err = ps_file_remove(options->words[0], SH_STRANDED, &info);
+		err = err == RT_OK ? sh_refill_cancel(options->words[0], &info) : err;
 	}
 	bool missing = err == RT_E_NOTFOUND && done.missing_count > 0;
 	if (err != RT_OK) {

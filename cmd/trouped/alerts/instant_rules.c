@@ -50,7 +50,16 @@ static void instant_sickness(
 	const json_t *store, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const char *damage = cmd_text_of(store, PR_FIELD(damage));
-	if (damage[0] != '\0' && subject->nodes > 1) {
+	const char *refilling = cmd_text_of(store, PR_FIELD(refilling));
+	if (refilling[0] != '\0') {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sThis node has lost data (%s), and the other nodes refill it; groups "
+			"left: "
+			"%llu. It does not vote until then, so keep all other nodes running; to "
+			"see "
+			"whether they have a majority: troupe cluster status",
+			subject->on, refilling, td_count_of(store, PR_FIELD(unfilled)));
+	} else if (damage[0] != '\0' && subject->nodes > 1) {
 		td_alert_list_add(out, TD_DATA_DAMAGED,
 			"%sStored data is damaged (%s), so other nodes lead the shards if "
 			"they can. Keep this data directory until a replacement has caught "

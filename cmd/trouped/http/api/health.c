@@ -185,6 +185,11 @@ static bool health_fail_sick(struct td_request *request, const json_t *status)
 {
 	const json_t *store = json_object_get(status, PR_FIELD(store));
 	const json_t *threads = json_object_get(status, PR_FIELD(threads));
+	if (cmd_text_of(store, PR_FIELD(refilling))[0] != '\0') {
+		troupe_http_fail(&request->http, 503,
+			"the node has lost data, and the other nodes refill it");
+		return true;
+	}
 	bool fails = cmd_flag_of(store, PR_FIELD(sick));
 	for (size_t i = 0; i < json_array_size(threads); i++) {
 		const json_t *groups =

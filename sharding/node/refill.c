@@ -1,0 +1,414 @@
+/* refill.c - writes and reads the files of a refill, and ends the refill when all replicas are whole. */
+#include "sharding/node/refill.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+
+#include "persistence/files.h"
+#include "proto/status_fields.h"
+#include "proto/validate.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+#include "sharding/node/node_core.h"
+
+/* SH_REFILLING has a letter for the kind, the store's key, and the reason. MEMBER has the incarnation,
+ * the number of replaced stores and the day of the last one, the key, and a Joined as JSON. */
+#define MEMBER       "members.last"
+#define MEMBER_BYTES (256u * 1024u)
+#define REASON_BYTES 400u
+#define KIND_LETTERS "od"
+#define REPLICAS_MIN 3u /* so that the others are a majority */
+#define STORES_A_DAY 10u
+#define DAY_MS       86400000u
+#define LOOK_NS      (200u * RT_NS_PER_MS)
+#define RETRY_NS     (5000u * RT_NS_PER_MS)
+
+struct refill_tally {
+	uint64_t count, day;
+};
+
+struct sh_refill {
+	struct sh_node *node;
+	char key[SH_ID_CHARS + 1], reason[REASON_BYTES]; /* of SH_REFILLING, read at the start */
+	struct refill_tally replaced;
+	_Atomic bool is_running, has_set_aside, has_peers;
+
+	uv_thread_t thread;
+	uv_mutex_t asking; /* held during a request, and while the refill ends */
+	bool is_asked[2];  /* by kind */
+	uv_mutex_t lock;   /* guards the rest */
+	uv_cond_t wake;
+	bool has_thread, is_stopping, is_changed;
+	char *member; /* the JSON for MEMBER; empty if the file is to be removed; NULL if not known */
+};
+
+struct sh_refill *sh_refill_new(struct sh_node *node)
+{
+	struct sh_refill *refill = RT_MUST(calloc(1, sizeof(*refill)));
+	const int failed = uv_mutex_init(&refill->lock) | uv_mutex_init(&refill->asking) |
+			   uv_cond_init(&refill->wake);
+	RT_ASSERT(failed == 0);
+	refill->node = node;
+	return refill;
+}
+
+void sh_refill_free(struct sh_refill *refill)
+{
+	uv_cond_destroy(&refill->wake);
+	uv_mutex_destroy(&refill->asking);
+	uv_mutex_destroy(&refill->lock);
+	free(refill->member);
+	free(refill);
+}
+
+static bool refill_exists(const struct sh_node *node, const char *name)
+{
+	char *path = ps_path(node->options.dir, name);
+	const bool exists = ps_exists(path);
+	free(path);
+	return exists;
+}
+
+/* ---- the file MEMBER ---- */
+
+struct member_file {
+	struct sh_self self; /* only its key and incarnation */
+	struct refill_tally replaced;
+	Troupe__Cluster__Joined *joined; /* NULL if the file is missing or damaged */
+};
+
+static struct member_file member_read(const struct sh_node *node)
+{
+	struct member_file file = {0};
+	struct rt_errinfo info = {0};
+	struct rt_bytes packed = {0};
+	char *text = RT_MUST(calloc(1, MEMBER_BYTES)), *at = text;
+	(void)ps_file_read_text(node->options.dir, MEMBER, text, MEMBER_BYTES);
+	file.self.incarnation = strtoull(at, &at, 10);
+	file.replaced.count = strtoull(at, &at, 10);
+	file.replaced.day = strtoull(at, &at, 10);
+	if (strlen(at) > 1 + SH_ID_CHARS &&
+		pr_json_parse(&troupe__cluster__joined__descriptor,
+			rt_bytes_str(at + 1 + SH_ID_CHARS), &packed, &info) == RT_OK) {
+		memcpy(file.self.key, at + 1, SH_ID_CHARS);
+		file.joined =
+			pr_validate_unpack(&troupe__cluster__joined__descriptor, NULL, packed);
+	}
+	if (file.joined != NULL && (file.joined->node == 0 || file.joined->shard_count == 0 ||
+					   strlen(file.joined->cluster) != SH_ID_CHARS)) {
+		troupe__cluster__joined__free_unpacked(file.joined, NULL);
+		file.joined = NULL;
+	}
+	rt_bytes_free(packed);
+	free(text);
+	return file;
+}
+
+static rt_err member_write(
+	const struct sh_refill *refill, const char *json, struct rt_errinfo *info)
+{
+	const struct sh_node *node = refill->node;
+	struct pr_buffer text = {0};
+	if (json[0] == '\0') {
+		return refill_exists(node, MEMBER) ? ps_file_remove(node->options.dir, MEMBER, info)
+						   : RT_OK;
+	}
+	pr_buffer_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s\n", node->self.incarnation,
+		refill->replaced.count, refill->replaced.day, node->self.key);
+	pr_buffer_add(&text, json, strlen(json) + 1);
+	const rt_err err = text.failed ? rt_errinfo_set(info, RT_E_NOMEM, "out of memory")
+				       : ps_file_write(node->options.dir, MEMBER, text.data, info);
+	pr_buffer_clear(&text);
+	return err;
+}
+
+static void member_print(const struct sh_node *node, const Troupe__Cluster__ClusterState *state,
+	struct pr_buffer *json)
+{
+	Troupe__Cluster__Member *members[SH_CLUSTER_NODES_MAX];
+	Troupe__Cluster__Joined joined = TROUPE__CLUSTER__JOINED__INIT;
+	for (size_t i = 0; i < state->n_members && joined.n_members < SH_CLUSTER_NODES_MAX; i++) {
+		if (state->members[i]->state != SH_NODE_LEFT) {
+			members[joined.n_members++] = state->members[i];
+		}
+	}
+	joined.members = members;
+	joined.cluster = state->cluster;
+	joined.node = node->self.node;
+	joined.shard_count = state->shard_count;
+	joined.feature_level = state->feature_level;
+	joined.needed_version = state->needed_version;
+	pr_json_print_message(&joined.base, json);
+}
+
+void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterState *state)
+{
+	struct sh_refill *refill = node->refill;
+	struct pr_buffer json = {0};
+	const bool has_peers =
+		state->replication >= REPLICAS_MIN && sh_cluster_size(state) >= REPLICAS_MIN;
+	refill->has_peers = has_peers;
+	if (has_peers) {
+		member_print(node, state, &json);
+	}
+	pr_buffer_add(&json, "", 1);
+	uv_mutex_lock(&refill->lock);
+	if (!json.failed && (refill->member == NULL || strcmp(refill->member, json.data) != 0)) {
+		free(refill->member);
+		refill->member = RT_MUST(strdup(json.data));
+		refill->is_changed = true;
+		uv_cond_signal(&refill->wake);
+	}
+	uv_mutex_unlock(&refill->lock);
+	pr_buffer_clear(&json);
+}
+
+/* ---- asking for a refill ---- */
+
+static rt_err refill_write(const struct sh_node *node, enum sh_refill_kind kind, const char *key,
+	const char *why, struct rt_errinfo *info)
+{
+	char text[2 + SH_ID_CHARS + REASON_BYTES];
+	snprintf(text, sizeof(text), "%c%s %s", KIND_LETTERS[kind], key, why);
+	return ps_file_write(node->options.dir, SH_REFILLING, text, info);
+}
+
+static const char *refill_find_obstacle(
+	const struct sh_node *node, enum sh_refill_kind kind, const struct member_file *file)
+{
+	if (node->options.restart == NULL || node->options.cluster.listen == NULL ||
+		(file->joined == NULL &&
+			!(kind == SH_REFILL_OLD_COPY && node->refill->has_peers))) {
+		return "this node knows of no two other replicas";
+	}
+	if (kind == SH_REFILL_DAMAGED && refill_exists(node, SH_SET_ASIDE)) {
+		return "an earlier damaged store is still in " SH_SET_ASIDE;
+	}
+	if (kind == SH_REFILL_DAMAGED && file->replaced.count >= STORES_A_DAY &&
+		file->replaced.day == rt_clock_wall_ms() / DAY_MS) {
+		return "this node's store has been damaged too often today";
+	}
+	return NULL;
+}
+
+const char *sh_refill_request(struct sh_node *node, enum sh_refill_kind kind, const char *why)
+{
+	struct sh_refill *refill = node->refill;
+	struct rt_errinfo info = {0};
+	uv_mutex_lock(&refill->asking);
+	const struct member_file file = member_read(node);
+	const char *obstacle = refill_find_obstacle(node, kind, &file);
+	const char *key = kind == SH_REFILL_DAMAGED ? file.self.key : node->self.key;
+	if (obstacle == NULL && !refill->is_asked[kind] && !refill->is_asked[SH_REFILL_DAMAGED]) {
+		if (refill_write(node, kind, key, why, &info) == RT_OK) {
+			refill->is_asked[kind] = sh_node_restart(node, why);
+		} else {
+			rt_log(RT_LOG_ERROR, "node", "%s", info.text);
+			obstacle = "the file " SH_REFILLING " cannot be written";
+		}
+	}
+	uv_mutex_unlock(&refill->asking);
+	troupe__cluster__joined__free_unpacked(file.joined, NULL);
+	return obstacle;
+}
+
+rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
+{
+	const char *obstacle =
+		sh_refill_request(node, SH_REFILL_DAMAGED, rt_errinfo_text(info, RT_E_CORRUPT));
+	if (obstacle == NULL) {
+		return RT_E_CLOSED;
+	}
+	if (refill_exists(node, MEMBER)) {
+		rt_log(RT_LOG_ERROR, "node",
+			"the other nodes cannot refill this one, because %s. Keep %s, and start "
+			"the "
+			"node with --join and an empty directory on a sound disk",
+			obstacle, node->options.dir);
+	}
+	return RT_E_CORRUPT;
+}
+
+rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info)
+{
+	RT_TRY(ps_file_remove(dir, MEMBER, info));
+	return ps_file_remove(dir, SH_REFILLING, info);
+}
+
+/* ---- the start ---- */
+
+rt_err sh_refill_set_aside(
+	struct sh_node *node, Troupe__Cluster__Joined **out, struct rt_errinfo *info)
+{
+	struct sh_refill *refill = node->refill;
+	const char *dir = node->options.dir;
+	char text[2 + SH_ID_CHARS + REASON_BYTES] = "";
+	const struct member_file file = member_read(node);
+	refill->replaced = file.replaced;
+	refill->has_peers = file.joined != NULL;
+	refill->is_running = refill_exists(node, SH_REFILLING);
+	(void)ps_file_read_text(dir, SH_REFILLING, text, sizeof(text));
+	if (strlen(text) > 2 + SH_ID_CHARS) {
+		memcpy(refill->key, text + 1, SH_ID_CHARS);
+	}
+	snprintf(refill->reason, sizeof(refill->reason), "%s",
+		refill->key[0] != '\0' ? text + 2 + SH_ID_CHARS : "the cause is not known");
+	const bool has_store = refill_exists(node, "db");
+	const bool is_damaged =
+		text[0] == KIND_LETTERS[SH_REFILL_DAMAGED] && !refill_exists(node, SH_SET_ASIDE);
+	*out = NULL;
+	if (file.joined == NULL || strcmp(refill->key, file.self.key) != 0 ||
+		(has_store && !is_damaged)) {
+		troupe__cluster__joined__free_unpacked(file.joined, NULL);
+		return RT_OK;
+	}
+	const uint64_t today = rt_clock_wall_ms() / DAY_MS;
+	refill->replaced = (struct refill_tally){
+		file.replaced.day == today ? file.replaced.count + 1 : 1, today};
+	node->self = file.self;
+	char *from = ps_path(dir, "db"), *to = ps_path(dir, SH_SET_ASIDE);
+	const rt_err err = has_store ? ps_dir_rename(dir, from, to, info) : RT_OK;
+	free(from);
+	free(to);
+	*out = err == RT_OK ? file.joined : NULL;
+	troupe__cluster__joined__free_unpacked(err == RT_OK ? NULL : file.joined, NULL);
+	return err;
+}
+
+rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
+{
+	struct sh_refill *refill = node->refill;
+	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(node->store);
+	/* The first table of a new store has nothing but members. */
+	if (table != NULL && table->state->shard_count != 0) {
+		sh_refill_note_state(node, table->state);
+	}
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
+	refill->has_set_aside = refill_exists(node, SH_SET_ASIDE);
+	if (!refill->is_running) {
+		return RT_OK;
+	}
+	/* The store is no longer the one that had the loss. */
+	if (refill->key[0] != '\0' && strcmp(refill->key, node->self.key) != 0) {
+		refill->is_running = false;
+		return sh_refill_cancel(node->options.dir, info);
+	}
+	rt_log(RT_LOG_WARN, "node",
+		"this node has lost data, and does not vote until the other nodes have refilled "
+		"it: %s",
+		refill->reason);
+	/* From now on the store is the one to keep. */
+	return refill_write(node, SH_REFILL_OLD_COPY, node->self.key, refill->reason, info);
+}
+
+/* ---- while the node runs ---- */
+
+static uint32_t refill_count_unfilled(const struct sh_node *node)
+{
+	uint32_t count = 0;
+	for (uint32_t i = 0; i < node->thread_count; i++) {
+		count += sh_region_unfilled(node->regions[i]);
+	}
+	return count;
+}
+
+static rt_err refill_end(struct sh_refill *refill, struct rt_errinfo *info)
+{
+	const char *dir = refill->node->options.dir;
+	char *set_aside = ps_path(dir, SH_SET_ASIDE);
+	uv_mutex_lock(&refill->asking);
+	const bool may_end = !refill->is_asked[0] && !refill->is_asked[1] && !refill->node->failed;
+	rt_err err = may_end ? ps_dir_remove(set_aside, info) : RT_OK;
+	err = may_end && err == RT_OK ? ps_file_remove(dir, SH_REFILLING, info) : err;
+	uv_mutex_unlock(&refill->asking);
+	free(set_aside);
+	if (may_end && err == RT_OK) {
+		refill->has_set_aside = refill->is_running = false;
+		rt_log(RT_LOG_INFO, "node", "the other nodes have refilled this node");
+	}
+	return err;
+}
+
+/* Is called with the lock, and releases it meanwhile. */
+static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
+{
+	char *member = refill->is_changed ? RT_MUST(strdup(refill->member)) : NULL;
+	refill->is_changed = false;
+	uv_mutex_unlock(&refill->lock);
+	rt_err err = member != NULL ? member_write(refill, member, info) : RT_OK;
+	const bool is_unwritten = err != RT_OK;
+	if (refill->is_running && refill_count_unfilled(refill->node) == 0) {
+		err = refill_end(refill, info);
+	}
+	free(member);
+	uv_mutex_lock(&refill->lock);
+	refill->is_changed = refill->is_changed || is_unwritten;
+	return err;
+}
+
+static void refill_run(void *arg)
+{
+	struct sh_refill *refill = arg;
+	prctl(PR_SET_NAME, "sh-refill");
+	uv_mutex_lock(&refill->lock);
+	while (!refill->is_stopping) {
+		struct rt_errinfo info = {0};
+		const rt_err err = refill_step(refill, &info);
+		if (err != RT_OK) {
+			rt_log(RT_LOG_WARN, "node", "%s", info.text);
+		}
+		if (refill->is_stopping || (err == RT_OK && refill->is_changed)) {
+			continue;
+		}
+		if (err != RT_OK || refill->is_running) {
+			(void)uv_cond_timedwait(
+				&refill->wake, &refill->lock, err != RT_OK ? RETRY_NS : LOOK_NS);
+		} else {
+			uv_cond_wait(&refill->wake, &refill->lock);
+		}
+	}
+	uv_mutex_unlock(&refill->lock);
+}
+
+rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info)
+{
+	struct sh_refill *refill = node->refill;
+	if (node->membership.peers == NULL) {
+		return RT_OK;
+	}
+	refill->has_thread = uv_thread_create(&refill->thread, refill_run, refill) == 0;
+	return refill->has_thread ? RT_OK
+				  : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
+}
+
+void sh_refill_stop(struct sh_node *node)
+{
+	struct sh_refill *refill = node->refill;
+	uv_mutex_lock(&refill->lock);
+	refill->is_stopping = true;
+	uv_cond_signal(&refill->wake);
+	uv_mutex_unlock(&refill->lock);
+	if (refill->has_thread) {
+		uv_thread_join(&refill->thread);
+	}
+}
+
+const char *sh_refill_reason(const struct sh_node *node)
+{
+	return node->refill->is_running ? node->refill->reason : "";
+}
+
+bool sh_refill_has_set_aside(const struct sh_node *node)
+{
+	return node->refill->has_set_aside;
+}
+
+void sh_refill_add_status(const struct sh_node *node, struct pr_buffer *text)
+{
+	pr_json_text(text, PR_FIELD(refilling), sh_refill_reason(node));
+	pr_json_uint(text, PR_FIELD(unfilled), refill_count_unfilled(node));
+}
