@@ -292,7 +292,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 				.arg = node},
 			.node = node->self.node,
 			.founder = node->self.founder,
-			.has_amnesia = sh_refill_reason(node)[0] != '\0',
+			.is_refilling = sh_refill_reason(node)[0] != '\0',
 			.election_ms = o->cluster.election_ms,
 			.heartbeat_ms = o->cluster.heartbeat_ms,
 			.seed = sh_node_random(),

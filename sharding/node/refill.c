@@ -14,6 +14,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
+#include "sharding/replica/restart_mark.h"
 
 /* SH_REFILLING has a letter for the kind, the store's key, and the reason. MEMBER has the incarnation,
  * the number of replaced stores and the day of the last one, the key, and a Joined as JSON. */
@@ -21,7 +22,8 @@
 #define MEMBER_BYTES (256u * 1024u)
 #define REASON_BYTES 400u
 #define KIND_LETTERS "od"
-#define REPLICAS_MIN 3u /* so that the others are a majority */
+#define HAS_BEGUN    'b' /* in place of the kind, once the replicas have amnesia */
+#define REPLICAS_MIN 3u  /* so that the others are a majority */
 #define STORES_A_DAY 10u
 #define DAY_MS       86400000u
 #define LOOK_NS      (200u * RT_NS_PER_MS)
@@ -34,6 +36,7 @@ struct refill_tally {
 struct sh_refill {
 	struct sh_node *node;
 	char key[SH_ID_CHARS + 1], reason[REASON_BYTES]; /* of SH_REFILLING, read at the start */
+	bool has_begun;                                  /* likewise */
 	struct refill_tally replaced;
 	_Atomic bool is_running, has_set_aside, has_peers;
 
@@ -169,11 +172,11 @@ void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterSt
 
 /* ---- asking for a refill ---- */
 
-static rt_err refill_write(const struct sh_node *node, enum sh_refill_kind kind, const char *key,
+static rt_err refill_write(const struct sh_node *node, char letter, const char *key,
 	const char *why, struct rt_errinfo *info)
 {
 	char text[2 + SH_ID_CHARS + REASON_BYTES];
-	snprintf(text, sizeof(text), "%c%s %s", KIND_LETTERS[kind], key, why);
+	snprintf(text, sizeof(text), "%c%s %s", letter, key, why);
 	return ps_file_write(node->options.dir, SH_REFILLING, text, info);
 }
 
@@ -204,7 +207,7 @@ const char *sh_refill_request(struct sh_node *node, enum sh_refill_kind kind, co
 	const char *obstacle = refill_find_obstacle(node, kind, &file);
 	const char *key = kind == SH_REFILL_DAMAGED ? file.self.key : node->self.key;
 	if (obstacle == NULL && !refill->is_asked[kind] && !refill->is_asked[SH_REFILL_DAMAGED]) {
-		if (refill_write(node, kind, key, why, &info) == RT_OK) {
+		if (refill_write(node, KIND_LETTERS[kind], key, why, &info) == RT_OK) {
 			refill->is_asked[kind] = sh_node_restart(node, why);
 		} else {
 			rt_log(RT_LOG_ERROR, "node", "%s", info.text);
@@ -260,6 +263,7 @@ rt_err sh_refill_set_aside(
 	const bool has_store = refill_exists(node, "db");
 	const bool is_damaged =
 		text[0] == KIND_LETTERS[SH_REFILL_DAMAGED] && !refill_exists(node, SH_SET_ASIDE);
+	refill->has_begun = text[0] == HAS_BEGUN && has_store;
 	*out = NULL;
 	if (file.joined == NULL || strcmp(refill->key, file.self.key) != 0 ||
 		(has_store && !is_damaged)) {
@@ -277,6 +281,27 @@ rt_err sh_refill_set_aside(
 	*out = err == RT_OK ? file.joined : NULL;
 	troupe__cluster__joined__free_unpacked(err == RT_OK ? NULL : file.joined, NULL);
 	return err;
+}
+
+static rt_err refill_give_amnesia(struct ps_store *store, struct rt_errinfo *info)
+{
+	for (uint32_t group = 0; group < ps_store_log_count(store); group++) {
+		uint8_t key[SH_KEY_BYTES];
+		struct ps_meta_row row = {.key = sh_mark_key(group, key)};
+		struct rt_bytes old = {0};
+		rt_err err = ps_store_meta_get(store, row.key, &old, NULL);
+		err = err == RT_OK || err == RT_E_NOTFOUND ? sh_mark_with_amnesia(old, &row.value)
+							   : err;
+		rt_bytes_free(old);
+		if (err != RT_OK) {
+			return rt_errinfo_set(
+				info, err, "shard %u: cannot read the restart mark", group);
+		}
+		err = ps_store_append(store, NULL, 0, &row, 1, info);
+		rt_bytes_free(row.value);
+		RT_TRY(err);
+	}
+	return ps_store_sync(store, info);
 }
 
 rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
@@ -301,8 +326,11 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 		"this node has lost data, and does not vote until the other nodes have refilled "
 		"it: %s",
 		refill->reason);
-	/* From now on the store is the one to keep. */
-	return refill_write(node, SH_REFILL_OLD_COPY, node->self.key, refill->reason, info);
+	if (refill->has_begun) {
+		return RT_OK;
+	}
+	RT_TRY(refill_give_amnesia(node->store, info));
+	return refill_write(node, HAS_BEGUN, node->self.key, refill->reason, info);
 }
 
 /* ---- while the node runs ---- */

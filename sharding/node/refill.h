@@ -1,8 +1,8 @@
 /*
  * refill.h - lets the other nodes refill a node whose store is damaged or is an old copy.
  *
- * The node notes the loss in the file "refilling", and restarts as the same member. While that file
- * exists, each start gives all replicas amnesia (sharding/raft/raft.h). A damaged store is set aside
+ * The node notes the loss in the file "refilling", and restarts as the same member. That start gives
+ * all replicas amnesia (sharding/raft/raft.h). A damaged store is set aside
  * for an empty one, and is deleted only when all replicas are whole again. The file "members.last"
  * says which member the empty store belongs to, and where its peers are.
  *

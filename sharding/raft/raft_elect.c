@@ -200,6 +200,9 @@ static bool leader_is_protected(const struct sh_raft *raft)
 static void answer_vote(
 	struct sh_raft *raft, const struct sh_raft_message *m, uint64_t term, bool granted)
 {
+	if (term == 0) {
+		return; /* A member with amnesia may know no term, and a message needs one. */
+	}
 	struct sh_raft_message *result = sh_core_send(raft, SH_MSG_VOTE_RESULT, m->from);
 	result->term = term;
 	result->flags = (uint8_t)((m->flags & SH_FLAG_PRE) | (granted ? SH_FLAG_GRANTED : 0));

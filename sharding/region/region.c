@@ -97,9 +97,8 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 		.mark_every = options->mark_every,
 		.cache_bytes = options->cache_bytes,
 		.port = &sh_region_port,
-		.arg = group,
-		.has_amnesia = options->has_amnesia};
-	region->unfilled += options->has_amnesia;
+		.arg = group};
+	region->unfilled += options->is_refilling;
 	if (options->founder) {
 		replica.first =
 			(struct sh_members){.node = {options->node}, .count = 1, .voters = 1};

@@ -62,8 +62,8 @@ struct sh_region_options {
 
 	/* ---- this node ---- */
 	uint64_t node;
-	bool founder;     /* new groups start with this node as their only member */
-	bool has_amnesia; /* passed to each replica (struct sh_replica_options) */
+	bool founder;      /* new groups start with this node as their only member */
+	bool is_refilling; /* see sh_region_unfilled */
 	/* Raft election timeout and heartbeat interval; 0 means 1,000 and 100. */
 	uint32_t election_ms, heartbeat_ms;
 	uint32_t mark_every, cache_bytes; /* passed to each replica (struct sh_replica_options) */
@@ -187,7 +187,7 @@ bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Returns how many of the region's groups have no known leader, or are led by this node but not
  * served yet. */
 uint32_t sh_region_leaderless(const struct sh_region *region);
-/* Returns how many groups of a region that started with amnesia still lack records or a leader. Any
+/* Returns how many groups of a region that is being refilled still lack records or a leader. Any
  * thread may call it. */
 uint32_t sh_region_unfilled(const struct sh_region *region);
 /* Appends the JSON members "groups":{...},"followers":[...] to out: statistics of the region's

@@ -177,11 +177,6 @@ static rt_err replica_enter(struct sh_replica *replica, uint64_t now_ms)
 	return replica->state == SH_REPLICA_ENDED ? RT_E_CLOSED : RT_OK;
 }
 
-static rt_err replica_store_vote_floor(struct sh_replica *replica)
-{
-	return sh_replica_mark(replica) == RT_OK ? RT_OK : sh_replica_end(replica);
-}
-
 /* ---- inputs ---- */
 rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms)
 {
@@ -200,11 +195,8 @@ rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms)
 	if (err == RT_OK) {
 		err = sh_raft_start(&replica->raft, replica->now);
 	}
-	if (err != RT_OK) {
-		return sh_replica_end(replica);
-	}
-	RT_TRY(replica_advance(replica, sh_replica_pump(replica, RT_OK)));
-	return sh_raft_has_amnesia(&replica->raft) ? replica_store_vote_floor(replica) : RT_OK;
+	return err == RT_OK ? replica_advance(replica, sh_replica_pump(replica, RT_OK))
+			    : sh_replica_end(replica);
 }
 
 static uint64_t quiet_due(const struct sh_replica *replica)
@@ -326,8 +318,9 @@ rt_err sh_replica_recv(
 	}
 	const bool had_amnesia = sh_raft_has_amnesia(&replica->raft);
 	rt_err err = replica_dispatch(replica, message);
-	if (err == RT_OK && had_amnesia && !sh_raft_has_amnesia(&replica->raft)) {
-		err = replica_store_vote_floor(replica);
+	if (err == RT_OK && had_amnesia && !sh_raft_has_amnesia(&replica->raft) &&
+		sh_replica_mark(replica) != RT_OK) {
+		return sh_replica_end(replica);
 	}
 	replica->refused += err == RT_E_PROTO;
 	return replica_advance(replica, err);

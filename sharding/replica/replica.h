@@ -109,8 +109,6 @@ struct sh_replica_options {
 	struct sh_out_queue *queue;
 	const struct sh_replica_port *port;
 	void *arg;
-	/* The stored state may be older than what this node has told its peers (raft.h). */
-	bool has_amnesia;
 };
 
 /* Opens the replica: reads term and vote, the restart mark, and the log after the mark. Returns

@@ -211,6 +211,16 @@ rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out)
 	return RT_OK;
 }
 
+rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out)
+{
+	struct sh_mark mark = {0};
+	RT_TRY(row.size > 0 ? sh_mark_decode(row, &mark) : RT_OK);
+	mark.vote_floor = (struct sh_raft_entry_id){.term = SH_TERM_UNKNOWN};
+	const rt_err err = sh_mark_encode(&mark, out);
+	sh_mark_clear(&mark);
+	return err;
+}
+
 void sh_mark_clear(struct sh_mark *mark)
 {
 	free(mark->memory);

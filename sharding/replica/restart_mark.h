@@ -59,6 +59,9 @@ void sh_mark_of(const struct sh_raft *raft, uint64_t mark, struct sh_mark *out);
 /* Encodes the mark into a malloc'd buffer, which the caller frees. */
 RT_NODISCARD rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
 RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
+/* Encodes a copy of a stored mark that gives its replica amnesia (raft.h). `row` is empty if the
+ * replica has no mark. */
+RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
 void sh_mark_clear(struct sh_mark *mark); /* frees the memory of a mark from sh_mark_decode */
 
 #endif

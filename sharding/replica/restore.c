@@ -285,9 +285,6 @@ rt_err sh_replica_open(
 		sh_replica_close(replica);
 		return err;
 	}
-	if (options->has_amnesia) {
-		replica->raft.vote_floor = (struct sh_raft_entry_id){.term = SH_TERM_UNKNOWN};
-	}
 	*out = replica;
 	return RT_OK;
 }

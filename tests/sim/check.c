@@ -105,7 +105,8 @@ static bool quorum_holds(struct sim *sim, uint32_t group, const struct sh_member
 	uint32_t held = 0;
 	for (uint32_t i = 0; i < set->count; i++) {
 		const struct sim_replica *r = &sim_node(sim, set->node[i])->replicas[group];
-		held += (set->voters >> i & 1) != 0 && disk_holds(r, sim->truth[group].count);
+		held += (set->voters >> i & 1) != 0 &&
+			(r->has_loss || disk_holds(r, sim->truth[group].count));
 	}
 	return 2 * held >= sh_members_voter_count(set);
 }
@@ -523,6 +524,9 @@ static const char *why_apart(const struct sim_replica *r, const struct sh_raft *
 	}
 	if (raft->install.running) {
 		return "a member installs";
+	}
+	if (!sh_raft_is_whole(raft)) {
+		return "a member cannot vote";
 	}
 	struct sh_replica_stats stats;
 	sh_replica_stats(r->replica, &stats);

@@ -297,6 +297,7 @@ void sim_disk_done(struct sim_node *node)
 		struct sim_replica *r = &node->replicas[g];
 		sim_log_done(&r->view);
 		sim_log_done(&r->image);
+		sim_loss_forget_copy(r);
 		for (uint32_t i = 0; i < SIM_ROWS; i++) {
 			free(r->rows[i].bytes);
 		}

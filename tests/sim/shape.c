@@ -166,6 +166,16 @@ static void installs(struct sim *sim, struct sim_shape *shape)
 	shape->down_max = SIM_S(3);
 }
 
+/* A majority keeps its data, so the group must recover. */
+static void losses(struct sim *sim, struct sim_shape *shape)
+{
+	shape->loses = PICK(30, 90);
+	shape->min_voters = shape->nodes >= 5 && sim_chance(sim, 40) ? 5 : 3;
+	shape->voters = shape->voters < shape->min_voters ? shape->min_voters : shape->voters;
+	shape->every[SIM_EV_REFILL] = PICK(20000, 200000);
+	shape->late_max = PICK(300000, 2000000);
+}
+
 void sim_shape(struct sim *sim)
 {
 	static void (*const leanings[])(struct sim *, struct sim_shape *) = {crash_after_election,
@@ -177,5 +187,9 @@ void sim_shape(struct sim *sim)
 	any_pace(sim, shape);
 	if (sim->seed % 2 == 1) {
 		leanings[sim->seed / 2 % (sizeof(leanings) / sizeof(leanings[0]))](sim, shape);
+	}
+	/* Lower seeds keep the scenarios that seeds.txt and the mutants rely on. */
+	if (sim->seed >> 40 != 0 && sim->seed % 3 == 0) {
+		losses(sim, shape);
 	}
 }

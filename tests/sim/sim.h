@@ -35,6 +35,8 @@
 	X(elections)    \
 	X(leaders)      \
 	X(crashes)      \
+	X(losses)       \
+	X(fences)       \
 	X(adds)         \
 	X(promotions)   \
 	X(removals)     \
@@ -145,6 +147,13 @@ struct sim_ticket { /* A linearizable read under way. */
 	uint64_t begun;
 };
 
+struct sim_copy { /* Of a replica's disk, at some earlier time. */
+	struct sim_log image;
+	struct sim_row rows[SIM_ROWS];
+	uint64_t hard_term, hard_vote;
+	bool image_lost;
+};
+
 struct sim_replica { /* One group on one node. */
 	struct sim *sim;
 	struct sim_node *node;
@@ -158,6 +167,8 @@ struct sim_replica { /* One group on one node. */
 	bool image_lost;               /* an install began: a restart is empty */
 	uint64_t durable;              /* newest write the replica was told is */
 	uint64_t trim_upto, trim_written;
+	struct sim_copy copy;
+	bool has_loss; /* the disk may lack what it has acknowledged */
 	/* The owner. */
 	bool leading;
 	uint64_t lead_term;
@@ -222,6 +233,7 @@ enum sim_event_kind {
 	SIM_EV_BREAK,
 	SIM_EV_TRIANGLE,
 	SIM_EV_SWEEP,
+	SIM_EV_REFILL,
 	SIM_EV_REPEATING_END,
 	/* The end of a seed: no more faults; no more load; do all agree? */
 	SIM_EV_HEAL,
@@ -249,6 +261,7 @@ struct sim_shape { /* The character of a seed. Times in microseconds, shares in 
 	uint32_t slow_syncs, late_news, survives;
 	/* crashes */
 	uint64_t down_max;
+	uint32_t loses; /* of the starts */
 	uint32_t crash_lead, crash_hard, crash_install, crash_promote, isolate_lead,
 		isolate_transfer;
 	/* load */
@@ -337,6 +350,12 @@ rt_err sim_disk_read(struct sim_replica *r, const struct sh_replica_read *read);
 void sim_disk_read_done(struct sim *sim, struct sim_event *event);
 void sim_disk_break(struct sim *sim);
 void sim_disk_stall(struct sim *sim);
+
+/* ---- loss.c ---- */
+void sim_loss_before_start(struct sim *sim, struct sim_node *node);
+/* Takes copies, appends fences, and notes which replicas are whole again. */
+void sim_loss_upkeep(struct sim *sim);
+void sim_loss_forget_copy(struct sim_replica *r);
 
 /* ---- port.c ---- */
 extern const struct sh_replica_port sim_port;

@@ -187,6 +187,7 @@ static void open_replica(struct sim *sim, struct sim_replica *r)
 
 static void start_node(struct sim *sim, struct sim_node *node)
 {
+	sim_loss_before_start(sim, node);
 	node->boot++;
 	node->up = true;
 	node->failing = false;
@@ -269,7 +270,7 @@ static bool poll(struct sim *sim)
 static void repeat(struct sim *sim, enum sim_event_kind kind)
 {
 	uint64_t mean = sim->shape.every[kind];
-	if (mean > 0 && (!sim->quiet || kind == SIM_EV_SWEEP)) {
+	if (mean > 0 && (!sim->quiet || kind == SIM_EV_SWEEP || kind == SIM_EV_REFILL)) {
 		sim_at(sim, sim->now + 1 + sim_below(sim, 2 * mean),
 			(struct sim_event){.kind = (uint8_t)kind});
 	}
@@ -308,6 +309,9 @@ static void happen_to_all(struct sim *sim, enum sim_event_kind kind)
 		break;
 	case SIM_EV_SWEEP:
 		sim_load_sweep(sim);
+		break;
+	case SIM_EV_REFILL:
+		sim_loss_upkeep(sim);
 		break;
 	case SIM_EV_TRIANGLE:
 		sim_load_triangle(sim);
@@ -378,7 +382,7 @@ static void begin(struct sim *sim)
 			r->sim = sim;
 			r->node = node;
 			r->group = g;
-			r->view.first = r->image.first = 1;
+			r->view.first = r->image.first = r->copy.image.first = 1;
 		}
 		start_node(sim, node);
 	}

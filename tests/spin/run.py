@@ -35,6 +35,7 @@ MODELS = {
         "SEND_EARLY", "ANY_ORDER", "ATTEMPT_EARLY", "NO_HOLDER_WAIT", "NO_ATTACH", "PASS_EARLY", "CLEAR_EARLY")]),
     "watches": (["-DCHANGES=1"], ["-DCHANGES=2"], [["-D" + fault] for fault in (
         "NO_SECOND_READ", "TRUST_WAKE", "IGNORE_WAKE", "ACK_EARLY", "OFFSET_EARLY", "NO_LAST_READ", "WAKE_AGAIN")]),
+    "refill": (["-DTERMS=3"], ["-DN=5"], [["-DVOTES"], ["-DACKS"], ["-DOLD_FENCE"]]),
     "adoption": ([], [], [["-DNO_CHECK"], ["-DCHECK_READS"], ["-DFLAG_LOST"], ["-DNO_COPY"]]),
 }
 

@@ -326,6 +326,139 @@ static void an_install_brings_its_term(void **state)
 	close_one(&one);
 }
 
+/* ---- amnesia ---- */
+
+static const struct sh_raft_entry_id unknown = {.term = SH_TERM_UNKNOWN};
+
+static void a_member_with_amnesia_neither_votes_nor_acknowledges_before_its_fence(void **state)
+{
+	(void)state;
+	struct one one;
+	open_one(&one, &(struct sh_raft_restore){
+			       .term = 1, .members = members_of(3, 7), .vote_floor = unknown});
+	assert_err(sh_raft_restore_entries(&one.raft, 4, 1, NULL), RT_OK);
+	start_one(&one);
+	assert_true(sh_raft_next_timeout(&one.raft) == UINT64_MAX);
+	assert_false(votes_for(&one, 2, 100, 1));
+	struct sh_raft_message beat = {.type = SH_MSG_APPEND,
+		.term = 3,
+		.index = 4,
+		.log_term = 1,
+		.commit = 9,
+		.round = 5,
+		.stamp = 77};
+	hear(&one, 3000, beat);
+	const uint64_t nonce = one.said.commit;
+	assert_true(nonce != 0);
+	assert_int_equal(one.said.index + one.said.round + one.said.stamp, 0);
+	hear(&one, 3000,
+		(struct sh_raft_message){
+			.type = SH_MSG_INSTALL, .term = 3, .index = 8, .log_term = 3});
+	assert_int_equal(one.raft.last, 4);
+	beat.hint = nonce + 2; /* of an earlier start */
+	hear(&one, 3000, beat);
+	assert_true(sh_raft_has_amnesia(&one.raft));
+
+	beat.hint = nonce;
+	hear(&one, 3000, beat);
+	assert_int_equal(one.said.commit, 0);
+	assert_int_equal(one.said.index, 4);
+	assert_int_equal(one.raft.vote, 2);
+	assert_false(sh_raft_is_whole(&one.raft));
+	assert_false(votes_for(&one, 4, 8, 3));
+	assert_true(votes_for(&one, 5, 9, 3));
+	close_one(&one);
+}
+
+/* Node 1 leads term 1 of three voters, and node 2 has acknowledged its first entry. */
+static void lead_three(struct one *one)
+{
+	open_one(one, &(struct sh_raft_restore){.members = members_of(3, 7)});
+	start_one(one);
+	assert_err(sh_raft_tick(&one->raft, 1000), RT_OK);
+	drain(one);
+	for (uint8_t pre = 2; pre-- > 0;) {
+		hear(one, 1000,
+			(struct sh_raft_message){.type = SH_MSG_VOTE_RESULT,
+				.term = 1,
+				.flags = (uint8_t)(SH_FLAG_GRANTED | pre * SH_FLAG_PRE),
+				.round = one->raft.round});
+	}
+	assert_err(sh_raft_stored(&one->raft, 1, one->raft.generation), RT_OK);
+	hear(one, 1000,
+		(struct sh_raft_message){.type = SH_MSG_APPEND_RESULT,
+			.term = 1,
+			.index = 1,
+			.round = one->raft.round});
+	assert_int_equal(one->raft.commit, 1);
+}
+
+static uint64_t hint_of_heartbeat(struct one *one)
+{
+	struct sh_raft_read read;
+	struct sh_out out;
+	uint64_t hint = UINT64_MAX;
+	assert_err(sh_raft_read_begin(&one->raft, 1000, &read), RT_OK);
+	while (sh_out_next(&one->queue, &out)) {
+		hint = out.kind == SH_OUT_SEND && out.send.to == 2 ? out.send.hint : hint;
+	}
+	return hint;
+}
+
+static void a_fence_is_a_new_entry_that_the_others_commit(void **state)
+{
+	(void)state;
+	struct one one;
+	uint64_t index = 0;
+	lead_three(&one);
+	const struct sh_members same = members_of(3, 7);
+	assert_err(sh_raft_propose_members(&one.raft, &same, &index), RT_E_INVAL);
+	struct sh_raft_message ack = {
+		.type = SH_MSG_APPEND_RESULT, .term = 1, .index = 1, .round = one.raft.round};
+	hear(&one, 1000,
+		(struct sh_raft_message){.type = SH_MSG_APPEND_RESULT, .term = 1, .commit = 41});
+	hear(&one, 1000, ack); /* from before the loss */
+	assert_int_equal(one.raft.lead.peers[1].match, 0);
+	assert_int_equal(hint_of_heartbeat(&one), 0);
+	assert_err(sh_raft_propose_members(&one.raft, &same, &index), RT_OK);
+	assert_false(sh_raft_needs_fence(&one.raft));
+	assert_err(sh_raft_stored(&one.raft, index, one.raft.generation), RT_OK);
+	assert_int_equal(hint_of_heartbeat(&one), 0);
+
+	ack = (struct sh_raft_message){.type = SH_MSG_APPEND_RESULT,
+		.from = 3,
+		.to = 1,
+		.term = 1,
+		.index = index,
+		.round = one.raft.round};
+	assert_err(sh_raft_recv(&one.raft, 1000, &ack, NULL), RT_OK);
+	assert_int_equal(hint_of_heartbeat(&one), 41);
+	hear(&one, 1000,
+		(struct sh_raft_message){.type = SH_MSG_APPEND_RESULT, .term = 1, .commit = 43});
+	assert_int_equal(hint_of_heartbeat(&one), 0);
+	close_one(&one);
+}
+
+static void a_leader_starts_over_with_a_peer_that_rejects_what_it_had_acknowledged(void **state)
+{
+	(void)state;
+	struct one one;
+	lead_three(&one);
+	struct sh_raft_message reject = {.type = SH_MSG_APPEND_RESULT,
+		.flags = SH_FLAG_REJECT,
+		.term = 1,
+		.index = 1,
+		.hint = 1,
+		.round = one.raft.round};
+	hear(&one, 1000, reject); /* It may be older than the acknowledgement. */
+	assert_int_equal(one.raft.lead.peers[1].match, 1);
+	(void)hint_of_heartbeat(&one);
+	reject.round = one.raft.round;
+	hear(&one, 1000, reject);
+	assert_int_equal(one.raft.lead.peers[1].match, 0);
+	close_one(&one);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc > 1) {
@@ -343,6 +476,11 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_replica_cannot_have_sent_what_is_not_there),
 		cmocka_unit_test(an_install_brings_its_term),
 		cmocka_unit_test(a_learner_nobody_heard_is_not_promoted),
+		cmocka_unit_test(
+			a_member_with_amnesia_neither_votes_nor_acknowledges_before_its_fence),
+		cmocka_unit_test(a_fence_is_a_new_entry_that_the_others_commit),
+		cmocka_unit_test(
+			a_leader_starts_over_with_a_peer_that_rejects_what_it_had_acknowledged),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,105 @@
+#!/usr/bin/env python3
+"""A node whose store is damaged beyond repair is refilled by the others.
+
+    python3 tests/integration/refills.py        REFILL_ALL=1: each damage of both the coordinator and another node
+"""
+import os
+import sys
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from cli import UNAVAILABLE, run_troupe  # noqa: E402
+from cluster import PATIENCE  # noqa: E402
+from node import until  # noqa: E402
+from sick_nodes import Case  # noqa: E402
+from troupe_client import RetryingClient  # noqa: E402
+
+REFILLED = "the other nodes have refilled this node"
+
+
+def live_journal(node):
+    """Returns the segment with the first events, and where they are."""
+    found = ((path, path.read_bytes().find(b"Opened")) for path in sorted(Path(node.data, "db").glob("*.journal")))
+    return next((path, at) for path, at in found if at >= 0)
+
+
+def overwrite(path, at, data):
+    with open(path, "r+b") as file:
+        file.seek(at)
+        file.write(data)
+
+
+def only(node, pattern):
+    return max(Path(node.data, "db").glob(pattern))
+
+
+DAMAGES = {
+    "journal flipped": lambda node: overwrite(*live_journal(node), b"E"),
+    "journal zeroed": lambda node: overwrite(*live_journal(node), bytes(4096)),
+    "journal cut": lambda node: os.truncate(*live_journal(node)),
+    "journal deleted": lambda node: live_journal(node)[0].unlink(),
+    "manifest damaged": lambda node: overwrite(only(node, "MANIFEST-*"), 100, b"damaged!"),
+    "manifest deleted": lambda node: only(node, "MANIFEST-*").unlink(),
+    "CURRENT damaged": lambda node: overwrite(only(node, "CURRENT"), 0, b"X"),
+    "CURRENT deleted": lambda node: only(node, "CURRENT").unlink(),
+    "SYNCED deleted": lambda node: only(node, "SYNCED").unlink(),
+}
+
+
+class Refills(Case):
+    def begin(self, *args):
+        super().begin(*args)
+        self.client = self.enterContext(RetryingClient(self.url, deadline_s=PATIENCE))
+        self.deposit()
+        for node in self.nodes:
+            until(self, lambda: Path(node.data, "members.last").exists() and
+                  Path(node.data, "members.last").read_text().count('"key"') == 3)
+
+    def assert_healed(self, node, refills, name=""):
+        seen = self.wait_for(lambda count: count == refills or not node.running(), lambda: node.log().count(REFILLED))
+        self.assertEqual(seen, refills, name + self.logs())
+        self.assertEqual({"db.damaged", "refilling"} & set(os.listdir(node.data)), set())
+        self.assertEqual([member["node"] for member in self.wait_even(3)["nodes"]], [1, 2, 3])
+
+    def test_every_damage_of_a_stopped_store_heals(self):
+        self.begin()
+        for turn, name in enumerate([*DAMAGES] * (2 if os.environ.get("REFILL_ALL") else 1)):
+            coordinator = self.wait_even(3)["groups"][-1]["leader"]
+            node = self.nodes[(coordinator - 1 + turn % 2) % 3]  # Each node leads some shards and follows in others.
+            refills = node.log().count(REFILLED)
+            self.deposit()
+            node.kill9()
+            DAMAGES[name](node)
+            self.deposit()
+            node.start()
+            self.assert_healed(node, refills + 1, name)
+        self.assert_deposits()
+        self.check()
+        until(self, lambda: not self.alerts())
+
+    def test_a_damaged_node_helps_no_stale_one_to_lead_and_keeps_its_store_meanwhile(self):
+        self.begin()
+        first, damaged, stale = self.nodes
+        stale.kill9()
+        self.deposit()
+        first.kill9()
+        damaged.kill9()
+        DAMAGES["journal flipped"](damaged)
+        stale.start(wait=False)
+        for _ in range(2):  # A restart does not give it its vote back.
+            damaged.kill9()
+            damaged.start(wait=False)
+            until(self, lambda: "has lost data" in str(run_troupe("status", "--json", url=damaged.url).answer))
+        self.assertEqual(run_troupe("send", "account/lonely", "Open", "--timeout", "3", url=stale.url).code, UNAVAILABLE)
+        alert, = [one["text"] for one in run_troupe("status", "--json", url=damaged.url).answer["troubles"]
+                  if one["kind"] == "data_damaged"]
+        self.assertRegex(alert, r"On n2: .*\.journal.*groups left: 17")
+        self.assertTrue(Path(damaged.data, "db.damaged", "CURRENT").exists())
+        first.start()
+        self.assert_healed(damaged, 1)
+        self.assert_deposits()
+
+
+if __name__ == "__main__":
+    unittest.main()
