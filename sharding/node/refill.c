@@ -283,27 +283,6 @@ rt_err sh_refill_set_aside(
 	return err;
 }
 
-static rt_err refill_give_amnesia(struct ps_store *store, struct rt_errinfo *info)
-{
-	for (uint32_t group = 0; group < ps_store_log_count(store); group++) {
-		uint8_t key[SH_KEY_BYTES];
-		struct ps_meta_row row = {.key = sh_mark_key(group, key)};
-		struct rt_bytes old = {0};
-		rt_err err = ps_store_meta_get(store, row.key, &old, NULL);
-		err = err == RT_OK || err == RT_E_NOTFOUND ? sh_mark_with_amnesia(old, &row.value)
-							   : err;
-		rt_bytes_free(old);
-		if (err != RT_OK) {
-			return rt_errinfo_set(
-				info, err, "shard %u: cannot read the restart mark", group);
-		}
-		err = ps_store_append(store, NULL, 0, &row, 1, info);
-		rt_bytes_free(row.value);
-		RT_TRY(err);
-	}
-	return ps_store_sync(store, info);
-}
-
 rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 {
 	struct sh_refill *refill = node->refill;
@@ -329,7 +308,7 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 	if (refill->has_begun) {
 		return RT_OK;
 	}
-	RT_TRY(refill_give_amnesia(node->store, info));
+	RT_TRY(sh_mark_store_amnesia(node->store, info));
 	return refill_write(node, HAS_BEGUN, node->self.key, refill->reason, info);
 }
 

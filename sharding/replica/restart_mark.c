@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "persistence/store.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
@@ -219,6 +220,27 @@ rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out)
 	const rt_err err = sh_mark_encode(&mark, out);
 	sh_mark_clear(&mark);
 	return err;
+}
+
+rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info)
+{
+	for (uint32_t group = 0; group < ps_store_log_count(store); group++) {
+		uint8_t key[SH_KEY_BYTES];
+		struct ps_meta_row row = {.key = sh_mark_key(group, key)};
+		struct rt_bytes old = {0};
+		rt_err err = ps_store_meta_get(store, row.key, &old, NULL);
+		err = err == RT_OK || err == RT_E_NOTFOUND ? sh_mark_with_amnesia(old, &row.value)
+							   : err;
+		rt_bytes_free(old);
+		if (err != RT_OK) {
+			return rt_errinfo_set(
+				info, err, "shard %u: cannot read the restart mark", group);
+		}
+		err = ps_store_append(store, NULL, 0, &row, 1, info);
+		rt_bytes_free(row.value);
+		RT_TRY(err);
+	}
+	return ps_store_sync(store, info);
 }
 
 void sh_mark_clear(struct sh_mark *mark)

@@ -62,6 +62,9 @@ RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
 /* Encodes a copy of a stored mark that gives its replica amnesia (raft.h). `row` is empty if the
  * replica has no mark. */
 RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
+/* Does that durably for all replicas of a store whose writer does not run yet. */
+struct ps_store;
+RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
 void sh_mark_clear(struct sh_mark *mark); /* frees the memory of a mark from sh_mark_decode */
 
 #endif

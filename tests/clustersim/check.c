@@ -103,8 +103,9 @@ static bool is_safe(struct cs_node *node, uint32_t group)
 	for (uint32_t i = 0; set != NULL && i < set->members.count; i++) {
 		bool votes = (set->members.voters >> i & 1) != 0;
 		voters += votes;
-		held += votes &&
-			disk_holds(cs, set->members.node[i], group, cs->truth[group].count);
+		held += votes && (cs->nodes[set->members.node[i]].is_refilling ||
+					 disk_holds(cs, set->members.node[i], group,
+						 cs->truth[group].count));
 	}
 	return 2 * held >= voters;
 }
@@ -356,6 +357,9 @@ const char *cs_check_converged(struct cs *cs)
 		living += holds(node);
 		if (node->leaving || (holds(node) && !node->up)) {
 			return say("n%u is not back", id);
+		}
+		if (holds(node) && node->is_refilling) {
+			return say("n%u is not refilled", id);
 		}
 		if (holds(node) && node->starting > 0) {
 			return say("n%u waits for %u of its regions", id, node->starting);

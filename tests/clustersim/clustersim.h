@@ -54,6 +54,7 @@
 	X(partitions)   \
 	X(crashes)      \
 	X(restarts)     \
+	X(losses)       \
 	X(leaves)       \
 	X(pauses)       \
 	X(jumps)        \
@@ -206,6 +207,8 @@ struct cs_node {
 	uint64_t clock_offset_ns, clock_ppm, instance;
 	int64_t wall_offset_ms;
 	struct mem_disk *disk;
+	struct mem_disk *copy;       /* of the disk at some start; or NULL */
+	bool has_lost, is_refilling; /* data, ever; and not yet made up for */
 	struct mem_shape shape;
 	struct rt_sim_world world;
 	struct rt_sim *sim;
@@ -384,7 +387,7 @@ struct cs {
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
 	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
-	bool night, swept, transacts, has_runs, is_doomed;
+	bool night, swept, transacts, has_runs, is_doomed, has_losses;
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;
@@ -455,6 +458,12 @@ void cs_shape(struct cs *cs);
 void cs_day_shape(struct cs *cs);
 void cs_day_due(struct cs *cs);
 void cs_day_check(struct cs *cs); /* in the end: nothing grew or got slower */
+
+/* ---- losses.c ---- */
+void cs_losses_shape(struct cs *cs);
+bool cs_losses_forbid_drain(const struct cs *cs);
+void cs_losses_before_start(struct cs_node *node);
+void cs_losses_after_turn(struct cs_node *node);
 
 /* ---- nights.c ---- */
 void cs_nights_shape(struct cs *cs);

@@ -59,6 +59,8 @@ void mem_disk_run(struct mem_disk *disk); /* everything that is due */
 void mem_disk_crash(struct mem_disk *disk);
 /* Forgets everything, as if the folder had been deleted. Closed. */
 void mem_disk_erase(struct mem_disk *disk);
+/* Fills an erased disk from a closed one that has not been swept. */
+void mem_disk_copy(struct mem_disk *to, const struct mem_disk *from);
 /* Exchanges what two closed disks hold. */
 void mem_disk_swap(struct mem_disk *a, struct mem_disk *b);
 void mem_disk_stall(struct mem_disk *disk, uint64_t until_us);

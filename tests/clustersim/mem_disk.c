@@ -99,6 +99,23 @@ void mem_disk_swap(struct mem_disk *a, struct mem_disk *b)
 	take_contents(b, &first);
 }
 
+void mem_disk_copy(struct mem_disk *to, const struct mem_disk *from)
+{
+	RT_ASSERT(!to->exists && from->store == NULL);
+	take_contents(to, from);
+	to->image =
+		(struct mem_image){.logs = RT_MUST(calloc(to->log_count, sizeof(*to->image.logs))),
+			.watermarks = RT_MUST(calloc(to->log_count, sizeof(uint64_t))),
+			.swept = RT_MUST(calloc(to->log_count, sizeof(*to->image.swept)))};
+	for (uint32_t i = 0; i < to->log_count; i++) {
+		to->image.logs[i].first = 1;
+		mem_log_copy(&to->image.logs[i], &from->image.logs[i]);
+		to->image.watermarks[i] = from->image.watermarks[i];
+	}
+	mem_rows_copy(&to->image.meta, &from->image.meta);
+	mem_snapshots_copy(&to->image.snapshots, &from->image.snapshots);
+}
+
 void mem_disk_stall(struct mem_disk *disk, uint64_t until_us)
 {
 	disk->stalled_until = until_us;

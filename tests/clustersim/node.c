@@ -339,7 +339,8 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.tails = node->tails,
 		.pace = &node->pace,
 		.node = node->id,
-		.founder = node->id == 1,
+		.founder = node->id == 1 && !node->has_lost,
+		.is_refilling = node->is_refilling,
 		.election_ms = cs->shape.election_ms,
 		.heartbeat_ms = cs->shape.heartbeat_ms,
 		.mark_every = cs->shape.mark_every,
@@ -530,6 +531,7 @@ void cs_node_run(struct cs_node *node)
 	cs->stats->slices++;
 	if (!node->failing) {
 		cs_check_node(node);
+		cs_losses_after_turn(node);
 	} else if (cs->runs != NULL) {
 		cs_check_commits(node);
 	}
@@ -659,5 +661,6 @@ void cs_node_free(struct cs_node *node)
 		take_apart(node);
 	}
 	mem_disk_free(node->disk);
-	node->disk = NULL;
+	mem_disk_free(node->copy);
+	node->disk = node->copy = NULL;
 }

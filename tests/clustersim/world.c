@@ -306,7 +306,9 @@ static void happen_to_all(struct cs *cs, enum cs_event_kind kind)
 		cs_admin_join(cs);
 		break;
 	case CS_EV_DRAIN:
-		cs_admin_drain(cs);
+		if (!cs_losses_forbid_drain(cs)) {
+			cs_admin_drain(cs);
+		}
 		break;
 	case CS_EV_LOSE:
 		cs_admin_lose(cs);
@@ -327,6 +329,7 @@ static void happen_to_node(struct cs *cs, const struct cs_event *event)
 		return;
 	}
 	if (event->kind == CS_EV_START && !node->up) {
+		cs_losses_before_start(node);
 		cs_node_start(node);
 	} else if (event->kind == CS_EV_KILL && node->up && (!cs->healed || node->failing)) {
 		cs_node_kill(node);
@@ -414,6 +417,7 @@ static void begin(struct cs *cs)
 	if (cs->is_doomed) {
 		cs_disasters_start(cs);
 	}
+	cs_losses_shape(cs);
 	CS_TRACE(cs, "seed %" PRIu64 " is %s: %u nodes, %u replicas, %u shards, %u workers",
 		cs->seed, cs->shape.name, cs->shape.nodes, cs->shape.replication, cs->shape.shards,
 		cs->shape.workers);

@@ -1,0 +1,105 @@
+/* Nodes that start with an empty disk or an old copy of theirs, one at a time, as after
+ * sharding/node/refill.c has noticed the loss. */
+#include "sharding/replica/restart_mark.h"
+#include "tests/clustersim/clustersim.h"
+
+/* Small seeds have none, so that those in the lists keep their faults. */
+void cs_losses_shape(struct cs *cs)
+{
+	cs->has_losses = cs->seed >> 40 != 0 && cs->seed % 3 == 0 && cs->shape.replication >= 3 &&
+			 cs->shape.nodes >= 3 && !cs->shape.calm && !cs->is_doomed && !cs->night &&
+			 cs->day.minutes == 0;
+	if (cs->has_losses) {
+		cs->shape.every[CS_EV_LOSE] = 0;
+	}
+}
+
+bool cs_losses_forbid_drain(const struct cs *cs)
+{
+	uint32_t staying = 0;
+	for (uint32_t id = 1; id <= CS_NODES; id++) {
+		staying += cs->nodes[id].exists && !cs->nodes[id].drained;
+	}
+	return cs->has_losses && staying <= 3;
+}
+
+static uint32_t committed_voters(const struct cs_truth *truth)
+{
+	struct sh_members members = {0};
+	struct ps_record record;
+	for (uint64_t i = truth->count; i-- > 0 && members.count == 0;) {
+		const struct rt_bytes bytes =
+			rt_bytes_of(truth->records[i].bytes, truth->records[i].size);
+		if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_MEMBERS) {
+			RT_ASSERT(sh_members_decode(record.answer, &members) == RT_OK);
+		}
+	}
+	return sh_members_voter_count(&members);
+}
+
+static bool others_are_a_majority(const struct cs_node *node)
+{
+	const struct cs *cs = node->cs;
+	bool are = true;
+	for (uint32_t id = 1; id <= CS_NODES; id++) {
+		are = are && (id == node->id || !cs->nodes[id].is_refilling);
+	}
+	for (uint32_t group = 0; group < cs_groups(cs); group++) {
+		are = are && committed_voters(&cs->truth[group]) >= 3;
+	}
+	return are;
+}
+
+static void give_amnesia(struct cs_node *node)
+{
+	const struct ps_store_options options = {.dir = node->name,
+		.create = true,
+		.shard_count = node->cs->shape.shards,
+		.leave_tail = true};
+	struct ps_store *store = NULL;
+	struct rt_errinfo info = {0};
+	RT_ASSERT(ps_store_open(&options, &store, &info) == RT_OK);
+	RT_ASSERT(sh_mark_store_amnesia(store, &info) == RT_OK);
+	ps_store_close(store);
+}
+
+void cs_losses_before_start(struct cs_node *node)
+{
+	struct cs *cs = node->cs;
+	if (!cs->has_losses || cs->healed || node->drained || mem_disk_broken(node->disk)) {
+		return;
+	}
+	if (node->copy == NULL) {
+		node->copy = mem_disk_new(&(struct mem_disk_options){.name = "a copy"});
+	}
+	if (cs_chance(cs, 60) && others_are_a_majority(node)) {
+		const bool is_empty = !mem_disk_exists(node->copy) || cs_chance(cs, 30);
+		CS_TRACE(cs, "n%u LOSES its data%s", node->id, is_empty ? "" : " since its copy");
+		cs->stats->losses++;
+		mem_disk_erase(node->disk);
+		if (!is_empty) {
+			mem_disk_copy(node->disk, node->copy);
+		}
+		for (uint32_t id = 1; is_empty && id <= CS_NODES; id++) {
+			node->joined_with |= (uint64_t)(cs->nodes[id].exists && !cs->nodes[id].left)
+					     << id;
+		}
+		node->is_refilling = node->has_lost = true;
+		give_amnesia(node);
+	} else if (!cs->swept && cs_chance(cs, 50)) {
+		mem_disk_erase(node->copy);
+		mem_disk_copy(node->copy, node->disk);
+	}
+}
+
+void cs_losses_after_turn(struct cs_node *node)
+{
+	uint32_t unfilled = 0;
+	for (uint32_t i = 0; node->is_refilling && i < node->thread_count; i++) {
+		unfilled += sh_region_unfilled(node->regions[i]);
+	}
+	if (node->is_refilling && unfilled == 0) {
+		CS_TRACE(node->cs, "n%u is refilled", node->id);
+		node->is_refilling = false;
+	}
+}
