@@ -5,7 +5,7 @@ INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
 .PHONY: interop
-interop: sdk interop-metrics interop-kafka
+interop: sdk interop-metrics interop-kafka interop-history
 	$(Q)$(MAKE) --no-print-directory V=release all
 	$(Q)[ -x $(INTEROP)/venv/bin/python ] || python3 -m venv $(INTEROP)/venv
 	$(Q)$(INTEROP)/venv/bin/pip install --quiet --disable-pip-version-check pynng==0.9.0
@@ -23,6 +23,15 @@ interop: sdk interop-metrics interop-kafka
 	$(Q)python3 tests/interop/express.py
 	$(Q)$(PYTHON) tests/interop/missed_changes.py
 	$(Q)$(PYTHON) tests/interop/pekko_import.py
+
+# Porcupine, a public checker of linearizability, judges calls to a cluster with sick nodes. It needs a Go compiler.
+.PHONY: interop-history
+interop-history:
+	$(Q)$(MAKE) --no-print-directory V=release tools
+	$(Q)if command -v go > /dev/null; then \
+	  (cd tests/interop/porcupine && $(GO_ENV) go build -o $(CURDIR)/$(INTEROP)/porcupine .) && \
+	  $(PYTHON) tests/interop/linearizable.py $(INTEROP)/porcupine --seconds $(or $(HISTORY_SECONDS),120); \
+	else echo "porcupine: skipped, no Go compiler (golang-go)"; fi
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
 # are unpacked, not installed: that would start a server.

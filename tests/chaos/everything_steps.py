@@ -1,6 +1,7 @@
 """What everything.py does to its cluster. A step's numbers choose among what exists, so any sequence can run."""
 import contextlib
 import json
+import os
 import re
 import secrets
 import shutil
@@ -243,6 +244,17 @@ class Steps(World):
         node.kill9()
         node.start()
         self.wait_even(len(self.nodes))
+
+    @step(1)
+    def damage_store(self, number):
+        """The other nodes refill the node."""
+        node = self.nodes[number % len(self.nodes)]
+        if os.path.exists(os.path.join(node.data, "members.last")):
+            node.kill9()
+            os.unlink(os.path.join(node.data, "db", "CURRENT"))
+            node.start()
+            self.wait("the node was refilled", lambda: not os.path.exists(os.path.join(node.data, "refilling")))
+            self.wait_even(len(self.nodes))
 
     @step(2)
     def backup(self):
