@@ -271,6 +271,8 @@ struct sh_raft {
 	uint8_t granted;    /* while candidate: bit i is set if member i granted its vote */
 	bool transfer_vote; /* while candidate: the leader requested this election */
 	bool removed;
+	/* Without a vote in its own log, it has long been refusing a candidate for its shorter log. */
+	bool blocks_election;
 	struct sh_raft_install install;
 
 	/* Log indexes: compacted up to floor, appended up to last, durable up to stored, committed

@@ -14,6 +14,8 @@
 #include "runtime/base/random.h"
 #include "sharding/raft/raft_core.h"
 
+#define BLOCKED_ELECTIONS 8u /* timeouts without a leader */
+
 static bool may_become(enum sh_role from, enum sh_role to)
 {
 	static const uint8_t allowed[] = {
@@ -63,12 +65,13 @@ bool sh_raft_is_whole(const struct sh_raft *raft)
 
 /* Voters stand for election, if their log is as good as any that they had before. So does a member
  * that is losing its vote or being removed: it may be the only one with the entry that says so
- * [D 4.2.2]. If another node has that entry too, its answer tells. */
+ * [D 4.2.2]. If another node has that entry too, its answer tells. And so does a learner whose
+ * promotion only a candidate with an older log has, if that candidate needs its vote. */
 bool sh_core_may_campaign(const struct sh_raft *raft)
 {
 	return !raft->removed && !raft->install.running && sh_raft_is_whole(raft) &&
 	       (sh_core_votes(raft, raft->settings.node) || removal_in_log(raft) ||
-		       demotion_in_log(raft));
+		       demotion_in_log(raft) || raft->blocks_election);
 }
 
 /* A member without a vote never stands. But it asks for pre-votes when it hears from no leader: if
@@ -225,6 +228,20 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	return true;
 }
 
+/* The voters that could win without this learner are gone, or have amnesia. It leads only until its
+ * first entry is committed (sh_core_advance), and then the voters have its log. */
+static void note_blocking(struct sh_raft *raft, const struct sh_raft_message *m)
+{
+	const struct sh_members *members = &sh_raft_members(raft)->members;
+	raft->blocks_election =
+		raft->blocks_election ||
+		(!up_to_date(raft, m->log_term, m->index) && sh_members_votes(members, m->from) &&
+			sh_members_find(members, raft->settings.node) >= 0 &&
+			!sh_members_votes(members, raft->settings.node) &&
+			raft->now - raft->contact >=
+				BLOCKED_ELECTIONS * raft->settings.election_ms);
+}
+
 /* Whether this node votes in its own set does not matter: the set may be old, and the candidate's
  * quorum may need it [D 4.1]. A refused pre-vote carries the real term, so that a candidate with
  * the better log and the lower term catches up with it. */
@@ -243,6 +260,7 @@ void sh_core_on_vote(struct sh_raft *raft, const struct sh_raft_message *m)
 	if (pre) {
 		bool granted = newer && up_to_date(raft, m->log_term, m->index);
 		answer_vote(raft, m, granted ? m->term : raft->term, granted);
+		note_blocking(raft, m);
 		return;
 	}
 	bool can = newer || (raft->role != SH_CANDIDATE && raft->role != SH_LEADER &&

@@ -8,7 +8,7 @@ static void follower_hear(struct sh_raft *raft, const struct sh_raft_message *m)
 	sh_core_follow(raft, m->term, 0, m->from);
 	raft->contact = raft->now;
 	raft->had_contact = true;
-	raft->is_level = false;
+	raft->is_level = raft->blocks_election = false;
 	sh_core_reset_election(raft);
 	raft->echo.round = m->round > raft->echo.round ? m->round : raft->echo.round;
 	raft->echo.stamp = m->stamp > raft->echo.stamp ? m->stamp : raft->echo.stamp;

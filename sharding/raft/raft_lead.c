@@ -29,7 +29,7 @@ void sh_core_lead(struct sh_raft *raft)
 {
 	raft->role = SH_LEADER;
 	raft->leader = raft->settings.node;
-	raft->lead.lease_ended = false;
+	raft->blocks_election = raft->lead.lease_ended = false;
 	raft->lead.transferee = 0;
 	raft->lead.beat_at = next_beat(raft);
 	raft->lead.quorum_at = raft->now + raft->settings.election_ms;

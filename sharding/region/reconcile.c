@@ -128,27 +128,38 @@ static bool reconcile_is_unfit(const struct sh_group *group)
 			       region->transfers.done == NULL && sh_transfer_is_possible(group)));
 }
 
-/* Without a leader, a group that has moved away may still depend on what this node has set aside. */
-static bool reconcile_is_filled(const struct sh_group *group)
+/* An empty replica may be a member of a group that is moving away. Only the leader's messages show
+ * that, so the leader must be within reach. */
+static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_region *region = group->region;
 	const Troupe__Cluster__Placement *target = sh_report_target(region, group->shard.index);
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
-	if (target == NULL || sh_leader_of(group) == 0) {
+	const struct sh_wire *wire = region->options.wire;
+	const uint64_t leader = sh_leader_of(group);
+	if (target == NULL || leader == 0) {
 		return false;
 	}
-	return sh_cluster_holds(target, region->options.node) || sh_group_is_member(group)
-		       ? sh_raft_is_whole(raft) && group->serve.committed >= raft->vote_floor.index
-		       : true;
+	if (sh_cluster_holds(target, region->options.node) || sh_group_is_member(group) ||
+		(raft->leader != 0 && now_ms < raft->contact + raft->settings.election_ms)) {
+		return sh_raft_is_whole(raft) && group->serve.committed >= raft->vote_floor.index;
+	}
+	return wire != NULL && wire->up(wire->arg, leader);
 }
 
-static void reconcile_count_unfilled(struct sh_region *region)
+/* The count stays above 0 until every leader has had time to send something. */
+static void reconcile_count_unfilled(struct sh_region *region, uint64_t now_ms)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < region->count; i++) {
-		count += !reconcile_is_filled(&region->groups[i]);
+		count += !reconcile_is_filled(&region->groups[i], now_ms);
 	}
-	region->unfilled = count;
+	if (count > 0 || region->unfilled_ms == 0) {
+		region->unfilled_ms = now_ms;
+	}
+	const uint32_t wait_ms =
+		2 * sh_replica_raft(region->groups[0].replica)->settings.election_ms;
+	region->unfilled = count == 0 && now_ms < region->unfilled_ms + wait_ms ? 1 : count;
 }
 
 uint32_t sh_region_unfilled(const struct sh_region *region)
@@ -159,7 +170,7 @@ uint32_t sh_region_unfilled(const struct sh_region *region)
 void sh_reconcile(struct sh_region *region, uint64_t now_ms)
 {
 	if (region->unfilled > 0) {
-		reconcile_count_unfilled(region);
+		reconcile_count_unfilled(region, now_ms);
 	}
 	for (uint32_t i = 0; i < region->count && !sh_region_is_dropped(region); i++) {
 		struct sh_group *group = &region->groups[i];

@@ -522,6 +522,7 @@ struct sh_region {
 	void *started_arg;
 	bool had_peers; /* the stored table listed other nodes when the region was opened */
 	_Atomic uint32_t unfilled; /* see sh_region_unfilled; reconcile.c counts it down */
+	uint64_t unfilled_ms;      /* when a group was last found unfilled */
 
 	/* ---- used in every turn ---- */
 	struct sh_out_queue outs; /* output queue shared by all replicas */

@@ -209,6 +209,7 @@ struct cs_node {
 	struct mem_disk *disk;
 	struct mem_disk *copy;       /* of the disk at some start; or NULL */
 	bool has_lost, is_refilling; /* data, ever; and not yet made up for */
+	uint32_t amnesia;            /* a bit for each group */
 	struct mem_shape shape;
 	struct rt_sim_world world;
 	struct rt_sim *sim;

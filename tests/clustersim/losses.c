@@ -23,7 +23,7 @@ bool cs_losses_forbid_drain(const struct cs *cs)
 	return cs->has_losses && staying <= 3;
 }
 
-static uint32_t committed_voters(const struct cs_truth *truth)
+static struct sh_members committed_members(const struct cs_truth *truth)
 {
 	struct sh_members members = {0};
 	struct ps_record record;
@@ -34,7 +34,7 @@ static uint32_t committed_voters(const struct cs_truth *truth)
 			RT_ASSERT(sh_members_decode(record.answer, &members) == RT_OK);
 		}
 	}
-	return sh_members_voter_count(&members);
+	return members;
 }
 
 static bool others_are_a_majority(const struct cs_node *node)
@@ -45,7 +45,14 @@ static bool others_are_a_majority(const struct cs_node *node)
 		are = are && (id == node->id || !cs->nodes[id].is_refilling);
 	}
 	for (uint32_t group = 0; group < cs_groups(cs); group++) {
-		are = are && committed_voters(&cs->truth[group]) >= 3;
+		const struct sh_members members = committed_members(&cs->truth[group]);
+		are = are && sh_members_voter_count(&members) >= 3;
+		/* A refill can end too early if a leader's messages are held up for long. */
+		for (int i = 0; i < members.count; i++) {
+			are = are &&
+			      (members.node[i] == node->id ||
+				      (cs->nodes[members.node[i]].amnesia >> group & 1) == 0);
+		}
 	}
 	return are;
 }
@@ -95,6 +102,12 @@ void cs_losses_before_start(struct cs_node *node)
 void cs_losses_after_turn(struct cs_node *node)
 {
 	uint32_t unfilled = 0;
+	node->amnesia = 0;
+	for (uint32_t group = 0; node->has_lost && group < cs_groups(node->cs); group++) {
+		node->amnesia |=
+			(uint32_t)sh_raft_has_amnesia(sh_replica_raft(node->replicas[group]))
+			<< group;
+	}
 	for (uint32_t i = 0; node->is_refilling && i < node->thread_count; i++) {
 		unfilled += sh_region_unfilled(node->regions[i]);
 	}

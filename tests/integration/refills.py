@@ -91,7 +91,8 @@ class Refills(Case):
             damaged.kill9()
             damaged.start(wait=False)
             until(self, lambda: "has lost data" in str(run_troupe("status", "--json", url=damaged.url).answer))
-        self.assertEqual(run_troupe("send", "account/lonely", "Open", "--timeout", "3", url=stale.url).code, UNAVAILABLE)
+        lonely = run_troupe("send", "account/lonely", "Open", "--timeout", "3", url=stale.url)
+        self.assertEqual(lonely.code, UNAVAILABLE)
         alert, = [one["text"] for one in run_troupe("status", "--json", url=damaged.url).answer["troubles"]
                   if one["kind"] == "data_damaged"]
         self.assertRegex(alert, r"On n2: .*\.journal.*groups left: 17")

@@ -34,13 +34,15 @@ def call_until(stop, url, number, seed):
     dice, history = random.Random(seed + number), []
     with RetryingClient(url, deadline_s=HEALS_WITHIN_S) as client:
         while not stop.wait(dice.expovariate(CALLS_PER_SECOND / CLIENTS)):
-            id, amount = dice.choice(ACCOUNTS[:dice.choice((HOT_ACCOUNTS, None))]), dice.choice((0, dice.randint(1, 99)))
+            id = dice.choice(ACCOUNTS[:dice.choice((HOT_ACCOUNTS, None))])
+            amount = dice.choice((0, dice.randint(1, 99)))
             begin = time.monotonic_ns()
             response = (client.command("account", id, "Deposit", {"amount": amount, "ref": secrets.token_hex(400)})
                         if amount else client.query("account", id, "Balance", {}))
             assert response.code == OK, response
-            history.append({"client": number, "account": id, "amount": amount, "begin": begin, "end": time.monotonic_ns(),
-                            "seq": response.seq, "balance": int(response.payload.get("balance", 0))})
+            history.append({"client": number, "account": id, "amount": amount, "begin": begin,
+                            "end": time.monotonic_ns(), "seq": response.seq,
+                            "balance": int(response.payload.get("balance", 0))})
     return history
 
 

@@ -459,6 +459,28 @@ static void a_leader_starts_over_with_a_peer_that_rejects_what_it_had_acknowledg
 	close_one(&one);
 }
 
+static void a_learner_that_blocks_an_election_for_long_stands_itself(void **state)
+{
+	(void)state;
+	struct one one;
+	open_one(&one, &(struct sh_raft_restore){.term = 2, .members = members_of(4, 14)});
+	assert_err(sh_raft_restore_entries(&one.raft, 4, 2, NULL), RT_OK);
+	start_one(&one);
+	const struct sh_raft_message older = {
+		.type = SH_MSG_VOTE, .flags = SH_FLAG_PRE, .term = 3, .index = 9, .log_term = 1};
+	hear(&one, 1000, older);
+	assert_true(sh_raft_next_timeout(&one.raft) == UINT64_MAX);
+	hear(&one, 3000, older);
+	assert_err(sh_raft_tick(&one.raft, 3000), RT_OK);
+	drain(&one);
+	assert_int_equal(one.said.type, SH_MSG_VOTE);
+	hear(&one, 3001,
+		(struct sh_raft_message){
+			.type = SH_MSG_APPEND, .term = 3, .index = 4, .log_term = 2});
+	assert_true(sh_raft_next_timeout(&one.raft) == UINT64_MAX);
+	close_one(&one);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc > 1) {
@@ -476,6 +498,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_replica_cannot_have_sent_what_is_not_there),
 		cmocka_unit_test(an_install_brings_its_term),
 		cmocka_unit_test(a_learner_nobody_heard_is_not_promoted),
+		cmocka_unit_test(a_learner_that_blocks_an_election_for_long_stands_itself),
 		cmocka_unit_test(
 			a_member_with_amnesia_neither_votes_nor_acknowledges_before_its_fence),
 		cmocka_unit_test(a_fence_is_a_new_entry_that_the_others_commit),
