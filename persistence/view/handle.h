@@ -36,6 +36,9 @@ struct ps_view {
 	char *dir;          /* SQLite only: DIR/NAME */
 	int lock;           /* SQLite only: descriptor of the generation's write lock, or -1 */
 
+	struct rt_errinfo damage; /* see ps_view_damage */
+	bool repairs;             /* as in struct ps_view_options */
+
 	bool begun;   /* true between begin and commit or rollback */
 	bool forgets; /* ps_view_forget was called since the last commit */
 	bool in_db;   /* true once the first statement has opened the database's transaction */
@@ -53,7 +56,8 @@ struct ps_view_reader {
 	char *url, *projection, *instance;
 	char name[PS_SLOT_NAME_MAX]; /* the slot's name */
 	uint32_t slot;
-	bool empty; /* true if the last snapshot failed because the slot has no generation */
+	bool empty;      /* true if the last snapshot failed because the slot has no generation */
+	bool lacks_file; /* true if it failed because the live generation's file is missing */
 	uint32_t shard_count;
 	struct ps_sql *sql; /* NULL before the first query, and after the connection was lost */
 	uint64_t generation;

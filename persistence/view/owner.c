@@ -78,6 +78,8 @@ rt_err ps_view_probe(struct ps_view_reader *reader, uint32_t ttl_ms, struct ps_v
 		err = owner_probe_snapshot(reader, ttl_ms, probe, info);
 	} else if (err == RT_E_AGAIN && reader->empty) {
 		err = RT_OK;
+	} else if (err == RT_E_AGAIN && reader->lacks_file) {
+		err = RT_E_CORRUPT;
 	}
 	reader->backend->release(reader);
 	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "view of %s", reader->name);

@@ -30,13 +30,48 @@ static rt_err sqlite_open_file(const char *dir, uint64_t generation, enum ps_sql
 	return err;
 }
 
+static rt_err sqlite_connect(
+	struct ps_view *view, enum ps_sqlite_mode mode, struct rt_errinfo *info)
+{
+	struct rt_errinfo why = {0};
+	rt_err err = sqlite_open_file(view->dir, view->generation, mode, &view->sql, &why);
+	if (err == RT_OK) {
+		view->sql->damage = &view->damage;
+		return RT_OK;
+	}
+	if (view->phase == PS_PHASE_LIVE && (err == RT_E_CORRUPT || err == RT_E_NOTFOUND)) {
+		rt_errinfo_set(&view->damage, RT_E_CORRUPT, "%s", why.text);
+	}
+	return rt_errinfo_set(info, err, "%s", why.text);
+}
+
+/* A program without checksums gives itself away by writing the first page (page_checksums.h), as
+ * each change of the schema does. These triggers make it do so when it changes a row that an older
+ * Troupe changes before any other: they allocate pages, which the first page counts. */
+static rt_err sqlite_add_triggers(struct ps_sql *sql, struct rt_errinfo *info)
+{
+	static const char *const changes[] = {"INSERT ON troupe_view", "UPDATE ON troupe_view",
+		"DELETE ON troupe_view", "INSERT ON troupe_settings", "UPDATE ON troupe_settings",
+		"DELETE ON troupe_settings", "UPDATE OF owner ON troupe_offsets"};
+	RT_TRY(ps_sql_script(sql, "CREATE TABLE troupe_touch (filler BLOB)", info));
+	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+		RT_TRY(ps_sql_printf(sql, info,
+			"CREATE TRIGGER troupe_touch_%zu AFTER %s BEGIN INSERT INTO troupe_touch "
+			"VALUES (zeroblob(4096)); DELETE FROM troupe_touch; END",
+			i, changes[i]));
+	}
+	return RT_OK;
+}
+
 /* build-<generation>.db with empty tables. */
 static rt_err make_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_view_file_remove(view->dir, "build", view->generation, info));
-	RT_TRY(sqlite_open_file(view->dir, view->generation, PS_SQLITE_BUILD, &view->sql, info));
+	RT_TRY(sqlite_connect(view, PS_SQLITE_BUILD, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
-	return ps_sql_end(view->sql, ps_meta_create(view, info), info);
+	rt_err err = ps_meta_create(view, info);
+	return ps_sql_end(
+		view->sql, err == RT_OK ? sqlite_add_triggers(view->sql, info) : err, info);
 }
 
 /* The building file becomes one that survives a crash and that others can read. */
@@ -46,7 +81,7 @@ static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 	ps_sql_close(&view->sql);
 	RT_TRY(err);
 	RT_TRY(ps_view_file_seal(view->dir, view->generation, info));
-	return sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
+	return sqlite_connect(view, PS_SQLITE_WRITE, info);
 }
 
 /* CURRENT is missing: takes the generation that was complete when it got lost, or makes the first
@@ -78,8 +113,7 @@ static rt_err open_live(struct ps_view *view, struct ps_current *current, struct
 	}
 	view->generation = current->live;
 	RT_TRY(ps_view_lock(view->dir, view->generation, &view->lock, info));
-	rt_err err =
-		sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
+	rt_err err = sqlite_connect(view, PS_SQLITE_WRITE, info);
 	return err == RT_E_NOTFOUND
 		       ? rt_errinfo_wrap(info, RT_E_CORRUPT,
 				 "cannot open the database that the view's file CURRENT names")
@@ -126,8 +160,7 @@ static rt_err sqlite_drop_kept(const char *dir, struct ps_current *current, stru
 /* A sealed generation that was not swapped in yet; false when it is of another declaration. */
 static rt_err sqlite_resume(struct ps_view *view, bool *out_resumed, struct rt_errinfo *info)
 {
-	rt_err err =
-		sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
+	rt_err err = sqlite_connect(view, PS_SQLITE_WRITE, info);
 	*out_resumed = false;
 	if (err == RT_OK) {
 		err = ps_meta_same(view, out_resumed, info);
@@ -137,6 +170,7 @@ static rt_err sqlite_resume(struct ps_view *view, bool *out_resumed, struct rt_e
 		return ps_meta_own(view, info);
 	}
 	ps_sql_close(&view->sql);
+	view->damage = (struct rt_errinfo){0};
 	bool useless = err == RT_OK || err == RT_E_CORRUPT || err == RT_E_VERSION;
 	return useless ? ps_view_file_remove(view->dir, "view", view->generation, info) : err;
 }
@@ -156,7 +190,13 @@ static rt_err build_next(
 static rt_err build_live(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
 	struct ps_view_files found;
-	RT_TRY(ps_current_read(view->dir, current, info));
+	rt_err err = ps_current_read(view->dir, current, info);
+	if (err == RT_E_CORRUPT && view->repairs) {
+		/* The newest sealed generation is then resumed. */
+		*current = (struct ps_current){0};
+		err = ps_file_remove(view->dir, "CURRENT", info);
+	}
+	RT_TRY(err);
 	RT_TRY(ps_view_still_wanted(view, current->live, info));
 	RT_TRY(ps_view_scan(view->dir, current, &found, info));
 	uint64_t top = current->live > current->kept ? current->live : current->kept;
@@ -214,7 +254,9 @@ static rt_err sqlite_swap_in(
 		RT_TRY(sqlite_compare_with(view, current->live, info));
 	}
 	if (current->live != 0) {
-		RT_TRY(sqlite_carry_settings(view->dir, current->live, view->sql, info));
+		rt_err err = sqlite_carry_settings(view->dir, current->live, view->sql, info);
+		const bool is_unreadable = err == RT_E_CORRUPT || err == RT_E_NOTFOUND;
+		RT_TRY(is_unreadable && view->apart && view->damage.code == RT_OK ? RT_OK : err);
 	}
 	*current = (struct ps_current){.live = view->generation, .kept = current->live};
 	return ps_current_write(view->dir, current, info);
@@ -348,16 +390,21 @@ static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 		return rt_errinfo_set(
 			info, RT_E_IO, "the view's rebuild has failed and must be restarted");
 	}
-	return sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
+	return sqlite_connect(view, PS_SQLITE_WRITE, info);
 }
 
-/* An orderly close seals a build, so that the next build can resume it. */
+/* An orderly close seals a build, so that the next build can resume it, unless it is damaged. */
 static void sqlite_close_view(struct ps_view *view)
 {
-	if (view->sql != NULL && view->phase == PS_PHASE_BUILDING && !view->spoiled) {
+	const bool is_damaged = view->damage.code != RT_OK;
+	if (view->sql != NULL && view->phase == PS_PHASE_BUILDING && !view->spoiled &&
+		!is_damaged) {
 		(void)sqlite_seal(view, NULL);
 	}
 	ps_sql_close(&view->sql);
+	if (is_damaged && view->phase == PS_PHASE_SEALED) {
+		(void)ps_view_file_remove(view->dir, "view", view->generation, NULL);
+	}
 	sqlite_release(&view->lock);
 	free(view->dir);
 	view->dir = NULL;
@@ -402,6 +449,23 @@ static rt_err sqlite_advance(struct ps_view *view, struct rt_errinfo *info)
 	return RT_OK;
 }
 
+/* ---- damage ---- */
+bool ps_view_scrub(struct ps_view *view, uint32_t pages)
+{
+	return view->backend != &ps_backend_sqlite || view->sql == NULL ||
+	       sqlite_check(view, NULL) != RT_OK || ps_sqlite_scrub(view->sql, pages);
+}
+
+rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *info)
+{
+	struct ps_current current = {0};
+	RT_TRY(ps_current_stamp(dir) != 0 ? ps_current_read(dir, &current, info) : RT_E_NOTFOUND);
+	char *path = ps_view_file(dir, "view", current.live);
+	rt_err err = ps_sqlite_verify(path, out_checked, info);
+	free(path);
+	return err;
+}
+
 /* ---- reading ---- */
 /* The stamp is taken before CURRENT is read: if it changes in between, the next query reads it
  * again. */
@@ -425,6 +489,7 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 	reader->stamp = stamp;
 	/* After a swap, the file may have been removed before it was opened, or meanwhile. */
 	bool swapped = err != RT_OK && ps_current_stamp(reader->dir) != stamp;
+	reader->lacks_file = err == RT_E_NOTFOUND && !swapped;
 	return err == RT_E_NOTFOUND || swapped ? RT_E_AGAIN : err;
 }
 
@@ -434,7 +499,7 @@ static rt_err sqlite_snapshot(
 	if (reader->dir == NULL) {
 		reader->dir = ps_view_dir(reader->url, reader->name);
 	}
-	reader->empty = false;
+	reader->empty = reader->lacks_file = false;
 	RT_TRY(sqlite_follow(reader, info));
 	RT_TRY(ps_sql_script(reader->sql, "BEGIN", info));
 	ps_sqlite_restrict(reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);

@@ -23,6 +23,11 @@ rt_err ps_sqlite_open(
 /* Allows only read-only statements from now on, and interrupts them at the deadline, which is by
  * rt_clock_now_ns. A deadline of 0 lifts both restrictions. */
 void ps_sqlite_restrict(struct ps_sql *sql, uint64_t deadline_ns);
+/* Reads all used pages of a file. Returns RT_E_CORRUPT if it is damaged or missing. *out_checked
+ * says whether its pages have checksums. */
+rt_err ps_sqlite_verify(const char *path, bool *out_checked, struct rt_errinfo *info);
+/* Implements ps_view_scrub for the file's writer. */
+bool ps_sqlite_scrub(struct ps_sql *sql, uint32_t pages);
 
 /* ---- the files in DIR/NAME ----
  * view-<n>.db is a sealed generation, and build-<n>.db a generation that only its builder can use.

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "persistence/view/page_checksums.h"
 #include "persistence/view/sqlite.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
@@ -32,6 +33,7 @@ struct sqlite {
 	sqlite3 *db;
 	char *path;
 	bool guarded;
+	bool lacks_blobs; /* of a reader: no table of the projection has a BLOB column */
 	uint64_t deadline_ns;
 	uint32_t next; /* statement to be replaced */
 	struct statement statements[STATEMENTS];
@@ -45,7 +47,7 @@ static struct sqlite *sqlite_sql_from(struct ps_sql *sql)
 /* ---- errors ---- */
 static rt_err sqlite_sql_code_of(struct sqlite *sqlite, int rc)
 {
-	switch (rc & 0xff) {
+	switch (rc == SQLITE_IOERR_DATA ? SQLITE_CORRUPT : rc & 0xff) {
 	case SQLITE_OK:
 	case SQLITE_DONE:
 	case SQLITE_ROW:
@@ -100,8 +102,13 @@ static rt_err sqlite_sql_failed(struct sqlite *sqlite, int rc, struct rt_errinfo
 	if (err == RT_E_IO && os != 0) {
 		uv_strerror_r(-os, text, sizeof(text));
 	}
-	return rt_errinfo_set(info, err, "%s: %s%s%s", sqlite->path, sqlite3_errmsg(sqlite->db),
-		text[0] == '\0' ? "" : ": ", text);
+	const char *what = rc == SQLITE_IOERR_DATA ? "checksum mismatch in a page"
+						   : sqlite3_errmsg(sqlite->db);
+	if (err == RT_E_CORRUPT) {
+		rt_errinfo_set(sqlite->sql.damage, err, "%s: %s", sqlite->path, what);
+	}
+	return rt_errinfo_set(
+		info, err, "%s: %s%s%s", sqlite->path, what, text[0] == '\0' ? "" : ": ", text);
 }
 
 /* ---- statements ---- */
@@ -368,6 +375,7 @@ void ps_sqlite_restrict(struct ps_sql *sql, uint64_t deadline_ns)
 	struct sqlite *sqlite = sqlite_sql_from(sql);
 	sqlite->guarded = deadline_ns != 0;
 	sqlite->deadline_ns = deadline_ns;
+	ps_pages_reject_zeros(sqlite->db, sqlite->guarded && sqlite->lacks_blobs);
 }
 
 /* ---- opening ---- */
@@ -389,18 +397,34 @@ static rt_err check_ours(struct sqlite *sqlite, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* Checks the file's integrity. This is done only after a crash, which leaves a WAL behind. */
+/* Reads every page that is in use, and checks the file's structure. */
 static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 {
 	char *result = NULL;
 	RT_TRY(ps_sql_ask_text(&sqlite->sql, "PRAGMA quick_check(1)", NULL, &result, info));
 	const char *text = result != NULL ? result : "";
+	if (strstr(text, "error code=8202") != NULL) { /* SQLITE_IOERR_DATA */
+		text = "checksum mismatch in a page";
+	} else if (strchr(text, '\n') != NULL) {
+		text = strchr(text, '\n') + 1; /* The first line names the schema. */
+	}
 	rt_err err = strcmp(text, "ok") == 0
 			     ? RT_OK
 			     : rt_errinfo_set(info, RT_E_CORRUPT,
 				       "%s: the database is damaged: %.255s", sqlite->path, text);
 	free(result);
 	return err;
+}
+
+static rt_err sqlite_sql_find_blobs(struct sqlite *sqlite, struct rt_errinfo *info)
+{
+	int64_t count = 0;
+	RT_TRY(ps_sql_ask(&sqlite->sql,
+		"SELECT count(*) FROM sqlite_master WHERE type = 'table' AND "
+		"name NOT GLOB 'troupe_*' AND upper(sql) GLOB '*BLOB*'",
+		NULL, 0, &count, info));
+	sqlite->lacks_blobs = count == 0;
+	return RT_OK;
 }
 
 /* A build can roll back, since its journal is in memory, but a crash leaves the file unreadable.
@@ -444,10 +468,14 @@ static rt_err sqlite_sql_configure(
 	}
 	if (mode != PS_SQLITE_BUILD) {
 		RT_TRY(check_ours(sqlite, info));
+	} else {
+		const int rc = ps_pages_reserve(sqlite->db);
+		RT_TRY(rc == SQLITE_OK ? RT_OK : sqlite_sql_failed(sqlite, rc, info));
 	}
 	RT_TRY(ps_sql_script(&sqlite->sql, set_up[mode], info));
 	RT_TRY(size_cache(sqlite, mode, info));
 	if (mode == PS_SQLITE_READ) {
+		RT_TRY(sqlite_sql_find_blobs(sqlite, info));
 		sqlite3_set_authorizer(sqlite->db, sqlite_sql_authorize, sqlite);
 		sqlite3_progress_handler(sqlite->db, PROGRESS_STEPS, sqlite_sql_late, sqlite);
 	}
@@ -473,7 +501,7 @@ rt_err ps_sqlite_open(
 	struct sqlite *sqlite = RT_MUST(calloc(1, sizeof(*sqlite)));
 	sqlite->sql.ops = &ops;
 	sqlite->path = RT_MUST(strdup(path));
-	int rc = sqlite3_open_v2(path, &sqlite->db, flags_of(mode), NULL);
+	int rc = sqlite3_open_v2(path, &sqlite->db, flags_of(mode), ps_pages_vfs());
 	RT_ASSERT(sqlite->db != NULL);
 	rt_err err = rc == SQLITE_OK ? sqlite_sql_configure(sqlite, mode, info)
 				     : sqlite_sql_failed(sqlite, rc, info);
@@ -486,4 +514,32 @@ rt_err ps_sqlite_open(
 	}
 	*out = &sqlite->sql;
 	return RT_OK;
+}
+
+/* ---- checksums ---- */
+rt_err ps_sqlite_verify(const char *path, bool *out_checked, struct rt_errinfo *info)
+{
+	struct ps_sql *sql = NULL;
+	rt_err err = ps_sqlite_open(path, PS_SQLITE_READ, &sql, info);
+	if (err == RT_OK) {
+		*out_checked = ps_pages_are_checked(sqlite_sql_from(sql)->db);
+		err = check_whole(sqlite_sql_from(sql), info);
+	}
+	ps_sql_close(&sql);
+	return err == RT_E_NOTFOUND ? RT_E_CORRUPT : err;
+}
+
+bool ps_sqlite_scrub(struct ps_sql *sql, uint32_t pages)
+{
+	const struct sqlite *sqlite = sqlite_sql_from(sql);
+	struct rt_errinfo info = {0};
+	bool checked;
+	if (ps_exists(sqlite->path) && ps_pages_scrub(sqlite->db, pages)) {
+		return true;
+	}
+	/* The page may be free, have a newer version in the WAL, or be another program's. */
+	if (ps_sqlite_verify(sqlite->path, &checked, &info) == RT_E_CORRUPT) {
+		rt_errinfo_set(sql->damage, RT_E_CORRUPT, "%s", info.text);
+	}
+	return false;
 }

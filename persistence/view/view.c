@@ -52,6 +52,7 @@ static struct ps_view *view_make(
 	view->projection = options->projection;
 	view->shard_count = options->shard_count;
 	view->instead_of = options->instead_of;
+	view->repairs = options->repairs;
 	view->lock = -1;
 	ps_view_slot_name(view->name, options->projection->name, options->slot);
 	view->url = RT_MUST(strdup(options->url));
@@ -148,6 +149,11 @@ uint64_t ps_view_created_ms(const struct ps_view *view)
 uint64_t ps_view_generation(const struct ps_view *view)
 {
 	return view->generation;
+}
+
+const struct rt_errinfo *ps_view_damage(const struct ps_view *view)
+{
+	return &view->damage;
 }
 
 /* ---- writing ---- */

@@ -48,6 +48,8 @@ struct ps_view_options {
 	/* For a build: the live generation that it is meant to replace; 0 for any. */
 	uint64_t instead_of;
 	uint32_t slot; /* the slot to use, below PS_VIEW_SLOTS */
+	/* For a build: the live generation is damaged, so the file that names it may be, too. */
+	bool repairs;
 };
 
 /* Validates a projection's names, columns and rules. Returns RT_E_INVAL, with the reason in
@@ -92,6 +94,17 @@ void ps_view_close(struct ps_view *view);
 uint64_t ps_view_generation(const struct ps_view *view);
 /* Returns when the generation was created, in Unix milliseconds; 0 if an older version did that. */
 uint64_t ps_view_created_ms(const struct ps_view *view);
+
+/* ---- damage, in SQLite ---- */
+/* Returns the last damage that the handle has met in its file: the code RT_E_CORRUPT, and a text
+ * that names the file. The code is RT_OK if there was none. */
+const struct rt_errinfo *ps_view_damage(const struct ps_view *view);
+/* Verifies the checksums of the live generation's next `pages` pages. Call it outside a transaction.
+ * If one fails, the function reads the whole file to see whether that is damage, and returns false. */
+bool ps_view_scrub(struct ps_view *view, uint32_t pages);
+/* Reads the whole live generation in `dir`, which is DIR/NAME. Returns RT_E_CORRUPT if it is
+ * damaged, and RT_E_NOTFOUND if there is none. *out_checked says whether its pages have checksums. */
+RT_NODISCARD rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *info);
 
 /* ---- writing ---- */
 /* Starts a transaction. The database's own transaction is opened lazily, by the first statement or
@@ -153,7 +166,7 @@ RT_NODISCARD rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info);
  * atomic; with SQLite the live generation's writer must pause meanwhile. */
 RT_NODISCARD rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info);
 /* Like ps_view_swap without comparing offsets, for a live generation that belongs to another
- * history. */
+ * history or is damaged. Settings that cannot be read are lost. */
 RT_NODISCARD rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info);
 /* Swaps the kept generation with the live one. Returns RT_E_NOTFOUND if none is kept. */
 RT_NODISCARD rt_err ps_view_swap_back(

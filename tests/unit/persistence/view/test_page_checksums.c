@@ -1,0 +1,287 @@
+/* The checksums of a view's pages in SQLite, and what other programs do to them. */
+/* Threads: one. */
+#include <fcntl.h>
+#include <sqlite3.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/support/viewbed.h"
+
+#define PAGE  4096
+#define TOTAL "SELECT sum(sum) AS total FROM item"
+
+struct place {
+	char dir[300], file[320], wal[330];
+};
+
+static struct place place_of(const struct viewbed *bed)
+{
+	struct place place;
+	snprintf(place.dir, sizeof(place.dir), "%s/bed", bed->url + strlen("sqlite:"));
+	snprintf(place.file, sizeof(place.file), "%s/view-1.db", place.dir);
+	snprintf(place.wal, sizeof(place.wal), "%s-wal", place.file);
+	return place;
+}
+
+static void add(struct ps_view *view, int64_t rows, int64_t sum)
+{
+	viewbed_begin(view);
+	for (int64_t id = 1; id <= rows; id++) {
+		assert_true(bed_add(view, id, sum));
+	}
+	viewbed_commit(view);
+}
+
+static void fill(struct viewbed *bed, int64_t rows, int64_t sum)
+{
+	struct ps_view *view = viewbed_alone(bed);
+	add(view, rows, sum);
+	ps_view_close(view);
+}
+
+static void run_plain(const struct viewbed *bed, const char *sql)
+{
+	sqlite3 *db = NULL;
+	assert_int_equal(sqlite3_open(place_of(bed).file, &db), SQLITE_OK);
+	assert_int_equal(sqlite3_exec(db, sql, NULL, NULL, NULL), SQLITE_OK);
+	assert_int_equal(sqlite3_close(db), SQLITE_OK);
+}
+
+static void flip(const char *path, off_t at, int bit)
+{
+	uint8_t byte;
+	const int file = open(path, O_RDWR);
+	assert_int_equal(pread(file, &byte, 1, at), 1);
+	byte = (uint8_t)(byte ^ 1 << bit);
+	assert_int_equal(pwrite(file, &byte, 1, at), 1);
+	close(file);
+}
+
+/* Returns the offset of the stored number 0x01234567. */
+static off_t find_number(const char *path)
+{
+	static uint8_t bytes[1 << 20];
+	const int file = open(path, O_RDONLY);
+	const ssize_t size = read(file, bytes, sizeof(bytes));
+	close(file);
+	const uint8_t *at = memmem(bytes, (size_t)size, "\x01\x23\x45\x67", 4);
+	assert_non_null(at);
+	return at - bytes;
+}
+
+static void expect_sound(const struct viewbed *bed, bool is_checked)
+{
+	bool checked = !is_checked;
+	assert_err(ps_view_verify(place_of(bed).dir, &checked, NULL), RT_OK);
+	assert_true(checked == is_checked);
+}
+
+static void expect_damage(struct viewbed *bed)
+{
+	char text[64];
+	bool checked;
+	struct rt_errinfo info = {0};
+	assert_err(viewbed_query(bed, TOTAL " NOT INDEXED", text, sizeof(text), NULL, &info), RT_E_CORRUPT);
+	assert_non_null(strstr(info.text, "view-1.db: "));
+	assert_err(ps_view_verify(place_of(bed).dir, &checked, NULL), RT_E_CORRUPT);
+}
+
+/* Runs `work` in a process that ends without closing the view. */
+static void crash_after(
+	struct viewbed *bed, void (*work)(struct viewbed *bed, struct ps_view *view))
+{
+	int status;
+	const pid_t child = fork();
+	if (child == 0) {
+		work(bed, viewbed_alone(bed));
+		_exit(0);
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+}
+
+static void a_changed_number_is_not_served(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	fill(bed, 1, 0x01234567);
+	expect_sound(bed, true);
+	flip(place.file, find_number(place.file), 6);
+	expect_damage(bed);
+}
+
+static void no_flip_in_the_header_ends_the_checks(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	bool checked;
+	fill(bed, 1, 1);
+	for (int bit = 0; bit < 100 * 8; bit++) {
+		flip(place.file, bit / 8, bit % 8);
+		assert_err(ps_view_verify(place.dir, &checked, NULL), RT_E_CORRUPT);
+		flip(place.file, bit / 8, bit % 8);
+	}
+	expect_sound(bed, true);
+}
+
+/* The formula of sqlite.org/cksumvfs.html, whose tools must accept each page. */
+static void pages_have_the_format_of_the_checksum_shim(void **state)
+{
+	struct viewbed *bed = *state;
+	uint32_t words[PAGE / 4];
+	fill(bed, 2000, 7);
+	FILE *file = fopen(place_of(bed).file, "rb");
+	for (int page = 0; fread(words, PAGE, 1, file) == 1; page++) {
+		uint32_t first = 0, second = 0;
+		for (size_t i = 0; i < PAGE / 4 - 2; i += 2) {
+			first += words[i] + second;
+			second += words[i + 1] + first;
+		}
+		assert_true(words[PAGE / 4 - 2] == first && words[PAGE / 4 - 1] == second);
+		assert_true(page > 0 || ((uint8_t *)words)[20] == 8);
+	}
+	assert_int_equal(fclose(file), 0);
+}
+
+static void add_often(struct viewbed *bed, struct ps_view *view)
+{
+	(void)bed;
+	for (int i = 0; i < 300; i++) { /* The WAL starts over several times. */
+		add(view, 500, 1);
+	}
+}
+
+static void a_crash_loses_no_commit_and_anybody_may_checkpoint(void **state)
+{
+	struct viewbed *bed = *state;
+	crash_after(bed, add_often);
+	assert_string_equal(viewbed_ask(bed, TOTAL), "150000");
+	run_plain(bed, "PRAGMA wal_checkpoint(TRUNCATE)");
+	assert_string_equal(viewbed_ask(bed, TOTAL), "150000");
+	expect_sound(bed, true);
+}
+
+/* Under this limit SQLite spills pages into the WAL, and overwrites them there. */
+static void add_past_the_cache(struct viewbed *bed, struct ps_view *view)
+{
+	(void)bed;
+	(void)sqlite3_soft_heap_limit64(1);
+	viewbed_begin(view);
+	for (int64_t id = 1; id <= 20000; id++) {
+		struct bed_item item = bed_item(id);
+		item.values[ITEM_SUM] = troupe_integer(id * 7919 % 20000);
+		assert_true(bed_put(view, &item));
+	}
+	viewbed_commit(view);
+	add(view, 1, 1);
+}
+
+static void a_crash_loses_no_transaction_that_outgrew_the_cache(void **state)
+{
+	struct viewbed *bed = *state;
+	crash_after(bed, add_past_the_cache);
+	assert_string_equal(viewbed_ask(bed, TOTAL), "199990001");
+	expect_sound(bed, true);
+}
+
+static void add_around_an_index(struct viewbed *bed, struct ps_view *view)
+{
+	add(view, 100, 1);
+	run_plain(bed, "CREATE INDEX mine ON item (top, sum)");
+	add(view, 100, 1);
+}
+
+static void a_crash_loses_nothing_after_another_writer(void **state)
+{
+	struct viewbed *bed = *state;
+	crash_after(bed, add_around_an_index);
+	assert_string_equal(viewbed_ask(bed, TOTAL " INDEXED BY mine"), "200");
+	expect_sound(bed, false);
+}
+
+static void what_other_programs_write_is_no_damage(void **state)
+{
+	static const char *const writes[] = {"VACUUM", "ANALYZE", "PRAGMA journal_mode=DELETE",
+		"CREATE TABLE mine (x); INSERT INTO mine VALUES (1)",
+		"INSERT INTO troupe_view VALUES ('owner', 'x')",
+		"INSERT INTO troupe_settings VALUES ('paused', '')",
+		"UPDATE troupe_offsets SET owner = NULL"};
+	for (size_t i = 0; i < sizeof(writes) / sizeof(writes[0]); i++) {
+		assert_int_equal(viewbed_setup(state), 0);
+		struct viewbed *bed = *state;
+		fill(bed, 500, 1);
+		run_plain(bed, writes[i]);
+		run_plain(bed, "UPDATE item SET sum = 2");
+		fill(bed, 500, 1);
+		assert_string_equal(viewbed_ask(bed, TOTAL), "1500");
+		expect_sound(bed, false);
+	}
+}
+
+static void the_scrub_finds_damage_that_nobody_reads(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	fill(bed, 1, 0x01234567);
+	struct ps_view *view = viewbed_alone(bed);
+	assert_true(ps_view_scrub(view, 100));
+	flip(place.file, find_number(place.file), 6);
+	int steps = 0;
+	while (ps_view_scrub(view, 1)) {
+		assert_true(++steps < 100);
+	}
+	assert_non_null(strstr(ps_view_damage(view)->text, "view-1.db"));
+	ps_view_close(view);
+}
+
+static void zeros_at_the_end_of_a_long_text_are_not_served(void **state)
+{
+	static const struct troupe_column columns[] = {
+		{"id", TROUPE_INTEGER, TROUPE_KEY}, {"body", TROUPE_TEXT, TROUPE_SET}, {0}};
+	static const struct troupe_table tables[] = {{.name = "note", .columns = columns}, {0}};
+	static char body[PAGE + 1000], zeros[PAGE];
+	struct viewbed *bed = *state;
+	struct troupe_projection notes = bed_projection;
+	char text[64];
+	notes.tables = tables;
+	notes.queries = NULL;
+	bed->options.projection = &notes;
+	memset(body, 'x', sizeof(body) - 1);
+	memcpy(body + sizeof(body) - 9, "\x01\x23\x45\x67", 4);
+	struct ps_view *view = viewbed_alone(bed);
+	viewbed_begin(view);
+	assert_true(troupe_tx_put(ps_view_tx(view), 0,
+		(struct troupe_value[]){troupe_integer(1), troupe_text(body)}));
+	viewbed_commit(view);
+	ps_view_close(view);
+	const struct place place = place_of(bed);
+	const off_t at = find_number(place.file) / PAGE * PAGE;
+	const int file = open(place.file, O_WRONLY);
+	assert_int_equal(pwrite(file, zeros, PAGE, at), PAGE);
+	close(file);
+	assert_err(viewbed_query(bed, "SELECT substr(body, -1) AS last FROM note", text,
+			   sizeof(text), NULL, NULL),
+		RT_E_CORRUPT);
+}
+
+int main(void)
+{
+	static const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup(a_changed_number_is_not_served, viewbed_setup),
+		cmocka_unit_test_setup(no_flip_in_the_header_ends_the_checks, viewbed_setup),
+		cmocka_unit_test_setup(pages_have_the_format_of_the_checksum_shim, viewbed_setup),
+		cmocka_unit_test_setup(
+			a_crash_loses_no_commit_and_anybody_may_checkpoint, viewbed_setup),
+		cmocka_unit_test_setup(
+			a_crash_loses_no_transaction_that_outgrew_the_cache, viewbed_setup),
+		cmocka_unit_test_setup(a_crash_loses_nothing_after_another_writer, viewbed_setup),
+		cmocka_unit_test(what_other_programs_write_is_no_damage),
+		cmocka_unit_test_setup(the_scrub_finds_damage_that_nobody_reads, viewbed_setup),
+		cmocka_unit_test_setup(
+			zeros_at_the_end_of_a_long_text_are_not_served, viewbed_setup),
+	};
+	return viewbed_run_sqlite(tests, sizeof(tests) / sizeof(tests[0]));
+}
