@@ -15,7 +15,8 @@
 /* ---- handler_steps.c: the steps that the handlers share ---- */
 /* Refreshes what workers have declared about `type`, possibly at another node; "" refreshes all
  * types and NULL none. Call it first in a handler. Returns true if it has made a call; the handler
- * must then return, and runs again from step 0. */
+ * must then return, and runs again from step 0. If the catalog cannot be read, as on a node that is
+ * joining, a request for one type ends with 503. */
 bool td_v1_fetch_types(struct td_request *request, const char *type);
 /* Returns false if `type` is certainly not an aggregate type, so that a misspelt type is not taken
  * for one without events. Returns true for NULL and "", which mean all types, and on a node that

@@ -17,7 +17,9 @@ bool td_v1_fetch_types(struct td_request *request, const char *type)
 		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
 		return false;
 	}
-	if (type == NULL || (node != NULL && sh_node_unavailable(node, why, sizeof(why)))) {
+	/* A node that is still joining lists the types that it has, but cannot rule one out. */
+	if (type == NULL ||
+		(type[0] == '\0' && node != NULL && sh_node_unavailable(node, why, sizeof(why)))) {
 		return false;
 	}
 	td_v1_call(request, TROUPE__KIND__KIND_TYPES, type, "", "", NULL);
