@@ -26,6 +26,10 @@ rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_er
 	if (runner->view != NULL && (!runner->restart || runner->outdated)) {
 		return RT_OK;
 	}
+	if (runner->state == AC_PROJECTION_DAMAGED) {
+		return rt_errinfo_set(info, RT_E_UNAVAILABLE,
+			"the view is damaged, and must be rebuilt first: %.400s", status->damage);
+	}
 	if (runner->state != AC_PROJECTION_STOPPED && !status->feed_waits &&
 		!status->database_waits) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting");

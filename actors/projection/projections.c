@@ -189,7 +189,8 @@ static bool entry_is_caught_up(const struct entry *entry)
 	uv_mutex_lock(&entry->runner->lock);
 	bool caught_up = status->caught_up || status->state == AC_PROJECTION_PAUSED ||
 			 status->state == AC_PROJECTION_STOPPED ||
-			 status->state == AC_PROJECTION_OUTDATED;
+			 status->state == AC_PROJECTION_OUTDATED ||
+			 (status->state == AC_PROJECTION_DAMAGED && status->error[0] != '\0');
 	uv_mutex_unlock(&entry->runner->lock);
 	return caught_up;
 }

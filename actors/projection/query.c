@@ -124,16 +124,50 @@ static bool ignore_row(void *arg, const struct ps_view_row *row)
 	return false;
 }
 
+/* Returns the generation that the runner knows to be live. A read that begins now uses no older one. */
+static uint64_t query_generation(struct ac_projection_runner *runner)
+{
+	uv_mutex_lock(&runner->lock);
+	const uint64_t generation = runner->status.generation;
+	uv_mutex_unlock(&runner->lock);
+	return generation;
+}
+
+static rt_err query_fail_damaged(const struct ac_projection_runner *runner, struct rt_errinfo *info)
+{
+	return rt_errinfo_set(info, RT_E_UNAVAILABLE,
+		"the view %s is damaged on this node, and serves no queries until it has been "
+		"rebuilt; ask another node, or retry later",
+		runner->options.projection->name);
+}
+
+/* Passes the result of a read on. Damage is reported to the runner, unless `generation` has been
+ * replaced meanwhile. */
+static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t generation,
+	rt_err err, struct rt_errinfo *info)
+{
+	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options.view_url)) {
+		return err;
+	}
+	uv_mutex_lock(&runner->lock);
+	if (runner->status.generation == generation) {
+		ac_projection_runner_note_damage(runner, rt_errinfo_text(info, err));
+	}
+	uv_mutex_unlock(&runner->lock);
+	return query_fail_damaged(runner, info);
+}
+
 /* The offsets of all shards, as the database has them. */
 static rt_err query_read_offsets(struct ac_projection_queries *queries, uint64_t until_ns,
 	uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct ps_view_reader *reader = NULL;
+	const uint64_t generation = query_generation(queries->runner);
 	RT_TRY(take_reader(queries, until_ns, &reader, info));
 	rt_err err = ps_view_query(reader, "SELECT 1", NULL, 0, left_ms(until_ns), ignore_row, NULL,
 		&(struct ps_view_position){.offsets = offsets}, info);
 	give_reader(queries, reader);
-	return err;
+	return query_note_result(queries->runner, generation, err, info);
 }
 
 struct wait {
@@ -147,6 +181,9 @@ static bool is_there(const struct ac_projection_runner *runner, struct wait *wai
 {
 	bool there = !runner->status.gone; /* gone: it is of another history */
 	wait->others = false;
+	if (runner->status.is_damaged) {
+		return false;
+	}
 	for (uint32_t i = 0; i < wait->count; i++) {
 		bool mine = runner->published.mine[i];
 		uint64_t has = mine ? runner->published.offsets[i] : wait->has[i];
@@ -173,6 +210,9 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 	char at[SHOWN * 32] = "";
 	size_t size = 0;
 	uint32_t shown = 0;
+	if (runner->status.is_damaged) {
+		return query_fail_damaged(runner, info);
+	}
 	if (runner->status.gone) {
 		return query_fail_gone(runner, err, info);
 	}
@@ -205,7 +245,7 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 			uv_mutex_unlock(&runner->lock);
 			return rt_errinfo_set(info, RT_E_CLOSED, "the projection is closing");
 		}
-		if (now >= until_ns) {
+		if (now >= until_ns || runner->status.is_damaged) {
 			rt_err err = too_late(runner, wait, RT_E_TIMEOUT, info);
 			uv_mutex_unlock(&runner->lock);
 			return err;
@@ -262,8 +302,9 @@ static bool is_unsure(const struct ac_projection_runner *runner)
 	const struct ac_projection_status *status = &runner->status;
 	bool unknown =
 		!status->placed || (!status->confirmed && !status->gone && !status->feed_waits);
-	return unknown && !status->database_waits && status->state != AC_PROJECTION_STOPPED &&
-	       status->state != AC_PROJECTION_ENDED && !runner->closing;
+	return unknown && !status->is_damaged && !status->database_waits &&
+	       status->state != AC_PROJECTION_STOPPED && status->state != AC_PROJECTION_ENDED &&
+	       !runner->closing;
 }
 
 /* Waits until it is known that the view is of the store's history: no other one is shown. */
@@ -276,7 +317,9 @@ static rt_err check_history(
 	while (is_unsure(runner) && (now = rt_clock_now_ns()) < until_ns) {
 		uv_cond_timedwait(&runner->changed, &runner->lock, until_ns - now);
 	}
-	if (runner->status.gone) {
+	if (runner->status.is_damaged) {
+		err = query_fail_damaged(runner, info);
+	} else if (runner->status.gone) {
 		err = query_fail_gone(runner, RT_E_UNAVAILABLE, info);
 	} else if (is_unsure(runner)) {
 		err = rt_errinfo_set(info, RT_E_TIMEOUT, "the projection is starting");
@@ -446,6 +489,7 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 	struct ac_projection_queries *queries = asked->queries;
 	struct ps_view_reader *reader = NULL;
 	struct ac_rows rows = {.out = out, .first = true};
+	const uint64_t generation = query_generation(queries->runner);
 	RT_TRY(take_reader(queries, asked->until_ns, &reader, info));
 	struct seen seen = {.offsets = RT_MUST(calloc(2 * (size_t)shard_count, sizeof(uint64_t)))};
 	const struct ps_view_position at = {.offsets = seen.offsets + shard_count,
@@ -457,6 +501,7 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 	rt_err err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
 		left_ms(asked->until_ns), ac_rows_add, &rows, &at, info);
 	give_reader(queries, reader);
+	err = query_note_result(queries->runner, generation, err, info);
 	if (err == RT_OK) {
 		query_add_position(&seen, shard_count, out);
 		err = query_verify(asked, &at, shard_count, info);

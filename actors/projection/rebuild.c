@@ -9,6 +9,7 @@
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "actors/projection/runner.h"
 #include "runtime/base/assert.h"
@@ -18,6 +19,12 @@
 static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	const struct ac_projection_runner *builder = task->builder;
+	if (live->state == AC_PROJECTION_DAMAGED) {
+		/* The view's offsets are unknown, but not past the feed's end. */
+		memset(builder->takeover.marks, 0, live->shard_count * sizeof(uint32_t));
+		return ac_projection_source_end(live->options.control, live->shard_count,
+			builder->takeover.target, &task->info);
+	}
 	RT_TRY(ac_projection_runner_exclude(live, &task->info));
 	if (!live->outdated) {
 		/* Else the rebuild would begin again if this generation were swapped back. */
@@ -49,6 +56,8 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 {
 	struct ac_projection_runner *builder = task->builder;
 	bool takes_over = builder->options.takes_over;
+	const bool is_apart =
+		builder->takeover.gone || takes_over || live->state == AC_PROJECTION_DAMAGED;
 	if (takes_over) {
 		RT_TRY(ac_projection_runner_may_take_over(live, &task->info));
 	} else if (builder->options.slot != live->slot_state.slot) {
@@ -56,20 +65,32 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 			&task->info, RT_E_FENCED, "another cluster has taken the view over");
 	}
 	RT_TRY(ac_projection_runner_claim_built(live, builder->view, &task->info));
-	RT_TRY(builder->takeover.gone || takes_over ? ps_view_replace(builder->view, &task->info)
-						    : ps_view_swap(builder->view, &task->info));
+	RT_TRY(is_apart ? ps_view_replace(builder->view, &task->info)
+			: ps_view_swap(builder->view, &task->info));
 	if (takes_over && live->view != NULL && !live->outdated) {
 		rt_err err = ps_view_leave(live->view, NULL);
 		RT_MAYBE(err != RT_OK); /* Then its share of the other slot expires. */
 	}
+	const uint64_t generation = ps_view_generation(builder->view);
 	ps_view_close(builder->view); /* Only one runner writes a generation. */
 	builder->view = builder->apply.view = NULL;
-	return rebuild_let_go(live, task);
+	const rt_err err = rebuild_let_go(live, task);
+	uv_mutex_lock(&live->lock);
+	live->status.is_damaged = false;
+	live->status.generation = generation;
+	uv_mutex_unlock(&live->lock);
+	return err;
+}
+
+/* The build has ended without a swap, so a damaged view stays closed. */
+static rt_err rebuild_release(struct ac_projection_runner *live, struct ac_projection_task *task)
+{
+	return live->state == AC_PROJECTION_DAMAGED ? RT_OK : rebuild_let_go(live, task);
 }
 
 void ac_projection_runner_build_end(struct ac_projection_runner *runner)
 {
-	struct ac_projection_task task = {.run = rebuild_let_go};
+	struct ac_projection_task task = {.run = rebuild_release};
 	if (runner->takeover.live_held) {
 		runner->takeover.live_held = false;
 		rt_err err = ac_projection_runner_run_task(runner->live, &task);
@@ -202,6 +223,7 @@ rt_err ac_projection_runner_build(
 	options.shard_count = runner->shard_count;
 	options.slot = slot;
 	options.takes_over = slot != runner->slot_state.slot;
+	options.repairs = runner->state == AC_PROJECTION_DAMAGED;
 	options.instead_of =
 		runner->view != NULL && !options.takes_over ? ps_view_generation(runner->view) : 0;
 	RT_TRY(ac_projection_runner_open(&options, runner, &builder, info));

@@ -153,6 +153,10 @@ void ac_projection_runner_drop_page(struct ac_projection_runner *runner)
 void ac_projection_runner_reopen(struct ac_projection_runner *runner)
 {
 	ac_projection_runner_drop_page(runner);
+	if (runner->view != NULL) {
+		const struct rt_errinfo *found = ps_view_damage(runner->view);
+		(void)ac_projection_runner_damaged(runner, found->code, found->text);
+	}
 	ps_view_close(runner->view);
 	runner->view = runner->apply.view = NULL;
 	runner->restart = true;
@@ -353,9 +357,14 @@ static bool runner_is_closing(struct ac_projection_runner *runner)
 
 static void runner_turn(struct ac_projection_runner *runner)
 {
+	ac_projection_runner_watch_damage(runner);
 	runner_serve_tasks(runner);
 	ac_projection_runner_reap(runner);
-	if (!ac_projection_runner_prepare(runner)) {
+	if (runner->state == AC_PROJECTION_DAMAGED) {
+		ac_projection_runner_repair(runner);
+		return;
+	}
+	if (runner->state == AC_PROJECTION_ENDED || !ac_projection_runner_prepare(runner)) {
 		return;
 	}
 	if (runner->live == NULL && !ac_projection_runner_keep_slot(runner)) {

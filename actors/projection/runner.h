@@ -20,6 +20,8 @@
  * history: the store was restored from a backup, recovered or recreated. A builder then replaces
  * the view, as it does a view of another version, and no query is served from the old view.
  *
+ * Each state also changes to damaged if the view's file is (runner_damage.c).
+ *
  * A view that another cluster owns is left alone: the runner keeps its own view in another slot of
  * the database (runner_slot.c).
  *
@@ -44,6 +46,9 @@
 	"a backup, recovered or recreated, or has removed events that the view "                  \
 	"had not got; it is being rebuilt"
 
+/* The number of types that a read of the feed can name beside the two notices. */
+#define AC_PROJECTION_TYPES_MAX 14u
+
 enum ac_projection_state {
 	AC_PROJECTION_STARTING,
 	AC_PROJECTION_RUNNING,
@@ -55,6 +60,8 @@ enum ac_projection_state {
 	AC_PROJECTION_OUTDATED,
 	/* The view was built from another history than the store's, and is being rebuilt. */
 	AC_PROJECTION_GONE,
+	/* The view's file is damaged and closed. The error, if any, says why it is not rebuilt. */
+	AC_PROJECTION_DAMAGED,
 	/* The thread has ended: a builder has finished or failed, or the runner was stopped. */
 	AC_PROJECTION_ENDED
 };
@@ -78,6 +85,7 @@ struct ac_projection_options {
 	uint64_t reserve_bytes;
 	/* For a builder: its slot currently belongs to another cluster. */
 	bool takes_over;
+	bool repairs; /* For a builder: the live view is damaged. */
 	/* A hash of this node's host name and data directory. */
 	uint64_t home;
 	/* True if the view is stored inside the node's data directory. */
@@ -126,6 +134,10 @@ struct ac_projection_status {
 	/* The id of the cluster that owns slot 0; "" if not known. */
 	char neighbor[AC_PROJECTION_ID_MAX];
 	struct ps_view_sizes sizes;
+	/* Queries write these four too. `damage` and `damaged_ns` describe the last of `damages`. */
+	bool is_damaged;
+	uint64_t damages, damaged_ns;
+	char damage[RT_ERRINFO_TEXT];
 };
 
 struct ac_projection_action;
@@ -240,6 +252,13 @@ struct ac_projection_takeover {
 	bool gone;
 };
 
+/* The scrub, and the automatic rebuilds of a damaged view (runner_damage.c). */
+struct ac_projection_repair {
+	uint64_t scrub_ns, day_ends_ns;
+	uint32_t rebuilds;    /* in the day that ends then */
+	const char *obstacle; /* static; why rebuild.after_ns is UINT64_MAX, or NULL for an abort */
+};
+
 struct ac_projection_runner {
 	struct ac_projection_options options; /* set at creation */
 	/* For a builder, the live runner whose view it replaces. NULL for a live runner. */
@@ -264,6 +283,7 @@ struct ac_projection_runner {
 	struct ac_projection_sharing share;
 	struct ac_projection_slot_state slot_state;
 	struct ac_projection_takeover takeover;
+	struct ac_projection_repair repair;
 	struct ps_view *view;
 	/* The view is of another version of the projection, and is not written. */
 	bool outdated;
@@ -399,6 +419,19 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t until_ns);
 /* Starts a builder if the view is of another history or of an older version of the projection. */
 void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner);
+
+/* ---- runner_damage.c ---- */
+/* Stops all queries of the view, because of the damage `what`. Any thread may call it, and holds the
+ * runner's lock. */
+void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const char *what);
+/* Notes the damage, and returns true, if `err` means that the view's file is damaged. */
+bool ac_projection_runner_damaged(
+	struct ac_projection_runner *runner, rt_err err, const char *what);
+/* Scrubs some pages when due, and acts on noted damage: a live runner enters the state DAMAGED, and a
+ * builder ends. */
+void ac_projection_runner_watch_damage(struct ac_projection_runner *runner);
+/* One iteration of a live runner in the state DAMAGED: starts a builder if it may, and sleeps. */
+void ac_projection_runner_repair(struct ac_projection_runner *runner);
 
 /* ---- rebuild.c; for a builder ---- */
 /* Takes the builder's next step towards replacing the live view: seal, hold the live runner, swap.

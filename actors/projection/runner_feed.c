@@ -7,7 +7,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 
-#define TYPES_MAX      14u /* that a read can name beside the two notices */
 #define POLL_MS        5000u
 #define POLL_BEHIND_MS 20u   /* while a shard or a caller waits for the feed's position */
 #define STORE_EVERY_MS 1000u /* offsets that only moved past events of other types */
@@ -72,7 +71,8 @@ static void runner_feed_ask(
 		.type = one_type ? ac_projection_types_at(projection->types, 0) : NULL,
 		.notices = ac_projection_types_have(projection->types, TROUPE_DELETED),
 		.changes = ac_projection_types_have(projection->types, TROUPE_CHANGED),
-		.types = one_type || ac_projection_types_at(projection->types, TYPES_MAX) != NULL
+		.types = one_type || ac_projection_types_at(
+					     projection->types, AC_PROJECTION_TYPES_MAX) != NULL
 				 ? NULL
 				 : projection->types,
 		.since_ms = runner_feed_since_ms(runner, runner->feed.asked_from[lane]),

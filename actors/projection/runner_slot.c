@@ -91,16 +91,21 @@ static rt_err survey_take(
 	RT_TRY(ps_view_reader_open(&options, &reader, &survey->info));
 	struct ac_projection_owner rows;
 	ac_projection_owner_init(&rows, runner->shard_count);
-	rt_err err = RT_OK;
+	rt_err err = RT_OK, first = RT_OK;
 	for (uint32_t i = 0; i < count && err == RT_OK; i++) {
 		survey->probes[i].position =
 			(struct ps_view_position){.offsets = rows.offsets, .marks = rows.marks};
 		err = survey_slot(runner, reader, i, survey);
 		survey->probes[i].position = (struct ps_view_position){0};
+		if (i == 0 && err == RT_E_CORRUPT) { /* This cluster may have another slot. */
+			survey->slots[0].verdict = AC_SLOT_FOREIGN;
+			first = err;
+			err = RT_OK;
+		}
 	}
 	ac_projection_owner_done(&rows);
 	ps_view_reader_close(reader);
-	return err;
+	return err != RT_OK ? err : first;
 }
 
 /* ---- choosing ---- */
@@ -199,7 +204,9 @@ static bool slot_choose(struct ac_projection_runner *runner, struct survey *surv
 		return false;
 	}
 	/* What cannot be read is opened all the same: that says what is wrong, or recovers it. */
-	uint32_t slot = err == RT_OK ? survey_best(survey) : 0;
+	const bool has_slot =
+		err == RT_E_CORRUPT && survey_find(survey, AC_SLOT_OURS) < PS_VIEW_SLOTS;
+	uint32_t slot = err == RT_OK || has_slot ? survey_best(survey) : 0;
 	if (slot == PS_VIEW_SLOTS) {
 		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED,
 			"its database holds the views of eight other clusters; give this node "

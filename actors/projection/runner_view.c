@@ -81,7 +81,8 @@ struct ps_view_options ac_projection_runner_view_options(const struct ac_project
 		.shard_count = runner->shard_count,
 		.instance = runner->options.instance,
 		.instead_of = runner->options.instead_of,
-		.slot = runner->slot_state.slot};
+		.slot = runner->slot_state.slot,
+		.repairs = runner->options.repairs};
 }
 
 /* Is the setting there, and not empty? */
@@ -209,6 +210,9 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 	}
 	runner->view = NULL;
 	const char *text = info.text[0] != '\0' ? info.text : rt_err_text(err);
+	if (ac_projection_runner_damaged(runner, err, text)) {
+		return false;
+	}
 	if (err == RT_E_FENCED) { /* Another instance has built it. */
 		ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, "");
 	} else if (err == RT_E_IO || err == RT_E_UNAVAILABLE || err == RT_E_TIMEOUT ||
@@ -364,6 +368,9 @@ bool ac_projection_runner_prepare(struct ac_projection_runner *runner)
 		rt_err err = ac_projection_runner_restart(runner, &info);
 		if (err == RT_E_FENCED) {
 			ac_projection_runner_fenced(runner);
+			return false;
+		}
+		if (ac_projection_runner_damaged(runner, err, info.text)) {
 			return false;
 		}
 		if (err != RT_OK) {

@@ -11,8 +11,8 @@
 
 #define NUDGE_MS 50u
 
-static const char *const state_names[] = {
-	"starting", "running", "paused", "held", "stopped", "outdated", "another history", "ended"};
+static const char *const state_names[] = {"starting", "running", "paused", "held", "stopped",
+	"outdated", "another history", "damaged", "ended"};
 
 /* A copy of a runner's status and offsets. */
 struct status_copy {
@@ -155,10 +155,23 @@ void ac_projection_put_types(struct pr_buffer *out, const char *const *types, bo
 	pr_buffer_str(out, "]");
 }
 
+static void status_add_damage(struct pr_buffer *out, const struct ac_projection_status *status)
+{
+	pr_json_uint(out, PR_FIELD(failedReads), status->damages);
+	if (status->damages > 0) {
+		pr_json_text(out, PR_FIELD(damage), status->damage);
+		pr_json_uint(out, PR_FIELD(lastDamagedAgoMs),
+			(rt_clock_now_ns() - status->damaged_ns) / RT_NS_PER_MS);
+	}
+}
+
 static const char *status_state_of(const struct ac_projection_status *status)
 {
 	bool runs =
 		status->state == AC_PROJECTION_RUNNING || status->state == AC_PROJECTION_STARTING;
+	if (status->is_damaged) { /* The runner may not have entered that state yet. */
+		return state_names[AC_PROJECTION_DAMAGED];
+	}
 	if (status->database_waits && status->state != AC_PROJECTION_STOPPED) {
 		return "waiting for the database";
 	}
@@ -227,7 +240,7 @@ uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64
 	status_copy_take(runner, &view);
 	const struct ac_projection_status *status = &view.status;
 	bool known = head != NULL && status->state != AC_PROJECTION_STARTING && view.count > 0 &&
-		     view.count == shard_count && !status->gone;
+		     view.count == shard_count && !status->gone && !status->is_damaged;
 	uint64_t events = known ? status_behind(&view, head) : 0;
 	uint64_t now = rt_clock_wall_ms();
 	pr_buffer_str(out, "{");
@@ -245,6 +258,7 @@ uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64
 	pr_json_text(out, PR_FIELD(error), status->error);
 	pr_json_text(out, PR_FIELD(waits), status->held);
 	status_add_storage(out, status);
+	status_add_damage(out, status);
 	pr_buffer_str(out, "}");
 	status_copy_done(&view);
 	return events;
@@ -284,9 +298,11 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	pr_json_uint(out, PR_FIELD(heldShards), status->held_shards);
 	pr_json_text(out, PR_FIELD(error),
 		status->error[0] != '\0'  ? status->error
+		: status->is_damaged      ? status->damage
 		: status->held[0] != '\0' ? status->held
 					  : status->query);
 	status_add_storage(out, status);
+	status_add_damage(out, status);
 	add_rebuild(out, runner, source);
 	pr_buffer_str(out, "}");
 	status_copy_done(&view);

@@ -478,9 +478,10 @@ const struct tr_command tr_commands[] = {
 		"  troupe import events.csv --dry-run\n"
 		"  troupe feed --url tcp://old:7470 | troupe import\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_IMPORT | TR_FLAG_JSON, tr_import},
-	{"verify", "DIR", "check the store of a stopped node",
+	{"verify", "DIR", "check the store and the views of a stopped node",
 		"Verifies all checksums, and checks the index against the log. Exits with 1 if\n"
-		"the store is damaged, and gives the details on standard error.\n"
+		"the store or a view is damaged, and gives the details on standard error. DIR may\n"
+		"also be the directory of --view.\n"
 		"  troupe verify ./troupe-data\n",
 		1, 1, TR_FLAG_KINDS, tr_verify},
 	{"bench", "[compare A B]", "run a load test, or compare the results of two",

@@ -116,6 +116,36 @@ static void instant_sweeps(
 	}
 }
 
+/* A small view is rebuilt before anybody looks, so the alert outlasts the repair. */
+static void instant_view_damage(
+	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	enum {
+		LASTS_MS = 600000
+	};
+	const char *name = cmd_text_of(view, PR_FIELD(name)),
+		   *damage = cmd_text_of(view, PR_FIELD(damage)),
+		   *obstacle = cmd_text_of(view, PR_FIELD(error));
+	const bool is_damaged = cmd_text_is(view, PR_FIELD(state), "damaged");
+	if (is_damaged && obstacle[0] != '\0') {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sThe view %s is damaged (%s) and serves no queries. It is not rebuilt "
+			"automatically: %s; to rebuild it anyway: troupe projection rebuild %s%s",
+			subject->on, name, damage, obstacle, name, subject->url);
+	} else if (is_damaged) {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sThe view %s is damaged (%s), and serves no queries until the node has "
+			"rebuilt it; to watch that: troupe projection status %s%s",
+			subject->on, name, damage, name, subject->url);
+	} else if (damage[0] != '\0' && td_count_of(view, PR_FIELD(lastDamagedAgoMs)) < LASTS_MS) {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sThe view %s was damaged (%s) and has been rebuilt; check the node's "
+			"disk "
+			"and memory, and free the damaged file: troupe projection drop-old %s%s",
+			subject->on, name, damage, name, subject->url);
+	}
+}
+
 static void instant_projection(
 	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -265,6 +295,7 @@ void td_instant_rules_check(
 	instant_frames(status, subject, out);
 	instant_sweeps(status, subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
+		instant_view_damage(json_array_get(views, i), subject, out);
 		instant_projection(json_array_get(views, i), subject, out);
 	}
 	instant_quarantined(json_object_get(status, PR_FIELD(threads)), subject, out);

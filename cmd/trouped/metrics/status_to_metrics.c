@@ -161,6 +161,8 @@ static const struct family families[] = {
 	{FAMILY("projection_parked_events", projections, parked,
 		 "Events that the projection could not apply and has parked."),
 		ALSO(worker_projections, parked)},
+	{FAMILY("projection_damaged_total", projections, failedReads,
+		"Times that the projection's view was found damaged.")},
 	{FAMILY("projection_size_bytes", projections, bytes,
 		"Size of the projection's live view.")},
 	{FAMILY("projection_old_size_bytes", projections, oldBytes,
