@@ -113,7 +113,7 @@ static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 		return SQLITE_IOERR_READ;
 	}
 	if (is_part) {
-		memcpy(to, whole, (size_t)size);
+		memcpy(to, page, (size_t)size);
 	}
 	/* A checkpoint copies pages with their checksums, so it hides no damage. */
 	if (count < PAGE_MIN || (count & (count - 1)) != 0 || database->is_checkpointing) {
