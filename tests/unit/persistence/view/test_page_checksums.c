@@ -84,7 +84,8 @@ static void expect_damage(struct viewbed *bed)
 	char text[64];
 	bool checked;
 	struct rt_errinfo info = {0};
-	assert_err(viewbed_query(bed, TOTAL " NOT INDEXED", text, sizeof(text), NULL, &info), RT_E_CORRUPT);
+	assert_err(viewbed_query(bed, TOTAL " NOT INDEXED", text, sizeof(text), NULL, &info),
+		RT_E_CORRUPT);
 	assert_non_null(strstr(info.text, "view-1.db: "));
 	assert_err(ps_view_verify(place_of(bed).dir, &checked, NULL), RT_E_CORRUPT);
 }
