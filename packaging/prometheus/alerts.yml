@@ -57,7 +57,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ $labels.job }} does not respond."
+          summary: "A node of {{ $labels.job }} does not respond, or a link between two is broken."
           runbook: docs/operate.md#troupenodedown
       - alert: TroupeRedundancyLow
         expr: max by (job) (troupe_trouble{kind="redundancy_low"}) == 1

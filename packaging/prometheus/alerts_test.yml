@@ -104,7 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "A node of troupe does not respond."
+              summary: "A node of troupe does not respond, or a link between two is broken."
               runbook: docs/operate.md#troupenodedown
       - {alertname: TroupeNodeSlow, eval_time: 32m}
       - {alertname: TroupeNodeSlow, eval_time: 40m}

@@ -80,6 +80,7 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 	pr_json_uint(out, "leaders", leaders);
 	pr_json_bool(out, "spaceLow", seen != NULL && seen->space_low);
 	pr_json_bool(out, "sick", seen != NULL && seen->is_sick);
+	pr_json_bool(out, "relays", seen != NULL && seen->relays);
 	pr_buffer_str(out, "}");
 }
 

@@ -229,6 +229,7 @@ static void reports_take(struct sh_reports *reports, const Troupe__Cluster__Clus
 	seen->version = report->version;
 	seen->space_low = report->space_low;
 	seen->is_sick = report->sick;
+	seen->relays = report->relays;
 	reports_take_build(seen, report->build);
 	memcpy(seen->rpc, report->rpc, strlen(report->rpc) + 1);
 	memcpy(seen->peer, report->peer, strlen(report->peer) + 1);

@@ -25,7 +25,7 @@ struct sh_seen_node {
 	uint64_t node, instance;
 	uint64_t at_ms; /* when the node's last report arrived */
 	uint64_t version;
-	bool space_low, is_sick;
+	bool space_low, is_sick, relays;
 	char rpc[SH_CLUSTER_URL_MAX + 1], peer[SH_CLUSTER_URL_MAX + 1];
 	char zone[SH_CLUSTER_ZONE_MAX + 1];
 	struct {

@@ -18,6 +18,7 @@
 #include "sharding/node/inboxes.h"
 #include "sharding/transport/handshake.h"
 #include "sharding/transport/outgoing.h"
+#include "sharding/transport/relay.h"
 #include "sharding/transport/transport.h"
 
 #define REFUSED_FOR_MS 10000u /* reported once all nodes have refused for this long */
@@ -45,7 +46,7 @@ struct sh_peers {
 	struct sh_transport *transport;
 	uv_poll_t intake; /* used if there is only one shard thread; closed with its loop */
 	bool lent;
-	struct sh_wire wire;
+	struct sh_relay *relay;
 	uint64_t instance;
 	char url[TEXT_MAX];
 	_Atomic bool closed;
@@ -116,7 +117,9 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread)
 static void on_receive(void *arg, struct sh_frame *frame)
 {
 	struct sh_peers *peers = arg;
-	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
+	if (!sh_relay_receive(peers->relay, frame->lane, &frame->from, &frame->bytes)) {
+		/* It was a probe, or for another node. */
+	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
 		sh_crash_log_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
 		uv_mutex_lock(&peers->lock);
@@ -145,6 +148,12 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	peers->up_count -= up || peers->up_count == 0 ? 0u : 1u;
 	peers->refused_since_ms = up ? 0 : peers->refused_since_ms;
 	uv_mutex_unlock(&peers->lock);
+	sh_relay_changed(peers->relay, node, up);
+}
+
+static void on_reachable(void *arg, uint64_t node, bool up)
+{
+	const struct sh_peers *peers = arg;
 	if (up) {
 		sh_crash_log_connected();
 	}
@@ -319,7 +328,36 @@ static void on_foreign(void *arg, const struct sh_identity *who, uint64_t target
 	}
 }
 
+/* ---- broken links ---- */
+
+static void on_tick(void *arg)
+{
+	struct sh_peers *peers = arg;
+	uint64_t members[SH_CLUSTER_KNOWN_MAX];
+	uint32_t count = 0;
+	uv_mutex_lock(&peers->lock);
+	for (uint32_t i = 0; i < peers->known_count && count < SH_CLUSTER_KNOWN_MAX; i++) {
+		if (!peers->known[i].hung_up && peers->known[i].node != peers->options.self.node) {
+			members[count++] = peers->known[i].node;
+		}
+	}
+	uv_mutex_unlock(&peers->lock);
+	sh_relay_tick(peers->relay, members, count);
+}
+
+/* The member that relays has made the handshake with the origin. */
+static bool on_relayed(void *arg, uint64_t node, uint64_t instance)
+{
+	struct sh_peers *peers = arg;
+	uv_mutex_lock(&peers->lock);
+	const struct known *known = peers_find(peers, node);
+	bool good = known != NULL && !known->hung_up && peers_is_it(peers, known, known->identity);
+	uv_mutex_unlock(&peers->lock);
+	return good && !sh_transport_rejects(peers->transport, node, instance);
+}
+
 static const struct sh_transport_port port = {
+	.tick = on_tick,
 	.receive = on_receive,
 	.changed = on_changed,
 	.known = on_known,
@@ -464,20 +502,24 @@ uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 		if (node == 0) {
 			break;
 		}
-		count += wire_send(peers, node, SH_LANE_CALL, frame) == RT_OK;
+		const struct sh_wire *wire = sh_peers_wire(peers);
+		count += wire->send(wire->arg, node, SH_LANE_CALL, frame) == RT_OK;
 	}
 	return count;
 }
 
 uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t capacity)
 {
+	const struct sh_wire *wire = sh_peers_wire(peers);
 	uint32_t count = 0;
 	uv_mutex_lock(&peers->lock);
 	for (uint32_t i = 0; i < peers->known_count && count < capacity; i++) {
 		struct known *known = &peers->known[i];
 		if (!known->left) {
 			out[count] = known->health;
-			out[count++].linked = known->up;
+			out[count].via = wire->via(wire->arg, known->node);
+			out[count].linked = known->up || out[count].via != 0;
+			count++;
 			known->health.text = (struct rt_bytes){0};
 		}
 	}
@@ -487,7 +529,7 @@ uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t
 
 const struct sh_wire *sh_peers_wire(const struct sh_peers *peers)
 {
-	return peers == NULL ? NULL : &peers->wire;
+	return peers == NULL ? NULL : sh_relay_wire(peers->relay);
 }
 
 uint64_t sh_peers_instance(const struct sh_peers *peers)
@@ -512,10 +554,15 @@ rt_err sh_peers_open(
 	while (peers->instance == 0) {
 		(void)uv_random(NULL, NULL, &peers->instance, sizeof(peers->instance), 0, NULL);
 	}
-	peers->wire = (struct sh_wire){.send = wire_send,
-		.send_compressed = wire_send_compressed,
-		.up = wire_up,
-		.arg = peers};
+	peers->relay = sh_relay_new(&(struct sh_relay_options){.node = options->self.node,
+		.instance = peers->instance,
+		.direct = {.send = wire_send,
+			.send_compressed = wire_send_compressed,
+			.up = wire_up,
+			.arg = peers},
+		.admits = on_relayed,
+		.changed = on_reachable,
+		.arg = peers});
 	struct sh_transport_options transport = {.listen = options->listen,
 		.socket = options->socket,
 		.security = options->security,
@@ -558,6 +605,7 @@ void sh_peers_free(struct sh_peers *peers)
 {
 	if (peers != NULL) {
 		sh_inboxes_free(peers->inboxes);
+		sh_relay_free(peers->relay);
 		for (uint32_t i = 0; i < peers->known_count; i++) {
 			rt_bytes_free(peers->known[i].health.text);
 		}

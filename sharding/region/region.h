@@ -184,8 +184,8 @@ const struct sh_replica *sh_region_replica(const struct sh_region *region, uint3
 /* Returns ac_sweeps_missed for the shards that the region leads. */
 uint64_t sh_region_sweeps_missed(const struct sh_region *region);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
-/* Returns how many of the region's groups have no known leader, or are led by this node but not
- * served yet. */
+/* Returns how many of the region's groups have no known leader that can be reached, or are led by
+ * this node but not served yet. */
 uint32_t sh_region_leaderless(const struct sh_region *region);
 /* Returns how many groups of a region that is being refilled still lack records or a leader. Any
  * thread may call it. */

@@ -5,14 +5,32 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
+/* A node without a replica forgets a leader whose connection breaks, and learns of it again only
+ * from a call or the next table. Until then the last table counts. */
+static uint64_t region_status_leader(const struct sh_group *group)
+{
+	const Troupe__Cluster__ClusterTable *table = group->region->report.table;
+	const uint64_t leader = sh_leader_of(group);
+	if (leader == 0 && table != NULL && !sh_group_is_member(group)) {
+		for (size_t i = 0; i < table->n_routes; i++) {
+			if (table->routes[i]->shard == group->shard.index) {
+				return table->routes[i]->leader;
+			}
+		}
+	}
+	return leader;
+}
+
 uint32_t sh_region_leaderless(const struct sh_region *region)
 {
+	const struct sh_wire *wire = region->options.wire;
 	uint32_t unknown = 0;
 	for (uint32_t i = 0; i < region->count; i++) {
 		const struct sh_group *group = &region->groups[i];
-		uint64_t leader = sh_leader_of(group);
-		bool here = leader == region->options.node;
-		unknown += leader == 0 || (here && group->serve.state != SH_SERVING);
+		const uint64_t leader = region_status_leader(group);
+		unknown += leader == region->options.node
+				   ? group->serve.state != SH_SERVING
+				   : leader == 0 || wire == NULL || !wire->up(wire->arg, leader);
 	}
 	return unknown;
 }
@@ -197,8 +215,9 @@ void sh_region_nodes(const struct sh_region *region, struct pr_buffer *out)
 			member->state == SH_NODE_DEAD       ? "dead"
 			: member->state == SH_NODE_DRAINING ? "draining"
 							    : "up");
-		pr_json_bool(
-			out, PR_FIELD(linked), wire != NULL && wire->up(wire->arg, member->node));
+		pr_json_bool(out, PR_FIELD(linked),
+			wire != NULL && wire->up(wire->arg, member->node) &&
+				(wire->via == NULL || wire->via(wire->arg, member->node) == 0));
 		pr_buffer_str(out, "}");
 		before = ",";
 	}

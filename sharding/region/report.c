@@ -207,6 +207,8 @@ static void report_fill(struct sh_region *region, struct report_buffer *buffer)
 	buffer->report.instance = region->options.instance;
 	buffer->report.space_low = region->host.read_only;
 	buffer->report.sick = region->disk.ailment != PS_WELL;
+	const struct sh_wire *wire = region->options.wire;
+	buffer->report.relays = wire != NULL && wire->relays != NULL && wire->relays(wire->arg);
 	if (region->options.coordinator != NULL) {
 		buffer->report.build = region->options.coordinator->build;
 		const char *zone = region->options.coordinator->zone;

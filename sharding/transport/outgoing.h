@@ -24,7 +24,8 @@ enum sh_outgoing_kind {
 	SH_OUTGOING_KINDS
 };
 
-/* The first byte of a frame on the CALL lane, which says what the rest of the frame holds. */
+/* The first byte of a frame on the CALL lane, which says what the rest of the frame holds. On any
+ * lane, 0 begins a relayed frame (relay.h). */
 enum sh_frame_kind {
 	SH_FRAME_CALLS = 1,
 	SH_FRAME_ANSWERS,

@@ -21,6 +21,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
+#include "sharding/transport/relay.h"
 #include "sharding/transport/socket.h"
 #include "sharding/transport/transport_core.h"
 
@@ -296,6 +297,13 @@ static void transport_step(struct sh_transport *transport, uint64_t now)
 			sh_outbound_step(&transport->remotes[i]->outbound[lane], now);
 		}
 	}
+	if (count > 0 && transport->options.port->tick != NULL) {
+		if (now >= transport->tick_at) {
+			transport->tick_at = now + SH_RELAY_TICK_MS;
+			transport->options.port->tick(transport->options.arg);
+		}
+		sh_transport_note_due(transport, transport->tick_at);
+	}
 }
 
 static int transport_timeout_ms(const struct sh_transport *transport, uint64_t now)
@@ -534,4 +542,11 @@ bool sh_transport_up(const struct sh_transport *transport, uint64_t node)
 {
 	const struct sh_remote *remote = transport_find(transport, node);
 	return remote != NULL && atomic_load(&remote->up);
+}
+
+bool sh_transport_rejects(const struct sh_transport *transport, uint64_t node, uint64_t instance)
+{
+	const struct sh_remote *remote = transport_find(transport, node);
+	return remote == NULL || remote->is_refused ||
+	       (atomic_load(&remote->up) && remote->instance != instance);
 }

@@ -90,6 +90,8 @@ struct sh_transport_port {
 	/* Reports that a node of another cluster dialled this address, expecting its own node
 	 * `target`. May be NULL. */
 	void (*foreign)(void *arg, const struct sh_identity *who, uint64_t target);
+	/* Runs every SH_RELAY_TICK_MS, once the transport knows another node. May be NULL. */
+	void (*tick)(void *arg);
 };
 
 struct sh_transport_options {
@@ -143,6 +145,9 @@ RT_NODISCARD rt_err sh_transport_send(
 RT_NODISCARD rt_err sh_transport_send_compressed(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
+/* Returns true if the last handshake with the node ended in a refusal by either side, or if another
+ * of its processes is connected. Only the port's callbacks may call it. */
+bool sh_transport_rejects(const struct sh_transport *transport, uint64_t node, uint64_t instance);
 
 struct sh_damaged_frames {
 	uint64_t count;

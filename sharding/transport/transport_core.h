@@ -160,6 +160,7 @@ struct sh_remote {
 	struct sh_inbound *inbound[SH_LANES];
 	uint64_t instance;    /* id of the process to which the outbound RAFT lane is connected */
 	uint64_t incarnation; /* the highest incarnation that the node has shown */
+	bool is_refused;      /* see sh_transport_rejects */
 	_Atomic bool up;
 };
 
@@ -188,6 +189,7 @@ struct sh_transport {
 	uint32_t unfinished;
 	/* Something other than frames happened, so the I/O thread must check all connections. */
 	bool changed;
+	uint64_t tick_at;
 	uint64_t due; /* time of the I/O thread's next timeout */
 	struct sh_note notes[SH_NOTES];
 

@@ -113,6 +113,7 @@ static void dial_refused(
 		remote->dialled, believed ? "" : ", where an unverified node responds",
 		refusal->text);
 	if (believed) {
+		remote->is_refused = true;
 		options->port->refused(options->arg, remote->node, refusal->text);
 	}
 	outbound_fail(outbound, refusal->text, now);
@@ -234,6 +235,7 @@ static void outbound_establish(
 	if (who->incarnation > remote->incarnation) {
 		remote->incarnation = who->incarnation;
 	}
+	remote->is_refused = false;
 	outbound->state = SH_DIAL_OPEN;
 	remote->transport->changed = true; /* for the other lanes */
 	outbound->opened = outbound->pinged = outbound->heard = now;
@@ -253,6 +255,7 @@ static void outbound_welcomed(
 	if (!sh_auth_welcome(remote, answer, why)) {
 		sh_transport_log(remote->transport, remote->node, SH_NOTE_MS, "refused %s: %s",
 			remote->dialled, why);
+		remote->is_refused = true;
 		outbound_fail(outbound, why, now);
 	} else if (outbound->lane != SH_LANE_RAFT && answer->who.instance != remote->instance) {
 		outbound_fail(&remote->outbound[SH_LANE_RAFT],

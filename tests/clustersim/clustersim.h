@@ -229,6 +229,7 @@ struct cs_node {
 	struct sh_feed *feed;
 	uint32_t looked; /* at which shard of them last */
 	struct sh_wire wire;
+	struct sh_relay *relay; /* NULL while it is down, and in worlds of small seeds */
 	struct sh_coordinator_options coordinator;
 	uint64_t paused_until, wake_at;
 	uint64_t waits_until; /* for the clocks of the nodes that it knew of at its start */
@@ -556,17 +557,17 @@ static inline bool cs_node_serves(const struct cs_node *node, uint32_t group)
 
 /* ---- net.c ---- */
 void cs_net_want(struct cs_node *node, uint32_t to);
-rt_err cs_net_send(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes bytes);
-bool cs_net_up(void *arg, uint64_t to);
 void cs_net_frame(struct cs *cs, struct cs_event *event);
 void cs_net_conn(struct cs *cs, const struct cs_event *event);
 /* The node's process is gone: peers find out. */
 void cs_net_down(struct cs_node *node);
+void cs_net_open(struct cs_node *node); /* sets its wire */
 void cs_net_started(struct cs_node *node);
 void cs_net_links(struct cs *cs);
 /* From all others, which hear each other well. */
 void cs_net_isolate(struct cs *cs, uint32_t node);
 void cs_net_heal(struct cs *cs);
+void cs_net_break_for_good(struct cs *cs); /* one link, in some worlds */
 void cs_net_done(struct cs *cs);
 /* Can a client reach the node? */
 bool cs_net_reaches(struct cs *cs, uint32_t node);

@@ -10,6 +10,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "sharding/transport/outgoing.h"
+#include "sharding/transport/relay.h"
 #include "tests/clustersim/clustersim.h"
 
 #define FULL_OF 1000u /* of so many frames with calls one finds the way full */
@@ -60,6 +61,15 @@ static void drop_held(struct cs *cs, struct cs_conn *conn)
 	conn->held_end = &conn->held;
 }
 
+static void tell_link(struct cs_node *node, uint32_t to, bool up)
+{
+	if (node->relay != NULL) {
+		sh_relay_changed(node->relay, to, up);
+	} else {
+		cs_node_link(node, to, up);
+	}
+}
+
 /* Everything on its way is lost; the node hears of it, and dials again. */
 static void break_conn(struct cs *cs, uint32_t from, uint32_t to)
 {
@@ -75,7 +85,7 @@ static void break_conn(struct cs *cs, uint32_t from, uint32_t to)
 	if (was_up) {
 		CS_TRACE(cs, "n%u loses its connection to n%u", from, to);
 		cs->stats->breaks++;
-		cs_node_link(&cs->nodes[from], to, false);
+		tell_link(&cs->nodes[from], to, false);
 	}
 	dial_soon(cs, from, to);
 }
@@ -123,7 +133,7 @@ static struct cs_frame *frame_new(
 	return frame;
 }
 
-rt_err cs_net_send(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes bytes)
+static rt_err net_send(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes bytes)
 {
 	struct cs_node *node = arg;
 	struct cs *cs = node->cs;
@@ -164,7 +174,7 @@ rt_err cs_net_send(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes by
 	return RT_OK;
 }
 
-bool cs_net_up(void *arg, uint64_t to)
+static bool net_up(void *arg, uint64_t to)
 {
 	const struct cs_node *node = arg;
 	return !node->muted && to >= 1 && to <= CS_NODES && node->out[to].up;
@@ -184,7 +194,74 @@ void cs_net_frame(struct cs *cs, struct cs_event *event)
 		event->data = NULL;
 		return;
 	}
-	cs_node_frame(&cs->nodes[frame->to], frame);
+	struct cs_node *node = &cs->nodes[frame->to];
+	struct rt_bytes bytes = rt_bytes_of(frame->bytes, frame->size);
+	uint64_t from = frame->from;
+	if (frame->bytes[0] == 0 && node->paused_until > cs->now) { /* It relays late. */
+		cs_at(cs, node->paused_until, *event);
+		event->data = NULL;
+	} else if (node->relay == NULL ||
+		   sh_relay_receive(node->relay, frame->lane, &from, &bytes)) {
+		frame->from = (uint32_t)from;
+		frame->size = bytes.size;
+		memmove(frame->bytes, bytes.data, bytes.size);
+		cs_node_frame(node, frame);
+	}
+}
+
+/* ---- the product's relay ---- */
+static bool relay_admits(void *arg, uint64_t from, uint64_t instance)
+{
+	(void)instance;
+	return ((const struct cs_node *)arg)->out[from].wanted;
+}
+
+static void relay_changed(void *arg, uint64_t to, bool up)
+{
+	cs_node_link(arg, (uint32_t)to, up);
+}
+
+static void relay_tick(struct cs *cs, struct cs_event *event)
+{
+	const struct cs_node *node = &cs->nodes[event->node];
+	uint64_t members[CS_NODES];
+	uint32_t count = 0;
+	if (node->relay == NULL || node->boot != event->boot) {
+		return;
+	}
+	for (uint32_t id = 1; id <= CS_NODES; id++) {
+		members[count] = id;
+		count += node->out[id].wanted;
+	}
+	if (node->paused_until <= cs->now) {
+		sh_relay_tick(node->relay, members, count);
+	}
+	cs_at(cs, cs->now + CS_MS(SH_RELAY_TICK_MS), *event);
+}
+
+/* Small seeds have no relay, so that those in the lists keep their partitions. */
+static bool has_relays(const struct cs *cs)
+{
+	return cs->seed >= UINT64_C(1) << 40;
+}
+
+void cs_net_open(struct cs_node *node)
+{
+	node->wire = (struct sh_wire){.send = net_send, .up = net_up, .arg = node};
+	if (has_relays(node->cs)) {
+		node->relay = sh_relay_new(&(struct sh_relay_options){.node = node->id,
+			.instance = node->instance,
+			.direct = node->wire,
+			.admits = relay_admits,
+			.changed = relay_changed,
+			.arg = node});
+		node->wire = *sh_relay_wire(node->relay);
+		cs_at(node->cs, node->cs->now + CS_MS(SH_RELAY_TICK_MS),
+			(struct cs_event){.kind = CS_EV_RUN,
+				.run = relay_tick,
+				.node = node->id,
+				.boot = node->boot});
+	}
 }
 
 /* ---- connections ---- */
@@ -204,7 +281,7 @@ static void dial(struct cs *cs, const struct news *news)
 	}
 	conn->up = true;
 	CS_TRACE(cs, "n%u is connected to n%u", from->id, to->id);
-	cs_node_link(from, to->id, true);
+	tell_link(from, to->id, true);
 }
 
 void cs_net_conn(struct cs *cs, const struct cs_event *event)
@@ -226,6 +303,8 @@ void cs_net_conn(struct cs *cs, const struct cs_event *event)
 void cs_net_down(struct cs_node *node)
 {
 	struct cs *cs = node->cs;
+	sh_relay_free(node->relay);
+	node->relay = NULL;
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		struct cs_conn *own = &node->out[id];
 		own->up = false;
@@ -371,6 +450,25 @@ void cs_net_heal(struct cs *cs)
 {
 	memset(cs->cut, 0, sizeof(cs->cut));
 	look_at_ways(cs);
+}
+
+/* The world must come to its end all the same: calls answered, feeds read, replicas equal. That takes
+ * a third node which stays, and which knows both ends already. */
+void cs_net_break_for_good(struct cs *cs)
+{
+	const struct cs_shape *shape = &cs->shape;
+	const uint32_t a = 1 + (uint32_t)(cs->seed % 3), b = 1 + a % 3;
+	bool breaks = has_relays(cs) && shape->every[CS_EV_LINKS] > 0 && !cs->is_doomed &&
+		      shape->every[CS_EV_DRAIN] == 0 && shape->every[CS_EV_LOSE] == 0;
+	for (uint32_t id = 1; id <= 3; id++) {
+		const struct cs_conn *out = cs->nodes[id].out;
+		breaks = breaks && out[1].wanted + out[2].wanted + out[3].wanted == 2;
+	}
+	if (breaks) {
+		CS_TRACE(cs, "the link of n%u and n%u is cut for good", a, b);
+		cut_between(cs, a, b, ways(cs));
+		look_at_ways(cs);
+	}
 }
 
 bool cs_net_reaches(struct cs *cs, uint32_t node)

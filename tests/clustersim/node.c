@@ -455,7 +455,6 @@ void cs_node_make(struct cs *cs, uint32_t id, const char *key)
 		.random = &cs->random,
 		.shape = &node->shape};
 	node->disk = mem_disk_new(&options);
-	node->wire = (struct sh_wire){.send = cs_net_send, .up = cs_net_up, .arg = node};
 	node->coordinator = (struct sh_coordinator_options){.cluster = cs->cluster,
 		.key = id == 1 ? node->key : NULL,
 		.name = node->name,
@@ -481,6 +480,7 @@ void cs_node_start(struct cs_node *node)
 	CS_TRACE(cs, "n%u starts, its clock is %" PRIu64, node->id, cs_node_clock_ns(node));
 	cs_clock_node = node;
 	open_parts(node);
+	cs_net_open(node);
 	if (cs->has_runs) {
 		node->positional = ac_positional_new(&(struct ac_positional_options){
 			rt_sim_system(node->sim), submit_chain, submit_checked, node});

@@ -167,6 +167,7 @@ static void heal(struct cs *cs)
 	CS_TRACE(cs, "all faults end");
 	cs->healed = true;
 	cs_net_heal(cs);
+	cs_net_break_for_good(cs);
 	cs_wall_heal(cs);
 	cs->shape.disk.sweep_step_max = 0; /* for the nodes that join from now on */
 	for (uint32_t id = 1; id <= CS_NODES; id++) {

@@ -1,78 +1,25 @@
 #!/usr/bin/env python3
 """`troupe cluster recover` of a node that has lost the tails of some shards: what becomes of runs."""
-import contextlib
 import os
-import socket
-import struct
-import threading
 import unittest
 from typing import Any
 
 from cli import DONE, run_troupe
-from cluster import ClusterTest, Member
+from cluster import ClusterTest
 from node import until
+from proxied import ProxiedMember
 from wallets import Wallet, credits, has_processes, start_worker
 
 from troupe import Client, RunStatus, Sent
 
 
-class Relay:
-    """Passes the connections of other nodes on to one node, unless they come from the process `refused`."""
-
-    def __init__(self, path: str, to: str) -> None:
-        self.to, self.refused = to, 0
-        self.listener = socket.socket(socket.AF_UNIX)
-        self.listener.bind(path)
-        self.listener.listen()
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def close(self) -> None:
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
-
-    def accept(self) -> None:
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
-
-    def serve(self, near: socket.socket) -> None:
-        with near, socket.socket(socket.AF_UNIX) as far, contextlib.suppress(OSError):
-            pid = struct.unpack("3i", near.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
-            far.connect(self.to)
-            back = threading.Thread(target=self.copy, args=(far, near, pid), daemon=True)
-            back.start()
-            self.copy(near, far, pid)
-            back.join()
-
-    def copy(self, source: socket.socket, sink: socket.socket, pid: int) -> None:
-        with contextlib.suppress(OSError):
-            while (data := source.recv(1 << 16)) and pid != self.refused:
-                sink.sendall(data)
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
-
-
-class RelayedMember(Member):
-    def __init__(self, directory: str, name: str, join: str | None) -> None:
-        own, public = (os.path.join(directory, name + ending) for ending in (".own", ".public"))
-        self.relay = Relay(public, own)
-        self.addresses = ["--cluster", "ipc://" + own, "--advertise-cluster", "ipc://" + public]
-        super().__init__(directory, name, join, [] if join else ["--shards", "6"])
-
-    def command(self) -> list[str]:
-        return [*super().command(), *self.addresses, "--election-ms", "2000"]
-
-    def close(self) -> None:
-        super().close()
-        self.relay.close()
-
-
 class LaggingSurvivor(ClusterTest):
     """The survivor stops hearing one node. It keeps the shards of the third up to date, and loses the others' tails."""
 
-    def start_with_relays(self) -> None:
+    def start_with_proxies(self) -> None:
         for name in "n1", "n2", "n3":
-            self.nodes.append(self.enterContext(RelayedMember(self.directory, name, self.url or None)))
+            member = ProxiedMember(self.directory, name, self.url or None, "--election-ms", "2000")
+            self.nodes.append(self.enterContext(member))
         status = self.wait_even(3)
         names = {member["node"]: member["name"] for member in status["nodes"]}
         self.leaders = [names[group["leader"]] for group in status["groups"]]
@@ -95,7 +42,7 @@ class LaggingSurvivor(ClusterTest):
         return self.client.run_of(process, sent).status()
 
     def test_runs_send_what_was_lost_once_and_halt_if_that_turns_out_differently(self) -> None:
-        self.start_with_relays()
+        self.start_with_proxies()
         worker = start_worker(self, self.url)
         self.client = self.enterContext(Client(self.heard.url, timeout=60))
         until(self, lambda: "wallet" in self.call("types").out and has_processes(self.client))
@@ -108,8 +55,9 @@ class LaggingSurvivor(ClusterTest):
         self.client.wait_for("paying", self.client.send(kept["payer"], Wallet.pay("before", [lost["payee"]])).position)
         self.call("cluster", "check")
 
-        self.survivor.relay.refused = self.unheard.pid
-        self.unheard.relay.refused = self.survivor.pid
+        self.heard.proxy.drops_relayed = True
+        self.survivor.proxy.refused = {self.unheard.pid}
+        self.unheard.proxy.refused = {self.survivor.pid}
         for ref in "first", "second":
             paid = self.client.send(kept["payer"], Wallet.pay(ref, [lost["payee"]]))
         self.client.wait_for("paying", paid.position)

@@ -171,6 +171,16 @@ bool tr_quorum_survives(
 		pr_buffer_str(reasons, "  the coordinator does not know all groups (shards) yet\n");
 		return false;
 	}
+	for (size_t i = 0; i < topology->member_count; i++) {
+		const struct tr_member *member = &topology->members[i];
+		if (member->relays && member->reachable && (node == 0 || member->node == node)) {
+			pr_buffer_printf(reasons,
+				"  %s relays the traffic of a broken link; troupe status names "
+				"it\n",
+				tr_table_member(member).text);
+			return false;
+		}
+	}
 	for (size_t g = 0; g < topology->group_count; g++) {
 		struct pr_buffer reason = {0};
 		bool survives = true;

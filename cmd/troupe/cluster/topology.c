@@ -56,6 +56,7 @@ static rt_err read_member(const json_t *object, struct tr_member *out, struct rt
 	out->commit = cmd_text_of(object, "commit");
 	out->zone = cmd_text_of(object, "zone");
 	out->is_sick = cmd_flag_of(object, "sick");
+	out->relays = cmd_flag_of(object, "relays");
 	out->space_low = cmd_flag_of(object, "spaceLow");
 	return read_fields(object, fields, "a node", info);
 }

@@ -24,6 +24,7 @@ struct tr_member {
 	const char *version, *commit; /* of the node's trouped; "" if unknown */
 	const char *zone;             /* "" if the node has none */
 	bool reachable;
+	bool relays;    /* it carries the traffic of a broken link */
 	bool is_sick;   /* its disk is; false also if the node does not report it */
 	bool space_low; /* true if disk space is low; false also if the node does not report it */
 	uint64_t heard_ms; /* time since the coordinator last heard from the node */

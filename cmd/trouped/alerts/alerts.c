@@ -306,6 +306,7 @@ static void alerts_check(struct td_alerts *alerts)
 	td_worker_rules_check_types(
 		&alerts->types, json_object_get(status, PR_FIELD(workerTypes)), &lasting);
 	td_peer_rules_check_lag(&alerts->peer_rules, threads, &lasting);
+	td_peer_rules_check_relayed(&alerts->peer_rules, &alerts->subject, &lasting);
 	td_alert_list_clear(&alerts->own);
 	td_alert_list_add_all(&alerts->own, &instant);
 	td_alert_list_add_all(&alerts->own, &lasting);

@@ -14,6 +14,7 @@
 
 #define DOWN_CHECKS     5u
 #define EXPECTED_CHECKS 60u /* of a node that was stopped on purpose, or may be starting still */
+#define RELAYED_CHECKS  2u
 #define STALE_CHECKS    10u
 #define FALLING_CHECKS  6u
 #define LAG_RECORDS     10000u
@@ -38,6 +39,7 @@ static void peer_health_hear(struct td_peer_health *peer, const struct sh_health
 	json_t *gossip = json_loadb(rt_bytes_chars(bulletin->text), bulletin->text.size, 0, NULL);
 	memcpy(peer->name, bulletin->name, sizeof(peer->name));
 	peer->linked = bulletin->linked;
+	peer->via = bulletin->via;
 	peer->dead = bulletin->dead;
 	(void)td_sustained_for(&peer->unheard, gossip == NULL, STALE_CHECKS);
 	if (gossip != NULL) {
@@ -155,6 +157,23 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 			"The node %s cannot be reached from %s, so its shards are missing a "
 			"replica; fix the network, or run on its machine: systemctl start trouped",
 			one->name, subject->name);
+	}
+}
+
+void td_peer_rules_check_relayed(struct td_peer_rules *peers,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	for (uint32_t i = 0; i < peers->count; i++) {
+		struct td_peer_health *one = &peers->all[i];
+		const struct td_peer_health *via = peer_rules_find(peers, one->via);
+		if (td_sustained_for(&one->relayed, via != NULL, RELAYED_CHECKS) && via != NULL) {
+			td_alert_list_add(out, TD_NODE_DOWN,
+				"The link from %s to %s is broken, so %s relays its traffic and "
+				"must "
+				"keep running; fix the network between the two, and look for the "
+				"cause in the log of %s: journalctl -e -u trouped",
+				subject->name, one->name, via->name, subject->name);
+		}
 	}
 }
 
@@ -302,7 +321,7 @@ void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_buffer *ou
 		pr_buffer_str(out, "{");
 		pr_json_uint(out, PR_FIELD(node), one->node);
 		pr_json_text(out, PR_FIELD(name), one->name);
-		pr_json_bool(out, PR_FIELD(linked), one->linked);
+		pr_json_bool(out, PR_FIELD(linked), one->linked && one->via == 0);
 		if (peer_health_offset(one, peers->self, &ms)) {
 			pr_json_key(out, PR_FIELD(clockOffsetMs));
 			pr_buffer_printf(out, "%" PRId64, ms);

@@ -20,9 +20,10 @@ struct td_peer_health {
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	char word[TD_NODE_ARG_BYTES];
 	bool linked, dead, down;
-	/* Consecutive checks in which the peer was disconnected, sent no gossip, had a wrong clock,
-	 * and fell further behind. */
-	uint32_t unlinked, unheard, off, falling;
+	uint64_t via; /* as in struct sh_health */
+	/* Consecutive checks in which the peer was disconnected, was reached through another node,
+	 * sent no gossip, had a wrong clock, and fell further behind. */
+	uint32_t unlinked, relayed, unheard, off, falling;
 	unsigned long long lag;
 	json_t *gossip; /* the peer's last gossip message; NULL if none has arrived */
 	/* The peer's clock was at least this far ahead, judging by that message. */
@@ -44,6 +45,9 @@ void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *b
  * clocks. */
 void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subject *subject,
 	struct td_alert_list *out);
+/* Adds an alert for each peer that this node reaches only through another. */
+void td_peer_rules_check_relayed(struct td_peer_rules *peers,
+	const struct td_alert_subject *subject, struct td_alert_list *out);
 /* Adds an alert for each peer whose replicas keep falling behind in the shards that this node
  * leads. `threads` is the status field "threads". */
 void td_peer_rules_check_lag(

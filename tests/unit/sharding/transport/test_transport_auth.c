@@ -68,6 +68,15 @@ static void refuses_another_cluster(void **state)
 	all_done();
 }
 
+/* Whether two rejects what others relay from that process of one. */
+static bool rejects(uint64_t instance)
+{
+	uv_mutex_lock(&two.transport->io_lock);
+	const bool does = sh_transport_rejects(two.transport, 1, instance);
+	uv_mutex_unlock(&two.transport->io_lock);
+	return does;
+}
+
 static void refuses_whom_the_port_does_not_know(void **state)
 {
 	(void)state;
@@ -76,9 +85,11 @@ static void refuses_whom_the_port_does_not_know(void **state)
 	bed_start(&one);
 	bed_start(&two);
 	check_refused("key fedcba98765432100123456789abcdef is of no member");
+	assert_true(rejects(one.options.self.instance));
 	/* Known now: it is let in by itself. */
 	bed_shun(&one, NULL);
 	bed_wait_up(&two, 1, true);
+	assert_false(rejects(one.options.self.instance));
 	all_done();
 }
 
