@@ -11,8 +11,6 @@
 #include "persistence/files.h"
 #include "proto/wire.h"
 
-/* The kind of checksum, where metaindex and index are, version, magic number. */
-#define FOOTER_BYTES  53
 #define TAIL_AT       41
 #define CHECKSUM_LAST 4u         /* 0 is none at all */
 #define BLOCK_MAX     (1u << 20) /* of metaindex and properties */
@@ -22,14 +20,14 @@
 /* Version 5, as the options in db.c have it, and a table of blocks. */
 static const uint8_t tail[] = {5, 0, 0, 0, 0xf7, 0xcf, 0xf4, 0x85, 0xb7, 0x41, 0xe2, 0x88};
 
-static bool footer_read(int fd, uint8_t footer[FOOTER_BYTES])
+static bool footer_read(int fd, uint8_t footer[PS_FOOTER_BYTES])
 {
 	struct stat st;
 	return fstat(fd, &st) == 0 &&
-	       pread(fd, footer, FOOTER_BYTES, st.st_size - FOOTER_BYTES) == FOOTER_BYTES;
+	       pread(fd, footer, PS_FOOTER_BYTES, st.st_size - PS_FOOTER_BYTES) == PS_FOOTER_BYTES;
 }
 
-static bool footer_is_good(const uint8_t footer[FOOTER_BYTES])
+bool ps_footer_is_good(const uint8_t footer[PS_FOOTER_BYTES])
 {
 	return footer[0] >= 1 && footer[0] <= CHECKSUM_LAST &&
 	       memcmp(footer + TAIL_AT, tail, sizeof(tail)) == 0;
@@ -76,8 +74,7 @@ static const uint8_t *block_entry(const uint8_t *at, const uint8_t *end, char ke
 	return strcmp(before, key) < 0 ? at + more + size : NULL;
 }
 
-/* False: its entries do not fit or are not in order. *value: that of the name, if it is there. */
-static bool block_find(struct rt_bytes block, const char *name, struct rt_bytes *value)
+bool ps_block_find(struct rt_bytes block, const char *prefix, struct rt_bytes *value)
 {
 	char key[KEY_MAX] = "";
 	size_t key_size = 0;
@@ -96,21 +93,21 @@ static bool block_find(struct rt_bytes block, const char *name, struct rt_bytes 
 		if (at == NULL) {
 			return false;
 		}
-		if (strcmp(key, name) == 0) {
+		if (strncmp(key, prefix, strlen(prefix)) == 0) {
 			*value = found;
 		}
 	}
 	return true;
 }
 
-static bool properties_are_good(int fd, const uint8_t footer[FOOTER_BYTES])
+static bool properties_are_good(int fd, const uint8_t footer[PS_FOOTER_BYTES])
 {
 	struct rt_bytes handle = {0};
 	struct rt_bytes index = block_read(fd, rt_bytes_of(footer + 1, TAIL_AT - 1));
-	bool good = block_find(index, PROPERTIES, &handle);
+	bool good = ps_block_find(index, PROPERTIES, &handle);
 	if (good && handle.size > 0) {
 		struct rt_bytes properties = block_read(fd, handle);
-		good = block_find(properties, "", &handle);
+		good = ps_block_find(properties, "", &handle);
 		rt_bytes_free(properties);
 	}
 	rt_bytes_free(index);
@@ -122,11 +119,11 @@ static bool properties_are_good(int fd, const uint8_t footer[FOOTER_BYTES])
 /* Returns true for an unreadable file too, because RocksDB reports that error itself. */
 static bool table_is_good(const char *path, bool properties_too)
 {
-	uint8_t footer[FOOTER_BYTES];
+	uint8_t footer[PS_FOOTER_BYTES];
 	bool good = true;
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd >= 0 && footer_read(fd, footer)) {
-		good = footer_is_good(footer) &&
+		good = ps_footer_is_good(footer) &&
 		       (!properties_too || properties_are_good(fd, footer));
 	}
 	if (fd >= 0) {

@@ -13,7 +13,16 @@
 
 #include <rocksdb/c.h>
 
+#include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
+
+/* The kind of checksum, where metaindex and index are, version, magic number. */
+#define PS_FOOTER_BYTES 53
+
+bool ps_footer_is_good(const uint8_t footer[PS_FOOTER_BYTES]);
+/* Searches a metaindex or a block of properties, and sets *value if a name has this prefix. Returns
+ * false if the block is malformed. */
+bool ps_block_find(struct rt_bytes block, const char *prefix, struct rt_bytes *value);
 
 /* Checks the table files of an open database. RT_E_CORRUPT names the first file that no store can
  * have written. */

@@ -33,6 +33,8 @@ struct pr_status_fields {
 	/* memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;
+	/* scrub */
+	char scrub, running, percent, passes, findings, lastFinding, skipped, overdue;
 	/* effects */
 	char underWay, held, breakersOpen, heldBytes, memoryFull, waitingForCapacity, tries,
 		verdict, count, error, secretsError, secretsWarning, destinations, destination,

@@ -225,8 +225,14 @@ const struct tr_command tr_commands[] = {
 		0, 0, TR_FLAG_CLIENT, tr_cluster_upgrade},
 	{"cluster check", "", "compare the replicas of all shards",
 		"Asks every node for a hash of each replica, up to the end of the shortest one.\n"
-		"Exits with 1 if replicas differ, and with 3 if a node could not be asked.\n",
+		"Exits with 1 if replicas differ or one is damaged, and with 3 if a node could\n"
+		"not be asked.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_check},
+	{"cluster scrub", "[NODE]", "verify all stored data now, and wait for the result",
+		"Begins a new pass of the background scrub on NODE (default: on all nodes).\n"
+		"Exits with 1 if it finds damage, and with 3 if something could not be checked.\n"
+		"Interrupting the command does not stop the pass.\n",
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_scrub},
 	{"cluster invite", "", "let a new node join a cluster that uses TLS",
 		"Prints the command to run on the new machine. By default the invitation is\n"
 		"valid for one node and one hour; troupe token revoke ends it earlier.\n",

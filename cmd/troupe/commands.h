@@ -63,6 +63,7 @@ enum tr_exit tr_cluster_remove(const struct tr_options *options);
 enum tr_exit tr_cluster_configure(const struct tr_options *options);
 enum tr_exit tr_cluster_upgrade(const struct tr_options *options);
 enum tr_exit tr_cluster_check(const struct tr_options *options);
+enum tr_exit tr_cluster_scrub(const struct tr_options *options);
 enum tr_exit tr_cluster_recover(const struct tr_options *options);
 enum tr_exit tr_cluster_up(const struct tr_options *options);
 

@@ -80,6 +80,8 @@ static const struct setting settings[] = {
 		"BYTES",
 		"with less free disk space, accept only operators' commands (default: 256M plus "
 		"the size of the largest index)"},
+	{"scrub-every", SECONDS, ANYWHERE, AT(node.scrub_s), 0, 400000000, "DURATION",
+		"verify all stored data in the background this often; 0 for never (default: 7d)"},
 
 	{"threads", NUMBER, ANYWHERE, AT(node.threads), 0, 256, "N",
 		"threads that run the shards (default: 0, meaning cores - 1)"},
@@ -545,6 +547,7 @@ static rt_err config_read(
 	out->node = (struct td_config_node){.memory_bytes = rt_budget(RT_BUDGET_ENTITIES),
 		.passivate_s = 120,
 		.snapshot_every = 50,
+		.scrub_s = UINT64_C(7) * 86400,
 		.journal_bytes = rt_memory_share(PS_CHECKPOINT_BYTES),
 		.replication = 3,
 		.election_ms = 1000,

@@ -25,7 +25,7 @@
 struct td_config_node {
 	uint64_t threads, shards; /* 0 lets the node choose its default */
 	uint64_t memory_bytes, passivate_s, snapshot_every, journal_bytes, reserve_bytes;
-	uint64_t replication, election_ms, heartbeat_ms, dead_after_s;
+	uint64_t replication, election_ms, heartbeat_ms, dead_after_s, scrub_s;
 };
 
 /* The TLS and token settings as given, followed by the flags that td_security_derive computes from

@@ -122,6 +122,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 		.skips_state_checks = !config->check_states,
 		.journal_bytes = config->node.journal_bytes,
 		.reserve_bytes = config->node.reserve_bytes,
+		.scrub_every_ms = config->node.scrub_s * 1000,
 		.cluster = {.listen = config->cluster,
 			.advertise = config->advertise_cluster,
 			.name = config->name,

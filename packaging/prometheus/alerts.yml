@@ -200,6 +200,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} keeps data that is due to be removed."
           runbook: docs/operate.md#troupesweepstuck
+      - alert: TroupeScrubOverdue
+        expr: max by (job) (troupe_trouble{kind="scrub_overdue"}) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of {{ $labels.job }} has not verified its data for too long."
+          runbook: docs/operate.md#troupescruboverdue
       - alert: TroupeCertificateEnding
         expr: max by (job) (troupe_trouble{kind="certificate_ending"}) == 1
         for: 1m

@@ -463,6 +463,21 @@ tests:
               summary: "Workers of troupe have had states that their events do not give."
               runbook: docs/operate.md#troupestatesdiffer
 
+  - name: a scrub is overdue
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="scrub_overdue"}
+        values: 0x5 1x90
+    alert_rule_test:
+      - {alertname: TroupeScrubOverdue, eval_time: 60m}
+      - alertname: TroupeScrubOverdue
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "A node of troupe has not verified its data for too long."
+              runbook: docs/operate.md#troupescruboverdue
+
   - name: a sweep is stuck
     interval: 1m
     input_series:

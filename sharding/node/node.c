@@ -10,6 +10,7 @@
 #include "runtime/base/log.h"
 #include "sharding/node/crash_log.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/scrub.h"
 #include "sharding/shard.h"
 
 #define MIB              (1024u * 1024u)
@@ -404,6 +405,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	uv_mutex_init(&node->mutex);
 	sh_check_queue_init(&node->catalog.checks);
 	uv_cond_init(&node->changed);
+	node->scrub = sh_scrub_new(node);
 	node->refill = sh_refill_new(node);
 	rt_err err = sh_node_listen(node, info);
 	if (err != RT_OK) {
@@ -430,6 +432,7 @@ static rt_err node_start(struct sh_node *node, struct rt_errinfo *info)
 	if (node->failed) {
 		return rt_errinfo_set(info, RT_E_IO, "the first write to the store failed");
 	}
+	RT_TRY(sh_scrub_start(node->scrub, info));
 	sh_admission_set(node, SH_ADMISSION_OPEN, "");
 	return RT_OK;
 }
@@ -509,6 +512,7 @@ void sh_node_close(struct sh_node *node)
 		return;
 	}
 	(void)sh_node_drain(node);
+	sh_scrub_stop(node->scrub);
 	/* Other nodes keep sending, so the regions must stop writing before the writer ends. */
 	if (node->running) {
 		sh_node_on_threads(node, drop_rest);
@@ -540,6 +544,7 @@ void sh_node_close(struct sh_node *node)
 	ac_sessions_free(node->sessions);
 	sh_peers_free(node->membership.peers);
 	sh_tails_free(node->tails);
+	sh_scrub_free(node->scrub);
 	sh_usage_free(node->usage);
 	free(node->sweeps);
 	sh_refill_free(node->refill);

@@ -93,6 +93,7 @@ struct sh_node_options {
 	uint64_t journal_bytes;
 	/* Free disk space below which commands are refused; 0 for the store's default. */
 	uint64_t reserve_bytes;
+	uint64_t scrub_every_ms; /* between the passes of scrub.h; 0: none begins by itself */
 	/* Keep crash notes (crash_log.h); only for a node that is alone in its process. */
 	bool crash_log;
 	bool skips_state_checks; /* see actors/checks/state_checks.h */

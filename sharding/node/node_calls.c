@@ -10,6 +10,7 @@
 #include "sharding/node/node_core.h"
 #include "sharding/node/node_entities.h"
 #include "sharding/node/node_find.h"
+#include "sharding/node/scrub.h"
 
 #define CALLS_MAX 65536u /* in flight on the node */
 
@@ -172,6 +173,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_catalog(node, call);
 	} else if (is_about_cluster(call, "hash")) {
 		sh_node_answer_hash(node, call);
+	} else if (is_about_cluster(call, "scrub")) {
+		sh_scrub_answer(node->scrub, call);
 	} else if (is_about_cluster(call, "usage")) {
 		sh_node_answer_usage(node, call);
 	} else if (is_about_cluster(call, "sweeps")) {

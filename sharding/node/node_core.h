@@ -121,6 +121,7 @@ struct sh_node {
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
 	struct sh_usage *usage;
+	struct sh_scrub *scrub;
 	struct sh_sweeps *sweeps;
 	uint64_t copied_ms; /* see copy_mark.h */
 

@@ -36,9 +36,11 @@ static void hash_end(struct hash_walk *walk)
 		pr_buffer_clear(&walk->text);
 		bool wrong = walk->err == RT_E_INVAL;
 		call->out.retry_after_ms = wrong ? 0 : 100;
+		call->out.lasting = walk->err == RT_E_CORRUPT;
 		ac_call_fail(call,
 			wrong ? TROUPE__CODE__CODE_BAD_REQUEST : TROUPE__CODE__CODE_UNAVAILABLE,
-			"cannot hash shard %u: %s", walk->group,
+			"cannot hash shard %u: %s%s", walk->group,
+			walk->err == RT_E_CORRUPT ? "its log is damaged: " : "",
 			rt_errinfo_text(&walk->info, walk->err));
 	}
 	free(walk->upto);

@@ -17,6 +17,7 @@
 #include "sharding/node/copy_mark.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/recover_settings.h"
+#include "sharding/node/scrub.h"
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 
@@ -287,6 +288,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		.shard_count = node->shard_count,
 		.refused = sh_node_refused,
 		.left = peers_left,
+		.scrub = sh_scrub_take_frame,
 		.foreign = membership_on_foreign,
 		.arg = node};
 	RT_TRY(sh_peers_open(&options, &membership->peers, info));

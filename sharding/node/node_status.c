@@ -13,6 +13,7 @@
 #include "runtime/base/clock.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/scrub.h"
 
 /* If a shard thread is stalled for this long, the status omits the threads instead of waiting. */
 #define STUCK_MS 4000u
@@ -247,6 +248,7 @@ static void status_add_brief(struct status_walk *walk)
 		node->options.hooks.status(node->options.hooks.arg, text, &walk->attention);
 	}
 	add_store(text, node);
+	sh_scrub_add_status(node->scrub, text);
 	add_shards(text, node);
 	add_feeds(text, node->feed);
 	pr_json_key(text, PR_FIELD(sessions));

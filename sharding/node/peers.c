@@ -128,6 +128,9 @@ static void on_receive(void *arg, struct sh_frame *frame)
 			sh_health_keep(&known->health, frame->bytes);
 		}
 		uv_mutex_unlock(&peers->lock);
+	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_SCRUB &&
+		   peers->options.scrub != NULL) {
+		peers->options.scrub(peers->options.arg, frame->from, frame->bytes);
 	} else {
 		sh_inboxes_put_frame(peers->inboxes, frame);
 	}
@@ -505,6 +508,21 @@ uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 		const struct sh_wire *wire = sh_peers_wire(peers);
 		count += wire->send(wire->arg, node, SH_LANE_CALL, frame) == RT_OK;
 	}
+	return count;
+}
+
+uint32_t sh_peers_living(struct sh_peers *peers, uint64_t *out, uint32_t capacity)
+{
+	uint32_t count = 0;
+	uv_mutex_lock(&peers->lock);
+	for (uint32_t i = 0; i < peers->known_count && count < capacity; i++) {
+		const struct known *known = &peers->known[i];
+		if (!known->left && !known->health.dead &&
+			known->node != peers->options.self.node) {
+			out[count++] = known->node;
+		}
+	}
+	uv_mutex_unlock(&peers->lock);
 	return count;
 }
 

@@ -37,6 +37,8 @@ struct sh_peers_options {
 	uint32_t shard_count;
 	/* Called when all other nodes keep refusing this node. */
 	void (*refused)(void *arg, const char *why);
+	/* Takes an SH_FRAME_SCRUB, on any thread. May be NULL. */
+	void (*scrub)(void *arg, uint64_t node, struct rt_bytes frame);
 	/* Called when this node has left the cluster. */
 	void (*left)(void *arg);
 	/* Called when a node of another cluster dials in while this node knows no other members. */
@@ -74,6 +76,8 @@ void sh_peers_recall(struct sh_peers *peers);
 /* Sends the frame on the CALL lane to every connected node. Returns the number of those nodes, or 0
  * if peers is NULL. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
+/* Fills out with up to `capacity` other members that are not dead, and returns their number. */
+uint32_t sh_peers_living(struct sh_peers *peers, uint64_t *out, uint32_t capacity);
 /* Implements sh_health_take: fills out with the health of up to `capacity` nodes, and returns their
  * number. */
 uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t capacity);

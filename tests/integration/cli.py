@@ -400,7 +400,7 @@ class Mistakes(OneNode):
         for command in ("send", "query", "events", "state", "feed", "types", "describe", "status", "verify", "bench",
                         "cluster", "cluster status", "cluster drain", "cluster move", "cluster remove",
                         "cluster configure", "cluster upgrade",
-                        "cluster check", "cluster recover", "cluster up", "cluster invite",
+                        "cluster check", "cluster scrub", "cluster recover", "cluster up", "cluster invite",
                         "cluster authority", "token", "token add", "token list", "token revoke", "whoami", "audit"):
             for words in ([*command.split(), "--help"], ["help", *command.split()]):
                 result = run_troupe(*words)

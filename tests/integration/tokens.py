@@ -59,6 +59,7 @@ CASES = [
     Case(call(wire.CLUSTER, name="status"), "status"),
     Case(call(wire.CLUSTER, name="hash"), "status"),
     Case(call(wire.CLUSTER, name="usage"), "status"),
+    Case(call(wire.CLUSTER, name="scrub"), "cluster"),
     Case(call(wire.CLUSTER, name="sweeps"), "status"),
     Case(call(wire.COMMAND, "account", "nobody", "$Delete", {}), "erase account/nobody", code=wire.NOT_FOUND),
     Case(call(wire.COMMAND, "process", "transfers", "$Delete", {}), "admin", code=wire.BAD_REQUEST),

@@ -1,6 +1,7 @@
 /* check.c - troupe cluster check: compares the replicas of each shard by their hashes. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cmd/troupe/cluster/hashes.h"
 #include "cmd/troupe/cluster/request.h"
@@ -14,7 +15,7 @@ struct check {
 	struct tr_topology topology;
 	struct tr_hashes *all; /* of the nodes that answered */
 	size_t count;
-	size_t silent, differing, sweeping;
+	size_t silent, damaged, differing, sweeping;
 	uint64_t own; /* the node whose local socket is called; 0 if none */
 	bool denied;
 };
@@ -36,6 +37,8 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 		check->options, member->node == check->own ? NULL : member, &call, &answer);
 	bool good = code == TR_DONE;
 	check->denied = check->denied || code == TR_DENIED;
+	check->damaged +=
+		!good && answer.error != NULL && strstr(answer.error, "its log is damaged") != NULL;
 	if (good && tr_hashes_read(hashes, tr_payload(&answer), &info) != RT_OK) {
 		good = TR_FAIL(false, "%s", info.text);
 	}
@@ -59,12 +62,14 @@ static void ask_all(struct check *check)
 			say_not_compared(member, "is dead");
 			continue;
 		}
+		const size_t damaged = check->damaged;
 		tr_hashes_init(hashes, member->node, topology->group_count);
 		if (check_ask(check, member, "", hashes)) {
 			check->count++;
 		} else {
 			tr_hashes_done(hashes);
-			say_not_compared(member, "did not answer");
+			say_not_compared(member,
+				check->damaged > damaged ? "has a damaged log" : "did not answer");
 			check->silent++;
 		}
 	}
@@ -192,8 +197,8 @@ static enum tr_exit check_compare(struct check *check)
 		check->topology.group_count, check->count,
 		check->topology.group_count - check->differing - check->sweeping, check->differing,
 		check->silent + check->sweeping > 0 ? "; the check is incomplete" : "");
-	if (check->differing > 0 || check->denied) {
-		return check->differing > 0 ? TR_REFUSED : TR_DENIED;
+	if (check->differing + check->damaged > 0 || check->denied) {
+		return check->differing + check->damaged > 0 ? TR_REFUSED : TR_DENIED;
 	}
 	return check->silent + check->sweeping > 0 ? TR_UNAVAILABLE : TR_DONE;
 }

@@ -146,6 +146,26 @@ static void instant_view_damage(
 	}
 }
 
+static void instant_scrub(
+	const json_t *scrub, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	const char *differs = cmd_text_of(scrub, PR_FIELD(differs));
+	if (differs[0] != '\0') {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sThe scrub has found that %s, and cannot tell which is right, so it "
+			"repairs nothing. Keep all data directories, and start any node that is "
+			"down; to compare them: troupe cluster check",
+			subject->on, differs);
+	}
+	if (cmd_flag_of(scrub, PR_FIELD(overdue))) {
+		td_alert_list_add(out, TD_SCRUB_OVERDUE,
+			"%sNo scrub has ended for over twice the time of --scrub-every, so damage "
+			"may go unnoticed; raise that option if a pass takes longer; to see the "
+			"progress: troupe status --json%s",
+			subject->on, subject->url);
+	}
+}
+
 static void instant_projection(
 	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -294,6 +314,7 @@ void td_instant_rules_check(
 	instant_sickness(json_object_get(status, PR_FIELD(store)), subject, out);
 	instant_frames(status, subject, out);
 	instant_sweeps(status, subject, out);
+	instant_scrub(json_object_get(status, PR_FIELD(scrub)), subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
 		instant_view_damage(json_array_get(views, i), subject, out);
 		instant_projection(json_array_get(views, i), subject, out);

@@ -605,6 +605,7 @@ static bool authorize_cluster(const struct check *check)
 	return rt_bytes_is(name, "status") || rt_bytes_is(name, "hash") ||
 			       rt_bytes_is(name, "usage") || rt_bytes_is(name, "sweeps")
 		       ? authorize_verb(check, AC_MAY_STATUS)
+	       : rt_bytes_is(name, "scrub")   ? authorize_verb(check, AC_MAY_CLUSTER)
 	       : rt_bytes_is(name, "enter")   ? authorize_verb(check, AC_MAY_JOIN)
 	       : rt_bytes_is(name, "certify") ? authorize_verb(check, AC_MAY_GATE)
 					      : authorize_admin(check);

@@ -67,6 +67,7 @@ static const struct {
 	{"overloaded", NULL, AC_MAY_STATUS},
 	{"worker_missing", NULL, AC_MAY_STATUS},
 	{"sweep_stuck", "A sweep is stalled, or has left data that is due to go", AC_MAY_ERASE},
+	{"scrub_overdue", NULL, AC_MAY_STATUS},
 	{"certificate_ending", NULL, AC_MAY_STATUS},
 	{"clock_off", NULL, AC_MAY_STATUS},
 	{"versions_differ", NULL, AC_MAY_STATUS},

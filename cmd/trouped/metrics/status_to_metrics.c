@@ -38,6 +38,7 @@ static const struct place store = {{PR_FIELD(store)}, NULL, NULL};
 static const struct place memory = {{PR_FIELD(memory)}, NULL, NULL};
 static const struct place tls = {{PR_FIELD(tls)}, NULL, NULL};
 static const struct place tokens = {{PR_FIELD(tokens)}, NULL, NULL};
+static const struct place scrub = {{PR_FIELD(scrub)}, NULL, NULL};
 static const struct place backup = {{PR_FIELD(backup)}, NULL, NULL};
 static const struct place catalog = {{PR_FIELD(catalog)}, NULL, NULL};
 static const struct place features = {{PR_FIELD(features)}, NULL, NULL};
@@ -274,6 +275,14 @@ static const struct family families[] = {
 	{FAMILY("disk_free_bytes", store, freeBytes, "Free space on the disk of the store.")},
 	{FAMILY("disk_reserve_bytes", store, lowBytes,
 		"Free space below which the node rejects commands.")},
+	{FAMILY("scrub_timestamp_seconds", scrub, lastMs,
+		"When the last complete scrub ended; 0 if none has.")},
+	{FAMILY("scrub_progress_percent", scrub, percent,
+		"How far the current or last scrub has come.")},
+	{FAMILY("scrub_findings", scrub, findings,
+		"Damaged files and differing replicas that this scrub has found.")},
+	{FAMILY("scrub_skipped", scrub, skipped,
+		"Files and replicas that this scrub could not check.")},
 
 	{FAMILY("memory_budget_bytes", memory, budgetBytes, "The sum of all memory budgets.")},
 	{FAMILY("memory_limit_bytes", memory, limitBytes,

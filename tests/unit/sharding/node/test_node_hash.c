@@ -53,7 +53,7 @@ static void reports_a_read_that_failed_at_once(void **state)
 		text, sizeof(text));
 	atomic_store(&quick, false);
 	t_node_remove(&t);
-	assert_string_equal(text, "cannot hash shard 0: damaged");
+	assert_string_equal(text, "cannot hash shard 0: its log is damaged: damaged");
 	assert_int_equal(code, TROUPE__CODE__CODE_UNAVAILABLE);
 }
 

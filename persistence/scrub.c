@@ -1,0 +1,215 @@
+/* scrub.c - lists the live files, confirms and reports their damage, and hashes ranges of a log. */
+#include "persistence/scrub.h"
+
+#include <inttypes.h>
+#include <sys/stat.h>
+
+#include "persistence/background.h"
+#include "persistence/db.h"
+#include "persistence/scrub_file.h"
+#include "persistence/sweep_range.h"
+#include "runtime/base/array.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/text.h"
+
+#define HASH_BYTES (1024u * 1024u)
+
+void ps_scrub_enter(void)
+{
+	rocksdb_set_perf_level(rocksdb_disable);
+	ps_background_enter();
+}
+
+/* ---- files ---- */
+
+/* Returns false unless the table belongs to the log. */
+static bool scrub_log_keys(const rocksdb_livefiles_t *live, int i, const uint8_t *out[2])
+{
+	size_t sizes[2];
+	out[0] = (const uint8_t *)rocksdb_livefiles_smallestkey(live, i, &sizes[0]);
+	out[1] = (const uint8_t *)rocksdb_livefiles_largestkey(live, i, &sizes[1]);
+	return strcmp(rocksdb_livefiles_column_family_name(live, i), "log") == 0 &&
+	       sizes[0] == PS_KEY_LOG && sizes[1] == PS_KEY_LOG;
+}
+
+static uint64_t scrub_table_number(const rocksdb_livefiles_t *live, int i)
+{
+	const char *name = rocksdb_livefiles_name(live, i); /* "/000012.sst" */
+	return strtoull(name + (name[0] == '/'), NULL, 10);
+}
+
+struct ps_scrub_file *ps_scrub_list(struct ps_store *store, size_t *out_count)
+{
+	struct ps_journal *journal = store->journal;
+	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
+	const int tables = rocksdb_livefiles_count(live);
+	ps_journal_lock(journal);
+	const size_t segments = journal->current + 1;
+	struct ps_scrub_file *files = RT_MUST(calloc(segments + (size_t)tables, sizeof(*files)));
+	for (size_t i = 0; i < segments; i++) {
+		const struct ps_segment *segment = journal->segments[i];
+		files[i] = (struct ps_scrub_file){segment->number, segment->size,
+			i == journal->current ? journal->at : segment->span, PS_NO_SHARD};
+	}
+	ps_journal_unlock(journal);
+	for (int i = 0; i < tables; i++) {
+		const uint8_t *keys[2];
+		const bool is_of_one_log =
+			scrub_log_keys(live, i, keys) && ps_get_u16(keys[0]) == ps_get_u16(keys[1]);
+		files[segments + (size_t)i] = (struct ps_scrub_file){scrub_table_number(live, i),
+			rocksdb_livefiles_size(live, i), 0,
+			is_of_one_log ? ps_get_u16(keys[0]) : PS_NO_SHARD};
+	}
+	rocksdb_livefiles_destroy(live);
+	qsort(files + segments, (size_t)tables, sizeof(*files), rt_compare_u64);
+	*out_count = segments + (size_t)tables;
+	return files;
+}
+
+static char *scrub_path(const struct ps_store *store, const struct ps_scrub_file *file)
+{
+	return file->used > 0 ? ps_segment_path(&store->journal->home, file->number)
+			      : rt_text_format("%s/%06" PRIu64 ".sst", store->db_dir, file->number);
+}
+
+/* A file leaves the list before it is deleted or recycled, and its number never returns. */
+static bool scrub_is_live(struct ps_store *store, const struct ps_scrub_file *file)
+{
+	size_t count;
+	struct ps_scrub_file *files = ps_scrub_list(store, &count);
+	bool is_live = false;
+	for (size_t i = 0; i < count; i++) {
+		is_live |=
+			files[i].number == file->number && (files[i].used > 0) == (file->used > 0);
+	}
+	free(files);
+	return is_live;
+}
+
+rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_file *file,
+	const struct ps_scrub_pace *pace, struct rt_errinfo *info)
+{
+	char *path = scrub_path(store, file);
+	rt_err err = ps_scrub_file_verify(store, file, path, pace, info);
+	if (err != RT_OK && err != RT_E_CLOSED) {
+		err = ps_scrub_file_verify(store, file, path, pace, info);
+	}
+	free(path);
+	if (err != RT_OK && err != RT_E_CLOSED && !scrub_is_live(store, file)) {
+		return RT_OK;
+	}
+	ps_health_note_read(store, file->shard, err, info->text);
+	return err;
+}
+
+/* A segment that has lost only space that it had not used yet passes the read. */
+bool ps_scrub_check_sizes(struct ps_store *store)
+{
+	size_t count;
+	struct ps_scrub_file *files = ps_scrub_list(store, &count);
+	bool is_whole = true;
+	for (size_t i = 0; is_whole && i < count; i++) {
+		struct rt_errinfo info = {0};
+		struct stat status;
+		char *path = scrub_path(store, &files[i]);
+		if (stat(path, &status) != 0 || (uint64_t)status.st_size < files[i].size) {
+			is_whole = ps_scrub_read(store, &files[i], NULL, &info) == RT_OK;
+		}
+		free(path);
+	}
+	free(files);
+	return is_whole;
+}
+
+/* ---- ranges of a log ---- */
+
+uint64_t ps_scrub_committed(struct ps_store *store, uint32_t shard)
+{
+	uv_mutex_lock(&store->tails);
+	const uint64_t committed = ps_shard_committed(&store->shards[shard]);
+	uv_mutex_unlock(&store->tails);
+	return committed;
+}
+
+struct scrub_sum {
+	struct ps_log_hash *out;
+	size_t bytes;
+};
+
+/* A log that was copied may have records of a sweep that its state does not name yet. */
+static bool scrub_hash_record(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct scrub_sum *sum = arg;
+	struct ps_record record;
+	const uint64_t needs = ps_record_decode(bytes, &record) == RT_OK ? record.needs_sweep : 0;
+	sum->out->sweeping |= needs > sum->out->sweep;
+	const uint64_t hash = needs == 0 ? rt_hash(bytes.data, bytes.size) : ps_sweep_hash(bytes);
+	if (hash != 0) { /* A gap has one placeholder or several, depending on how it is stored. */
+		sum->out->hash = rt_hash_mix(sum->out->hash + rt_hash_mix(hash + offset));
+	}
+	sum->out->last = offset;
+	sum->bytes += bytes.size;
+	return sum->bytes < HASH_BYTES;
+}
+
+rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
+	struct ps_log_hash *out)
+{
+	const struct ps_shard *at = &store->shards[shard];
+	const uint32_t wipes = at->wipes;
+	*out = (struct ps_log_hash){.first = from, .last = from - 1, .sweep = at->sweep.applied};
+	const uint64_t committed = ps_scrub_committed(store, shard);
+	const struct ps_span span = {
+		shard, from, upto < committed ? upto : committed, HASH_BYTES, PS_GAPS_LAST};
+	struct scrub_sum sum = {out, 0};
+	struct rt_errinfo info = {0};
+	const rt_err err = ps_store_read_span(store, &span, scrub_hash_record, &sum, &info);
+	if (out->sweeping || at->wipes != wipes || at->sweep.applied != out->sweep ||
+		at->sweep.newest > out->sweep || ps_sweep_state_source(&at->sweep) > out->sweep) {
+		return RT_E_AGAIN;
+	}
+	return err == RT_OK && out->last < from ? RT_E_NOTFOUND : err;
+}
+
+/* Returns the path, malloc'd, or NULL. Of tables that overlap, the newest has the row that is read. */
+static char *scrub_find_record(struct ps_store *store, uint32_t shard, uint64_t offset)
+{
+	const struct ps_tail *tail = &store->shards[shard].tail;
+	char *path = NULL;
+	ps_journal_lock(store->journal);
+	uv_mutex_lock(&store->tails);
+	if (offset >= tail->from && offset < ps_tail_end(tail)) {
+		const uint64_t place = tail->places[offset - tail->from];
+		path = RT_MUST(strdup(ps_journal_segment(store->journal, place)->path));
+	}
+	uv_mutex_unlock(&store->tails);
+	ps_journal_unlock(store->journal);
+	uint8_t key[PS_KEY_LOG];
+	ps_key_log(key, shard, offset);
+	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
+	for (int i = 0; path == NULL && i < rocksdb_livefiles_count(live); i++) {
+		const uint8_t *keys[2];
+		if (scrub_log_keys(live, i, keys) && memcmp(keys[0], key, sizeof(key)) <= 0 &&
+			memcmp(key, keys[1], sizeof(key)) <= 0) {
+			path = scrub_path(store,
+				&(struct ps_scrub_file){.number = scrub_table_number(live, i)});
+		}
+	}
+	rocksdb_livefiles_destroy(live);
+	return path;
+}
+
+bool ps_scrub_report_record(
+	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
+{
+	char *path = scrub_find_record(store, shard, offset);
+	if (path == NULL) {
+		return false;
+	}
+	(void)rt_errinfo_set(info, RT_E_CORRUPT,
+		"%s: the record at offset %" PRIu64 " differs from the other replicas", path,
+		offset);
+	ps_health_note_read(store, shard, RT_E_CORRUPT, info->text);
+	free(path);
+	return true;
+}

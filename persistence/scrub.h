@@ -1,0 +1,53 @@
+/*
+ * scrub.h - the steps of a scrub, which looks for damage in data that nobody has asked for.
+ * sharding/node/scrub.h has the thread that takes them.
+ *
+ * Merges, checkpoints and wipes go on meanwhile. So a file counts as damaged only if it fails twice,
+ * and the store still has it afterwards. Findings go to ps_health_note_read, with the file's path.
+ *
+ * Threads: any thread that may block.
+ */
+#ifndef PERSISTENCE_SCRUB_H
+#define PERSISTENCE_SCRUB_H
+
+#include "persistence/store.h"
+
+/* A table file, or a segment of the journal. */
+struct ps_scrub_file {
+	uint64_t number, size;
+	uint64_t used;  /* of a segment: where its groups end. 0 for a table */
+	uint32_t shard; /* of a table of one log; otherwise PS_NO_SHARD */
+};
+
+/* `rest` is called before each read, without a lock. It returns false to end the scrub. */
+struct ps_scrub_pace {
+	bool (*rest)(void *arg);
+	void *arg;
+};
+
+/* Permanently lowers the priority of the calling thread. */
+void ps_scrub_enter(void);
+
+/* Returns the live files, malloc'd: the segments, and then the tables by their numbers. */
+struct ps_scrub_file *ps_scrub_list(struct ps_store *store, size_t *out_count);
+/* Verifies all checksums of a file, past the block cache and the page cache. `pace` may be NULL.
+ * Returns RT_OK also if the store has dropped the file, RT_E_CORRUPT for a finding, and RT_E_CLOSED
+ * if `pace` has ended it. After any other error the file is unchecked. */
+RT_NODISCARD rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_file *file,
+	const struct ps_scrub_pace *pace, struct rt_errinfo *info);
+/* Looks for live files that are missing or cut, and returns false if there are any. */
+bool ps_scrub_check_sizes(struct ps_store *store);
+
+/* Hashes committed records from `from` to `upto`, but no more than about a megabyte of them. Returns
+ * RT_E_NOTFOUND if the first is not committed here, and RT_E_AGAIN if a sweep or a wipe keeps the
+ * hash from being compared. */
+RT_NODISCARD rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from,
+	uint64_t upto, struct ps_log_hash *out);
+/* Returns the offset up to which ps_scrub_hash can read. */
+uint64_t ps_scrub_committed(struct ps_store *store, uint32_t shard);
+/* Reports the file with a record that differs from the other replicas, and describes it in `info`.
+ * Returns false if no file has the record. */
+bool ps_scrub_report_record(
+	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info);
+
+#endif
