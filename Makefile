@@ -70,7 +70,7 @@ GEN      := $(B)/gen
 # pkg-config says where the libraries are. Each is asked for alone, because some distributions have no .pc
 # file for some of them. nng and http-parser have none at all, and are looked for beside the others.
 PKG_CONFIG ?= pkg-config
-PACKAGES := libprotobuf-c rocksdb libuv jansson sqlite3 libpq openssl zlib libzstd libcurl
+PACKAGES := libprotobuf-c rocksdb libuv jansson sqlite3 libpq openssl zlib libzstd liblz4 libcurl
 FOUND    := $(sort $(shell ask() { $(PKG_CONFIG) --cflags-only-I --libs-only-L "$$@" 2>/dev/null; }; \
             ask $(PACKAGES) || for package in $(PACKAGES); do ask $$package; done))
 INCLUDES := -I. -Iproto/include -I$(GEN) $(patsubst -I%,-isystem %,$(filter -I%,$(FOUND)))
@@ -81,7 +81,7 @@ WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
 # Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less. .ci/run sets LINES_ONLY.
 DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V))$(LINES_ONLY),-g1,-g) -fno-omit-frame-pointer
 LIBS     := $(filter -L%,$(FOUND)) \
-            -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -ldl -lpthread -lm
+            -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -llz4 -ldl -lpthread -lm
 
 CC_debug      := gcc
 CC_release    := gcc

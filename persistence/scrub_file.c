@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <lz4.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <zstd.h>
@@ -19,10 +20,10 @@
 #define TRAILER_BYTES   5u /* after each block: its compression, and its checksum */
 #define CHECKSUM_XXH3   4u
 #define COMPRESSION_MIX 0x6b9083d9u /* RocksDB's ModifyChecksumForLastByte */
-#define LZ4_MATCH_LEAST 4u
 
-/* RocksDB exports its copy of xxHash under this name. */
-uint64_t ROCKSDB_XXH3_64bits(const void *data, size_t size);
+/* Debian's RocksDB exports its copy of xxHash under this name. With a build that does not, the
+ * tables count as having an unknown format. */
+__attribute__((weak)) uint64_t ROCKSDB_XXH3_64bits(const void *data, size_t size);
 
 /* The pages of the file that were read last. */
 struct scrub_window {
@@ -170,44 +171,6 @@ static rt_err scrub_block_read(struct scrub_reader *reader, struct scrub_window 
 		       : scrub_damaged(reader, block.at, "checksum mismatch in a block");
 }
 
-static size_t scrub_lz4_length(const uint8_t **at, const uint8_t *end, size_t length)
-{
-	for (bool more = length == 15; more && *at < end; ++*at) {
-		length += **at;
-		more = **at == 255;
-	}
-	return length;
-}
-
-/* Decodes the block format of LZ4, and returns the size of the result. */
-static size_t scrub_lz4(const uint8_t *at, const uint8_t *end, uint8_t *out, size_t capacity)
-{
-	size_t size = 0;
-	while (at < end) {
-		const uint8_t token = *at++;
-		size_t length = scrub_lz4_length(&at, end, token >> 4);
-		if (length > (size_t)(end - at) || length > capacity - size) {
-			return 0;
-		}
-		memcpy(out + size, at, length);
-		size += length;
-		at += length;
-		if (end - at < 2) {
-			break;
-		}
-		const size_t back = rt_get_le(at, 2);
-		at += 2;
-		length = scrub_lz4_length(&at, end, token & 15u) + LZ4_MATCH_LEAST;
-		if (back == 0 || back > size || length > capacity - size) {
-			return 0;
-		}
-		for (; length > 0; length--, size++) {
-			out[size] = out[size - back];
-		}
-	}
-	return size;
-}
-
 /* Verifies and decompresses a block. The caller frees *out, also after an error. */
 static rt_err scrub_block_load(
 	struct scrub_reader *reader, struct scrub_block block, struct rt_bytes *out)
@@ -222,11 +185,12 @@ static rt_err scrub_block_load(
 		const uint8_t *at = compression == rocksdb_no_compression
 					    ? bytes
 					    : scrub_get_number(bytes, end, &size);
-		uint8_t *plain = at != NULL && size <= UINT32_MAX ? calloc(1, size + 1) : NULL;
+		uint8_t *plain = at != NULL && size <= INT32_MAX ? calloc(1, size + 1) : NULL;
 		if (plain != NULL && compression == rocksdb_no_compression) {
 			memcpy(plain, at, got = size);
 		} else if (plain != NULL && compression == rocksdb_lz4_compression) {
-			got = scrub_lz4(at, end, plain, size);
+			got = (uint64_t)LZ4_decompress_safe(
+				(const char *)at, (char *)plain, (int)(end - at), (int)size);
 		} else if (plain != NULL && compression == rocksdb_zstd_compression) {
 			got = ZSTD_decompress(plain, size, at, (size_t)(end - at));
 		}
@@ -304,7 +268,7 @@ static rt_err scrub_table(struct scrub_reader *reader)
 			NULL) {
 		return scrub_damaged(reader, at, "the footer is damaged");
 	}
-	if (footer[0] != CHECKSUM_XXH3) {
+	if (footer[0] != CHECKSUM_XXH3 || ROCKSDB_XXH3_64bits == NULL) {
 		return scrub_unknown(reader);
 	}
 	rt_err err = scrub_block_load(reader, metaindex, &names);
