@@ -15,6 +15,8 @@ cmd/troupe/troupe_SRCS := cmd/troupe/main.c cmd/commit.c
 cmd/troupe/troupe_LIBS := -lunistring
 # `troupe work` loads the same modules. It links the built-in applications, and so all that modules call.
 cmd/troupe/troupe_LDFLAGS := $(cmd/trouped/trouped_LDFLAGS)
+# Only libraries call assert_handler.c, so the linker would leave it out.
+cmd/trouped/trouped_LDFLAGS += -Wl,--undefined=__assert_fail
 
 # Files served as they are, compiled in: pages.c.
 cmd_PAGES := $(sort $(wildcard cmd/trouped/http/web/*.*))

@@ -98,12 +98,13 @@ static void checkpointer_run(void *arg)
 		if (store->checkpoint.saved != saved && checkpoints++ % MERGE_EVERY == 0) {
 			ps_merger_wake(checkpointer->merger);
 		}
-		bool indexer_disk_full =
-			err == RT_E_NOSPACE && ps_db_writable(store, NULL) == RT_OK;
+		bool indexer_disk_full = (err == RT_E_NOSPACE || err == RT_E_CORRUPT) &&
+					 ps_db_writable(store, NULL) == RT_OK;
 		if (indexer_disk_full && !store->checkpoint.waits) {
 			rt_log(RT_LOG_WARN, "store",
-				"checkpoints of the journal are paused until there is free disk "
-				"space: %s",
+				"checkpoints of the journal are paused until %s: %s",
+				err == RT_E_NOSPACE ? "there is free disk space"
+						    : "a file is repaired",
 				info.text);
 		}
 		checkpointer_rest(checkpointer, indexer_disk_full);

@@ -7,6 +7,7 @@
 #include "persistence/background.h"
 #include "persistence/legacy_format.h"
 #include "persistence/merge.h"
+#include "persistence/repair_files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
@@ -164,6 +165,12 @@ rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what)
 	return code;
 }
 
+static bool db_misses_file(const char *message)
+{
+	char file[PS_FILE_NAME_BYTES];
+	return strstr(message, "No such file") != NULL && ps_health_find_file(message, file);
+}
+
 rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 	struct rt_errinfo *info, const char *what)
 {
@@ -173,7 +180,8 @@ rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 			   strstr(message, "Cannot allocate memory") == NULL;
 	const rt_err code = ps_db_error(message, &own, what);
 	if (is_io || code == RT_E_CORRUPT) {
-		ps_health_note_read(store, shard, code, own.text);
+		ps_health_note_read(
+			store, shard, db_misses_file(own.text) ? RT_E_CORRUPT : code, own.text);
 	}
 	return rt_errinfo_set(info, code, "%s", own.text);
 }
@@ -189,7 +197,8 @@ static rt_err db_fail(struct ps_store *store, char *message, bool is_damage,
 	uv_mutex_lock(&store->lock);
 	if (!atomic_load_explicit(&store->failed, memory_order_relaxed)) {
 		snprintf(store->failure, sizeof(store->failure), "%.255s", own.text);
-		store->failed_by_damage = is_damage || code == RT_E_CORRUPT;
+		store->failed_by_damage =
+			is_damage || code == RT_E_CORRUPT || db_misses_file(own.text);
 		/* Release: a thread that sees `failed` may read the text under the lock. */
 		atomic_store_explicit(&store->failed, true, memory_order_release);
 	}
@@ -386,7 +395,10 @@ static rt_err make_options(
 		if (store->rocks.options[i] == NULL) {
 			return RT_E_INVAL;
 		}
+		rocksdb_options_set_disable_auto_compactions(
+			store->rocks.options[i], store->is_lenient);
 	}
+	rocksdb_options_set_paranoid_checks(store->rocks.options[PS_TIMERS], !store->is_lenient);
 	rocksdb_options_set_max_open_files(store->rocks.options[PS_TIMERS], files_allowed());
 	rocksdb_options_set_max_manifest_file_size(
 		store->rocks.options[PS_TIMERS], manifest_limit(store, dir));
@@ -394,7 +406,9 @@ static rt_err make_options(
 		ps_legacy_detect(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
 				      : rocksdb_skip_any_corrupted_records_recovery);
 	rocksdb_options_set_create_if_missing(store->rocks.options[PS_TIMERS], create);
-	rocksdb_options_set_create_missing_column_families(store->rocks.options[PS_TIMERS], create);
+	/* A crash may have come between the drop of a family and its creation. */
+	rocksdb_options_set_create_missing_column_families(
+		store->rocks.options[PS_TIMERS], create || ps_rebuild_is_due(store));
 	return RT_OK;
 }
 
@@ -559,8 +573,14 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 		rocksdb_readoptions_set_readahead_size(iter->options, range->readahead);
 		rocksdb_readoptions_set_fill_cache(iter->options, 0);
 	}
+	if (family == PS_LOG) {
+		uv_rwlock_rdlock(&store->replacing);
+	}
 	iter->it = rocksdb_create_iterator_cf(
 		store->rocks.db, iter->options, store->rocks.family[family]);
+	if (family == PS_LOG) {
+		uv_rwlock_rdunlock(&store->replacing);
+	}
 }
 
 void ps_iter_rewind(struct ps_iter *iter)

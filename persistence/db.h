@@ -7,7 +7,7 @@
  *
  * Threads: fields are set at open, owned by the writer thread, or atomics that any thread reads.
  *          RocksDB may be called on any thread. Locks are taken in this order: `indexing`, the
- *          journal's lock, `tails`.
+ *          journal's lock, `tails`. `replacing` comes after `indexing`.
  */
 #ifndef PERSISTENCE_DB_H
 #define PERSISTENCE_DB_H
@@ -61,7 +61,9 @@ struct ps_shard {
 	_Atomic uint32_t wipes;
 	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
 	uint32_t wipes_done;
-	bool dirty; /* the journal's lock: written since the last sync */
+	bool dirty;                    /* the journal's lock: written since the last sync */
+	_Atomic uint32_t replacements; /* of table files, by repairs; raised under `indexing` */
+	uint64_t rebuild_upto;         /* if `was_rebuilt`: the committed offset at open */
 	struct ps_sweep_state sweep;
 };
 
@@ -145,7 +147,10 @@ struct ps_store {
 	uint64_t slow_read_ns;      /* a record that takes so long has come from the disk */
 	struct ps_shard *shards;    /* log_count */
 	struct ps_journal *journal; /* NULL if a legacy store is opened read-only */
-	_Atomic bool loaded;        /* shards is complete: RocksDB's threads may look */
+	/* RocksDB is opened although it cannot read some table file, and compacts nothing by itself. */
+	bool is_lenient;
+	bool was_rebuilt;    /* this open has dropped derived families */
+	_Atomic bool loaded; /* shards is complete: RocksDB's threads may look */
 
 	struct ps_writing writing;
 	struct ps_checkpoint_state checkpoint;
@@ -174,6 +179,9 @@ struct ps_store {
 	bool swept, dedupe_is_stale;
 	uv_mutex_t indexing; /* rows are being added to RocksDB or erased */
 	uv_mutex_t tails;    /* briefly */
+	/* Readers hold it while they take their view of the log's files, and a repair while one is missing. */
+	uv_rwlock_t replacing;
+	_Atomic bool has_hole; /* a repair has failed at that moment, so no gap can be trusted */
 };
 
 /* Converts and frees a RocksDB error message. Returns RT_E_NOSPACE, RT_E_CORRUPT or RT_E_IO, and

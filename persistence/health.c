@@ -1,6 +1,7 @@
 /* health.c - keeps the failed reads and the current ailment of a store. */
 #include "persistence/health.h"
 
+#include <ctype.h>
 #include <stdio.h>
 
 #include "persistence/db.h"
@@ -10,6 +11,44 @@
 #define LASTS_MS     10000u
 #define LASTS_MAX_MS 640000u
 #define RELAPSE_MS   600000u /* after the end of the last ailment */
+
+bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
+{
+	for (const char *dot = text; (dot = strchr(dot, '.')) != NULL; dot++) {
+		const int ending = strncmp(dot, ".sst", 4) == 0    ? 4
+				   : strncmp(dot, ".blob", 5) == 0 ? 5
+								   : 0;
+		const char *name = dot;
+		while (name > text && isdigit((unsigned char)name[-1])) {
+			name--;
+		}
+		/* The files in tmp/ have numbers of their own. */
+		if (ending > 0 && name < dot &&
+			(name - text < 4 || strncmp(name - 4, "tmp/", 4) != 0)) {
+			snprintf(out, PS_FILE_NAME_BYTES, "%.*s", (int)(dot - name) + ending, name);
+			return true;
+		}
+	}
+	out[0] = '\0';
+	return false;
+}
+
+static void health_add_damage(struct ps_health *health, const char *place, const char *why)
+{
+	struct ps_damage damage;
+	(void)ps_health_find_file(why, damage.file);
+	snprintf(damage.text, sizeof(damage.text), "%s%s", place, why);
+	uv_mutex_lock(&health->lock);
+	uint32_t at = 0;
+	while (at < health->damage_count && strcmp(health->damages[at].file, damage.file) != 0) {
+		at++;
+	}
+	if (at == health->damage_count && at < PS_DAMAGES_MAX) {
+		health->damages[at] = damage;
+		health->damage_count++;
+	}
+	uv_mutex_unlock(&health->lock);
+}
 
 void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, const char *why)
 {
@@ -21,9 +60,10 @@ void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, con
 	if (shard != PS_NO_SHARD) {
 		snprintf(place, sizeof(place), "shard %u: ", shard);
 	}
-	if (err == RT_E_CORRUPT && !atomic_exchange(&health->is_damaged, true)) {
-		snprintf(health->damage, sizeof(health->damage), "%s%s", place, why);
-		atomic_store(&health->has_damage_text, true);
+	if (err == RT_E_CORRUPT) {
+		health_add_damage(health, place, why);
+	} else {
+		health->io_errors++;
 	}
 	const uint64_t count = atomic_fetch_add(&health->failed_reads, 1) + 1;
 	if ((count & (count - 1)) == 0) { /* A reader may retry without a pause. */
@@ -37,9 +77,59 @@ uint64_t ps_health_failed_reads(const struct ps_store *store)
 	return atomic_load(&store->health.failed_reads);
 }
 
-const char *ps_health_damage(const struct ps_store *store)
+uint64_t ps_health_io_errors(const struct ps_store *store)
 {
-	return atomic_load(&store->health.has_damage_text) ? store->health.damage : "";
+	return store->health.io_errors;
+}
+
+const char *ps_health_damage(struct ps_store *store)
+{
+	static _Thread_local struct ps_damage oldest;
+	if (ps_health_get_damage(store, 0, &oldest)) {
+		return oldest.text;
+	}
+	for (uint32_t shard = 0; store->was_rebuilt && shard < store->log_count; shard++) {
+		if (ps_health_is_rebuilding(store, shard)) {
+			snprintf(oldest.text, sizeof(oldest.text),
+				"shard %u: its index is being rebuilt from the log", shard);
+			return oldest.text;
+		}
+	}
+	return "";
+}
+
+uint32_t ps_health_count_damage(const struct ps_store *store)
+{
+	return store->health.damage_count;
+}
+
+bool ps_health_get_damage(struct ps_store *store, uint32_t index, struct ps_damage *out)
+{
+	struct ps_health *health = &store->health;
+	uv_mutex_lock(&health->lock);
+	const bool exists = index < health->damage_count;
+	if (exists) {
+		*out = health->damages[index];
+	}
+	uv_mutex_unlock(&health->lock);
+	return exists;
+}
+
+void ps_health_forget_damage(struct ps_store *store, uint32_t index)
+{
+	struct ps_health *health = &store->health;
+	uv_mutex_lock(&health->lock);
+	RT_ASSERT(index < health->damage_count);
+	health->damage_count--;
+	memmove(&health->damages[index], &health->damages[index + 1],
+		(health->damage_count - index) * sizeof(*health->damages));
+	uv_mutex_unlock(&health->lock);
+}
+
+bool ps_health_is_rebuilding(const struct ps_store *store, uint32_t shard)
+{
+	return store->was_rebuilt && store->shards[shard].wipes == 0 &&
+	       store->shards[shard].watermark < store->shards[shard].rebuild_upto;
 }
 
 uint64_t ps_health_stall_ns(const struct ps_store *store)
@@ -65,7 +155,7 @@ enum ps_ailment ps_health_ailment(const struct ps_store *store, uint64_t now_ms)
 {
 	const struct ps_health *health = &store->health;
 	const uint64_t lasts_ms = atomic_load(&health->lasts_ms);
-	if (atomic_load(&health->has_damage_text)) {
+	if (health->damage_count > 0) {
 		return PS_DAMAGED;
 	}
 	return lasts_ms != 0 && now_ms < atomic_load(&health->symptom_ms) + lasts_ms

@@ -7,9 +7,13 @@
 #ifndef PERSISTENCE_HEALTH_H
 #define PERSISTENCE_HEALTH_H
 
+#include <uv.h>
+
 #include "persistence/store.h"
 
-#define PS_NO_SHARD UINT32_MAX
+#define PS_NO_SHARD        UINT32_MAX
+#define PS_FILE_NAME_BYTES 32u
+#define PS_DAMAGES_MAX     32u /* further damage is noted when it is found again */
 
 enum ps_ailment {
 	PS_WELL,
@@ -17,23 +21,43 @@ enum ps_ailment {
 	PS_WRITES_HANG,
 	PS_READS_HANG,
 	PS_READS_FAIL,
-	PS_DAMAGED /* lasts until the store is closed */
+	PS_DAMAGED /* lasts until it is repaired (repair.h) */
+};
+
+struct ps_damage {
+	char file[PS_FILE_NAME_BYTES]; /* the name of a table file, or "" */
+	char text[RT_ERRINFO_TEXT + 24];
 };
 
 struct ps_health {
-	_Atomic uint64_t failed_reads;
+	_Atomic uint64_t failed_reads, io_errors;
 	_Atomic uint64_t symptom_ms,
 		lasts_ms; /* when the last one was seen, and for how long it counts */
 	_Atomic enum ps_ailment ailment;
-	_Atomic bool is_damaged, has_damage_text;
-	char damage[RT_ERRINFO_TEXT + 24]; /* written once, before `has_damage_text` */
+	uv_mutex_t lock; /* guards changes to the rest */
+	_Atomic uint32_t damage_count;
+	struct ps_damage damages[PS_DAMAGES_MAX]; /* one for each file, the oldest first */
 };
 
-/* Notes a read that has failed with RT_E_IO or RT_E_CORRUPT, and ignores other results. */
+/* Notes a read that has failed with RT_E_IO or RT_E_CORRUPT, and ignores other results.
+ * RT_E_CORRUPT starts a repair of the file whose path is in `why`, so it must mean damage. */
 void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, const char *why);
 uint64_t ps_health_failed_reads(const struct ps_store *store);
-/* Returns the shard and the file of the first failed checksum, or "". */
-const char *ps_health_damage(const struct ps_store *store);
+/* Counts the failed reads that were not caused by damage. */
+uint64_t ps_health_io_errors(const struct ps_store *store);
+
+/* Returns the shard and the file of the oldest damage, a shard that is being rebuilt, or "". The text is valid until this thread's next
+ * call. */
+const char *ps_health_damage(struct ps_store *store);
+uint32_t ps_health_count_damage(const struct ps_store *store);
+/* Returns false if there are not so many. Only one thread may forget, so that its indexes stay valid. */
+bool ps_health_get_damage(struct ps_store *store, uint32_t index, struct ps_damage *out);
+void ps_health_forget_damage(struct ps_store *store, uint32_t index);
+/* Copies the name of the first table file or blob file of the database that a message mentions. Returns
+ * false, with an empty name, if there is none. */
+bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES]);
+/* Returns true while a shard's index is being rebuilt after damage. */
+bool ps_health_is_rebuilding(const struct ps_store *store, uint32_t shard);
 
 /* Grows while the writer waits for the indexer or for a checkpoint. */
 uint64_t ps_health_stall_ns(const struct ps_store *store);

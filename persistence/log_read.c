@@ -63,7 +63,8 @@ static rt_err read_gap(const struct log_reader *reader, uint64_t offset)
  * it deletes rows, and so does a wipe with its count. */
 static bool read_is_removed(const struct log_reader *reader, uint64_t offset)
 {
-	return offset <= reader->at->sweep.reach && reader->at->wipes == reader->wipes;
+	return offset <= reader->at->sweep.reach && reader->at->wipes == reader->wipes &&
+	       !reader->store->has_hole;
 }
 
 static uint64_t read_term_of(struct rt_bytes bytes)
@@ -323,7 +324,9 @@ static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *tak
 				.data;
 		rows.sizes[i] = PS_KEY_LOG;
 	}
+	uv_rwlock_rdlock(&reader->store->replacing);
 	pick_get_all(reader->store, &rows);
+	uv_rwlock_rdunlock(&reader->store->replacing);
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < count; i++) {
 		size_t size;

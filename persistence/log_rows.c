@@ -1,6 +1,7 @@
 /* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
 #include "persistence/log_rows.h"
 
+#include "persistence/repair_files.h"
 #include "persistence/sweep_rows.h"
 
 /* Finds the offset of the last row before `end`, or 0 if there is none. */
@@ -15,7 +16,14 @@ static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t en
 	rocksdb_iter_seek_to_last(iter.it);
 	bool found = ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_LOG;
 	*out = found ? ps_get_u64(ps_iter_key(&iter).data + 2) : 0;
-	return ps_iter_done(&iter, info, "find the end of the log");
+	struct rt_errinfo own = {0};
+	const rt_err err = ps_iter_done(&iter, &own, "find the end of the log");
+	/* A damaged block is left to the repair, which needs an open store. */
+	if (err == RT_OK || (err == RT_E_CORRUPT && end == UINT64_MAX &&
+				    ps_live_files_find_end(store, shard, out))) {
+		return RT_OK;
+	}
+	return rt_errinfo_set(info, err, "%s", own.text);
 }
 
 static rt_err rows_delete_range(struct ps_store *store, enum ps_family family, struct rt_bytes low,

@@ -8,6 +8,7 @@
 #include "persistence/footer.h"
 #include "persistence/indexer.h"
 #include "persistence/legacy_format.h"
+#include "persistence/repair_files.h"
 #include "persistence/replay.h"
 #include "persistence/timer_write.h"
 #include "persistence/torn_write.h"
@@ -38,7 +39,8 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 	struct ps_store *store = RT_MUST(calloc(1, sizeof(*store)));
 	int failed = uv_mutex_init(&store->lock) | uv_mutex_init(&store->indexing) |
 		     uv_mutex_init(&store->tails) | uv_cond_init(&store->space) |
-		     uv_cond_init(&store->checkpoint.wake);
+		     uv_cond_init(&store->checkpoint.wake) | uv_mutex_init(&store->health.lock) |
+		     uv_rwlock_init(&store->replacing);
 	RT_ASSERT(failed == 0);
 	store->free_low = options->free_space_low_bytes;
 	store->dir = RT_MUST(strdup(options->dir));
@@ -69,6 +71,8 @@ static void store_free(struct ps_store *store)
 	}
 	uv_cond_destroy(&store->checkpoint.wake);
 	uv_mutex_destroy(&store->tails);
+	uv_mutex_destroy(&store->health.lock);
+	uv_rwlock_destroy(&store->replacing);
 	uv_cond_destroy(&store->space);
 	uv_mutex_destroy(&store->indexing);
 	uv_mutex_destroy(&store->lock);
@@ -328,7 +332,8 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 		err = missing_is_corrupt(ps_db_open(store, store->db_dir, false, info), info);
 	}
 	if (err == RT_OK) {
-		return ps_footers_check(store->rocks.db, store->db_dir, info);
+		return store->is_lenient ? RT_OK
+					 : ps_footers_check(store->rocks.db, store->db_dir, info);
 	}
 	if (err == RT_E_CORRUPT && strstr(info->text, ".sst") == NULL) {
 		ps_footers_diagnose(store->db_dir, info);
@@ -353,19 +358,47 @@ static rt_err open_older(struct ps_store *store, const struct ps_store_options *
 	return write_format(store, FORMAT_JOURNAL, store->shard_count, info);
 }
 
-static rt_err open_existing(
-	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
+#define WAL_NAMES_BYTES 200u
+
+/* Opens all but the journal. `wal_names` gets the write-ahead logs that the open replaces. */
+static rt_err open_tables(struct ps_store *store, const struct ps_store_options *options,
+	char wal_names[WAL_NAMES_BYTES], uint32_t *out_version, struct rt_errinfo *info)
 {
-	char wal_names[200]; /* before the open replaces them */
-	uint32_t version = 0;
-	ps_file_names(store->db_dir, ".log", wal_names, sizeof(wal_names));
+	ps_file_names(store->db_dir, ".log", wal_names, WAL_NAMES_BYTES);
 	RT_TRY(open_database(store, wal_names, info));
 	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* left by a crash; ours now */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
-	RT_TRY(read_identity(store, options, &version, info));
-	bool older = version < FORMAT_JOURNAL;
+	RT_TRY(read_identity(store, options, out_version, info));
 	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
 	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
+	return ps_repair_resume(store, info);
+}
+
+/* Drops the derived families if that was asked for, in an open of its own. */
+static rt_err open_rebuild(
+	const struct ps_store_options *options, bool *out_has_run, struct rt_errinfo *info)
+{
+	char wal_names[WAL_NAMES_BYTES];
+	uint32_t version = 0;
+	struct ps_store *store = store_new(options);
+	store->is_lenient = true;
+	*out_has_run = ps_rebuild_is_due(store);
+	rt_err err = *out_has_run ? open_tables(store, options, wal_names, &version, info) : RT_OK;
+	if (*out_has_run && err == RT_OK) {
+		err = ps_rebuild_run(store, version >= FORMAT_SWEPT, info);
+	}
+	store_free(store);
+	return err;
+}
+
+static rt_err open_existing(
+	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
+{
+	char wal_names[WAL_NAMES_BYTES];
+	uint32_t version = 0;
+	RT_TRY(open_rebuild(options, &store->was_rebuilt, info));
+	RT_TRY(open_tables(store, options, wal_names, &version, info));
+	bool older = version < FORMAT_JOURNAL;
 	if (older) {
 		RT_TRY(open_older(store, options, wal_names, info));
 	}
@@ -379,6 +412,7 @@ static rt_err open_existing(
 	}
 	for (uint32_t i = 0; i < store->log_count; i++) {
 		store->shards[i].timers_upto = store->shards[i].last;
+		store->shards[i].rebuild_upto = store->shards[i].committed;
 	}
 	/* Release: pairs with the compaction filter of dedupe. */
 	atomic_store_explicit(&store->loaded, true, memory_order_release);
@@ -411,6 +445,72 @@ rt_err ps_store_open(
 	ps_store_update_space(store);
 	*out = store;
 	return RT_OK;
+}
+
+/* Returns the remedy for a file that fails the open, and asks for it if it is a rebuild. */
+static enum ps_remedy open_diagnose(const struct ps_store_options *options, const char *file)
+{
+	char wal_names[WAL_NAMES_BYTES];
+	uint32_t version = 0;
+	struct rt_errinfo info = {0};
+	struct ps_store *store = store_new(options);
+	char *path = ps_path(store->db_dir, file);
+	store->is_lenient = true;
+	/* A truncated manifest also names missing files, and an open would delete those that it lacks. */
+	enum ps_remedy remedy =
+		ps_exists(path) &&
+				open_tables(store, options, wal_names, &version, &info) == RT_OK &&
+				version >= FORMAT_TIMERS
+			? ps_repair_find_remedy(store, file)
+			: PS_REMEDY_REFILL;
+	if ((remedy == PS_REMEDY_REBUILD || remedy == PS_REMEDY_DROP_SNAPSHOTS) &&
+		ps_rebuild_request(store, remedy, &info) != RT_OK) {
+		rt_log(RT_LOG_ERROR, "store", "%s cannot be repaired: %s", path, info.text);
+		remedy = PS_REMEDY_REFILL;
+	}
+	free(path);
+	store_free(store);
+	return remedy;
+}
+
+static rt_err open_lenient(
+	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info)
+{
+	struct rt_errinfo own = {0};
+	struct ps_store *store = store_new(options);
+	store->is_lenient = true;
+	ps_health_note_read(store, PS_NO_SHARD, RT_E_CORRUPT, info->text);
+	if (open_existing(store, options, &own) != RT_OK) {
+		store_free(store);
+		*info = own;
+		return RT_E_CORRUPT;
+	}
+	ps_store_update_space(store);
+	*out = store;
+	return RT_OK;
+}
+
+rt_err ps_repair_open(
+	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info)
+{
+	char file[PS_FILE_NAME_BYTES], tried[PS_FILE_NAME_BYTES] = "";
+	rt_err err = RT_E_CORRUPT;
+	while (err == RT_E_CORRUPT && ps_health_find_file(info->text, file) &&
+		strcmp(file, tried) != 0) {
+		const enum ps_remedy remedy = open_diagnose(options, file);
+		if (remedy == PS_REMEDY_REFILL || remedy == PS_REMEDY_NONE) {
+			break;
+		}
+		memcpy(tried, file, sizeof(tried));
+		if (remedy == PS_REMEDY_FETCH) {
+			err = open_lenient(options, out, info);
+		} else {
+			rt_log(RT_LOG_WARN, "store", "%s", info->text);
+			*info = (struct rt_errinfo){0};
+			err = ps_store_open(options, out, info);
+		}
+	}
+	return err;
 }
 
 void ps_store_close(struct ps_store *store)

@@ -131,6 +131,7 @@ static rt_err sweep_begin(struct ps_sweep_run *run)
 	uint64_t first;
 	struct ps_offsets found;
 	run->wipes = run->store->shards[run->shard].wipes;
+	run->replacements = run->store->shards[run->shard].replacements;
 	if (!ps_sweep_is_due(run->store, run->shard)) {
 		return RT_E_FENCED;
 	}

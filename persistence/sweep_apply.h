@@ -18,7 +18,7 @@
 /* One sweep that is being applied. Zeroed with `store` and `shard` set, it has not begun. */
 struct ps_sweep_run {
 	struct ps_store *store;
-	uint32_t shard, wipes;
+	uint32_t shard, wipes, replacements;
 	uint64_t sweep; /* 0 before the first step */
 	struct ps_sweep_part {
 		uint64_t offset, from, upto;
@@ -34,7 +34,7 @@ struct ps_sweep_run {
 /* Returns true if the shard has a sweep to apply, and has indexed all of it. */
 bool ps_sweep_is_due(const struct ps_store *store, uint32_t shard);
 /* Does the next piece of work for a shard that is due. Returns RT_E_AGAIN while the sweep has more,
- * and RT_E_FENCED if the log was wiped. After any other result than RT_E_AGAIN the run is freed. */
+ * and RT_E_FENCED if the log was wiped or repaired. After any other result than RT_E_AGAIN the run is freed. */
 RT_NODISCARD rt_err ps_sweep_step(struct ps_sweep_run *run);
 void ps_sweep_run_done(struct ps_sweep_run *run);
 

@@ -94,11 +94,12 @@ rt_err ps_sweep_rows_save(struct ps_store *store, uint32_t shard, struct rt_erri
 	return err;
 }
 
-/* Takes the lock `indexing`, unless the run's log was wiped or the store has failed. */
+/* Takes the lock `indexing`, unless the run's log was wiped or repaired, or the store has failed. */
 static rt_err sweep_lock(struct ps_sweep_run *run)
 {
 	uv_mutex_lock(&run->store->indexing);
-	const rt_err err = run->store->shards[run->shard].wipes == run->wipes
+	const struct ps_shard *at = &run->store->shards[run->shard];
+	const rt_err err = at->wipes == run->wipes && at->replacements == run->replacements
 				   ? ps_db_writable(run->store, &run->info)
 				   : RT_E_FENCED;
 	if (err != RT_OK) {

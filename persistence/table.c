@@ -112,6 +112,12 @@ rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const ch
 	rocksdb_ingest_external_file_cf(
 		store->rocks.db, store->rocks.family[family], paths, count, options, &message);
 	rocksdb_ingestexternalfileoptions_destroy(options);
+	/* RocksDB reads the block that follows each new file, before it changes anything. */
+	char file[PS_FILE_NAME_BYTES];
+	if (message != NULL && family == PS_LOG && strncmp(message, "Corruption", 10) == 0 &&
+		ps_health_find_file(message, file)) {
+		return ps_db_read_error(store, PS_NO_SHARD, message, info, "ingest");
+	}
 	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "ingest");
 }
 

@@ -9,7 +9,7 @@
  *             flushed.
  * Failure:    an error is remembered and returned by finish or ingest, which also fail the store.
  *             The exception is RT_E_NOSPACE while writing a file, which changes nothing and may be
- *             retried.
+ *             retried. So may an ingestion into the log that has met a damaged block.
  */
 #ifndef PERSISTENCE_TABLE_H
 #define PERSISTENCE_TABLE_H

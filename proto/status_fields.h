@@ -29,7 +29,8 @@ struct pr_status_fields {
 	char id, diskBytes, freeBytes, lowBytes, memtableBytes, blockCacheBytes, syncs, syncNs,
 		syncSteps, syncingMs, stalledMs, records, recordBytes, indexBacklog, sweeping,
 		sweepStall, spaceLow, failed, failure, waiting, reads, spotPages, threadPages,
-		woken, sick, ailment, damage, failedReads, refilling, unfilled;
+		woken, repairs, repairBytes, repairStall, sick, ailment, damage, failedReads,
+		refilling, unfilled;
 	/* memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;

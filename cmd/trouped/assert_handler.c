@@ -1,5 +1,5 @@
-/* assert_handler.c - turns the RocksDB assertion that only means a storage failure into exit code
- * 70, and aborts on all others. */
+/* assert_handler.c - turns the RocksDB assertions that only mean a storage failure into exit code
+ * 70 or a restart, and aborts on all others. */
 #include "cmd/trouped/assert_handler.h"
 
 #include <stdio.h>
@@ -7,7 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/trouped/shutdown.h"
 #include "runtime/base/log.h"
+
+#define CUT_FILE "a table file of the store is shorter than it was"
 
 void td_assertion_failed(const char *what, const char *file, unsigned line, const char *function)
 {
@@ -17,7 +20,14 @@ void td_assertion_failed(const char *what, const char *file, unsigned line, cons
 			"written");
 		_exit(TD_EXIT_STORAGE); /* exit would wait for locks of other threads. */
 	}
-	(void)fprintf(stderr, "%s:%u: %s: assertion failed: %s\n", file, line, function, what);
+	if (strstr(function, "FilePrefetchBuffer::CalculateOffsetAndLen") != NULL) {
+		rt_log(RT_LOG_ERROR, "trouped", "restarting for a repair: " CUT_FILE);
+		td_shutdown_on_restart(NULL, CUT_FILE);
+		td_shutdown_restart_if_asked();
+		_exit(TD_EXIT_STORAGE);
+	}
+	(void)fprintf(
+		stderr, "trouped: %s:%u: %s: Assertion `%s' failed.\n", file, line, function, what);
 	(void)fflush(stderr);
 	abort();
 }

@@ -3,8 +3,9 @@
  *
  * Debian builds RocksDB with assertions on. One of them fails when a thread uses a file on which
  * another thread has just seen a write or sync fail, which can happen a moment before the daemon
- * learns of that failure. The handler then exits as for any storage failure. On every other
- * assertion it aborts.
+ * learns of that failure. The handler then exits as for any storage failure. Another one fails
+ * when RocksDB reads ahead in a file that has been cut. The handler then executes the program again,
+ * which finds that file and repairs it. On every other assertion it aborts.
  *
  * Threads:  any.
  */

@@ -10,6 +10,7 @@
 #include "runtime/base/log.h"
 #include "sharding/node/crash_log.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/repair.h"
 #include "sharding/node/scrub.h"
 #include "sharding/shard.h"
 
@@ -112,9 +113,7 @@ static void store_failed(void *arg, rt_err err)
 			rt_err_text(err));
 	}
 	rt_log(RT_LOG_ERROR, "node", "the store failed (%s): %s", rt_err_text(err), stats.failure);
-	if (stats.is_damaged) {
-		(void)sh_refill_request(node, SH_REFILL_DAMAGED, stats.failure);
-	}
+	sh_repair_on_failure(node, &stats);
 	for (uint32_t i = 0; i < node->thread_count; i++) {
 		struct rt_post *post = RT_MUST(calloc(1, sizeof(*post)));
 		*post = (struct rt_post){.run = drop_region};
@@ -407,6 +406,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	uv_cond_init(&node->changed);
 	node->scrub = sh_scrub_new(node);
 	node->refill = sh_refill_new(node);
+	node->repair = sh_repair_new(node);
 	rt_err err = sh_node_listen(node, info);
 	if (err != RT_OK) {
 		sh_node_close(node);
@@ -419,6 +419,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 static rt_err node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
+	RT_TRY(sh_repair_start(node, info));
 	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
 	RT_TRY(sh_crash_log_start(node->membership.peers, info));
 	node->usage = sh_usage_new(node);
@@ -440,7 +441,7 @@ static rt_err node_start(struct sh_node *node, struct rt_errinfo *info)
 rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	const rt_err err = node_start(node, info);
-	return err == RT_E_CORRUPT ? sh_refill_on_damaged_start(node, info) : err;
+	return err == RT_E_CORRUPT ? sh_repair_on_damaged_start(node, info) : err;
 }
 
 static void drop_rest(struct sh_node *node, struct sh_region *region)
@@ -513,6 +514,7 @@ void sh_node_close(struct sh_node *node)
 	}
 	(void)sh_node_drain(node);
 	sh_scrub_stop(node->scrub);
+	sh_repair_stop(node);
 	/* Other nodes keep sending, so the regions must stop writing before the writer ends. */
 	if (node->running) {
 		sh_node_on_threads(node, drop_rest);
@@ -548,6 +550,7 @@ void sh_node_close(struct sh_node *node)
 	sh_usage_free(node->usage);
 	free(node->sweeps);
 	sh_refill_free(node->refill);
+	sh_repair_free(node->repair);
 	ps_store_close(node->store);
 	sh_node_unlisten(node);
 	free(atomic_load(&node->rpc));

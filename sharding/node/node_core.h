@@ -104,6 +104,7 @@ struct sh_node {
 	struct sh_catalog catalog;
 	struct sh_routes routes;
 	struct sh_refill *refill;
+	struct sh_repair *repair;
 
 	struct ps_store *store;
 	struct ps_writer *writer;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "persistence/repair.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -17,6 +18,7 @@
 #include "sharding/node/copy_mark.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/recover_settings.h"
+#include "sharding/node/repair.h"
 #include "sharding/node/scrub.h"
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
@@ -159,7 +161,7 @@ static rt_err open_or_renew(
 	const rt_err err = member != NULL ? make_joined(node, store, member, info)
 					  : ps_store_open(store, &node->store, info);
 	troupe__cluster__joined__free_unpacked(member, NULL);
-	return err;
+	return err == RT_E_CORRUPT ? ps_repair_open(store, &node->store, info) : err;
 }
 
 static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info)
@@ -290,6 +292,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		.left = peers_left,
 		.scrub = sh_scrub_take_frame,
 		.foreign = membership_on_foreign,
+		.repair = sh_repair_on_frame,
 		.arg = node};
 	RT_TRY(sh_peers_open(&options, &membership->peers, info));
 	membership->coordinator.peer = sh_peers_url(membership->peers);

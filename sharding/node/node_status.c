@@ -13,6 +13,7 @@
 #include "runtime/base/clock.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/repair.h"
 #include "sharding/node/scrub.h"
 
 /* If a shard thread is stalled for this long, the status omits the threads instead of waiting. */
@@ -72,6 +73,7 @@ static void add_store(struct pr_buffer *text, const struct sh_node *node)
 	pr_json_text(text, PR_FIELD(ailment), ps_ailment_text(ailment));
 	pr_json_text(text, PR_FIELD(damage), ps_health_damage(node->store));
 	pr_json_uint(text, PR_FIELD(failedReads), ps_health_failed_reads(node->store));
+	sh_repair_add_status(node, text);
 	sh_refill_add_status(node, text);
 	pr_json_bool(text, PR_FIELD(failed), stats.failed);
 	pr_json_text(text, PR_FIELD(failure), stats.failure);

@@ -49,7 +49,7 @@ struct sh_peers {
 	struct sh_relay *relay;
 	uint64_t instance;
 	char url[TEXT_MAX];
-	_Atomic bool closed;
+	_Atomic bool closed, is_muted;
 
 	uv_mutex_t lock;
 	struct known *known;
@@ -106,6 +106,12 @@ void sh_peers_recall(struct sh_peers *peers)
 	}
 }
 
+void sh_peers_mute(struct sh_peers *peers)
+{
+	peers->is_muted = true;
+	sh_transport_recall(peers->transport);
+}
+
 void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread)
 {
 	if (peers->lent) {
@@ -131,7 +137,9 @@ static void on_receive(void *arg, struct sh_frame *frame)
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_SCRUB &&
 		   peers->options.scrub != NULL) {
 		peers->options.scrub(peers->options.arg, frame->from, frame->bytes);
-	} else {
+	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_REPAIR) {
+		peers->options.repair(peers->options.arg, frame->from, frame->bytes);
+	} else if (!peers->is_muted) {
 		sh_inboxes_put_frame(peers->inboxes, frame);
 	}
 	sh_frame_release(frame);

@@ -43,6 +43,8 @@ struct sh_peers_options {
 	void (*left)(void *arg);
 	/* Called when a node of another cluster dials in while this node knows no other members. */
 	void (*foreign)(void *arg, const struct sh_foreign_node *who);
+	/* Called with each frame of the kind SH_FRAME_REPAIR. */
+	void (*repair)(void *arg, uint64_t from, struct rt_bytes frame);
 	void *arg;
 };
 
@@ -73,6 +75,8 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread);
 /* Makes the transport's own thread read the peers' sockets from now on, because the shard thread
  * that did so may never run again. NULL is a no-op. */
 void sh_peers_recall(struct sh_peers *peers);
+/* Drops the frames for the shard threads from now on, because those will not start. */
+void sh_peers_mute(struct sh_peers *peers);
 /* Sends the frame on the CALL lane to every connected node. Returns the number of those nodes, or 0
  * if peers is NULL. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);

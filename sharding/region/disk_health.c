@@ -93,7 +93,7 @@ static enum ps_ailment disk_find_symptom(struct sh_region *region, uint64_t elap
 	struct sh_disk_health *disk = &region->disk;
 	const struct sh_race *race = &disk->race;
 	const uint64_t failed_before = disk->failed_reads;
-	disk->failed_reads = ps_health_failed_reads(region->host.store);
+	disk->failed_reads = ps_health_io_errors(region->host.store);
 	const uint64_t stall_ns = ps_health_stall_ns(region->host.store);
 	disk->stuck_ms += disk->rounds > 0 ? elapsed_ms : 0;
 	if (stall_ns != disk->stall_ns) {

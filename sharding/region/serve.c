@@ -33,7 +33,8 @@ static struct ps_sweep_status serve_sweeps(const struct sh_group *group)
 bool sh_serve_is_consistent(const struct sh_group *group)
 {
 	const struct ps_sweep_status sweeps = serve_sweeps(group);
-	return sweeps.applied >= sweeps.needed;
+	return sweeps.applied >= sweeps.needed &&
+	       !ps_health_is_rebuilding(group->region->host.store, group->shard.index);
 }
 
 /* This node should not become leader while it catches up, needs a sweep or cannot decode the log. Nor during the
@@ -67,6 +68,11 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		serve->staged = catchup->upto;
 		serve->dedupe_epoch++;
 		sh_warmup_restart(&region->warmup);
+	} else if (err == RT_E_CORRUPT &&
+		   ps_health_find_file(catchup->scan.info.text, (char[PS_FILE_NAME_BYTES]){0})) {
+		serve->catching = true; /* until the repair; see sh_serve_tick */
+		catchup->done = NULL;
+		return;
 	} else if (err != RT_E_FENCED && err != RT_E_CLOSED) {
 		rt_log(RT_LOG_ERROR, "region", "shard %u: cannot index the log: %s",
 			group->shard.index, catchup->scan.info.text);
@@ -397,6 +403,9 @@ void sh_serve_tick(struct sh_region *region)
 {
 	for (struct sh_group *group = region->groups; group < region->groups + region->count;
 		group++) {
+		if (group->serve.catching && group->serve.catchup.done == NULL) {
+			serve_caught_up(&group->serve.catchup, RT_E_FENCED); /* It tries again. */
+		}
 		const uint64_t applied = serve_sweeps(group).applied;
 		ps_sweep_set_current(region->host.store, group->shard.index,
 			sh_raft_is_current(

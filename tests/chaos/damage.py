@@ -49,6 +49,10 @@ class Found(Exception):
 	"""A violation."""
 
 
+class Interrupted(Found):
+	"""A violation, unless the node restarts for a repair."""
+
+
 def settle(scratch, name, rnd, seed, kill_tail=True):
 	"""Makes a data folder with tables (a clean stop) and more in the journal (a kill after more
 	commands). Returns (folder, truth)."""
@@ -98,14 +102,26 @@ class Trial:
 		"refused", "error" or "whole"; raises Found."""
 		self.daemon.start()
 		try:
-			try:
-				self.daemon.wait_ready(30)
-			except RuntimeError:
-				return self.refused(names)
-			return self.serves(truth, names, repeat)
+			while True:
+				try:
+					self.daemon.wait_ready(30)
+				except RuntimeError:
+					return self.refused(names)
+				try:
+					return self.serves(truth, names, repeat)
+				except (Interrupted, OSError):
+					if not self.follow_restart():
+						raise
 		finally:
 			if self.daemon.running():
 				self.daemon.kill9()
+
+	def follow_restart(self):
+		"""Returns whether the node has restarted itself to rebuild a damaged file."""
+		with open(self.daemon.log, "rb") as log:
+			at = log.read().find(b"restarting for a repair", self.daemon.begun)
+		self.daemon.begun = max(self.daemon.begun, at + 1)
+		return at >= 0
 
 	def refused(self, names):
 		code, said = self.daemon.process.poll(), self.daemon.tail(40)
@@ -127,7 +143,7 @@ class Trial:
 			except w.ReadError as error:
 				errors.append(str(error))
 				if not any(n in str(error) for n in names):
-					raise Found(f"an error that does not name {' or '.join(names)}: {error}") \
+					raise Interrupted(f"an error that does not name {' or '.join(names)}: {error}") \
 						from None
 				return None
 
@@ -150,7 +166,7 @@ class Trial:
 			said = self.daemon.tail(40)
 			if state is not None and state > 0 and any(n in said for n in names):
 				return "error"
-			raise Found(f"gone while reading ({error}), exit {state}:\n{said}") from None
+			raise Interrupted(f"gone while reading ({error}), exit {state}:\n{said}") from None
 		finally:
 			link.close()
 		return "error" if errors else "whole"
@@ -172,8 +188,8 @@ class Trial:
 			else:
 				errors.append(got.error)
 				if not any(n in got.error for n in names):
-					raise Found(f"an error that does not name {' or '.join(names)}: "
-					            f"{w.CODE_NAMES[got.code]} {got.error}")
+					raise Interrupted(f"an error that does not name {' or '.join(names)}: "
+					                  f"{w.CODE_NAMES[got.code]} {got.error}")
 
 
 # ---- torn tail --------------------------------------------------------------------------------

@@ -1,20 +1,17 @@
 #!/usr/bin/env python3
-"""Nodes that are half broken: disks that hang, fail or are slow, damaged files, and lost directories.
+"""Nodes that are half broken: disks that hang, fail or are slow, and lost directories.
 
     python3 tests/integration/sick_nodes.py        prints how long the shards took to serve again
 """
 import os
-import re
-import secrets
 import shutil
 import sys
 import time
 import unittest
-from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import REFUSED, run_troupe  # noqa: E402
-from cluster import PATIENCE, SHARDS, ClusterTest  # noqa: E402
+from cluster import PATIENCE, ClusterTest  # noqa: E402
 from cluster_days import health  # noqa: E402
 from node import ROOT, until  # noqa: E402
 from troupe_client import OK, CallFailed, RetryingClient, TroupeClient, command  # noqa: E402
@@ -125,26 +122,6 @@ class Disks(Case):
         self.sicken()
         self.assert_relieved(self.nodes[1], "node_slow", "far slower", self.deposit)
         self.assert_deposits()
-
-    def test_flipped_bits_are_named_and_stop_no_entity(self):
-        self.begin("--journal", "1M")
-        sick = self.nodes[1]
-        while len(tables := self.checkpointed_tables(sick)) < SHARDS:
-            self.deposit(ref=secrets.token_hex(30))
-        for table in tables:
-            with open(table, "r+b") as file:
-                file.seek(os.path.getsize(table) // 3)
-                byte, = file.read(1)
-                file.seek(-1, os.SEEK_CUR)
-                file.write(bytes([byte ^ 1]))
-        until(self, lambda: self.read_feed(sick))
-        self.assert_relieved(sick, "data_damaged", "checksum mismatch")
-        self.assertIn(re.search(r"damaged \(shard \d+: .* in (\S+)", str(self.alerts()))[1], tables)
-        self.deposit()
-        self.assert_deposits()
-
-    def checkpointed_tables(self, node):
-        return [str(path) for path in Path(node.data, "db").glob("*.sst") if b"external_sst" in path.read_bytes()]
 
 
 class Replacements(Case):

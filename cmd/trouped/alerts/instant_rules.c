@@ -46,6 +46,32 @@ static void instant_disk(
 	}
 }
 
+static void instant_damage(const char *damage, const char *stall,
+	const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	if (stall[0] == '\0') {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sStored data is damaged (%s), and the repair is in progress; look for "
+			"the "
+			"cause on that machine: journalctl -e -k",
+			subject->on, damage);
+	} else if (subject->nodes > 1) {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sStored data is damaged (%s), and the repair is stalled: %s. Keep this "
+			"directory, and start or upgrade the other nodes. If none can read the "
+			"data, "
+			"restore a backup. If the disk is failing, add a node, " TD_DRAIN "%s",
+			subject->on, damage, stall, subject->word);
+	} else {
+		td_alert_list_add(out, TD_DATA_DAMAGED,
+			"%sStored data is damaged (%s) and cannot be repaired, so the calls that "
+			"need "
+			"it fail; restore a backup onto a sound disk; to list the damage, stop the "
+			"node and run: troupe verify %s",
+			subject->on, damage, subject->data.text);
+	}
+}
+
 static void instant_sickness(
 	const json_t *store, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -59,19 +85,8 @@ static void instant_sickness(
 			"see "
 			"whether they have a majority: troupe cluster status",
 			subject->on, refilling, td_count_of(store, PR_FIELD(unfilled)));
-	} else if (damage[0] != '\0' && subject->nodes > 1) {
-		td_alert_list_add(out, TD_DATA_DAMAGED,
-			"%sStored data is damaged (%s), so other nodes lead the shards if "
-			"they can. Keep this data directory until a replacement has caught "
-			"up, since other copies may be damaged too; let the node join again "
-			"from a new directory, " TD_DRAIN "%s",
-			subject->on, damage, subject->word);
 	} else if (damage[0] != '\0') {
-		td_alert_list_add(out, TD_DATA_DAMAGED,
-			"%sStored data is damaged (%s), so the calls that need it fail; restore a "
-			"backup; to "
-			"list the damage, stop the node and run: troupe verify %s",
-			subject->on, damage, subject->data.text);
+		instant_damage(damage, cmd_text_of(store, PR_FIELD(repairStall)), subject, out);
 	} else if (cmd_flag_of(store, PR_FIELD(sick))) {
 		td_alert_list_add(out, TD_NODE_SLOW,
 			"%sThe disk is sick (%s), so other nodes lead the shards if they can; look "

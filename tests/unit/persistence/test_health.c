@@ -38,7 +38,7 @@ static void each_relapse_doubles_the_recovery_up_to_a_limit(void **state)
 	free(store);
 }
 
-static void only_a_failed_checksum_is_damage_and_it_stays(void **state)
+static void only_a_failed_checksum_is_damage_and_stays_until_it_is_repaired(void **state)
 {
 	(void)state;
 	struct ps_store *store = calloc(1, sizeof(*store));
@@ -50,6 +50,12 @@ static void only_a_failed_checksum_is_damage_and_it_stays(void **state)
 	ps_health_note_read(store, 4, RT_E_CORRUPT, "8.sst");
 	assert_string_equal(ps_health_damage(store), "shard 3: 7.sst");
 	assert_int_equal(ps_health_ailment(store, UINT64_MAX), PS_DAMAGED);
+	ps_health_note_read(store, 3, RT_E_CORRUPT, "tmp/1.sst, and again d/7.sst");
+	ps_health_forget_damage(store, 0);
+	assert_string_equal(ps_health_damage(store), "shard 4: 8.sst");
+	ps_health_forget_damage(store, 0);
+	assert_int_equal(ps_health_ailment(store, UINT64_MAX), PS_WELL);
+	assert_int_equal(ps_health_io_errors(store), 1);
 	free(store);
 }
 
@@ -57,7 +63,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_relapse_doubles_the_recovery_up_to_a_limit),
-		cmocka_unit_test(only_a_failed_checksum_is_damage_and_it_stays),
+		cmocka_unit_test(only_a_failed_checksum_is_damage_and_stays_until_it_is_repaired),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,171 @@
+/*
+ * rebuild.c - drops the derived families at open. The index watermarks go with them, so the store then
+ * looks as after a crash that has lost all of its index. Only the state of sweeps is carried over.
+ */
+#include "persistence/files.h"
+#include "persistence/merge.h"
+#include "persistence/repair_files.h"
+#include "persistence/sweep_rows.h"
+#include "runtime/base/log.h"
+
+#define REQUEST        "REBUILD"
+#define ONLY_SNAPSHOTS "snapshots\n"
+
+/* RocksDB 10 has dropped this function, and offers no other way to delete a file of level 0. */
+/* NOLINTNEXTLINE(readability-redundant-declaration) */
+extern void rocksdb_delete_file(rocksdb_t *db, const char *name) __attribute__((weak));
+
+static bool rebuild_read_request(const struct ps_store *store, bool *out_is_whole)
+{
+	char text[sizeof(ONLY_SNAPSHOTS) + 1] = "";
+	const bool exists = ps_file_read_text(store->db_dir, REQUEST, text, sizeof(text));
+	*out_is_whole = exists && strcmp(text, ONLY_SNAPSHOTS) != 0;
+	return exists;
+}
+
+bool ps_rebuild_is_due(const struct ps_store *store)
+{
+	bool is_whole;
+	return rebuild_read_request(store, &is_whole);
+}
+
+rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct rt_errinfo *info)
+{
+	bool is_whole;
+	if (rebuild_read_request(store, &is_whole) && (is_whole || remedy != PS_REMEDY_REBUILD)) {
+		return RT_OK;
+	}
+	RT_TRY(ps_repair_check_budget(store, PS_REPAIR_COST_REBUILD, info));
+	RT_TRY(ps_repair_count(store, PS_REPAIR_COST_REBUILD, 0, info));
+	return ps_file_write(store->db_dir, REQUEST,
+		remedy == PS_REMEDY_REBUILD ? "all\n" : ONLY_SNAPSHOTS, info);
+}
+
+/* ---- the state of sweeps ---- */
+
+/* Finds what the log itself says of its sweeps. A sweep changes rows only once its last record is a row
+ * too, so nothing above the newest such record is missing. All sweeps are then applied again. */
+static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
+{
+	struct ps_sweep_state *state = &store->shards[shard].sweep;
+	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
+	struct ps_iter iter;
+	uint64_t expected = 0;
+	ps_sweep_state_reset(state);
+	ps_iter_init(&iter, store, PS_LOG,
+		&(struct ps_range){
+			ps_key_log(low, shard, 0), ps_key_log(high, shard, UINT64_MAX), true, 0});
+	for (rocksdb_iter_seek_to_last(iter.it); ps_iter_valid(&iter); rocksdb_iter_prev(iter.it)) {
+		const uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 2);
+		struct ps_record record;
+		if (offset < expected && state->reach == 0) {
+			state->reach = expected;
+		}
+		if (ps_record_peek(ps_iter_value(&iter), &record) == RT_OK &&
+			record.kind == PS_KIND_SWEEP_END) {
+			state->begun = offset;
+			break;
+		}
+		expected = offset - 1;
+	}
+	/* The unreadable part may have any sweep. */
+	if (ps_iter_done(&iter, NULL, "read log") != RT_OK) {
+		if (expected == 0) {
+			(void)ps_live_files_find_end(store, shard, &expected);
+		}
+		state->begun = expected;
+	}
+	state->reach = state->begun > state->reach ? state->begun : state->reach;
+}
+
+static void rebuild_keep_sweeps(struct ps_store *store, uint32_t shard, bool is_swept)
+{
+	struct ps_sweep_state *state = &store->shards[shard].sweep;
+	/* The row is also missing if a crash has interrupted an earlier rebuild. */
+	if ((ps_sweep_rows_load(store, shard, NULL) != RT_OK || state->begun == 0) && is_swept) {
+		rebuild_find_sweeps(store, shard);
+	}
+	/* A log that is half swept may have a timer without its end, so it must not be served. */
+	state->needed = ps_sweep_state_source(state);
+	state->residue |= state->needed != 0 ? PS_RESIDUE_TIMERS : 0;
+}
+
+/* ---- families ---- */
+
+static rt_err rebuild_drop_family(
+	struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
+{
+	struct ps_rocks *rocks = &store->rocks;
+	char *message = NULL;
+	rocksdb_drop_column_family(rocks->db, rocks->family[family], &message);
+	if (message != NULL) {
+		return ps_db_error(message, info, "drop a family");
+	}
+	rocksdb_column_family_handle_t *fresh = rocksdb_create_column_family(
+		rocks->db, rocks->options[family], ps_store_family_name(family), &message);
+	if (message != NULL) {
+		return ps_db_error(message, info, "create a family");
+	}
+	rocksdb_column_family_handle_destroy(rocks->family[family]);
+	rocks->family[family] = fresh;
+	return RT_OK;
+}
+
+/* RocksDB's default family cannot be dropped. The files of level 0 can only go last, the oldest first. */
+static rt_err rebuild_drop_timers(struct ps_store *store, struct rt_errinfo *info)
+{
+	uint8_t high[PS_KEY_NAMED + 1];
+	char *message = NULL;
+	memset(high, 0xff, sizeof(high));
+	if (rocksdb_delete_file == NULL) { /* This empties level 0, unless that is damaged. */
+		ps_merge_family(store, PS_TIMERS);
+	}
+	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_TIMERS], "", 0,
+		(const char *)high, sizeof(high), &message);
+	if (message != NULL) {
+		return ps_db_error(message, info, "drop files");
+	}
+	size_t count;
+	struct ps_live_file *files = ps_live_files(store, &count);
+	while (count-- > 0) {
+		if (files[count].family == PS_TIMERS && rocksdb_delete_file != NULL) {
+			rocksdb_delete_file(store->rocks.db, files[count].name);
+		}
+	}
+	free(files);
+	return ps_db_property(store, PS_TIMERS, "rocksdb.live-sst-files-size") == 0
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_CORRUPT,
+				 "%s: this version of RocksDB cannot drop the table files of "
+				 "timers",
+				 store->db_dir);
+}
+
+static rt_err rebuild_drop_all(struct ps_store *store, bool is_swept, struct rt_errinfo *info)
+{
+	for (uint32_t shard = 0; shard < store->log_count; shard++) {
+		rebuild_keep_sweeps(store, shard, is_swept);
+	}
+	RT_TRY(rebuild_drop_family(store, PS_INDEX, info));
+	RT_TRY(rebuild_drop_family(store, PS_DEDUPE, info));
+	RT_TRY(rebuild_drop_family(store, PS_TAGS, info));
+	RT_TRY(rebuild_drop_timers(store, info));
+	for (uint32_t shard = 0; shard < store->log_count; shard++) {
+		RT_TRY(ps_sweep_rows_save(store, shard, info));
+	}
+	return ps_db_flush(store, PS_INDEX, info);
+}
+
+rt_err ps_rebuild_run(struct ps_store *store, bool is_swept, struct rt_errinfo *info)
+{
+	bool is_whole;
+	(void)rebuild_read_request(store, &is_whole);
+	rt_log(RT_LOG_WARN, "store", "%s: dropping %s after damage", store->dir,
+		is_whole ? "the index and all else that is rebuilt from the logs"
+			 : "the snapshots");
+	RT_TRY(rebuild_drop_family(store, PS_SNAPSHOTS, info));
+	if (is_whole) {
+		RT_TRY(rebuild_drop_all(store, is_swept, info));
+	}
+	return ps_file_remove(store->db_dir, REQUEST, info);
+}

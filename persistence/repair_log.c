@@ -1,0 +1,444 @@
+/*
+ * repair_log.c - replaces a table file of a log.
+ *
+ * RocksDB reads the old file if a new one is ingested over it, so the old one is deleted first. Readers
+ * wait meanwhile, and the new file is durable under a name by which the next open finds it.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "persistence/files.h"
+#include "persistence/repair_files.h"
+#include "persistence/sweep_range.h"
+#include "persistence/table.h"
+#include "runtime/base/hash.h"
+
+#define PIECE_BYTES    (64u * 1024u)        /* and one record more */
+#define COMPARED_BYTES (4u * 1024u * 1024u) /* of a piece that has to match one of PIECE_BYTES */
+#define PIECE_OFFSETS  (1u << 20)
+#define ROW_HEAD       12u
+#define REPLACEMENT    ".replacement"
+#define DIFFERS        "differs" /* in the text of a damage that only the other replicas show */
+#define CHECK_DIR      "db.check"
+
+/* ---- pieces ---- */
+
+struct piece_reader {
+	const struct ps_piece_request *request;
+	struct pr_buffer *rows;
+	struct ps_piece piece;
+};
+
+/* Gives the same result whichever sweep has changed the record, and leaves out placeholders. */
+static uint64_t piece_add_to_hash(uint64_t hash, uint64_t offset, struct rt_bytes record)
+{
+	const uint64_t own = ps_sweep_hash(record);
+	return own == 0 ? hash : rt_hash_mix(hash + rt_hash_mix(own + offset)) | 1;
+}
+
+/* A placeholder is left out if the asking replica reads a missing row as the same. The last one stays,
+ * because the last row of a log marks its end. */
+static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct piece_reader *reader = arg;
+	const struct ps_piece_request *request = reader->request;
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK) {
+		return false;
+	}
+	if (record.kind != PS_KIND_REMOVED || record.needs_sweep > request->applied ||
+		offset > request->reach || offset == request->upto) {
+		uint8_t head[ROW_HEAD];
+		ps_put_u32(ps_put_u64(head, offset), (uint32_t)bytes.size);
+		pr_buffer_add(reader->rows, (const char *)head, sizeof(head));
+		pr_buffer_add(reader->rows, (const char *)bytes.data, bytes.size);
+		reader->piece.hash = piece_add_to_hash(reader->piece.hash, offset, bytes);
+	}
+	reader->piece.upto = offset;
+	return reader->rows->size < (request->hash == 0 ? PIECE_BYTES : COMPARED_BYTES) &&
+	       offset - request->from < PIECE_OFFSETS;
+}
+
+/* Ends before the first record that cannot be read. */
+static struct ps_piece piece_read(
+	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer)
+{
+	const struct ps_shard *at = &store->shards[request->shard];
+	struct piece_reader reader = {request, buffer, {.hash = 1}};
+	uv_mutex_lock(&store->tails);
+	const uint32_t wipes = at->wipes;
+	const uint64_t committed = ps_shard_committed(at);
+	uv_mutex_unlock(&store->tails);
+	const struct ps_span span = {(uint32_t)request->shard, request->from,
+		request->upto < committed ? request->upto : committed, 0, PS_GAPS_EVERY};
+	struct rt_errinfo info = {0};
+	buffer->size = 0;
+	const rt_err err = ps_store_read_span(store, &span, piece_add_record, &reader, &info);
+	RT_MAYBE(err != RT_OK); /* The store has noted the damage. */
+	reader.piece.rows = rt_bytes_of(buffer->data, buffer->size);
+	return at->wipes == wipes && !buffer->failed ? reader.piece : (struct ps_piece){0};
+}
+
+struct ps_piece ps_piece_read(
+	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer)
+{
+	/* A replica that is behind with its sweeps has records that the other one has erased. */
+	if (request->shard >= store->log_count ||
+		store->shards[request->shard].sweep.applied < request->applied) {
+		return (struct ps_piece){0};
+	}
+	struct ps_piece piece = piece_read(store, request, buffer);
+	piece.rows.size = piece.hash == request->hash ? 0 : piece.rows.size;
+	return piece;
+}
+
+static bool piece_next_row(struct rt_bytes *rows, uint64_t *out_offset, struct rt_bytes *out)
+{
+	if (rows->size < ROW_HEAD || rows->size - ROW_HEAD < ps_get_u32(rows->data + 8)) {
+		return false;
+	}
+	*out_offset = ps_get_u64(rows->data);
+	*out = rt_bytes_of(rows->data + ROW_HEAD, ps_get_u32(rows->data + 8));
+	*rows = rt_bytes_of(out->data + out->size, rows->size - ROW_HEAD - out->size);
+	return true;
+}
+
+/* Validates the piece of another replica. *out_sweep is the newest sweep that has changed it. */
+static bool piece_is_valid(
+	const struct ps_piece_request *request, const struct ps_piece *piece, uint64_t *out_sweep)
+{
+	uint64_t next = request->from, offset, hash = 1;
+	struct rt_bytes rows = piece->rows, bytes;
+	struct ps_record record;
+	*out_sweep = 0;
+	for (; piece_next_row(&rows, &offset, &bytes); next = offset + 1) {
+		if (offset < next || offset > piece->upto ||
+			(offset > next && offset - 1 > request->reach) ||
+			ps_record_decode(bytes, &record) != RT_OK) {
+			return false;
+		}
+		hash = piece_add_to_hash(hash, offset, bytes);
+		*out_sweep = record.needs_sweep > *out_sweep ? record.needs_sweep : *out_sweep;
+	}
+	return rows.size == 0 && hash == piece->hash && piece->upto >= request->from &&
+	       piece->upto <= request->upto &&
+	       (next > piece->upto ||
+		       (piece->upto <= request->reach && piece->upto < request->upto));
+}
+
+/* ---- the new file ---- */
+
+struct replacement {
+	struct ps_store *store;
+	const struct ps_repair_port *port;
+	struct rt_errinfo *info;
+	struct ps_live_file old;
+	uint32_t shard, wipes;
+	uint64_t last, applied, reach;
+
+	struct ps_table table;
+	uint64_t next; /* the first offset that the table does not cover */
+	uint64_t hash; /* of the table's keys and values */
+	uint64_t fetched_bytes;
+	uint64_t sweep; /* the newest one that has changed a fetched record */
+	bool compares, must_compare, is_outvoted;
+
+	struct ps_piece_request request; /* the one in flight */
+	uint64_t dissent;                /* the hash of a replica that differs; or 0 */
+};
+
+static uint64_t replacement_add_to_hash(uint64_t hash, struct rt_bytes key, struct rt_bytes value)
+{
+	return rt_hash_mix(hash + rt_hash(key.data, key.size)) + rt_hash(value.data, value.size);
+}
+
+static void replacement_put(struct replacement *job, const struct ps_piece *piece)
+{
+	uint64_t offset;
+	for (struct rt_bytes rows = piece->rows, bytes; piece_next_row(&rows, &offset, &bytes);) {
+		uint8_t key[PS_KEY_LOG];
+		const struct rt_bytes row = ps_key_log(key, job->shard, offset);
+		ps_table_put(&job->table, row, bytes);
+		job->hash = replacement_add_to_hash(job->hash, row, bytes);
+	}
+	job->next = piece->upto + 1;
+}
+
+static bool replacement_take_missing(void *arg, const struct ps_piece *piece)
+{
+	struct replacement *job = arg;
+	uint64_t sweep;
+	if (!piece_is_valid(&job->request, piece, &sweep)) {
+		return false;
+	}
+	job->sweep = sweep > job->sweep ? sweep : job->sweep;
+	job->fetched_bytes += piece->rows.size;
+	replacement_put(job, piece);
+	return true;
+}
+
+static bool replacement_take_vote(void *arg, const struct ps_piece *piece)
+{
+	struct replacement *job = arg;
+	uint64_t sweep;
+	if (piece->upto != job->request.upto || piece->hash == job->request.hash) {
+		return piece->upto == job->request.upto;
+	}
+	if (!piece_is_valid(&job->request, piece, &sweep) || sweep > job->applied) {
+		return false;
+	}
+	if (piece->hash != job->dissent) {
+		job->dissent = piece->hash;
+		return false;
+	}
+	job->is_outvoted = true;
+	return replacement_take_missing(job, piece);
+}
+
+static rt_err replacement_add_piece(struct replacement *job, struct pr_buffer *buffer)
+{
+	const struct ps_repair_port *port = job->port;
+	const uint64_t from = job->next;
+	job->request =
+		(struct ps_piece_request){job->shard, from, job->last, UINT64_MAX, job->reach, 0};
+	const struct ps_piece own = piece_read(job->store, &job->request, buffer);
+	job->request.applied = job->applied;
+	if (own.upto == 0) {
+		return port->ask(port->arg, &job->request, replacement_take_missing, job)
+			       ? RT_OK
+			       : rt_errinfo_set(job->info, RT_E_NOTFOUND,
+					 "no other node has sent offset %" PRIu64 " of shard %u",
+					 from, job->shard);
+	}
+	if (job->compares) {
+		job->request.upto = own.upto;
+		job->request.hash = own.hash;
+		job->dissent = 0;
+		job->compares = port->ask(port->arg, &job->request, replacement_take_vote, job);
+	}
+	if (job->must_compare && !job->compares) {
+		return rt_errinfo_set(job->info, RT_E_NOTFOUND,
+			"no two nodes agree on the records of shard %u from offset %" PRIu64 " on",
+			job->shard, from);
+	}
+	if (job->next == from) {
+		replacement_put(job, &own);
+	}
+	return RT_OK;
+}
+
+/* Leaves the file at job->table.path, or after an error none. */
+static rt_err replacement_write(struct replacement *job)
+{
+	struct pr_buffer buffer = {0};
+	struct rt_errinfo ignored = {0};
+	rt_err err = RT_OK;
+	ps_table_init(&job->table, job->store, PS_LOG, 0);
+	job->next = ps_get_u64(job->old.low + 2);
+	job->hash = 0;
+	while (err == RT_OK && job->next <= job->last) {
+		err = job->port->proceed(job->port->arg) ? replacement_add_piece(job, &buffer)
+							 : RT_E_CLOSED;
+	}
+	pr_buffer_clear(&buffer);
+	if (job->table.writer == NULL) {
+		return err;
+	}
+	const rt_err finished = ps_table_finish(&job->table, err == RT_OK ? job->info : &ignored);
+	if (err != RT_OK) {
+		(void)remove(job->table.path);
+	}
+	return err != RT_OK ? err : finished;
+}
+
+static uint64_t replacement_hash_rows(rocksdb_t *db, char **message)
+{
+	rocksdb_readoptions_t *options = rocksdb_readoptions_create();
+	rocksdb_iterator_t *it = rocksdb_create_iterator(db, options);
+	uint64_t hash = 0;
+	for (rocksdb_iter_seek_to_first(it); rocksdb_iter_valid(it); rocksdb_iter_next(it)) {
+		size_t key_size, size;
+		const char *key = rocksdb_iter_key(it, &key_size);
+		const char *value = rocksdb_iter_value(it, &size);
+		hash = replacement_add_to_hash(
+			hash, rt_bytes_of(key, key_size), rt_bytes_of(value, size));
+	}
+	rocksdb_iter_get_error(it, message);
+	rocksdb_iter_destroy(it);
+	rocksdb_readoptions_destroy(options);
+	return hash;
+}
+
+/* Reads the new file back. RocksDB's C API can read a table file only as part of a database. */
+static rt_err replacement_verify(const struct replacement *job)
+{
+	char *dir = ps_path(job->store->dir, CHECK_DIR), *message = NULL;
+	const char *path = job->table.path;
+	uint64_t hash = 0;
+	rocksdb_options_t *options = rocksdb_options_create();
+	rocksdb_options_set_create_if_missing(options, 1);
+	rocksdb_options_set_info_log_level(options, 4); /* fatal; see db.c */
+	rocksdb_t *db = rocksdb_open(options, dir, &message);
+	if (message == NULL) {
+		rocksdb_ingestexternalfileoptions_t *copy =
+			rocksdb_ingestexternalfileoptions_create();
+		rocksdb_ingest_external_file(db, &path, 1, copy, &message);
+		rocksdb_ingestexternalfileoptions_destroy(copy);
+		hash = message == NULL ? replacement_hash_rows(db, &message) : 0;
+		rocksdb_close(db);
+	}
+	rocksdb_options_destroy(options);
+	rt_err err = ps_dir_remove(dir, job->info);
+	free(dir);
+	if (message != NULL) {
+		err = ps_db_error(message, job->info, "read the new table file");
+	} else if (hash != job->hash) {
+		err = rt_errinfo_set(job->info, RT_E_IO, "%s is not what was written", path);
+	}
+	return err;
+}
+
+/* ---- the swap ---- */
+
+static rt_err replacement_again(const struct replacement *job)
+{
+	return rt_errinfo_set(job->info, RT_E_AGAIN, "%s is being compacted", job->old.name);
+}
+
+/* An ingestion reads the block that follows the new file. */
+static rt_err replacement_check_successor(const struct replacement *job)
+{
+	uint8_t low[PS_KEY_LOG], high[PS_KEY_NAMED + 1];
+	struct ps_iter iter;
+	ps_iter_init(&iter, job->store, PS_LOG,
+		&(struct ps_range){ps_key_log(low, job->shard, job->last + 1),
+			ps_key_shard_end(high, UINT16_MAX), true, 0});
+	iter.shard = PS_NO_SHARD;
+	ps_iter_rewind(&iter);
+	return ps_iter_done(&iter, job->info, "read the next file") == RT_OK ? RT_OK : RT_E_AGAIN;
+}
+
+/* Puts the file at `path` into the gap. Until the file is gone, each open would do that again. */
+static rt_err replacement_ingest(struct ps_store *store, const char *path, struct rt_errinfo *info)
+{
+	RT_TRY(ps_tables_move_in(store, PS_LOG, &path, 1, info));
+	RT_TRY(ps_file_remove(store->db_dir, strrchr(path, '/') + 1, info));
+	return ps_dir_sync(store->db_dir, info);
+}
+
+static rt_err replacement_exchange(struct replacement *job, const char *path)
+{
+	struct ps_store *store = job->store;
+	struct ps_live_file old;
+	char *message = NULL;
+	bool is_alone;
+	uv_rwlock_wrlock(&store->replacing);
+	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_LOG],
+		(const char *)job->old.low, PS_KEY_LOG, (const char *)job->old.high, PS_KEY_LOG,
+		&message);
+	rt_err err = message == NULL ? RT_OK : ps_db_fail(store, message, job->info, "drop files");
+	if (err == RT_OK && ps_live_file_find(store, job->old.name, &old, &is_alone)) {
+		err = ps_file_remove(store->db_dir, strrchr(path, '/') + 1, job->info);
+		err = err == RT_OK ? replacement_again(job) : ps_db_stop(store, err, job->info);
+	} else {
+		err = err == RT_OK ? replacement_ingest(store, path, job->info) : err;
+		store->has_hole = ps_db_stop(store, err, job->info) != RT_OK;
+	}
+	uv_rwlock_wrunlock(&store->replacing);
+	return err;
+}
+
+/* Needs `indexing`, so that no wipe, checkpoint or sweep changes the log. */
+static rt_err replacement_swap(struct replacement *job, bool rebuilds)
+{
+	struct ps_store *store = job->store;
+	struct ps_shard *at = &store->shards[job->shard];
+	struct ps_live_file old;
+	bool is_alone;
+	RT_TRY(ps_db_writable(store, job->info));
+	if (!ps_live_file_find(store, job->old.name, &old, &is_alone) || !is_alone ||
+		at->wipes != job->wipes || at->sweep.applied != job->applied) {
+		return replacement_again(job);
+	}
+	RT_TRY(replacement_check_successor(job));
+	if (rebuilds) {
+		RT_TRY(ps_rebuild_request(store, PS_REMEDY_REBUILD, job->info));
+		ps_sweep_state_note(&at->sweep, 0, &(struct ps_record){.needs_sweep = job->sweep});
+	}
+	/* A sweep that has passed these records has to begin again. */
+	at->replacements++;
+	char *name = ps_concat(job->old.name, REPLACEMENT), *path = ps_path(store->db_dir, name);
+	rt_err err = ps_db_stop(
+		store, ps_dir_rename(store->db_dir, job->table.path, path, job->info), job->info);
+	err = err == RT_OK ? replacement_exchange(job, path) : err;
+	free(name);
+	free(path);
+	return err;
+}
+
+static rt_err replacement_begin(struct replacement *job, const char *file)
+{
+	struct ps_store *store = job->store;
+	bool is_alone;
+	if (!ps_live_file_find(store, file, &job->old, &is_alone) || !is_alone ||
+		job->old.level == 0) {
+		return replacement_again(job);
+	}
+	job->shard = ps_get_u16(job->old.low);
+	job->last = ps_get_u64(job->old.high + 2);
+	job->wipes = store->shards[job->shard].wipes;
+	job->applied = store->shards[job->shard].sweep.applied;
+	job->reach = store->shards[job->shard].sweep.reach;
+	RT_TRY(ps_repair_check_budget(store, PS_REPAIR_COST_FILE, job->info));
+	RT_TRY(replacement_check_successor(job));
+	return ps_store_space_low(store) ? rt_errinfo_set(job->info, RT_E_NOSPACE,
+						   "%s is low on disk space", store->dir)
+					 : RT_OK;
+}
+
+rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
+	const struct ps_repair_port *port, bool *out_reopens, struct rt_errinfo *info)
+{
+	struct replacement job = {.store = store, .port = port, .info = info};
+	job.compares = job.must_compare = strstr(damage->text, DIFFERS) != NULL;
+	RT_TRY(replacement_begin(&job, damage->file));
+	RT_TRY(replacement_write(&job));
+	if (job.fetched_bytes == 0 &&
+		!job.must_compare) { /* The file may be readable, and yet wrong. */
+		(void)remove(job.table.path);
+		job.compares = true;
+		RT_TRY(replacement_write(&job));
+	}
+	/* Only the records that a later sweep has removed could tell which rows were derived from them. */
+	*out_reopens = job.is_outvoted || job.sweep > job.applied;
+	rt_err err = replacement_verify(&job);
+	if (err == RT_OK) {
+		uv_mutex_lock(&store->indexing);
+		err = replacement_swap(&job, *out_reopens);
+		uv_mutex_unlock(&store->indexing);
+	}
+	(void)remove(job.table.path); /* gone already, if it was moved in */
+	return err == RT_OK ? ps_repair_count(store, PS_REPAIR_COST_FILE, job.fetched_bytes, info)
+			    : err;
+}
+
+rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info)
+{
+	char name[PS_FILE_NAME_BYTES + sizeof(REPLACEMENT)], table[PS_FILE_NAME_BYTES];
+	char *path = ps_path(store->dir, CHECK_DIR);
+	rt_err err = ps_dir_remove(path, info);
+	free(path);
+	ps_file_names(store->db_dir, REPLACEMENT, name, sizeof(name));
+	if (err != RT_OK || !ps_health_find_file(name, table)) {
+		return err;
+	}
+	struct ps_live_file old;
+	bool is_alone;
+	if (ps_live_file_find(store, table, &old, &is_alone)) {
+		return ps_file_remove(store->db_dir, name, info);
+	}
+	path = ps_path(store->db_dir, name);
+	err = replacement_ingest(store, path, info);
+	free(path);
+	return err;
+}

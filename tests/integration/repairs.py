@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""Damaged table files are repaired without an operator, and without a refill of the whole node."""
+import contextlib
+import os
+import re
+import secrets
+import sys
+import time
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from cli import run_troupe  # noqa: E402
+from cluster import PATIENCE  # noqa: E402
+from cluster_days import health  # noqa: E402
+from node import until  # noqa: E402
+from sick_nodes import ACCOUNTS, Case  # noqa: E402
+from troupe_client import CallFailed, RetryingClient, command  # noqa: E402
+
+FILES = 4
+BLOCK = 5000  # more than a compressed block
+
+
+def flip(table, at):
+    with open(table, "r+b") as file:
+        file.seek(at)
+        byte, = file.read(1)
+        file.seek(at)
+        file.write(bytes([byte ^ 1]))
+
+
+def tables(node, mark):
+    """The oldest first."""
+    found = []
+    for path in sorted(Path(node.data, "db").glob("*.sst")):
+        try:
+            found += [str(path)] if mark in path.read_bytes() else []
+        except FileNotFoundError:  # compacted
+            pass
+    return found
+
+
+def log_tables(node):
+    return [table for table in tables(node, b"external_sst") if os.path.getsize(table) > 3 * BLOCK][:FILES]
+
+
+class Repairs(Case):
+    def fill(self):
+        """The first files of a shard begin with the same blocks on all nodes."""
+        self.begin("--journal", "1M")
+        while any(len(log_tables(node)) < FILES for node in self.nodes):
+            self.deposit(ref=secrets.token_hex(100))
+
+    def store(self, node):
+        return (run_troupe("status", "--json", url=node.url).answer or {}).get("store", {})
+
+    def wait_healed(self, node, repairs):
+        def is_healed():
+            with contextlib.suppress(OSError, CallFailed):  # The node may be restarting.
+                store = {} if self.read_feed(node) else self.store(node)
+                return store.get("repairs", 0) >= repairs and not store["sick"]
+            return False
+        self.assertTrue(self.wait_for(bool, is_healed), self.logs())
+        self.assertNotIn("has lost data", node.log())
+
+    def test_flipped_bits_are_named_and_stop_no_entity(self):
+        self.fill()
+        sick = self.nodes[1]
+        damaged = log_tables(sick)
+        tally = Path(sick.data, "db", "REPAIRS")
+
+        def use_up_repairs():
+            tally.with_suffix(".test").write_text("0 0 %d 500\n" % (time.time() // 86400))
+            tally.with_suffix(".test").replace(tally)
+        use_up_repairs()
+        for table in damaged:
+            flip(table, BLOCK)
+        until(self, lambda: self.read_feed(sick))
+        self.assert_relieved(sick, "data_damaged", "too many repairs today", use_up_repairs)
+        self.assertIn(re.search(r"damaged \(shard \d+: .*? in (\S+)", str(self.alerts()))[1], damaged)
+        self.deposit()
+        tally.unlink()
+        self.wait_healed(sick, FILES)
+        self.assertLess(self.store(sick)["repairBytes"], FILES * 70000)
+        until(self, lambda: not any(map(os.path.exists, damaged)))
+        until(self, lambda: health(*sick.http, "ready")[0] == 200 and not self.alerts())
+        self.assertNotIn("restarting", sick.log())
+
+        sick.terminate()  # empties its cache
+        sick.start()
+        os.truncate(max(tables(sick, b"external_sst"), key=os.path.getsize), BLOCK)
+        self.wait_healed(sick, FILES + 1)
+        self.wait_even(3)
+        self.assert_deposits()
+        self.check()
+
+    def test_different_blocks_of_all_nodes_are_damaged_while_they_are_stopped(self):
+        self.fill()
+        for node in self.nodes:
+            node.terminate()
+        for number, node in enumerate(self.nodes):
+            for table in log_tables(node):
+                flip(table, 100 + number * BLOCK)
+        flip(table, os.path.getsize(table) - 1)  # RocksDB does not open such a file.
+        for node in self.nodes:
+            node.start(wait=False)
+        for node in self.nodes:
+            node.wait_ready()
+            self.wait_healed(node, FILES)
+        self.deposit()
+        self.assert_deposits()
+        self.check()
+
+    def test_a_single_node_rebuilds_its_index_and_says_that_it_cannot_repair_its_log(self):
+        node = self.add("n1", args=("--journal", "1M"))
+        self.client = self.enterContext(RetryingClient(node.url, deadline_s=PATIENCE))
+        self.deposits = 0
+        self.send_to_all("Open", {})
+        first = [command("account", id, "Deposit", {"amount": 1}, command_id=b"first") for id in ACCOUNTS]
+        self.client.send_batch(first)
+        self.deposits += 1
+        while len(log_tables(node)) < FILES:
+            self.deposit(ref=secrets.token_hex(100))
+        for repairs, family in enumerate((b"index", b"dedupe"), 1):
+            node.terminate()
+            for table in tables(node, b"column.family.id"):
+                if re.search(rb"name" + family, Path(table).read_bytes()):
+                    for at in range(100, os.path.getsize(table) // 2, 1000):
+                        flip(table, at)
+            node.start()
+            self.client.send_batch(first)
+            self.wait_healed(node, repairs)
+            self.client.send_batch(first)
+            self.assert_deposits()
+        node.terminate()
+        node.start()
+        table = log_tables(node)[0]
+        flip(table, BLOCK)
+        until(self, lambda: self.read_feed(node))
+        until(self, lambda: re.search(r"shard \d+: .*%s.* restore a backup" % table, str(self.alerts())))
+        self.deposit()
+
+
+if __name__ == "__main__":
+    unittest.main()
