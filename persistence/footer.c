@@ -132,6 +132,11 @@ static bool table_is_good(const char *path, bool properties_too)
 	return good;
 }
 
+bool ps_footer_is_good(const char *path)
+{
+	return table_is_good(path, false);
+}
+
 rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info)
 {
 	rt_err err = RT_OK;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "persistence/files.h"
+#include "persistence/footer.h"
 #include "runtime/base/clock.h"
 
 #define TALLY        "REPAIRS"
@@ -95,6 +96,22 @@ bool ps_live_files_find_end(struct ps_store *store, uint32_t shard, uint64_t *ou
 	*out = last == NULL ? 0 : ps_get_u64(last->high + 2);
 	free(files);
 	return is_known;
+}
+
+void ps_live_files_limit_span(struct ps_store *store, struct ps_span *span)
+{
+	size_t count;
+	struct ps_live_file *files = ps_live_files(store, &count);
+	for (const struct ps_live_file *file = files; file < files + count; file++) {
+		const uint64_t first = ps_get_u64(file->low + 2);
+		if (file->family == PS_LOG && ps_get_u16(file->low) == span->shard && first > 0 &&
+			first <= span->upto && ps_get_u64(file->high + 2) >= span->from) {
+			char *path = ps_path(store->db_dir, file->name);
+			span->upto = ps_footer_is_good(path) ? span->upto : first - 1;
+			free(path);
+		}
+	}
+	free(files);
 }
 
 enum ps_remedy ps_repair_find_remedy(struct ps_store *store, const char *file)

@@ -69,9 +69,12 @@ static struct ps_piece piece_read(
 	const uint32_t wipes = at->wipes;
 	const uint64_t committed = ps_shard_committed(at);
 	uv_mutex_unlock(&store->tails);
-	const struct ps_span span = {(uint32_t)request->shard, request->from,
+	struct ps_span span = {(uint32_t)request->shard, request->from,
 		request->upto < committed ? request->upto : committed, 0, PS_GAPS_EVERY};
 	struct rt_errinfo info = {0};
+	if (store->is_lenient) {
+		ps_live_files_limit_span(store, &span);
+	}
 	buffer->size = 0;
 	const rt_err err = ps_store_read_span(store, &span, piece_add_record, &reader, &info);
 	RT_MAYBE(err != RT_OK); /* The store has noted the damage. */

@@ -253,7 +253,7 @@ static void repair_report(struct sh_repair *repair, const char *stall)
 }
 
 /* Tries each damage once, also those that it finds meanwhile. Returns true if it has repaired any. */
-static bool repair_all(struct sh_repair *repair)
+static bool repair_try_all(struct sh_repair *repair)
 {
 	struct ps_store *store = repair->node->store;
 	struct rt_errinfo stall = {0};
@@ -275,7 +275,7 @@ static bool repair_all(struct sh_repair *repair)
 	return has_progress;
 }
 
-static void repair_run(void *arg)
+static void repair_thread_run(void *arg)
 {
 	struct sh_repair *repair = arg;
 	prctl(PR_SET_NAME, "sh-repair");
@@ -284,7 +284,7 @@ static void repair_run(void *arg)
 	for (uint32_t left = 0; !repair->is_stopping;) {
 		const uint32_t count = ps_health_count_damage(repair->node->store);
 		if (count > left || (count > 0 && rt_clock_now_ms() >= due_ms)) {
-			if (repair_all(repair)) {
+			if (repair_try_all(repair)) {
 				has_progress = true;
 				retry_ms = due_ms = 0;
 				continue;
@@ -319,7 +319,7 @@ rt_err sh_repair_start(struct sh_node *node, struct rt_errinfo *info)
 	if (ps_repair_is_exclusive(node->store)) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "%s", ps_health_damage(node->store));
 	}
-	repair->has_thread = uv_thread_create(&repair->thread, repair_run, repair) == 0;
+	repair->has_thread = uv_thread_create(&repair->thread, repair_thread_run, repair) == 0;
 	return repair->has_thread ? RT_OK
 				  : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
 }
@@ -376,8 +376,8 @@ rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	sh_peers_mute(node->membership.peers);
 	repair->silent_asks = 0; /* Until now nobody may have read the responses. */
 	repair_read_ends(node->store);
-	repair->has_thread =
-		repair->has_thread || uv_thread_create(&repair->thread, repair_run, repair) == 0;
+	repair->has_thread = repair->has_thread ||
+			     uv_thread_create(&repair->thread, repair_thread_run, repair) == 0;
 	bool (*const stopped)(void *) = node->options.cluster.stopped;
 	while (!repair->has_repaired && (stopped == NULL || !stopped(node->options.arg))) {
 		if (!repair->has_thread || repair->silent_asks >= SILENT_ASKS) {
