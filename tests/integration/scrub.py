@@ -61,7 +61,10 @@ class OneNode(Case):
     def test_a_deleted_file_is_noticed_without_a_pass(self):
         table = self.log_tables()[0]
         table.unlink()
-        self.await_alert("data_damaged", "%s is missing" % table)
+        until(self, lambda: "%s is missing" % table in self.nodes[0].log())
+        # The node repairs the file from its own descriptor, if RocksDB still has one.
+        until(self, lambda: self.ask(self.nodes[0])["store"]["repairs"]
+              or "%s is missing" % table in str(self.alerts()))
         self.assertEqual(self.ask(self.nodes[0])["scrub"]["passes"], 0)
 
     def test_a_pass_that_is_long_overdue_raises_an_alert_until_one_ends(self):
