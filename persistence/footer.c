@@ -132,7 +132,7 @@ static bool table_is_good(const char *path, bool properties_too)
 	return good;
 }
 
-bool ps_footer_is_good(const char *path)
+bool ps_footer_of_file_is_good(const char *path)
 {
 	return table_is_good(path, false);
 }

@@ -28,7 +28,7 @@ bool ps_block_find(struct rt_bytes block, const char *prefix, struct rt_bytes *v
  * have written. */
 RT_NODISCARD rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info);
 /* Returns true for a file that cannot be read, too. */
-bool ps_footer_is_good(const char *path);
+bool ps_footer_of_file_is_good(const char *path);
 /* Call this after an open has failed with RT_E_CORRUPT. If a table's footer is the cause, that
  * table is named at the start of `info`. */
 void ps_footers_diagnose(const char *dir, struct rt_errinfo *info);

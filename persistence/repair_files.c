@@ -107,7 +107,7 @@ void ps_live_files_limit_span(struct ps_store *store, struct ps_span *span)
 		if (file->family == PS_LOG && ps_get_u16(file->low) == span->shard && first > 0 &&
 			first <= span->upto && ps_get_u64(file->high + 2) >= span->from) {
 			char *path = ps_path(store->db_dir, file->name);
-			span->upto = ps_footer_is_good(path) ? span->upto : first - 1;
+			span->upto = ps_footer_of_file_is_good(path) ? span->upto : first - 1;
 			free(path);
 		}
 	}
