@@ -1,7 +1,6 @@
 /* recover.c - troupe cluster recover: turns a stopped node's data into a new cluster after the
  * other nodes are lost. */
 #include "sharding/node/recover.h"
-#include "sharding/node/refill.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 #include "cmd/troupe/terminal.h"
 #include "persistence/files.h"
 #include "sharding/node/bootstrap.h"
+#include "sharding/node/refill.h"
 
 static void cli_recover_print(const struct sh_recovered *done)
 {
