@@ -120,6 +120,7 @@ struct ps_checkpoint_state {
 /* For status pages. */
 struct ps_counts {
 	_Atomic uint64_t syncs, appended_records, appended_bytes, loads;
+	_Atomic uint64_t logged;          /* see ps_progress_logged */
 	_Atomic uint64_t staged, indexed; /* records handed to and done by the indexer */
 	_Atomic uint64_t stall_ns; /* that the writer has waited for the indexer or a checkpoint */
 	struct rt_latency sync_times;   /* under the journal's lock, */

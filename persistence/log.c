@@ -233,6 +233,10 @@ rt_err ps_log_sync(struct ps_store *store, struct rt_errinfo *info)
 		atomic_store_explicit(
 			&shard->durable, log_load(&shard->last), memory_order_release);
 	}
+	if (store->writing.dirty_count > 0) {
+		atomic_store_explicit(
+			&store->counts.logged, store->journal->number, memory_order_relaxed);
+	}
 	store->writing.dirty_count = 0;
 	return RT_OK;
 }

@@ -30,6 +30,7 @@ struct pr_status_fields {
 		syncSteps, syncingMs, stalledMs, records, recordBytes, indexBacklog, sweeping,
 		sweepStall, spaceLow, failed, failure, waiting, reads, spotPages, threadPages,
 		woken, sick, ailment, damage, failedReads, refilling, unfilled;
+	char diverged, divergences;
 	/* memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;

@@ -76,6 +76,8 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(NODE, "catalog-mark", ADJUSTS, KEEPS, NOTHING),
 	KIND(NODE, "self", ADJUSTS, KEEPS, NOTHING), KIND(NODE, "table", DROPS, KEEPS, NOTHING),
 	KIND(NODE, "settings", ADJUSTS, KEEPS, NOTHING),
+	KIND(NODE, "timelines", DROPS, KEEPS, NOTHING), KIND(NODE, "stamp", DROPS, KEEPS, NOTHING),
+	KIND(NODE, "diverged", DROPS, KEEPS, NOTHING),
 
 	KIND(FILE, "db*", ADJUSTS, FOLLOWS, CHANGES), KIND(FILE, "views", DROPS, FOLLOWS, NAMES),
 	KIND(FILE, "tls", DROPS, KEEPS, NOTHING), KIND(FILE, "members*", DROPS, KEEPS, NOTHING),

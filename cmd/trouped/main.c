@@ -604,6 +604,9 @@ static int daemon_serve(struct server *server)
 	} else if (server->views != NULL) {
 		wait_until_caught_up(server);
 	}
+	if (td_shutdown_requested(NULL)) {
+		return td_shutdown_await();
+	}
 	if (server->config.ephemeral) {
 		char url[URLS_MAX];
 		own_url(server, url);

@@ -279,6 +279,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.since = node->since,
 			.calls = &node->calls,
 			.pace = &node->pace,
+			.divergences = sh_copies_divergences(node->copies),
 			.cache_bytes = (uint32_t)cache_bytes,
 			.tails = node->tails,
 			.processes = node->processes[i],
@@ -345,6 +346,9 @@ static void open_processes(struct sh_node *node)
 
 static void start_region(struct sh_node *node, struct sh_region *region)
 {
+	if (region == node->regions[0]) {
+		sh_copies_start(node->copies);
+	}
 	sh_catalog_start(node, region);
 	sh_sweeps_start(node->sweeps, region);
 	sh_region_start(region, sh_node_step_done, node);
@@ -432,6 +436,7 @@ static rt_err node_start(struct sh_node *node, struct rt_errinfo *info)
 	if (node->failed) {
 		return rt_errinfo_set(info, RT_E_IO, "the first write to the store failed");
 	}
+	RT_TRY(sh_node_check_join(node, info));
 	RT_TRY(sh_scrub_start(node->scrub, info));
 	sh_admission_set(node, SH_ADMISSION_OPEN, "");
 	return RT_OK;
@@ -445,6 +450,9 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 
 static void drop_rest(struct sh_node *node, struct sh_region *region)
 {
+	if (region == node->regions[0]) {
+		sh_copies_stop(node->copies);
+	}
 	ac_host_passivate_recent(sh_region_host(region));
 	sh_region_drop(region, "the node is shutting down");
 	sh_node_step_done(node);
@@ -547,6 +555,7 @@ void sh_node_close(struct sh_node *node)
 	sh_scrub_free(node->scrub);
 	sh_usage_free(node->usage);
 	free(node->sweeps);
+	sh_copies_free(node->copies);
 	sh_refill_free(node->refill);
 	ps_store_close(node->store);
 	sh_node_unlisten(node);

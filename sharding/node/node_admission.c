@@ -138,12 +138,14 @@ static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 	uv_mutex_lock(&node->mutex);
 	int state = atomic_load_explicit(&admission->state, memory_order_relaxed);
 	memcpy(why, admission->why, sizeof(why));
-	if (state == SH_ADMISSION_QUEUE) {
-		ac_calls_add(&admission->waiting, call);
-	}
 	/* Respond to "presence" under the mutex: once it is released, a new node may open its store
 	 * and get its id. */
-	bool told = state == SH_ADMISSION_CLOSED && sh_node_is_presence(call);
+	bool told = sh_node_is_presence(call) &&
+		    (state == SH_ADMISSION_CLOSED ||
+			    (state == SH_ADMISSION_QUEUE && node->membership.is_checking_join));
+	if (state == SH_ADMISSION_QUEUE && !told) {
+		ac_calls_add(&admission->waiting, call);
+	}
 	if (told) {
 		admission_presence(node, call);
 	}

@@ -70,6 +70,8 @@ struct sh_membership {
 	uint32_t rounds;              /* how many times `seeking` has asked */
 	/* It was logged that a URL of `join` belongs to another cluster. */
 	bool foreign_said;
+	bool is_join_settled;  /* the URLs of `join` lead to this node's cluster, or once did */
+	bool is_checking_join; /* under the node's mutex: sh_node_check_join has begun */
 };
 
 #define SH_REJECTION_TEXT 1024u
@@ -104,6 +106,7 @@ struct sh_node {
 	struct sh_catalog catalog;
 	struct sh_routes routes;
 	struct sh_refill *refill;
+	struct sh_copies *copies;
 
 	struct ps_store *store;
 	struct ps_writer *writer;
@@ -215,6 +218,9 @@ RT_NODISCARD rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info
 /* Opens the store. A new node first joins or founds a cluster, and then creates the store. */
 RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
+/* Asks the nodes of `join` who they are, for a moment. Returns RT_E_INVAL, with the remedy in info, if they
+ * are another cluster than that of the data directory. */
+RT_NODISCARD rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
 /* Applies a newer cluster table; implements `table` of struct sh_region_options. */
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
 /* Lets the members of a ClusterState connect, and dials them: `members` of region.h. */

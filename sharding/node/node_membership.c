@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "persistence/progress.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -22,7 +23,9 @@
 #include "sharding/transport/socket.h"
 
 #define FRESH_NS      (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
-#define ROUNDS        3u /* of questions in sh_node_find_peers, at least */
+#define ROUNDS        3u   /* of questions in sh_node_find_peers, at least */
+#define CHECK_MS      500u /* for so long a start waits for the responses */
+#define CHECK_STEP_MS 5u
 /* The file with the first table of a node that has joined, until its store has the table. */
 #define MEMBERS       "members"
 #define MEMBERS_BYTES (256u * 1024u)
@@ -165,6 +168,7 @@ static rt_err open_or_renew(
 static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
+	const uint64_t progress = ps_progress_synced(node->store);
 	RT_TRY(sh_self_joined(o->dir, info));
 	if (made) {
 		RT_TRY(ps_file_remove(o->dir, SH_STRANDED, info));
@@ -173,6 +177,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	RT_TRY(keep_members(node, info));
 	RT_TRY(sh_refill_open(node, info));
 	RT_TRY(sh_node_open_features(node, info));
+	RT_TRY(sh_copies_open(node, progress, info));
 	RT_TRY(sh_copy_mark_renew(o->dir, node->store, &node->copied_ms, info));
 	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
 	RT_TRY(ac_versions_check(node->store, node->registry, info));
@@ -202,6 +207,7 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 	}
 	RT_TRY(err);
 	RT_TRY(open_self(node, absent, info));
+	node->membership.is_join_settled = absent;
 	if (absent && node->self.founder) {
 		rt_log(RT_LOG_INFO, "node", "founded cluster %s", node->self.cluster);
 	} else if (!absent && o->cluster.join != NULL) {
@@ -285,6 +291,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 			.identity = keys->identity,
 			.lenient = keys->lenient},
 		.system = node->system,
+		.copies = node->copies,
 		.shard_count = node->shard_count,
 		.refused = sh_node_refused,
 		.left = peers_left,
@@ -329,42 +336,129 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 
 /* ---- where the others are now ---- */
 
-static void take_presence(struct sh_node *node, const char *url, const struct sh_presence *heard)
+/* Returns true if another member has, or had, this URL for clients or for nodes. */
+static bool membership_lists(const struct sh_node *node, const Troupe__Cluster__ClusterTable *table,
+	const char *rpc, const char *peer)
 {
-	if (heard->kind != SH_PRESENCE_JOINED || heard->peer[0] == '\0') {
-		return;
+	for (size_t i = 0; table != NULL && i < table->state->n_members; i++) {
+		const Troupe__Cluster__Member *member = table->state->members[i];
+		if (member->node != node->self.node &&
+			(strcmp(member->rpc, rpc) == 0 ||
+				(peer[0] != '\0' && strcmp(member->peer, peer) == 0))) {
+			return true;
+		}
 	}
-	if (strcmp(heard->cluster, node->self.cluster) == 0) {
-		sh_peers_moved(node->membership.peers, heard->node, heard->peer);
-	} else if (!node->membership.foreign_said) {
-		node->membership.foreign_said = true;
-		rt_log(RT_LOG_WARN, "node",
-			"%s belongs to cluster %s, but the data in %s belongs to cluster %s, so it "
-			"does not join. To join that cluster, start with an empty directory",
-			url, heard->cluster, node->options.dir, node->self.cluster);
+	return false;
+}
+
+static bool membership_is_recovered(const struct sh_node *node)
+{
+	struct rt_bytes row = {0};
+	const rt_err err =
+		ps_store_meta_get(node->store, rt_bytes_str(SH_SETTINGS_KEY), &row, NULL);
+	rt_bytes_free(row);
+	return err == RT_OK;
+}
+
+/* What the URLs of `join` have responded so far, without this node itself. */
+struct join_census {
+	uint32_t silent, foreign;
+	char why[1024]; /* if there are foreign nodes */
+};
+
+/* A member's address may have gone to another cluster, as when a founder has lost its data. And the command
+ * line of a recovered node may still name its old cluster. Neither shows that the directory is wrong. */
+static void take_presences(struct sh_node *node, struct join_census *out)
+{
+	struct sh_membership *membership = &node->membership;
+	Troupe__Cluster__ClusterTable *table =
+		membership->is_join_settled ? NULL : sh_region_stored_table(node->store);
+	membership->is_join_settled |= membership_is_recovered(node);
+	*out = (struct join_census){0};
+	for (uint32_t i = 0; i < sh_presences_count(membership->seeking); i++) {
+		struct sh_presence heard;
+		const char *url = sh_presences_get(membership->seeking, i, &heard);
+		const bool is_joined = heard.kind == SH_PRESENCE_JOINED;
+		const bool is_own = is_joined && strcmp(heard.cluster, node->self.cluster) == 0;
+		if (is_own && heard.peer[0] != '\0') {
+			sh_peers_moved(membership->peers, heard.node, heard.peer);
+		}
+		membership->is_join_settled |= (is_own && heard.node != node->self.node) ||
+					       membership_lists(node, table, url, heard.peer);
+		out->silent += heard.kind == SH_PRESENCE_NONE;
+		if (is_joined && !is_own) {
+			out->foreign++;
+			snprintf(out->why, sizeof(out->why),
+				"%s belongs to cluster %s, but the data in %.300s belongs to "
+				"cluster %s, "
+				"so it does not join. To join that cluster, start with the node's "
+				"own "
+				"directory or an empty one. To serve this data, correct or remove "
+				"--join",
+				url, heard.cluster, node->options.dir, node->self.cluster);
+		}
 	}
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
+}
+
+static bool membership_is_misplaced(const struct sh_node *node, const struct join_census *census)
+{
+	return !node->membership.is_join_settled && census->foreign > 0 &&
+	       census->foreign >= census->silent;
+}
+
+static bool membership_can_ask(struct sh_node *node)
+{
+	struct sh_membership *membership = &node->membership;
+	const char *join = node->options.cluster.join;
+	return join != NULL && membership->peers != NULL &&
+	       (membership->seeking != NULL || sh_presences_open(join, node->options.keys.ca,
+						       &membership->seeking, NULL) == RT_OK);
+}
+
+rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info)
+{
+	struct sh_membership *membership = &node->membership;
+	struct join_census census;
+	if (membership->is_join_settled || !membership_can_ask(node)) {
+		return RT_OK;
+	}
+	uv_mutex_lock(&node->mutex);
+	membership->is_checking_join = true;
+	uv_mutex_unlock(&node->mutex);
+	sh_presences_ask(membership->seeking);
+	take_presences(node, &census);
+	for (uint32_t ms = 0; ms < CHECK_MS && !membership->is_join_settled && census.silent > 0;
+		ms += CHECK_STEP_MS) {
+		uv_sleep(CHECK_STEP_MS);
+		take_presences(node, &census);
+	}
+	if (!membership_is_misplaced(node, &census)) {
+		return RT_OK;
+	}
+	sh_admission_set(node, SH_ADMISSION_CLOSED, census.why);
+	return rt_errinfo_set(info, RT_E_INVAL, "%s", census.why);
 }
 
 bool sh_node_find_peers(struct sh_node *node)
 {
-	const char *join = node->options.cluster.join;
 	struct sh_membership *membership = &node->membership;
+	struct join_census census;
 	bool found = atomic_load_explicit(&membership->heard, memory_order_relaxed);
-	if (join == NULL || membership->peers == NULL || (found && membership->rounds >= ROUNDS)) {
+	if ((found && membership->rounds >= ROUNDS) || !membership_can_ask(node)) {
 		sh_presences_close(membership->seeking);
 		membership->seeking = NULL;
 		return true;
 	}
-	if (membership->seeking == NULL && sh_presences_open(join, node->options.keys.ca,
-						   &membership->seeking, NULL) != RT_OK) {
-		return true;
-	}
-	for (uint32_t i = 0; i < sh_presences_count(membership->seeking); i++) {
-		struct sh_presence heard;
-		const char *url = sh_presences_get(membership->seeking, i, &heard);
-		take_presence(node, url, &heard);
-	}
 	membership->rounds++;
+	take_presences(node, &census);
+	if (membership_is_misplaced(node, &census)) {
+		sh_admission_set(node, SH_ADMISSION_CLOSED, census.why);
+		sh_node_refused(node, census.why);
+	} else if (census.foreign > 0 && !membership->foreign_said) {
+		membership->foreign_said = true;
+		rt_log(RT_LOG_WARN, "node", "%s", census.why);
+	}
 	sh_presences_ask(membership->seeking);
 	return false;
 }

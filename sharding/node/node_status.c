@@ -73,6 +73,7 @@ static void add_store(struct pr_buffer *text, const struct sh_node *node)
 	pr_json_text(text, PR_FIELD(damage), ps_health_damage(node->store));
 	pr_json_uint(text, PR_FIELD(failedReads), ps_health_failed_reads(node->store));
 	sh_refill_add_status(node, text);
+	sh_copies_add_status(node->copies, text);
 	pr_json_bool(text, PR_FIELD(failed), stats.failed);
 	pr_json_text(text, PR_FIELD(failure), stats.failure);
 	pr_buffer_str(text, "}");

@@ -22,6 +22,7 @@
 #include "sharding/transport/transport.h"
 
 #define REFUSED_FOR_MS 10000u /* reported once all nodes have refused for this long */
+#define CLONE_FOR_MS   1000u  /* the same for a node whose id is in use from its start on */
 #define TEXT_MAX       256u
 #define LEFT_WORDS     "has left the cluster"
 
@@ -56,7 +57,8 @@ struct sh_peers {
 	uint32_t known_count, known_cap;
 	uint32_t up_count;         /* nodes that are connected */
 	uint64_t refused_since_ms; /* 0: no node refuses this one, or one is connected */
-	bool refused_said;
+	uint64_t clone_since_ms;   /* when a peer first said that this node is already running */
+	bool refused_said, was_connected;
 	uint32_t feature_level; /* of the cluster; it never falls */
 	char needed_version[SH_BUILD_TEXT_MAX + 1];
 };
@@ -121,6 +123,9 @@ static void on_receive(void *arg, struct sh_frame *frame)
 		/* It was a probe, or for another node. */
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
 		sh_crash_log_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
+	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_STAMP) {
+		sh_copies_note(peers->options.copies, frame->from,
+			rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
 		uv_mutex_lock(&peers->lock);
 		struct known *known = peers_find(peers, frame->from);
@@ -131,7 +136,7 @@ static void on_receive(void *arg, struct sh_frame *frame)
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_SCRUB &&
 		   peers->options.scrub != NULL) {
 		peers->options.scrub(peers->options.arg, frame->from, frame->bytes);
-	} else {
+	} else if (!sh_copies_is_cut_off(peers->options.copies)) {
 		sh_inboxes_put_frame(peers->inboxes, frame);
 	}
 	sh_frame_release(frame);
@@ -147,6 +152,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	if (known != NULL) {
 		known->up = up;
 	}
+	peers->was_connected = peers->was_connected || up;
 	peers->up_count += up ? 1u : 0u;
 	peers->up_count -= up || peers->up_count == 0 ? 0u : 1u;
 	peers->refused_since_ms = up ? 0 : peers->refused_since_ms;
@@ -274,6 +280,9 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 		sh_version_explain(
 			peers->needed_version, last != NULL ? last : sh_build_version(NULL), text);
 		snprintf(why, capacity, "%s", text);
+	} else if (!sh_copies_check(peers->options.copies, who, peers->url)) {
+		snprintf(
+			why, capacity, SH_REFUSAL_NEW " as new as the peer has seen: it is a copy");
 	} else {
 		good = true;
 		/* A connected node's address is not changed, since the claim may come from a
@@ -307,12 +316,23 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 	}
 	bool say = peers->up_count == 0 && !peers->refused_said &&
 		   now_ms - peers->refused_since_ms >= REFUSED_FOR_MS;
+	/* One such refusal may be due to the last frames of the process before this one. */
+	const bool is_twin = strstr(why, SH_REFUSAL_RUNNING) != NULL && !peers->was_connected;
+	if (is_twin && peers->clone_since_ms == 0) {
+		peers->clone_since_ms = now_ms;
+	}
+	const bool is_clone = is_twin && now_ms - peers->clone_since_ms >= CLONE_FOR_MS;
 	peers->refused_said = peers->refused_said || say;
 	uv_mutex_unlock(&peers->lock);
 	(void)node;
 	/* The table that says so may never reach this node, so the peer's refusal counts too. */
 	if (strstr(why, LEFT_WORDS) != NULL) {
 		peers->options.left(peers->options.arg);
+	} else if (is_clone) {
+		char text[SH_REFUSAL_MAX + TEXT_MAX];
+		snprintf(text, sizeof(text), "it is a clone. " SH_CLONE_REMEDY ". A peer says: %s",
+			why);
+		peers->options.refused(peers->options.arg, text);
 	} else if (say) {
 		peers->options.refused(peers->options.arg, why);
 	}
@@ -323,12 +343,14 @@ static void on_foreign(void *arg, const struct sh_identity *who, uint64_t target
 	struct sh_peers *peers = arg;
 	const struct sh_foreign_node foreign = {
 		.cluster = who->cluster, .rpc = who->rpc, .node = who->node, .wanted = target};
-	uv_mutex_lock(&peers->lock);
-	bool alone = peers->known_count <= 1; /* this node itself */
-	uv_mutex_unlock(&peers->lock);
-	if (alone) {
+	if (!sh_peers_has_others(peers)) {
 		peers->options.foreign(peers->options.arg, &foreign);
 	}
+}
+
+static void on_recall(void *arg, uint64_t node, char out[SH_STAMP_MAX + 1])
+{
+	sh_copies_recall(((struct sh_peers *)arg)->options.copies, node, out);
 }
 
 /* ---- broken links ---- */
@@ -367,6 +389,7 @@ static const struct sh_transport_port port = {
 	.refused = peers_on_refused,
 	.believed = on_believed,
 	.foreign = on_foreign,
+	.recall = on_recall,
 };
 
 /* Records the member. Returns true if it must be dialled at `url`, or disconnected if `url` is
@@ -421,6 +444,17 @@ void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState 
 			peers_connect(peers, members[i]->node, url);
 		}
 	}
+}
+
+bool sh_peers_has_others(struct sh_peers *peers)
+{
+	if (peers == NULL) {
+		return false;
+	}
+	uv_mutex_lock(&peers->lock);
+	const bool has_others = peers->known_count > 1; /* The node knows itself too. */
+	uv_mutex_unlock(&peers->lock);
+	return has_others;
 }
 
 void sh_peers_add_damaged_frames(const struct sh_peers *peers, struct pr_buffer *text)
@@ -480,13 +514,19 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text)
 
 static rt_err wire_send(void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
 {
-	return sh_transport_send(((struct sh_peers *)arg)->transport, node, lane, frame);
+	const struct sh_peers *peers = arg;
+	return sh_copies_is_cut_off(peers->options.copies)
+		       ? RT_E_CLOSED
+		       : sh_transport_send(peers->transport, node, lane, frame);
 }
 
 static rt_err wire_send_compressed(
 	void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
 {
-	return sh_transport_send_compressed(((struct sh_peers *)arg)->transport, node, lane, frame);
+	const struct sh_peers *peers = arg;
+	return sh_copies_is_cut_off(peers->options.copies)
+		       ? RT_E_CLOSED
+		       : sh_transport_send_compressed(peers->transport, node, lane, frame);
 }
 
 static bool wire_up(void *arg, uint64_t node)

@@ -11,6 +11,7 @@
 #include "proto/json.h"
 #include "runtime/sched/thread.h"
 #include "sharding/cluster/cluster.pb-c.h"
+#include "sharding/node/copies.h"
 #include "sharding/node/health_gossip.h"
 #include "sharding/node/self.h"
 #include "sharding/transport/transport.h"
@@ -34,6 +35,7 @@ struct sh_peers_options {
 	int *socket;
 	struct sh_security security; /* TLS settings of the transport */
 	struct rt_system *system;
+	struct sh_copies *copies;
 	uint32_t shard_count;
 	/* Called when all other nodes keep refusing this node. */
 	void (*refused)(void *arg, const char *why);
@@ -59,6 +61,8 @@ void sh_peers_free(struct sh_peers *peers);
 /* Updates the list of members from the cluster's state. Dials new nodes, and disconnects nodes that
  * have left or that lack the cluster's features. */
 void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state);
+/* Returns true if the cluster has, or has had, other members. peers may be NULL. */
+bool sh_peers_has_others(struct sh_peers *peers);
 /* Appends a JSON array of the members that are known to run another version than this node. Appends
  * [] if peers is NULL. */
 void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text);

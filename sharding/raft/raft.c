@@ -61,6 +61,7 @@ void sh_core_emit_hard(struct sh_raft *raft)
 void sh_core_emit_role(struct sh_raft *raft)
 {
 	struct sh_out *out = sh_core_emit(raft, SH_OUT_ROLE);
+	raft->settings.leap = raft->leader != 0 ? 0 : raft->settings.leap;
 	out->role.role = raft->role;
 	out->role.leader = raft->leader;
 	out->role.term = raft->term;

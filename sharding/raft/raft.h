@@ -177,6 +177,9 @@ struct sh_raft_settings {
 	/* The shard's number, which rotates the order in which voters start elections. */
 	uint32_t rank;
 	uint64_t seed;
+	/* Terms to skip in elections until the first leader is known. Entries are compared by their terms,
+	 * so an old copy should not be elected in a term that it has forgotten. */
+	uint32_t leap;
 };
 
 struct sh_raft_run {

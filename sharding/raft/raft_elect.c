@@ -162,7 +162,7 @@ static void become_candidate(struct sh_raft *raft, bool pre)
 	raft->round++;
 	raft->round_at = raft->now;
 	if (!pre) {
-		sh_core_enter_term(raft, raft->term + 1, raft->settings.node);
+		sh_core_enter_term(raft, raft->term + 1 + raft->settings.leap, raft->settings.node);
 	}
 	sh_core_emit_role(raft);
 }

@@ -99,6 +99,10 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 		.port = &sh_region_port,
 		.arg = group};
 	region->unfilled += options->is_refilling;
+	if (options->divergences != NULL) {
+		replica.divergence = &options->divergences[shard];
+		replica.raft.leap = region->had_peers ? (uint8_t)rt_hash_mix(replica.raft.seed) : 0;
+	}
 	if (options->founder) {
 		replica.first =
 			(struct sh_members){.node = {options->node}, .count = 1, .voters = 1};

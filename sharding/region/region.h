@@ -53,6 +53,7 @@ struct sh_region_options {
 	_Atomic uint64_t *calls;
 	/* The node's rate limit for log reads on behalf of lagging peers. */
 	struct sh_pace *pace;
+	struct sh_divergence *divergences; /* one for each group of the node; may be NULL */
 	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
 	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
 	struct ac_runs *runs;           /* the engine of this thread; may be NULL */

@@ -294,6 +294,10 @@ static rt_err replica_dispatch(struct sh_replica *replica, const struct sh_messa
 		head->from == 0 || head->from == head->to) {
 		return RT_E_PROTO;
 	}
+	if (replica->divergence != NULL &&
+		!sh_divergence_admits(replica->divergence, &replica->raft, message)) {
+		return RT_OK;
+	}
 	switch (head->type) {
 	case SH_MSG_APPEND:
 		return recv_append(replica, message);

@@ -23,6 +23,7 @@
 #define SHARDING_REPLICA_REPLICA_H
 
 #include "sharding/replica/cache.h"
+#include "sharding/replica/divergence.h"
 #include "sharding/replica/message.h"
 
 struct sh_replica;
@@ -109,6 +110,7 @@ struct sh_replica_options {
 	struct sh_out_queue *queue;
 	const struct sh_replica_port *port;
 	void *arg;
+	struct sh_divergence *divergence; /* borrowed; may be NULL */
 };
 
 /* Opens the replica: reads term and vote, the restart mark, and the log after the mark. Returns

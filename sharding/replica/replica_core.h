@@ -81,6 +81,7 @@ struct sh_replica {
 	struct sh_out_queue *queue;
 	const struct sh_replica_port *port;
 	void *arg;
+	struct sh_divergence *divergence;
 	uint32_t shard, cache_bytes, mark_every, runs_max; /* see sh_replica_options */
 
 	uint64_t now;

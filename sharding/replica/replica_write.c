@@ -10,6 +10,9 @@ rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write
 {
 	rt_err err = replica->port->write(replica->arg, write);
 	replica->disk.written += err == RT_OK;
+	if (write->kind == SH_WRITE_WIPE && replica->divergence != NULL) {
+		replica->divergence->committed = 0;
+	}
 	return err;
 }
 

@@ -274,6 +274,7 @@ rt_err sh_replica_open(
 	replica->queue = options->queue;
 	replica->port = options->port;
 	replica->arg = options->arg;
+	replica->divergence = options->divergence;
 	replica->shard = options->shard;
 	replica->cache_bytes = options->cache_bytes == 0 ? CACHE_DEFAULT : options->cache_bytes;
 	replica->mark_every = options->mark_every == 0 ? MARK_DEFAULT : options->mark_every;

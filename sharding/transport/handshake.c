@@ -7,7 +7,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/printable.h"
 
-/* Tags of all of them fit one byte. */
 enum {
 	F_VERSION_MIN = 1,
 	F_VERSION_MAX,
@@ -24,6 +23,7 @@ enum {
 	F_IDENTITY,
 	F_PROOF,
 	F_FEATURE_LEVEL,
+	F_STAMP, /* the first whose tag takes two bytes */
 	FIELDS
 };
 
@@ -34,7 +34,8 @@ static const bool is_text[FIELDS] = {[F_CLUSTER] = true,
 	[F_PEER] = true,
 	[F_TEXT] = true,
 	[F_IDENTITY] = true,
-	[F_PROOF] = true};
+	[F_PROOF] = true,
+	[F_STAMP] = true};
 
 #define NUMBER_MAX (UINT64_C(1) << 62)
 
@@ -107,6 +108,7 @@ size_t sh_handshake_encode(const struct sh_handshake *handshake, uint8_t out[SH_
 	}
 	if (handshake->kind != SH_REFUSAL) {
 		at = pr_number_put(at, F_FEATURE_LEVEL, handshake->who.feature_level);
+		at = pr_wide_bytes_put(at, F_STAMP, rt_bytes_str(handshake->who.stamp));
 	}
 	size_t body = (size_t)(at - out) - SH_HANDSHAKE_HEAD;
 	memcpy(out, magic, sizeof(magic));
@@ -167,6 +169,8 @@ static bool who_of(const struct parts *parts, struct sh_handshake *out)
 	bool rpc = parts->text[F_RPC].size == 0 || /* a node that serves no clients yet */
 		   handshake_text_of(parts->text[F_RPC], out->rpc, sizeof(out->rpc));
 	bool peer = handshake_text_of(parts->text[F_PEER], out->peer, sizeof(out->peer));
+	(void)handshake_text_of(parts->text[F_STAMP], who->stamp, sizeof(who->stamp));
+	who->was_dialled = out->kind == SH_WELCOME;
 	who->node = parts->number[F_NODE];
 	who->instance = parts->number[F_INSTANCE];
 	who->incarnation = parts->number[F_INCARNATION];

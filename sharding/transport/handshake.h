@@ -24,6 +24,7 @@
 #define SH_VERSION_MAX         3u
 #define SH_VERSION_COMPRESSION 2u /* the first version with compressed frames */
 #define SH_VERSION_CHECKSUMS   3u /* the first one whose frames have checksums */
+#define SH_VERSION_STAMPS      3u /* the first one whose nodes notice that they are old copies */
 
 #define SH_HANDSHAKE_HEAD 8u
 #define SH_HANDSHAKE_MAX  4096u /* maximum bytes of a handshake, header included */
@@ -32,9 +33,11 @@
 
 /* Prefixes of refusals which only mean that another node now has the dialled URL, and not that the
  * cluster rejects the caller. */
-#define SH_REFUSAL_OTHER "this is cluster "
-#define SH_REFUSAL_NODE  "the caller wanted node "
-#define SH_REFUSAL_NEW   "this node has no data"
+#define SH_REFUSAL_OTHER   "this is cluster "
+#define SH_REFUSAL_NODE    "the caller wanted node "
+#define SH_REFUSAL_NEW     "this node has no data"
+/* Part of the refusal of a second process with a node's id. */
+#define SH_REFUSAL_RUNNING " is already running as another process"
 
 enum sh_handshake_kind {
 	SH_HELLO = 1,

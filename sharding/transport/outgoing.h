@@ -39,7 +39,8 @@ enum sh_frame_kind {
 	SH_FRAME_CLOCK,     /* the sender's wall clock (region_time.c) */
 	/* A troupe.cluster.ClusterTable of which only the members are used (member_gossip.c). */
 	SH_FRAME_MEMBERS,
-	SH_FRAME_SCRUB /* a request for a hash, or its response (scrub_compare.c) */
+	SH_FRAME_SCRUB, /* a request for a hash, or its response (scrub_compare.c) */
+	SH_FRAME_STAMP  /* how far the sender's store has come (copies.h) */
 };
 
 #define SH_ANSWERS_KEPT 65536u

@@ -34,6 +34,8 @@
 #define SH_RETRY_MS    20u /* default initial backoff before a node is dialled again */
 #define SH_RETRY_TIMES 5u  /* the backoff grows to at most this multiple of its initial value */
 
+#define SH_STAMP_MAX 319u
+
 struct sh_transport;
 
 /* Describes a node in a handshake: who it is, and how it proves that. */
@@ -49,6 +51,9 @@ struct sh_identity {
 	const char *rpc, *peer;
 	/* Public key that the remote node has proven to own; empty if it proved none. */
 	char identity[RT_IDENTITY_CHARS + 1];
+	/* What the node remembers of the receiver (port->recall): printable text, or empty. */
+	char stamp[SH_STAMP_MAX + 1];
+	bool was_dialled; /* this came in a welcome, and not in a hello */
 };
 
 /* The TLS settings of a transport; all zero for plain connections. The pointers are borrowed until
@@ -92,6 +97,8 @@ struct sh_transport_port {
 	void (*foreign)(void *arg, const struct sh_identity *who, uint64_t target);
 	/* Runs every SH_RELAY_TICK_MS, once the transport knows another node. May be NULL. */
 	void (*tick)(void *arg);
+	/* Writes the stamp for a hello or welcome to this node. May be NULL. */
+	void (*recall)(void *arg, uint64_t node, char out[SH_STAMP_MAX + 1]);
 };
 
 struct sh_transport_options {

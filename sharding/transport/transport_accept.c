@@ -171,7 +171,7 @@ static void inbound_welcome(struct sh_inbound *inbound, struct sh_remote *remote
 {
 	struct sh_transport *transport = inbound->transport;
 	const struct sh_handshake *hello = inbound->hello;
-	struct sh_handshake words = {.kind = SH_WELCOME, .who = transport->options.self};
+	struct sh_handshake words = {.kind = SH_WELCOME, .who = sh_auth_self(remote)};
 	uint32_t version =
 		hello->version_max < SH_VERSION_MAX ? hello->version_max : SH_VERSION_MAX;
 	words.version_min = version;
@@ -186,9 +186,7 @@ static void inbound_welcome(struct sh_inbound *inbound, struct sh_remote *remote
 	inbound->state = SH_INBOUND_OPEN;
 	inbound->remote = remote;
 	remote->inbound[hello->lane] = inbound;
-	if (hello->who.incarnation > remote->incarnation) {
-		remote->incarnation = hello->who.incarnation;
-	}
+	remote->incarnation = hello->who.incarnation;
 	if (hello->lane == SH_LANE_RAFT) {
 		/* The node is there, and this one's answers go over the connection that this one
 		 * dials. */

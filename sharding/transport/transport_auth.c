@@ -21,6 +21,16 @@ bool sh_auth_is_strict(const struct sh_transport *transport)
 	return transport->options.security.tls != NULL && !transport->options.security.lenient;
 }
 
+struct sh_identity sh_auth_self(const struct sh_remote *remote)
+{
+	const struct sh_transport_options *options = &remote->transport->options;
+	struct sh_identity self = options->self;
+	if (options->port->recall != NULL) {
+		options->port->recall(options->arg, remote->node, self.stamp);
+	}
+	return self;
+}
+
 bool sh_auth_send(
 	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words)
 {
@@ -105,13 +115,15 @@ static bool auth_running(struct sh_transport *transport, const struct sh_identit
 	const struct sh_identity *new, char *why)
 {
 	return auth_refuse(transport, new, why,
-		"node %" PRIu64 " is already running as another process (instance %016" PRIx64
+		"node %" PRIu64 SH_REFUSAL_RUNNING " (instance %016" PRIx64
 		", %s; this one is instance %016" PRIx64 ")",
 		old->node, old->instance, auth_place_of(old), new->instance);
 }
 
-static bool auth_check_who(struct sh_transport *transport, const struct sh_identity *who, char *why)
+static bool auth_check_who(
+	struct sh_transport *transport, const struct sh_handshake *words, char *why)
 {
+	const struct sh_identity *who = &words->who;
 	char reason[REASON_BYTES] = "";
 	if (sh_auth_is_strict(transport) && who->identity[0] == '\0') {
 		return auth_refuse(transport, who, why, "the peer has not proven an identity");
@@ -125,7 +137,8 @@ static bool auth_check_who(struct sh_transport *transport, const struct sh_ident
 			transport, who, why, "node %" PRIu64 " is not known here", who->node);
 	}
 	const struct sh_remote *remote = sh_transport_remote(transport, who->node);
-	if (remote != NULL && who->incarnation < remote->incarnation) {
+	if (words->version_max < SH_VERSION_STAMPS && remote != NULL &&
+		who->incarnation < remote->incarnation) {
 		return auth_refuse(transport, who, why,
 			"the peer runs on an old copy of the data of node %" PRIu64
 			": incarnation %" PRIu64 ", but %" PRIu64 " has connected before",
@@ -155,7 +168,7 @@ bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *he
 	if (who->node == self->node) {
 		return auth_running(transport, self, who, why);
 	}
-	return auth_check_who(transport, who, why);
+	return auth_check_who(transport, hello, why);
 }
 
 bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why)
@@ -175,7 +188,7 @@ bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *
 		return auth_refuse(transport, who, why,
 			"wanted node %" PRIu64 ", found node %" PRIu64, remote->node, who->node);
 	}
-	return auth_check_who(transport, who, why);
+	return auth_check_who(transport, welcome, why);
 }
 
 void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why)

@@ -159,7 +159,7 @@ struct sh_remote {
 	struct sh_outbound outbound[SH_LANES];
 	struct sh_inbound *inbound[SH_LANES];
 	uint64_t instance;    /* id of the process to which the outbound RAFT lane is connected */
-	uint64_t incarnation; /* the highest incarnation that the node has shown */
+	uint64_t incarnation; /* of the node's newest connection */
 	bool is_refused;      /* see sh_transport_rejects */
 	_Atomic bool up;
 };
@@ -254,6 +254,8 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now);
  * returns the result of sh_handshake_decode, and clears an identity that is not proven. */
 RT_NODISCARD rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
 	struct sh_handshake *out, const char **why);
+/* Returns what this node says in a hello or welcome to the remote node. */
+struct sh_identity sh_auth_self(const struct sh_remote *remote);
 /* Signs and sends a handshake. Returns false unless it was written whole, which a new connection
  * normally allows for 4 KiB. */
 bool sh_auth_send(

@@ -172,7 +172,7 @@ static void outbound_greet(struct sh_outbound *outbound, uint64_t now)
 		.version_max = SH_VERSION_MAX,
 		.lane = outbound->lane,
 		.target = remote->node,
-		.who = transport->options.self};
+		.who = sh_auth_self(remote)};
 	if (!sh_auth_send(transport, &outbound->watch, &hello)) {
 		dial_tls_failed(outbound, "the handshake could not be sent", now);
 		return;
@@ -232,9 +232,7 @@ static void outbound_establish(
 	if (outbound->lane == SH_LANE_RAFT) {
 		remote->instance = who->instance;
 	}
-	if (who->incarnation > remote->incarnation) {
-		remote->incarnation = who->incarnation;
-	}
+	remote->incarnation = who->incarnation;
 	remote->is_refused = false;
 	outbound->state = SH_DIAL_OPEN;
 	remote->transport->changed = true; /* for the other lanes */

@@ -228,8 +228,9 @@ class Beginnings(ClusterTest):
         other.start()
         other.terminate()
         other.join = self.url
-        other.start()
-        until(self, lambda: "it does not join" in other.log())
+        other.start(wait=False)
+        self.assertEqual(other.wait(PATIENCE), 1)
+        self.assertIn("it does not join", other.log())
         self.assertIn(self.status()["cluster"], other.log())
         self.assertEqual(len(self.status()["nodes"]), 1)
 

@@ -19,6 +19,7 @@
 /* The kinds of alert, most severe first; alerts are reported in this order. docs/operate.md
  * describes each kind. */
 enum td_alert_kind {
+	TD_HISTORIES_DIVERGED,
 	TD_MAJORITY_LOST,
 	TD_DISK_FULL,
 	TD_DATA_DAMAGED,

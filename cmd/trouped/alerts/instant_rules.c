@@ -80,6 +80,43 @@ static void instant_sickness(
 	}
 }
 
+static void instant_divergences(
+	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	enum {
+		NAMED_MAX = 20
+	};
+	const json_t *list =
+		json_object_get(json_object_get(status, PR_FIELD(store)), PR_FIELD(divergences));
+	const size_t count = json_array_size(list);
+	struct pr_buffer named = {0};
+	for (size_t i = 0; i < count && i < NAMED_MAX; i++) {
+		const json_t *one = json_array_get(list, i);
+		const unsigned long long rival = td_count_of(one, PR_FIELD(node));
+		pr_buffer_printf(
+			&named, "%s%llu", i > 0 ? ", " : "", td_count_of(one, PR_FIELD(shard)));
+		if (i + 1 == NAMED_MAX ||
+			rival != td_count_of(json_array_get(list, i + 1), PR_FIELD(node))) {
+			pr_buffer_printf(&named, " with node %llu", rival);
+		}
+	}
+	if (count > 0 && !named.failed) {
+		td_alert_list_add(out, TD_HISTORIES_DIVERGED,
+			"%sThis node has other committed records than a peer (shards %.*s%s), so "
+			"those "
+			"shards may serve no calls. Keep the data directories of all nodes, since "
+			"each "
+			"history has acknowledged commands that the other lacks. Choose one "
+			"history, stop "
+			"all nodes, let the others join from new directories, and first run on a "
+			"copy of "
+			"the chosen one: troupe cluster recover DIR",
+			subject->on, (int)named.size, named.data,
+			count > NAMED_MAX ? ", and more" : "");
+	}
+	pr_buffer_clear(&named);
+}
+
 static void instant_frames(
 	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -312,6 +349,7 @@ void td_instant_rules_check(
 	instant_attention(json_object_get(status, PR_FIELD(attention)), subject, out);
 	instant_disk(json_object_get(status, PR_FIELD(store)), subject, out);
 	instant_sickness(json_object_get(status, PR_FIELD(store)), subject, out);
+	instant_divergences(status, subject, out);
 	instant_frames(status, subject, out);
 	instant_sweeps(status, subject, out);
 	instant_scrub(json_object_get(status, PR_FIELD(scrub)), subject, out);

@@ -58,6 +58,7 @@ static const struct {
 	const char *kind, *summary;
 	enum ac_verb verb;
 } alerts[] = {
+	{"histories_diverged", NULL, AC_MAY_STATUS},
 	{"majority_lost", NULL, AC_MAY_STATUS},
 	{"disk_full", NULL, AC_MAY_STATUS},
 	{"data_damaged", NULL, AC_MAY_STATUS},

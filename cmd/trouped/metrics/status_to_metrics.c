@@ -270,6 +270,8 @@ static const struct family families[] = {
 		"1 if the disk hangs, fails, is slow or has damaged data.")},
 	{FAMILY("unfilled_groups", store, unfilled,
 		"Raft groups that the other nodes have yet to refill after a loss of data.")},
+	{FAMILY("diverged_groups", store, diverged,
+		"Raft groups in which a peer has other committed records than this node.")},
 	{FAMILY("disk_failed_reads_total", store, failedReads,
 		"Reads of the store that ended with an I/O error or a failed checksum.")},
 	{FAMILY("disk_free_bytes", store, freeBytes, "Free space on the disk of the store.")},

@@ -105,21 +105,25 @@ static void refuses_who_wanted_another_node(void **state)
 	all_done();
 }
 
-static void refuses_an_old_copy(void **state)
+/* Newer nodes find that out themselves. */
+static void refuses_an_old_copy_of_an_old_release(void **state)
 {
 	(void)state;
 	all_prepare();
-	two.options.self.incarnation = 5;
 	bed_start(&one);
-	bed_start(&two);
-	bed_dial(&two, &one);
-	bed_wait_up(&two, 1, true);
-	bed_stop(&two);
-	two.changes[1] = 0;
-	two.options.self.incarnation = 4;
-	two.options.self.instance++;
-	bed_start(&two);
-	check_refused(
+	const uint32_t versions[] = {
+		SH_VERSION_COMPRESSION, SH_VERSION_COMPRESSION, SH_VERSION_STAMPS};
+	for (uint32_t i = 0; i < 3; i++) {
+		struct bed_fake fake = {0};
+		struct sh_handshake hello = bed_hello(2, 1, SH_LANE_RAFT);
+		hello.who.incarnation = i == 0 ? 5 : 4;
+		hello.version_max = versions[i];
+		bed_fake_dial(&fake, &one, SH_LANE_RAFT);
+		bed_fake_greet(&fake, SH_LANE_RAFT, hello);
+		assert_int_equal(fake.heard.kind, i == 1 ? SH_REFUSAL : SH_WELCOME);
+		bed_fake_done(&fake);
+	}
+	bed_wait_log(
 		"an old copy of the data of node 2: incarnation 4, but 5 has connected before");
 	all_done();
 }
@@ -391,7 +395,7 @@ int main(void)
 		cmocka_unit_test(refuses_another_cluster),
 		cmocka_unit_test(refuses_whom_the_port_does_not_know),
 		cmocka_unit_test(refuses_who_wanted_another_node),
-		cmocka_unit_test(refuses_an_old_copy),
+		cmocka_unit_test(refuses_an_old_copy_of_an_old_release),
 		cmocka_unit_test(refuses_a_second_process_of_a_node_that_lives),
 		cmocka_unit_test(accepts_a_restarted_node_without_a_word_of_refusal),
 		cmocka_unit_test(accepts_a_second_process_when_the_first_is_silent),

@@ -1,0 +1,49 @@
+/*
+ * timelines.h - the history of one data directory, by which a node finds out that it runs on an old copy.
+ *
+ * Each start that changes a log begins a *timeline* with a random id, and the next start ends it at the
+ * store's progress (persistence/progress.h). A *stamp* is a timeline and a progress within it. A copy lacks
+ * the stamps that the original has reached since. Restarts do not change that, because they begin other
+ * timelines. A refill makes up for all that was lost, so it begins an *era*, which voids older stamps.
+ *
+ * Purity: no I/O, clock or random source.
+ * Limits: the newest SH_TIMELINES are kept, and any stamp from before those passes.
+ */
+#ifndef SHARDING_NODE_TIMELINES_H
+#define SHARDING_NODE_TIMELINES_H
+
+#include "runtime/base/bytes.h"
+
+#define SH_TIMELINES       256u
+#define SH_TIMELINES_BYTES (17u + 16u * SH_TIMELINES)
+
+struct sh_stamp {
+	uint64_t era, timeline, progress;
+};
+
+/* All zero for a new store. */
+struct sh_timelines {
+	uint64_t era;
+	uint64_t floor; /* the end of the newest timeline that was forgotten */
+	bool is_open;   /* the last timeline has not ended */
+	uint32_t count;
+	struct sh_timeline {
+		uint64_t id, end;
+	} all[SH_TIMELINES];
+};
+
+/* Sets the end of the open timeline, and begins one with this id if none is open. */
+void sh_timelines_advance(struct sh_timelines *timelines, uint64_t id, uint64_t progress);
+/* Ends the open timeline, if there is one, at the progress that a start has found. */
+void sh_timelines_end(struct sh_timelines *timelines, uint64_t progress);
+struct sh_stamp sh_timelines_newest(const struct sh_timelines *timelines);
+/* Returns false if the stamp shows that the directory has lost data. */
+bool sh_timelines_include(const struct sh_timelines *timelines, const struct sh_stamp *stamp);
+
+/* Returns a view of out. */
+struct rt_bytes sh_timelines_encode(
+	const struct sh_timelines *timelines, uint8_t out[SH_TIMELINES_BYTES]);
+/* Returns false if the row is malformed. */
+bool sh_timelines_decode(struct rt_bytes row, struct sh_timelines *out);
+
+#endif
