@@ -5,6 +5,14 @@
 groups:
   - name: troupe
     rules:
+      - alert: TroupeHistoriesDiverged
+        expr: max by (job) (troupe_trouble{kind="histories_diverged"}) == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nodes of {{ $labels.job }} have different committed records. Keep all data directories."
+          runbook: docs/operate.md#troupehistoriesdiverged
       - alert: TroupeMajorityLost
         expr: max by (job) (troupe_trouble{kind="majority_lost"}) == 1
         for: 30s

@@ -384,7 +384,7 @@ rt_err sh_copies_open(struct sh_node *node, uint64_t progress, struct rt_errinfo
 	node->copies = copies;
 	copies->node = node;
 	copies->timeline = sh_node_random();
-	copies->is_refilled = sh_refill_reason(node)[0] != '\0';
+	copies->is_refilled = sh_refill_is_due(node);
 	rt_timer_init(&copies->timer, copies_on_timer);
 	copies_open_divergences(copies);
 	return copies_open_timelines(copies, progress, info);

@@ -22,7 +22,7 @@
 struct sh_node;
 struct sh_copies;
 
-/* Sets node->copies. Call it before the writer runs, and after sh_refill_open. `progress` is what
+/* Sets node->copies. Call it just before sh_refill_open. `progress` is what
  * ps_progress_synced returned before this start wrote anything. */
 RT_NODISCARD rt_err sh_copies_open(
 	struct sh_node *node, uint64_t progress, struct rt_errinfo *info);

@@ -175,9 +175,9 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	}
 	RT_TRY(sh_self_open(node->store, &node->self, info));
 	RT_TRY(keep_members(node, info));
+	RT_TRY(sh_copies_open(node, progress, info));
 	RT_TRY(sh_refill_open(node, info));
 	RT_TRY(sh_node_open_features(node, info));
-	RT_TRY(sh_copies_open(node, progress, info));
 	RT_TRY(sh_copy_mark_renew(o->dir, node->store, &node->copied_ms, info));
 	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
 	RT_TRY(ac_versions_check(node->store, node->registry, info));

@@ -409,6 +409,11 @@ const char *sh_refill_reason(const struct sh_node *node)
 	return node->refill->is_running ? node->refill->reason : "";
 }
 
+bool sh_refill_is_due(const struct sh_node *node)
+{
+	return node->refill->is_running && !node->refill->has_begun;
+}
+
 bool sh_refill_has_set_aside(const struct sh_node *node)
 {
 	return node->refill->has_set_aside;

@@ -52,6 +52,8 @@ RT_NODISCARD rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info);
 
 /* Returns what the node has lost, or "" if it is not being refilled. */
 const char *sh_refill_reason(const struct sh_node *node);
+/* Returns true if sh_refill_open is going to give the replicas amnesia. */
+bool sh_refill_is_due(const struct sh_node *node);
 bool sh_refill_has_set_aside(const struct sh_node *node);
 void sh_refill_add_status(const struct sh_node *node, struct pr_buffer *text);
 
