@@ -22,13 +22,14 @@
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 
-#define FRESH_NS      (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
-#define ROUNDS        3u   /* of questions in sh_node_find_peers, at least */
-#define CHECK_MS      500u /* for so long a start waits for the responses */
-#define CHECK_STEP_MS 5u
+#define FRESH_NS         (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
+#define ROUNDS           3u   /* of questions in sh_node_find_peers, at least */
+#define ROUNDS_UNSETTLED 30u  /* likewise, while `join` may name another cluster */
+#define CHECK_MS         500u /* for so long a start waits for the responses */
+#define CHECK_STEP_MS    5u
 /* The file with the first table of a node that has joined, until its store has the table. */
-#define MEMBERS       "members"
-#define MEMBERS_BYTES (256u * 1024u)
+#define MEMBERS          "members"
+#define MEMBERS_BYTES    (256u * 1024u)
 
 /* ---- the address ---- */
 
@@ -445,7 +446,8 @@ bool sh_node_find_peers(struct sh_node *node)
 	struct sh_membership *membership = &node->membership;
 	struct join_census census;
 	bool found = atomic_load_explicit(&membership->heard, memory_order_relaxed);
-	if ((found && membership->rounds >= ROUNDS) || !membership_can_ask(node)) {
+	const uint32_t rounds = membership->is_join_settled ? ROUNDS : ROUNDS_UNSETTLED;
+	if ((found && membership->rounds >= rounds) || !membership_can_ask(node)) {
 		sh_presences_close(membership->seeking);
 		membership->seeking = NULL;
 		return true;

@@ -261,6 +261,10 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 	if (known == NULL) {
 		snprintf(why, capacity, "node %llu is not known as a member here (yet)",
 			(unsigned long long)who->node);
+		/* A copy may be older than the caller's membership. No identity is recorded then. */
+		if (peers_is_it(peers, &(struct known){0}, who->identity)) {
+			(void)sh_copies_check(peers->options.copies, who, peers->url);
+		}
 	} else if (known->left) {
 		snprintf(why, capacity, "node %llu " LEFT_WORDS, (unsigned long long)who->node);
 	} else if (strcmp(known->key, who->key) != 0) {

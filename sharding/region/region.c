@@ -77,6 +77,8 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
 }
 
 /* ---- life ---- */
+#define LEAP_MIN 16u /* more terms than an ordinary election takes */
+
 static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct rt_errinfo *info)
 {
 	const struct sh_region_options *options = &region->options;
@@ -101,7 +103,8 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	region->unfilled += options->is_refilling;
 	if (options->divergences != NULL) {
 		replica.divergence = &options->divergences[shard];
-		replica.raft.leap = region->had_peers ? (uint8_t)rt_hash_mix(replica.raft.seed) : 0;
+		replica.raft.leap =
+			region->had_peers ? LEAP_MIN + (uint8_t)rt_hash_mix(replica.raft.seed) : 0;
 	}
 	if (options->founder) {
 		replica.first =

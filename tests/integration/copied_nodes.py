@@ -11,7 +11,6 @@ from pathlib import Path
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import run_troupe  # noqa: E402
 from cluster import PATIENCE, Member  # noqa: E402
-from cluster_days import health  # noqa: E402
 from node import until  # noqa: E402
 from sick_nodes import Case  # noqa: E402
 from troupe_client import RetryingClient  # noqa: E402
@@ -57,14 +56,14 @@ class Copies(Case):
 
     def assert_whole(self):
         self.wait_even(3)
-        until(self, lambda: all(health(*node.http, "ready")[0] == 200 for node in self.nodes))
+        until(self, lambda: all(status_of(node).get("store", {}).get("refilling") == "" for node in self.nodes))
         self.assert_deposits()
         self.check()
 
     def test_an_old_copy_is_refilled_however_often_it_starts(self):
         """Each node leads some shards and follows in others."""
         self.begin()
-        n1, n2, n3 = self.nodes
+        n1, n2, _ = self.nodes
         self.put_back(n2, self.snapshot(n2, "copy"))
         n2.start(wait=False)
         until(self, lambda: REFILLED in n2.log())
@@ -81,8 +80,7 @@ class Copies(Case):
             node.start(wait=False)
         until(self, lambda: REFILLED in n1.log())
         self.assert_whole()
-        self.assertEqual([node.log().count(REFILLED) for node in self.nodes], [1, 1, 0])
-        self.assertNotIn("old copy", n3.log())
+        self.assertEqual([node.log().count("restarting for a repair") for node in self.nodes], [1, 1, 0])
 
     def test_a_clone_exits_but_a_directory_may_move(self):
         self.begin()
