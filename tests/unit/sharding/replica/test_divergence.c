@@ -11,7 +11,7 @@ static void append(
 	const struct rt_bytes record = replicabed_record(term, 20);
 	head.type = SH_MSG_APPEND;
 	head.count = 1;
-	assert_ok(replicabed_give(bed, from, head, &record));
+	assert_err(replicabed_give(bed, from, head, &record), RT_OK);
 	replicabed_sync(bed);
 	rt_bytes_free(record);
 }
@@ -54,10 +54,10 @@ static void a_diverged_log_is_not_replaced_by_an_install(void **state)
 	struct sh_raft_message install = {
 		.type = SH_MSG_INSTALL, .term = 2, .index = 2, .log_term = 2};
 	(void)state;
-	assert_ok(replicabed_give(bed, 3, install, NULL));
+	assert_err(replicabed_give(bed, 3, install, NULL), RT_OK);
 	assert_kept(bed);
 	install.index = 9;
-	assert_ok(replicabed_give(bed, 1, install, NULL));
+	assert_err(replicabed_give(bed, 1, install, NULL), RT_OK);
 	assert_kept(bed);
 	replicabed_free(bed);
 }
