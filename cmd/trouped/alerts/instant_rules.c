@@ -102,15 +102,12 @@ static void instant_divergences(
 	}
 	if (count > 0 && !named.failed) {
 		td_alert_list_add(out, TD_HISTORIES_DIVERGED,
-			"%sThis node has other committed records than a peer (shards %.*s%s), so "
-			"those "
-			"shards may serve no calls. Keep the data directories of all nodes, since "
-			"each "
-			"history has acknowledged commands that the other lacks. Choose one "
-			"history, stop "
-			"all nodes, let the others join from new directories, and first run on a "
-			"copy of "
-			"the chosen one: troupe cluster recover DIR",
+			"%sThis node has other committed records than a peer (shards %.*s%s), "
+			"so those shards may serve no calls. Keep the data directories of all "
+			"nodes: each history has commands that the other lacks. Stop all nodes, "
+			"copy their directories, and choose the history that goes on. The other "
+			"nodes join it from empty directories, after this has run on its node: "
+			"troupe cluster recover DIR",
 			subject->on, (int)named.size, named.data,
 			count > NAMED_MAX ? ", and more" : "");
 	}
