@@ -13,7 +13,7 @@
 #define SHARDING_NODE_COPIES_H
 
 #include "proto/json.h"
-#include "sharding/replica/divergence.h"
+#include "sharding/replica/replica.h"
 #include "sharding/transport/transport.h"
 
 #define SH_CLONE_REMEDY \
