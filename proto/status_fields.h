@@ -31,6 +31,7 @@ struct pr_status_fields {
 		sweepStall, spaceLow, failed, failure, waiting, reads, spotPages, threadPages,
 		woken, repairs, repairBytes, repairStall, sick, ailment, damage, failedReads,
 		refilling, unfilled;
+	char diverged, divergences;
 	/* memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;

@@ -40,6 +40,7 @@ enum sh_frame_kind {
 	/* A troupe.cluster.ClusterTable of which only the members are used (member_gossip.c). */
 	SH_FRAME_MEMBERS,
 	SH_FRAME_SCRUB,      /* a request for a hash, or its response (scrub_compare.c) */
+	SH_FRAME_STAMP,      /* how far the sender's store has come (copies.h) */
 	SH_FRAME_REPAIR = 20 /* a request for records of a log, or its response (repair.c) */
 };
 
