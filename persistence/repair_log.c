@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "persistence/files.h"
+#include "persistence/progress.h"
 #include "persistence/repair_files.h"
 #include "persistence/sweep_range.h"
 #include "persistence/table.h"
@@ -167,11 +168,42 @@ static void replacement_put(struct replacement *job, const struct ps_piece *piec
 	job->next = piece->upto + 1;
 }
 
+/* Returns the term of the last row of a piece, or 0 if it has none. */
+static uint64_t piece_last_term(const struct ps_piece *piece, uint64_t *out_offset)
+{
+	struct rt_bytes rows = piece->rows, bytes = {0};
+	struct ps_record record;
+	uint64_t term = 0;
+	while (piece_next_row(&rows, out_offset, &bytes)) {
+		term = ps_record_peek(bytes, &record) == RT_OK ? record.term : 0;
+	}
+	return term;
+}
+
+/* Returns true if this log shows that the piece is of another history. Logs with the same term at an
+ * offset are the same up to there, and terms never fall. */
+static bool replacement_contradicts(const struct replacement *job, const struct ps_piece *piece)
+{
+	struct pr_buffer buffer = {0};
+	uint64_t last = 0, at = 0, own = 0;
+	const uint64_t term = piece_last_term(piece, &last);
+	const uint64_t end = ps_progress_committed(job->store, job->shard);
+	for (uint64_t ahead = 0; term != 0 && own == 0 && at < end; ahead = 2 * ahead + 1) {
+		at = last + ahead < end ? last + ahead : end;
+		const struct ps_piece row = piece_read(job->store,
+			&(struct ps_piece_request){.shard = job->shard, .from = at, .upto = at},
+			&buffer);
+		own = piece_last_term(&row, &at);
+	}
+	pr_buffer_clear(&buffer);
+	return own != 0 && at >= last && (at == last ? term != own : term > own);
+}
+
 static bool replacement_take_missing(void *arg, const struct ps_piece *piece)
 {
 	struct replacement *job = arg;
 	uint64_t sweep;
-	if (!piece_is_valid(&job->request, piece, &sweep)) {
+	if (!piece_is_valid(&job->request, piece, &sweep) || replacement_contradicts(job, piece)) {
 		return false;
 	}
 	job->sweep = sweep > job->sweep ? sweep : job->sweep;
@@ -194,8 +226,9 @@ static bool replacement_take_vote(void *arg, const struct ps_piece *piece)
 		job->dissent = piece->hash;
 		return false;
 	}
-	job->is_outvoted = true;
-	return replacement_take_missing(job, piece);
+	const bool is_taken = replacement_take_missing(job, piece);
+	job->is_outvoted = job->is_outvoted || is_taken;
+	return is_taken;
 }
 
 static rt_err replacement_add_piece(struct replacement *job, struct pr_buffer *buffer)
@@ -421,8 +454,10 @@ rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 		uv_mutex_unlock(&store->indexing);
 	}
 	(void)remove(job.table.path); /* gone already, if it was moved in */
-	return err == RT_OK ? ps_repair_count(store, PS_REPAIR_COST_FILE, job.fetched_bytes, info)
-			    : err;
+	RT_TRY(err);
+	err = ps_repair_count(store, PS_REPAIR_COST_FILE, job.fetched_bytes, info);
+	/* A retry would not find the old file, and so would not reopen the store. */
+	return *out_reopens ? RT_OK : err;
 }
 
 rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info)

@@ -19,6 +19,7 @@
 /* SH_REFILLING has a letter for the kind, the store's key, and the reason. MEMBER has the incarnation,
  * the number of replaced stores and the day of the last one, the key, and a Joined as JSON. */
 #define MEMBER       "members.last"
+#define DIVERGED     "diverged" /* exists while a replica has; for a store that does not open */
 #define MEMBER_BYTES (256u * 1024u)
 #define REASON_BYTES 400u
 #define KIND_LETTERS "od"
@@ -27,6 +28,7 @@
 #define STORES_A_DAY 10u
 #define DAY_MS       86400000u
 #define LOOK_NS      (200u * RT_NS_PER_MS)
+#define WATCH_NS     (1000u * RT_NS_PER_MS)
 #define RETRY_NS     (5000u * RT_NS_PER_MS)
 
 struct refill_tally {
@@ -41,6 +43,7 @@ struct sh_refill {
 	_Atomic bool is_running, has_set_aside, has_peers;
 
 	uv_thread_t thread;
+	bool is_marked;    /* the thread's: DIVERGED exists */
 	uv_mutex_t asking; /* held during a request, and while the refill ends */
 	bool is_asked[2];  /* by kind */
 	uv_mutex_t lock;   /* guards the rest */
@@ -170,6 +173,34 @@ void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterSt
 	pr_buffer_clear(&json);
 }
 
+/* ---- diverged replicas ---- */
+
+bool sh_refill_has_diverged(const struct sh_node *node)
+{
+	if (node->copies == NULL) {
+		return refill_exists(node, DIVERGED);
+	}
+	const struct sh_divergence *divergences = sh_copies_divergences(node->copies);
+	for (uint32_t i = 0; i < ps_store_log_count(node->store); i++) {
+		if (divergences[i].rival != 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static rt_err refill_mark_divergence(struct sh_refill *refill, struct rt_errinfo *info)
+{
+	const char *dir = refill->node->options.dir;
+	const bool has_diverged = sh_refill_has_diverged(refill->node);
+	if (has_diverged != refill->is_marked) {
+		RT_TRY(has_diverged ? ps_file_write(dir, DIVERGED, "\n", info)
+				    : ps_file_remove(dir, DIVERGED, info));
+		refill->is_marked = has_diverged;
+	}
+	return RT_OK;
+}
+
 /* ---- asking for a refill ---- */
 
 static rt_err refill_write(const struct sh_node *node, char letter, const char *key,
@@ -187,6 +218,9 @@ static const char *refill_find_obstacle(
 		(file->joined == NULL &&
 			!(kind == SH_REFILL_OLD_COPY && node->refill->has_peers))) {
 		return "this node knows of no two other replicas";
+	}
+	if (kind == SH_REFILL_DAMAGED && sh_refill_has_diverged(node)) {
+		return "this node has committed records that the other nodes lack";
 	}
 	if (kind == SH_REFILL_DAMAGED && refill_exists(node, SH_SET_ASIDE)) {
 		return "an earlier damaged store is still in " SH_SET_ASIDE;
@@ -351,6 +385,7 @@ static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
 	if (refill->is_running && refill_count_unfilled(refill->node) == 0) {
 		err = refill_end(refill, info);
 	}
+	err = err == RT_OK ? refill_mark_divergence(refill, info) : err;
 	free(member);
 	uv_mutex_lock(&refill->lock);
 	refill->is_changed = refill->is_changed || is_unwritten;
@@ -374,6 +409,8 @@ static void refill_run(void *arg)
 		if (err != RT_OK || refill->is_running) {
 			(void)uv_cond_timedwait(
 				&refill->wake, &refill->lock, err != RT_OK ? RETRY_NS : LOOK_NS);
+		} else if (refill->has_peers) {
+			(void)uv_cond_timedwait(&refill->wake, &refill->lock, WATCH_NS);
 		} else {
 			uv_cond_wait(&refill->wake, &refill->lock);
 		}
@@ -387,6 +424,7 @@ rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info)
 	if (node->membership.peers == NULL) {
 		return RT_OK;
 	}
+	refill->is_marked = refill_exists(node, DIVERGED);
 	refill->has_thread = uv_thread_create(&refill->thread, refill_run, refill) == 0;
 	return refill->has_thread ? RT_OK
 				  : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");

@@ -55,6 +55,8 @@ const char *sh_refill_reason(const struct sh_node *node);
 /* Returns true if sh_refill_open is going to give the replicas amnesia. */
 bool sh_refill_is_due(const struct sh_node *node);
 bool sh_refill_has_set_aside(const struct sh_node *node);
+/* Returns true if a replica has diverged, so that the store may have the only copy of a history. */
+bool sh_refill_has_diverged(const struct sh_node *node);
 void sh_refill_add_status(const struct sh_node *node, struct pr_buffer *text);
 
 #endif

@@ -114,7 +114,10 @@ static void repair_respond(struct sh_node *node, const struct repair_frame *aske
 		repair_number_at(got, 3), repair_number_at(got, 4), repair_number_at(got, 5),
 		repair_number_at(got, 6)};
 	struct pr_buffer rows = {0};
-	const struct ps_piece piece = ps_piece_read(node->store, &request, &rows);
+	const bool has_diverged = request.shard < ps_store_log_count(node->store) &&
+				  sh_copies_divergences(node->copies)[request.shard].rival != 0;
+	const struct ps_piece piece =
+		has_diverged ? (struct ps_piece){0} : ps_piece_read(node->store, &request, &rows);
 	uint8_t *frame = RT_MUST(malloc(RESPONSE_BYTES + piece.rows.size));
 	repair_put_numbers(
 		frame, RESPONSE, (uint64_t[]){repair_number_at(got, 0), piece.upto, piece.hash}, 3);
@@ -228,6 +231,10 @@ static rt_err repair_damage(
 		return remedy == PS_REMEDY_NONE
 			       ? RT_OK
 			       : repair_by_restart(repair, remedy, damage->text, info);
+	}
+	if (sh_refill_has_diverged(repair->node)) {
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"this node has committed records that the other nodes lack");
 	}
 	const struct ps_repair_port port = {repair_ask, repair_proceed, repair};
 	const uint64_t began_ms = rt_clock_now_ms(), before = repair->fetched_bytes;
@@ -348,7 +355,7 @@ static bool repair_can_fetch(struct sh_node *node, const char *why)
 {
 	char file[PS_FILE_NAME_BYTES];
 	if (node->membership.peers == NULL || node->options.restart == NULL ||
-		!ps_health_find_file(why, file) ||
+		sh_refill_has_diverged(node) || !ps_health_find_file(why, file) ||
 		ps_repair_find_remedy(node->store, file) == PS_REMEDY_REFILL) {
 		return false;
 	}

@@ -244,6 +244,19 @@ static void a_readable_record_yields_only_to_two_that_agree(void **state)
 	rt_bytes_free(other);
 }
 
+static void two_replicas_of_another_history_change_no_record(void **state)
+{
+	struct group *group = *state;
+	const struct ps_record noop = {.term = 2, .kind = PS_KIND_NOOP};
+	uint8_t bytes[32];
+	const size_t size = (size_t)(ps_record_encode(bytes, &noop, NULL) - bytes);
+	edit(group->replicas[1], RECORDS, rt_bytes_of(bytes, size));
+	edit(group->replicas[2], RECORDS, rt_bytes_of(bytes, size));
+	assert_err(repair(group), RT_OK);
+	assert_false(group->reopens);
+	assert_int_equal(hash_of(group->replicas[0]), group->hash);
+}
+
 static void an_open_completes_a_replacement_that_a_crash_has_interrupted(void **state)
 {
 	struct group *group = *state;
@@ -313,6 +326,7 @@ int main(void)
 		TEST(erased_records_do_not_return),
 		TEST(records_of_a_later_sweep_need_that_sweep_and_a_new_index),
 		TEST(a_readable_record_yields_only_to_two_that_agree),
+		TEST(two_replicas_of_another_history_change_no_record),
 		TEST(an_open_completes_a_replacement_that_a_crash_has_interrupted),
 		TEST(a_rebuild_restores_the_derived_rows_and_the_state_of_sweeps),
 	};
