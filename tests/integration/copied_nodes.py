@@ -122,7 +122,7 @@ class Copies(Case):
         for node in n1, n3:
             self.assertRegex(until(self, lambda: alerts(node))[0], r"shards \d+.* with node \d.*Keep the data")
         until(self, lambda: "is an old copy" in n2.log())
-        witness = until(self, lambda: [node for node in (n1, n3) if status_of(node)["store"]["diverged"]])[0]
+        witness = until(self, lambda: [one for one in (n1, n3) if status_of(one).get("store", {}).get("diverged")])[0]
         self.assertEqual([node.terminate() for node in (n1, n3)], [0, 0], self.logs())
         n2.kill9()
         witness.start(wait=False)
@@ -134,7 +134,7 @@ class Copies(Case):
             node.join = None
             node.start()
             self.assert_deposits()
-            self.assertEqual(status_of(node)["store"]["diverged"], 0)
+            self.assertEqual(until(self, lambda: status_of(node).get("store"))["diverged"], 0)
             node.terminate()
 
     def test_a_directory_of_another_cluster_is_refused(self):

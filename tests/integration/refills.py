@@ -90,7 +90,7 @@ class Refills(Case):
         for _ in range(2):  # A restart does not give it its vote back.
             damaged.kill9()
             damaged.start(wait=False)
-            until(self, lambda: "has lost data" in str(run_troupe("status", "--json", url=damaged.url).answer))
+            until(self, lambda: "has lost data" in run_troupe("status", "--json", url=damaged.url).out)
         lonely = run_troupe("send", "account/lonely", "Open", "--timeout", "3", url=stale.url)
         self.assertEqual(lonely.code, UNAVAILABLE)
         alert, = [one["text"] for one in run_troupe("status", "--json", url=damaged.url).answer["troubles"]
