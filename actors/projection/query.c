@@ -149,6 +149,9 @@ static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t ge
 	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options.view_url)) {
 		return err;
 	}
+	if (generation == 0) { /* No view was open yet, so the file may be another cluster's. */
+		return rt_errinfo_set(info, RT_E_AGAIN, "the projection is starting");
+	}
 	uv_mutex_lock(&runner->lock);
 	if (runner->status.generation == generation) {
 		ac_projection_runner_note_damage(runner, rt_errinfo_text(info, err));
