@@ -19,7 +19,7 @@
 #define PIECE_OFFSETS  (1u << 20)
 #define ROW_HEAD       12u
 #define REPLACEMENT    ".replacement"
-#define DIFFERS        "differs" /* in the text of a damage that only the other replicas show */
+#define DIFFERS        " differs from the other replicas" /* in the text of such a damage */
 #define CHECK_DIR      "db.check"
 
 /* ---- pieces ---- */

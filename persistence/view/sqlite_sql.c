@@ -1,4 +1,5 @@
 /* sqlite_sql.c - a connection to one SQLite file, with a cache of prepared statements. */
+#include <errno.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -494,7 +495,7 @@ static int flags_of(enum ps_sqlite_mode mode)
 rt_err ps_sqlite_open(
 	const char *path, enum ps_sqlite_mode mode, struct ps_sql **out, struct rt_errinfo *info)
 {
-	if (mode != PS_SQLITE_BUILD && !ps_exists(path)) {
+	if (mode != PS_SQLITE_BUILD && access(path, F_OK) != 0 && errno == ENOENT) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: the file is missing", path);
 	}
 	bool crashed = mode == PS_SQLITE_WRITE && ps_file_size(path, "-wal") > 0;

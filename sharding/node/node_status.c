@@ -306,7 +306,8 @@ void sh_node_answer_swept(struct sh_node *node, struct ac_call *call)
 	for (uint32_t shard = 0; shard < node->shard_count; shard++) {
 		const struct ps_sweep_status sweeps = ps_sweep_status_of(node->store, shard);
 		pr_buffer_str(&text, shard > 0 ? ",{" : "{");
-		pr_json_bool(&text, "stored", ps_store_last_offset(node->store, shard) > 0);
+		pr_json_bool(&text, "stored",
+			has_old_files || ps_store_last_offset(node->store, shard) > 0);
 		pr_json_uint(&text, "newest", sweeps.newest);
 		pr_json_uint(&text, "applied", sweeps.applied);
 		pr_json_bool(&text, "purged", !sweeps.has_residue && !has_old_files);

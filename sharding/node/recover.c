@@ -29,7 +29,7 @@ struct group {
 	struct ps_store *store;
 	uint32_t number;
 	uint64_t last, term;
-	bool whole; /* as far as is known here: this node is a voter */
+	bool whole; /* as far as is known here: this node is a voter, and not being refilled */
 	bool alone; /* and the only one */
 	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
 	uint8_t record[SH_CONTROL_BYTES];
@@ -89,7 +89,10 @@ static rt_err recover_look(struct group *group, uint64_t node, struct rt_errinfo
 	const struct sh_raft *raft = sh_replica_raft(replica);
 	group->last = raft->last; /* 0: removed, never there, or a copy that was not finished */
 	group->term = raft->term + 1;
-	group->whole = raft->last > 0 && sh_members_votes(&sh_raft_members(raft)->members, node);
+	/* An old copy that no leader has reached yet is as complete as it was when it was made. */
+	const bool is_filled = sh_raft_has_amnesia(raft) || sh_raft_is_whole(raft);
+	group->whole = raft->last > 0 && is_filled &&
+		       sh_members_votes(&sh_raft_members(raft)->members, node);
 	group->alone = group->whole && sh_members_voter_count(&sh_raft_members(raft)->members) == 1;
 	sh_replica_close(replica);
 	return RT_OK;
