@@ -20,7 +20,8 @@ static void append(
 static struct replicabed *follower(void)
 {
 	struct replicabed *bed = replicabed_new(2, "1 2 3");
-	divergence.committed = divergence.rival = 0;
+	divergence.committed = 0;
+	divergence.rival = 0;
 	bed->options.divergence = &divergence;
 	replicabed_open(bed);
 	replicabed_start(bed);
