@@ -83,6 +83,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(FILE, "tls", DROPS, KEEPS, NOTHING), KIND(FILE, "members*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "joining*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "refilling*", DROPS, KEEPS, NOTHING),
+	KIND(FILE, "diverged*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "stranded*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "started*", DROPS, KEEPS, NOTHING), KIND(FILE, "crashes", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "local.sock", DROPS, KEEPS, NOTHING), KIND(FILE, "tmp", DROPS, KEEPS, NOTHING),

@@ -116,8 +116,10 @@ static void repair_respond(struct sh_node *node, const struct repair_frame *aske
 	struct pr_buffer rows = {0};
 	const bool has_diverged = request.shard < ps_store_log_count(node->store) &&
 				  sh_copies_divergences(node->copies)[request.shard].rival != 0;
-	const struct ps_piece piece =
-		has_diverged ? (struct ps_piece){0} : ps_piece_read(node->store, &request, &rows);
+	struct ps_piece piece = {0};
+	if (!has_diverged) {
+		piece = ps_piece_read(node->store, &request, &rows);
+	}
 	uint8_t *frame = RT_MUST(malloc(RESPONSE_BYTES + piece.rows.size));
 	repair_put_numbers(
 		frame, RESPONSE, (uint64_t[]){repair_number_at(got, 0), piece.upto, piece.hash}, 3);
