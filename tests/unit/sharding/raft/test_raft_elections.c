@@ -384,6 +384,25 @@ static void a_removed_member_is_told_at_once(void **state)
 	bed_free(bed);
 }
 
+/* Otherwise its calls would wait for another election timeout. */
+static void a_removed_member_is_told_during_the_next_change_too(void **state)
+{
+	(void)state;
+	const struct sh_raft_message ask = {
+		.type = SH_MSG_VOTE, .flags = SH_FLAG_PRE, .from = 4, .to = 1, .term = 2};
+	for (uint64_t is_added_again = 0; is_added_again <= 1; is_added_again++) {
+		struct bed *bed = bed_with_a_removed_member();
+		const uint64_t told = bed->sent[SH_MSG_REMOVED];
+		bed_isolate(bed, 2);
+		bed_isolate(bed, 3);
+		bed_change(bed, 1, is_added_again ? "1 2 3 4s" : "1 2");
+		assert_err(bed_say(bed, &ask, NULL), RT_OK);
+		bed_settle(bed);
+		assert_int_equal(bed->sent[SH_MSG_REMOVED] - told, !is_added_again);
+		bed_free(bed);
+	}
+}
+
 /* Who missed that is not sent anything any more; asking is how it hears. */
 static void a_removed_member_is_told_when_it_campaigns(void **state)
 {
@@ -470,6 +489,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(only_votes_for_this_campaign_count),
 		cmocka_unit_test(a_majority_is_more_than_half),
 		cmocka_unit_test(a_removed_member_is_told_at_once),
+		cmocka_unit_test(a_removed_member_is_told_during_the_next_change_too),
 		cmocka_unit_test(a_removed_member_is_told_when_it_campaigns),
 		cmocka_unit_test(a_removed_member_is_told_although_its_term_is_newer),
 		cmocka_unit_test(removal_is_believed_only_as_the_answer_to_the_own_campaign),
