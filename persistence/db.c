@@ -576,6 +576,8 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 	if (family == PS_LOG) {
 		uv_rwlock_rdlock(&store->replacing);
 	}
+	iter->probe = NULL;
+	iter->family = family;
 	iter->it = rocksdb_create_iterator_cf(
 		store->rocks.db, iter->options, store->rocks.family[family]);
 	if (family == PS_LOG) {
@@ -607,9 +609,27 @@ struct rt_bytes ps_iter_value(const struct ps_iter *iter)
 	return rt_bytes_of(value, size);
 }
 
+rt_err ps_iter_probe(struct ps_iter *iter, struct rt_bytes key, struct rt_errinfo *info)
+{
+	const struct ps_rocks *rocks = &iter->store->rocks;
+	char *message = NULL;
+	if (iter->probe == NULL) { /* The first iterator has a copy of the options. */
+		rocksdb_readoptions_set_ignore_range_deletions(iter->options, 1);
+		iter->probe = rocksdb_create_iterator_cf(
+			rocks->db, iter->options, rocks->family[iter->family]);
+	}
+	rocksdb_iter_seek(iter->probe, (const char *)key.data, key.size);
+	rocksdb_iter_get_error(iter->probe, &message);
+	return message == NULL ? RT_OK
+			       : ps_db_read_error(iter->store, iter->shard, message, info, "read");
+}
+
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what)
 {
 	char *message = NULL;
+	if (iter->probe != NULL) {
+		rocksdb_iter_destroy(iter->probe);
+	}
 	rocksdb_iter_get_error(iter->it, &message);
 	rocksdb_iter_destroy(iter->it);
 	rocksdb_readoptions_destroy(iter->options);

@@ -222,8 +222,9 @@ rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt
 
 /* An iterator over keys in [lower, upper) of a family. */
 struct ps_iter {
-	rocksdb_iterator_t *it;
+	rocksdb_iterator_t *it, *probe;
 	struct ps_store *store;
+	enum ps_family family;
 	uint32_t shard; /* or PS_NO_SHARD */
 	rocksdb_readoptions_t *options;
 	uint8_t lower[PS_KEY_NAMED + 1], upper[PS_KEY_NAMED + 1];
@@ -241,6 +242,10 @@ void ps_iter_rewind(struct ps_iter *iter);
 bool ps_iter_valid(const struct ps_iter *iter);
 struct rt_bytes ps_iter_key(const struct ps_iter *iter);
 struct rt_bytes ps_iter_value(const struct ps_iter *iter);
+/* Returns the error of a seek to a key that the iterator has passed over. RocksDB 7.8 drops the error
+ * in the first block of a level's next file, and with it the rest of that level. It does not if it
+ * ignores range deletions, as this seek does. */
+rt_err ps_iter_probe(struct ps_iter *iter, struct rt_bytes key, struct rt_errinfo *info);
 /* Destroys the iterator. Returns an error if it stopped for any reason other than its bounds. */
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what);
 

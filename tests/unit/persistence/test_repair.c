@@ -257,6 +257,32 @@ static void two_replicas_of_another_history_change_no_record(void **state)
 	assert_int_equal(hash_of(group->replicas[0]), group->hash);
 }
 
+static void a_read_notices_damage_at_the_start_of_the_next_file(void **state)
+{
+	struct world *world = ((struct group *)*state)->replicas[0];
+	struct ps_log_hash hash;
+	struct ps_damage damage;
+	size_t count;
+	char second[PS_FILE_NAME_BYTES] = "";
+	assert_err(world_append(world, SHARD, RECORDS), RT_OK);
+	assert_err(ps_store_sync(world->store, NULL), RT_OK);
+	world_commit(world, SHARD, 2 * RECORDS);
+	world_settle(world);
+	reopen(world);
+	reopen(world);
+	struct ps_live_file *files = ps_live_files(world->store, &count);
+	for (size_t i = 0; i < count; i++) {
+		if (files[i].family == PS_LOG && ps_get_u64(files[i].low + 2) == RECORDS + 1) {
+			memcpy(second, files[i].name, sizeof(second));
+		}
+	}
+	free(files);
+	flip(world, second, 100);
+	assert_err(ps_store_hash(world->store, SHARD, UINT64_MAX, &hash, NULL), RT_E_CORRUPT);
+	assert_true(ps_health_get_damage(world->store, 0, &damage));
+	assert_string_equal(damage.file, second);
+}
+
 static void an_open_completes_a_replacement_that_a_crash_has_interrupted(void **state)
 {
 	struct group *group = *state;
@@ -327,6 +353,7 @@ int main(void)
 		TEST(records_of_a_later_sweep_need_that_sweep_and_a_new_index),
 		TEST(a_readable_record_yields_only_to_two_that_agree),
 		TEST(two_replicas_of_another_history_change_no_record),
+		TEST(a_read_notices_damage_at_the_start_of_the_next_file),
 		TEST(an_open_completes_a_replacement_that_a_crash_has_interrupted),
 		TEST(a_rebuild_restores_the_derived_rows_and_the_state_of_sweeps),
 	};
