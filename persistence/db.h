@@ -62,6 +62,7 @@ struct ps_shard {
 	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
 	uint32_t wipes_done;
 	bool dirty;                    /* the journal's lock: written since the last sync */
+	_Atomic uint8_t has_deletions; /* a bit for each family that may have range deletions */
 	_Atomic uint32_t replacements; /* of table files, by repairs; raised under `indexing` */
 	uint64_t rebuild_upto;         /* if `was_rebuilt`: the committed offset at open */
 	struct ps_sweep_state sweep;
@@ -220,11 +221,11 @@ rt_err ps_db_decode_number(const struct ps_store *store, struct rt_bytes value, 
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info);
 
-/* An iterator over keys in [lower, upper) of a family. */
+/* An iterator over keys in [lower, upper) of one shard, or of `meta`. After an error it stays invalid. */
 struct ps_iter {
-	rocksdb_iterator_t *it, *probe;
+	rocksdb_iterator_t *it, *judge;
+	char *message; /* the first error */
 	struct ps_store *store;
-	enum ps_family family;
 	uint32_t shard; /* or PS_NO_SHARD */
 	rocksdb_readoptions_t *options;
 	uint8_t lower[PS_KEY_NAMED + 1], upper[PS_KEY_NAMED + 1];
@@ -239,15 +240,22 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 	const struct ps_range *range);
 /* Seeks to the first key of the range. */
 void ps_iter_rewind(struct ps_iter *iter);
+void ps_iter_seek(struct ps_iter *iter, struct rt_bytes key);
+void ps_iter_next(struct ps_iter *iter);
+/* Seeks to the last key at or before `key`. */
+void ps_iter_seek_back(struct ps_iter *iter, struct rt_bytes key);
+void ps_iter_seek_last(struct ps_iter *iter);
+void ps_iter_prev(struct ps_iter *iter);
 bool ps_iter_valid(const struct ps_iter *iter);
 struct rt_bytes ps_iter_key(const struct ps_iter *iter);
 struct rt_bytes ps_iter_value(const struct ps_iter *iter);
-/* Returns the error of a seek to a key that the iterator has passed over. RocksDB 7.8 drops the error
- * in the first block of a level's next file, and with it the rest of that level. It does not if it
- * ignores range deletions, as this seek does. */
-rt_err ps_iter_probe(struct ps_iter *iter, struct rt_bytes key, struct rt_errinfo *info);
 /* Destroys the iterator. Returns an error if it stopped for any reason other than its bounds. */
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what);
+/* Deletes the rows of one shard in [low, high). Iterators overlook any other range deletion. */
+rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struct rt_bytes low,
+	struct rt_bytes high, struct rt_errinfo *info);
+/* Looks for the range deletions of earlier runs. Call it once `shards` exists. */
+void ps_iter_find_deletions(struct ps_store *store);
 
 /* The result of ps_dedupe_find: a malloc'd copy of the newest record with an entity's command id,
  * at or below the index watermark. It returns RT_E_NOTFOUND if the id is unknown or older than the

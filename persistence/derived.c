@@ -64,16 +64,10 @@ static rt_err derived_damaged(struct ps_store *store, const char *what, uint32_t
 		store->db_dir, shard, what, (int)pid.size, (const char *)pid.data);
 }
 
-/* Seeks the last key at or before `key`. Returns false if there is none, or after an error, which
- * is stored in *message because the next seek would clear it. */
-static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size, char **message)
+static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size)
 {
-	rocksdb_iter_seek_for_prev(iter->it, (const char *)key, size);
-	if (ps_iter_valid(iter)) {
-		return true;
-	}
-	rocksdb_iter_get_error(iter->it, message);
-	return false;
+	ps_iter_seek_back(iter, rt_bytes_of(key, size));
+	return ps_iter_valid(iter);
 }
 
 /* ---- index ---- */
@@ -140,14 +134,11 @@ static void derived_open_named(struct ps_iter *iter, struct ps_store *store, enu
 	ps_iter_init(iter, store, family, &range);
 }
 
-/* message: why a row could not be read, or NULL; err: what the rows were found to be. */
+/* `err` is what the rows were found to be. */
 static rt_err index_end(struct ps_store *store, struct ps_iter *iter, const struct ps_id *entity,
-	char *message, rt_err err, struct rt_errinfo *info)
+	rt_err err, struct rt_errinfo *info)
 {
-	rt_err ended = ps_iter_done(iter, info, "read index");
-	ended = message == NULL
-			? ended
-			: ps_db_read_error(store, entity->shard, message, info, "read index");
+	const rt_err ended = ps_iter_done(iter, info, "read index");
 	if (ended != RT_OK || err == RT_OK || err == RT_E_FULL) {
 		return ended;
 	}
@@ -167,29 +158,26 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	struct ps_iter iter;
 	derived_open_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
 	uint8_t at[PS_KEY_NAMED];
-	char *message = NULL;
 	/* After a snapshot, the entity's last row is usually the only one that matters. Reading it
 	 * alone avoids a change of the iterator's direction, which costs a second seek. */
 	const size_t size = ps_key_named(at, entity->shard, entity->pid, UINT64_MAX - 1);
-	if (from_seq > 1 && seek_back(&iter, at, size, &message) &&
-		derived_key_number(&iter) <= from_seq) {
+	if (from_seq > 1 && seek_back(&iter, at, size) && derived_key_number(&iter) <= from_seq) {
 		rt_err err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
-		return derived_give(
-			walk.list, index_end(store, &iter, entity, NULL, err, info), out);
+		return derived_give(walk.list, index_end(store, &iter, entity, err, info), out);
 	}
 	/* The row that from_seq lies in begins at or before it. */
 	(void)ps_key_named(at, entity->shard, entity->pid, from_seq);
-	if (from_seq <= 1 || message != NULL || !seek_back(&iter, at, size, &message)) {
+	if (from_seq <= 1 || !seek_back(&iter, at, size)) {
 		ps_iter_rewind(&iter);
 	}
 	rt_err err = RT_OK;
-	for (; message == NULL && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
 		if (err != RT_OK) {
 			break;
 		}
 	}
-	err = index_end(store, &iter, entity, message, err, info);
+	err = index_end(store, &iter, entity, err, info);
 	return derived_give(walk.list, err, out);
 }
 
@@ -204,33 +192,30 @@ static uint64_t row_offset(const struct ps_iter *iter)
 }
 
 /* Seeks the last row that begins at or before span->from, or the first row. Rows are sorted by
- * sequence number and their offsets ascend with them, so it is found by halving. Returns why a row
- * cannot be read, or NULL. */
-static char *seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
+ * sequence number and their offsets ascend with them, so it is found by halving. */
+static void seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
 {
-	char *message = NULL;
 	uint8_t key[PS_KEY_NAMED];
 	size_t size = ps_key_named(key, span->shard, span->pid, UINT64_MAX);
-	bool found = seek_back(iter, key, size, &message);
+	bool found = seek_back(iter, key, size);
 	if (found && row_offset(iter) <= span->from) {
-		return NULL; /* a reader near the end */
+		return; /* a reader near the end */
 	}
 	uint64_t low = 0; /* a row that begins at or before it has this number */
 	uint64_t high = found ? derived_key_number(iter) - 1 : 0;
-	while (low < high && message == NULL) {
+	while (low < high) {
 		uint64_t middle = low + (high - low + 1) / 2;
 		(void)ps_key_named(key, span->shard, span->pid, middle);
-		if (!seek_back(iter, key, size, &message) || row_offset(iter) <= span->from) {
+		if (!seek_back(iter, key, size) || row_offset(iter) <= span->from) {
 			low = middle;
 		} else {
 			high = derived_key_number(iter) - 1;
 		}
 	}
 	(void)ps_key_named(key, span->shard, span->pid, low);
-	if (message == NULL && !seek_back(iter, key, size, &message)) {
+	if (!seek_back(iter, key, size)) {
 		ps_iter_rewind(iter);
 	}
-	return message;
 }
 
 /* Adds those records of a row that lie in the span. RT_E_FULL: the span ends here, or the list is
@@ -266,13 +251,12 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 	struct ps_offsets list = {.max = out->max};
 	struct ps_iter iter;
 	derived_open_named(&iter, store, PS_INDEX, &entity, 0, UINT64_MAX);
-	char *message = seek_offset(&iter, &want);
+	seek_offset(&iter, &want);
 	rt_err err = RT_OK;
-	for (; message == NULL && err == RT_OK && ps_iter_valid(&iter);
-		rocksdb_iter_next(iter.it)) {
+	for (; err == RT_OK && ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		err = derived_take_row(&want, ps_iter_value(&iter), &list);
 	}
-	err = index_end(store, &iter, &entity, message, err, info);
+	err = index_end(store, &iter, &entity, err, info);
 	return derived_give(list, err, out);
 }
 
@@ -303,7 +287,7 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 	ps_iter_init(&iter, store, PS_DEDUPE, &range);
 	ps_iter_rewind(&iter);
 	bool go = true;
-	for (; go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; go && ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		const uint8_t *key = ps_iter_key(&iter).data;
 		uint64_t offset = ps_get_u64(key + 8);
 		if (offset > scan.after && offset <= mark) {
@@ -349,7 +333,7 @@ static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t 
 	ps_iter_rewind(&iter);
 	rt_err err = RT_E_NOTFOUND;
 	for (; (err == RT_OK || err == RT_E_NOTFOUND) && ps_iter_valid(&iter);
-		rocksdb_iter_next(iter.it)) {
+		ps_iter_next(&iter)) {
 		uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 8);
 		bool plain = ps_iter_value(&iter).size == 0;
 		if (plain != ((hash & PS_DEDUPE_PLAIN) != 0) ||
@@ -402,8 +386,7 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	derived_open_named(&iter, store, PS_TAGS, &(struct ps_id){.shard = shard, .pid = tag}, from,
 		upto == UINT64_MAX ? upto : upto + 1);
 	ps_iter_rewind(&iter);
-	for (; err == RT_OK && ps_iter_valid(&iter) && list.count < list.max;
-		rocksdb_iter_next(iter.it)) {
+	for (; err == RT_OK && ps_iter_valid(&iter) && list.count < list.max; ps_iter_next(&iter)) {
 		if (!derived_push(&list, derived_key_number(&iter))) {
 			err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 		}

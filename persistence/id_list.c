@@ -63,7 +63,7 @@ rt_err ps_id_list_scan(struct ps_store *store, struct ps_id_scan *scan, struct r
 	while (ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_ID_LIST &&
 		id_list_visit(scan, ps_get_u64(ps_iter_key(&iter).data + PS_KEY_DEDUPE),
 			ps_iter_value(&iter))) {
-		rocksdb_iter_next(iter.it);
+		ps_iter_next(&iter);
 	}
 	return ps_iter_done(&iter, info, "scan command ids");
 }

@@ -9,7 +9,6 @@
 
 struct ps_ids {
 	struct ps_iter iter;
-	char *message;             /* why a row could not be read; a seek would forget it */
 	uint8_t key[PS_KEY_NAMED]; /* the shard, and the id that was returned last */
 	size_t pid_size;
 };
@@ -27,10 +26,7 @@ struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
 
 rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info)
 {
-	rt_err err = ps_iter_done(&ids->iter, info, "read index");
-	err = ids->message == NULL ? err
-				   : ps_db_read_error(ids->iter.store, ids->iter.shard,
-					     ids->message, info, "read index");
+	const rt_err err = ps_iter_done(&ids->iter, info, "read index");
 	free(ids);
 	return err;
 }
@@ -39,7 +35,6 @@ static struct rt_bytes ids_here(struct ps_ids *ids)
 {
 	ids->pid_size = 0;
 	if (!ps_iter_valid(&ids->iter)) {
-		rocksdb_iter_get_error(ids->iter.it, &ids->message);
 		return (struct rt_bytes){0};
 	}
 	struct rt_bytes key = ps_iter_key(&ids->iter);
@@ -53,15 +48,11 @@ static struct rt_bytes ids_here(struct ps_ids *ids)
 struct rt_bytes ps_ids_seek(struct ps_ids *ids, struct rt_bytes from)
 {
 	RT_ASSERT(from.size <= PS_PID_MAX);
-	if (ids->message != NULL) {
-		return (struct rt_bytes){0};
-	}
 	ids->key[2] = 1;
 	if (from.size > 0) {
 		memmove(ids->key + 2, from.data, from.size);
 	}
-	rocksdb_iter_seek(
-		ids->iter.it, (const char *)ids->key, 2 + (from.size > 0 ? from.size : 1));
+	ps_iter_seek(&ids->iter, rt_bytes_of(ids->key, 2 + (from.size > 0 ? from.size : 1)));
 	return ids_here(ids);
 }
 
@@ -69,13 +60,13 @@ struct rt_bytes ps_ids_next(struct ps_ids *ids)
 {
 	size_t size = 2 + ids->pid_size;
 	RT_ASSERT(ids->pid_size > 0);
-	rocksdb_iter_next(ids->iter.it);
+	ps_iter_next(&ids->iter);
 	if (ps_iter_valid(&ids->iter)) {
 		struct rt_bytes key = ps_iter_key(&ids->iter);
 		if (key.size == ids->pid_size + AROUND_PID &&
 			memcmp(key.data, ids->key, size) == 0) {
 			ids->key[size] = 1; /* after all rows of this entity */
-			rocksdb_iter_seek(ids->iter.it, (const char *)ids->key, size + 1);
+			ps_iter_seek(&ids->iter, rt_bytes_of(ids->key, size + 1));
 		}
 	}
 	return ids_here(ids);
@@ -86,10 +77,7 @@ uint64_t ps_ids_last_row(struct ps_ids *ids, struct rt_bytes pid)
 	RT_ASSERT(pid.size <= PS_PID_MAX);
 	uint8_t last[PS_KEY_NAMED];
 	size_t size = ps_key_named(last, ps_get_u16(ids->key), pid, UINT64_MAX);
-	if (ids->message != NULL) {
-		return 0;
-	}
-	rocksdb_iter_seek_for_prev(ids->iter.it, (const char *)last, size);
+	ps_iter_seek_back(&ids->iter, rt_bytes_of(last, size));
 	if (!rt_bytes_equal(ids_here(ids), pid)) {
 		return 0;
 	}

@@ -82,7 +82,7 @@ static rt_err read_term_before(const struct log_reader *reader, uint64_t offset,
 	ps_iter_init(&iter, reader->store, PS_LOG,
 		&(struct ps_range){
 			ps_key_log(low, shard, 0), ps_key_log(high, shard, offset), true, 0});
-	rocksdb_iter_seek_to_last(iter.it);
+	ps_iter_seek_last(&iter);
 	*out = ps_iter_valid(&iter) ? read_term_of(ps_iter_value(&iter)) : 0;
 	RT_TRY(ps_iter_done(&iter, reader->info, "read log"));
 	return *out != 0 ? RT_OK : read_gap(reader, offset);
@@ -171,15 +171,10 @@ struct log_visit {
 };
 
 /* Visits the offsets up to `upto`, whose rows are missing. */
-static rt_err read_missing(
-	struct log_reader *reader, struct ps_iter *iter, struct log_visit *to, uint64_t upto)
+static rt_err read_missing(struct log_reader *reader, struct log_visit *to, uint64_t upto)
 {
-	uint8_t bytes[PLACEHOLDER_BYTES], key[PS_KEY_LOG];
-	rt_err err =
-		ps_iter_probe(iter, ps_key_log(key, reader->fetch.shard, to->next), reader->info);
-	if (err == RT_OK && !read_is_removed(reader, upto)) {
-		err = read_gap(reader, to->next);
-	}
+	uint8_t bytes[PLACEHOLDER_BYTES];
+	rt_err err = read_is_removed(reader, upto) ? RT_OK : read_gap(reader, to->next);
 	if (err == RT_OK && to->term == 0 && to->gaps != PS_GAPS_NONE) {
 		err = read_term_before(reader, to->next, &to->term);
 	}
@@ -208,20 +203,17 @@ static rt_err read_rows(
 	const uint64_t reach = reader->at->sweep.reach;
 	rt_err err = RT_OK;
 	to->term = 0;
-	for (ps_iter_rewind(&iter); to->go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (ps_iter_rewind(&iter); to->go && ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		const uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 2);
-		err = offset == to->next ? RT_OK : read_missing(reader, &iter, to, offset - 1);
+		err = offset == to->next ? RT_OK : read_missing(reader, to, offset - 1);
 		if (!to->go) {
 			break;
 		}
 		to->term = offset < reach ? read_term_of(ps_iter_value(&iter)) : 0;
 		to->go = to->visit(to->arg, to->next++, ps_iter_value(&iter));
 	}
-	if (to->go && to->next <= upto) {
-		err = read_missing(reader, &iter, to, upto);
-	}
 	RT_TRY(ps_iter_done(&iter, reader->info, "read log"));
-	return err;
+	return to->go && to->next <= upto ? read_missing(reader, to, upto) : err;
 }
 
 static rt_err read_on(struct log_reader *reader, struct log_visit *to, uint64_t upto, size_t bytes)

@@ -13,7 +13,7 @@ static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t en
 	struct ps_range range = {ps_key_log(low, shard, 0), ps_key_log(high, shard, end), true, 0};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_LOG, &range);
-	rocksdb_iter_seek_to_last(iter.it);
+	ps_iter_seek_last(&iter);
 	bool found = ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_LOG;
 	*out = found ? ps_get_u64(ps_iter_key(&iter).data + 2) : 0;
 	struct rt_errinfo own = {0};
@@ -24,17 +24,6 @@ static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t en
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, err, "%s", own.text);
-}
-
-static rt_err rows_delete_range(struct ps_store *store, enum ps_family family, struct rt_bytes low,
-	struct rt_bytes high, struct rt_errinfo *info)
-{
-	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-	rocksdb_writebatch_delete_range_cf(batch, store->rocks.family[family],
-		(const char *)low.data, low.size, (const char *)high.data, high.size);
-	rt_err err = ps_db_write(store, batch, info);
-	rocksdb_writebatch_destroy(batch);
-	return err;
 }
 
 /* Whole files go, which is usually all. A deletion is written only for what is left: files that are
@@ -59,7 +48,7 @@ rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint
 	}
 	RT_TRY(rows_find_last(store, shard, end, &left, info));
 	return left < from ? RT_OK
-			   : rows_delete_range(store, PS_LOG, rt_bytes_of(low, sizeof(low)),
+			   : ps_iter_delete_range(store, PS_LOG, rt_bytes_of(low, sizeof(low)),
 				     ps_key_log(high, shard, left + 1), info);
 }
 
@@ -74,7 +63,7 @@ rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errin
 	store->shards[shard].unsaved = 0;
 	ps_sweep_state_reset(&store->shards[shard].sweep);
 	for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++) {
-		RT_TRY(rows_delete_range(store, derived[i], rt_bytes_of(low, sizeof(low)),
+		RT_TRY(ps_iter_delete_range(store, derived[i], rt_bytes_of(low, sizeof(low)),
 			ps_key_shard_end(high, shard), info));
 	}
 	return ps_rows_erase(store, shard, 1, UINT64_MAX, info);

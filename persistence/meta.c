@@ -76,8 +76,7 @@ rt_err ps_meta_load(struct ps_store *store, struct rt_errinfo *info)
 	struct ps_range range = {rt_bytes_of("", 1), rt_bytes_of(above, sizeof(above)), true, 0};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_META, &range);
-	for (rocksdb_iter_seek_to_first(iter.it); ps_iter_valid(&iter);
-		rocksdb_iter_next(iter.it)) {
+	for (ps_iter_rewind(&iter); ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		struct ps_meta_row row = {ps_iter_key(&iter), ps_iter_value(&iter)};
 		meta_keep(&store->meta, &row, false);
 	}

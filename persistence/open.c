@@ -371,6 +371,7 @@ static rt_err open_tables(struct ps_store *store, const struct ps_store_options 
 	RT_TRY(read_identity(store, options, out_version, info));
 	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
 	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
+	ps_iter_find_deletions(store);
 	return ps_repair_resume(store, info);
 }
 

@@ -55,7 +55,7 @@ static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 	ps_iter_init(&iter, store, PS_LOG,
 		&(struct ps_range){
 			ps_key_log(low, shard, 0), ps_key_log(high, shard, UINT64_MAX), true, 0});
-	for (rocksdb_iter_seek_to_last(iter.it); ps_iter_valid(&iter); rocksdb_iter_prev(iter.it)) {
+	for (ps_iter_seek_last(&iter); ps_iter_valid(&iter); ps_iter_prev(&iter)) {
 		const uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 2);
 		struct ps_record record;
 		if (offset < expected && state->reach == 0) {

@@ -78,7 +78,7 @@ static rt_err snapshots_get_numbered(const struct snapshot_search *search)
 		&(struct ps_range){rt_bytes_of(low, size), rt_bytes_of(high, size), false, 0});
 	rt_err err = RT_E_NOTFOUND;
 	for (ps_iter_rewind(&iter); err == RT_E_NOTFOUND && ps_iter_valid(&iter);
-		rocksdb_iter_next(iter.it)) {
+		ps_iter_next(&iter)) {
 		err = snapshots_take_row(search, ps_get_u64(ps_iter_key(&iter).data + size - 8),
 			ps_iter_value(&iter));
 	}

@@ -87,7 +87,7 @@ static rt_err entity_trim_index(const struct entity_trim *trim)
 	struct ps_iter iter;
 	rt_err err = RT_OK;
 	entity_trim_open(trim, PS_INDEX, trim->removed->seq + 1, &iter);
-	for (; err == RT_OK && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; err == RT_OK && ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		err = entity_trim_row(trim, ps_iter_key(&iter), ps_iter_value(&iter));
 	}
 	const rt_err ended = ps_iter_done(&iter, trim->info, "read index");
@@ -101,7 +101,7 @@ static rt_err entity_trim_snapshots(const struct entity_trim *trim)
 	rocksdb_column_family_handle_t *family = trim->store->rocks.family[PS_SNAPSHOTS];
 	struct ps_iter iter;
 	entity_trim_open(trim, PS_SNAPSHOTS, UINT64_MAX, &iter);
-	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		const struct rt_bytes key = ps_iter_key(&iter);
 		rocksdb_writebatch_delete_cf(trim->batch, family, (const char *)key.data, key.size);
 	}

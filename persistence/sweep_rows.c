@@ -131,14 +131,8 @@ rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 static rt_err sweep_drop_id_lists(struct ps_sweep_run *run)
 {
 	uint8_t low[PS_KEY_ID_LIST], high[PS_KEY_ID_LIST];
-	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-	ps_key_id_list(low, run->shard, 0);
-	ps_key_id_list(high, run->shard, run->reach + 1);
-	rocksdb_writebatch_delete_range_cf(batch, run->store->rocks.family[PS_DEDUPE],
-		(const char *)low, sizeof(low), (const char *)high, sizeof(high));
-	const rt_err err = ps_db_write(run->store, batch, &run->info);
-	rocksdb_writebatch_destroy(batch);
-	return err;
+	return ps_iter_delete_range(run->store, PS_DEDUPE, ps_key_id_list(low, run->shard, 0),
+		ps_key_id_list(high, run->shard, run->reach + 1), &run->info);
 }
 
 rt_err ps_sweep_rows_end(struct ps_sweep_run *run)

@@ -44,7 +44,7 @@ static rt_err rows_close(struct rows *rows)
 
 static bool rows_seek(struct rows *rows, struct rt_bytes key)
 {
-	rocksdb_iter_seek(rows->iter.it, (const char *)key.data, key.size);
+	ps_iter_seek(&rows->iter, key);
 	return ps_iter_valid(&rows->iter);
 }
 
@@ -75,7 +75,7 @@ rt_err ps_timers_due(const struct ps_timer_walk *walk, struct rt_bytes queue, st
 	rows_open(&rows, walk, rt_bytes_of(key, size), 0);
 	bool go = rows_seek(&rows, ps_key_timer_due(key, walk->shard, queue, from));
 	while (go && rows_show(&rows, &row)) {
-		rocksdb_iter_next(rows.iter.it);
+		ps_iter_next(&rows.iter);
 		go = ps_iter_valid(&rows.iter);
 	}
 	return rows_close(&rows);

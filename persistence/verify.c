@@ -217,7 +217,7 @@ static rt_err check_index(struct verify *verify, struct rt_errinfo *info)
 	struct ps_iter iter;
 	rt_err err = RT_OK;
 	shard_range(verify, &iter, PS_INDEX);
-	for (; err == RT_OK && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; err == RT_OK && ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		struct rt_bytes key = ps_iter_key(&iter);
 		if (key.size > 11) {
 			err = check_index_row(verify, key, ps_iter_value(&iter), info);
@@ -236,7 +236,7 @@ static rt_err check_family(
 {
 	struct ps_iter iter;
 	shard_range(verify, &iter, family);
-	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (; ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		(void)ps_iter_value(&iter);
 		++*count;
 	}

@@ -277,11 +277,7 @@ static void known_ids_can_be_scanned(void **state)
 /* Deletes the rows of shard 1 in [from, end), as if they had never been written. */
 static void delete_id_rows(struct ps_store *store, struct rt_bytes from, struct rt_bytes end)
 {
-	char *message = NULL;
-	rocksdb_delete_range_cf(store->rocks.db, store->rocks.no_wal,
-		store->rocks.family[PS_DEDUPE], (const char *)from.data, from.size,
-		(const char *)end.data, end.size, &message);
-	assert_null(message);
+	assert_err(ps_iter_delete_range(store, PS_DEDUPE, from, end, NULL), RT_OK);
 }
 
 static void delete_id_lists(struct ps_store *store, uint64_t from, uint64_t end)

@@ -168,6 +168,7 @@ static void a_store_of_format_3_gets_the_rows_that_it_did_not_make(void **state)
 	struct ps_store *store = model->world->store;
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	rocksdb_writebatch_delete_range_cf(batch, store->rocks.family[PS_TIMERS], "", 0, "\xff", 1);
+	store->shards[SHARD].has_deletions = 1u << PS_TIMERS;
 	assert_err(ps_store_meta_get(store, key, &row, NULL), RT_OK);
 	ps_put_u32((uint8_t *)(uintptr_t)row.data, 3);
 	ps_meta_put(store, &(struct ps_meta_row){key, row});

@@ -90,8 +90,8 @@ static inline uint64_t world_rows(struct world *world, enum ps_family family, ui
 	struct ps_range range = {rt_bytes_of(low, 2), rt_bytes_of(high, 2), true, 0};
 	struct ps_iter iter;
 	ps_iter_init(&iter, world->store, family, &range);
-	rocksdb_iter_seek(iter.it, (const char *)low, 2);
-	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	ps_iter_rewind(&iter);
+	for (; ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		count++;
 	}
 	assert_err(ps_iter_done(&iter, NULL, "count"), RT_OK);
