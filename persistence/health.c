@@ -175,6 +175,7 @@ const char *ps_ailment_text(enum ps_ailment ailment)
 	static const char *const texts[] = {[PS_WELL] = "",
 		[PS_WRITES_SLOW] = "its writes are far slower than those of the other nodes",
 		[PS_WRITES_HANG] = "its writes hang",
+		[PS_READS_SLOW] = "its reads are far slower than those of the other nodes",
 		[PS_READS_HANG] = "its reads hang",
 		[PS_READS_FAIL] = "its reads fail",
 		[PS_DAMAGED] = "its data is damaged"};

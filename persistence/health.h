@@ -19,6 +19,7 @@ enum ps_ailment {
 	PS_WELL,
 	PS_WRITES_SLOW,
 	PS_WRITES_HANG,
+	PS_READS_SLOW,
 	PS_READS_HANG,
 	PS_READS_FAIL,
 	PS_DAMAGED /* lasts until it is repaired (repair.h) */

@@ -7,7 +7,9 @@
 
 #include "persistence/db.h"
 #include "persistence/read_share.h"
+#include "persistence/scrub_file.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 
 #define THREADS_MAX 64u
 #define HOLD_NS     1000000u /* how long finished jobs may wait for others */
@@ -34,6 +36,10 @@ struct ps_reader {
 	uint32_t waiting_jobs, idle_threads;
 	struct ps_read_share share;
 	bool stopping;
+
+	struct ps_job probe; /* belongs to no shard thread */
+	_Atomic bool is_probing;
+	_Atomic uint64_t probe_ms[2]; /* of the last two */
 };
 
 static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
@@ -131,6 +137,10 @@ static void reader_run(void *arg)
 			reader_hand_back(&held);
 		}
 		current.job->work(current.job, self->reader->store);
+		if (current.job == &self->reader->probe) {
+			self->reader->is_probing = false;
+			continue;
+		}
 		reader_hold(&held, current.job);
 		if (current.low_priority) {
 			reader_hand_back(&held);
@@ -140,7 +150,7 @@ static void reader_run(void *arg)
 
 rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job)
 {
-	RT_ASSERT(job->work != NULL && job->done != NULL);
+	RT_ASSERT(job->work != NULL && (job->done != NULL || job == &reader->probe));
 	job->thread = thread;
 	job->post.run = reader_run_done;
 	job->post.next = NULL;
@@ -240,4 +250,23 @@ uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
 	}
 	uv_mutex_unlock(&reader->lock);
 	return most_ms;
+}
+
+static void reader_probe(struct ps_job *job, struct ps_store *store)
+{
+	struct ps_reader *reader = RT_CONTAINER(job, struct ps_reader, probe);
+	reader->probe_ms[1] = reader->probe_ms[0];
+	reader->probe_ms[0] = ps_scrub_time_read(store);
+}
+
+uint64_t ps_reader_probe(struct ps_reader *reader)
+{
+	if (!atomic_exchange(&reader->is_probing, true)) {
+		reader->probe = (struct ps_job){.work = reader_probe, .low_priority = true};
+		if (ps_reader_submit(reader, NULL, &reader->probe) != RT_OK) {
+			reader->is_probing = false;
+		}
+	}
+	const uint64_t last_ms = reader->probe_ms[0], before_ms = reader->probe_ms[1];
+	return last_ms < before_ms ? last_ms : before_ms;
 }

@@ -41,6 +41,9 @@ uint32_t ps_reader_threads(const struct ps_reader *reader);
 /* Returns for how long a job has been running without using the CPU, as when a read hangs. It counts only
  * the `elapsed_ms` between its calls, which must all come from one thread. */
 uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms);
+/* Has a reader thread time one read from the disk itself, unless it is still at the last one. Returns the
+ * ms that the quicker of the last two took. Any thread may call it. */
+uint64_t ps_reader_probe(struct ps_reader *reader);
 RT_NODISCARD rt_err ps_reader_submit(
 	struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job);
 

@@ -15,6 +15,7 @@
 #include "persistence/files.h"
 #include "persistence/footer.h"
 #include "proto/wire.h"
+#include "runtime/base/clock.h"
 
 #define AHEAD_BYTES     (512u * 1024u)
 #define TRAILER_BYTES   5u /* after each block: its compression, and its checksum */
@@ -277,15 +278,38 @@ static rt_err scrub_table(struct scrub_reader *reader)
 	return err;
 }
 
-rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *file,
-	const char *path, const struct ps_scrub_pace *pace, struct rt_errinfo *info)
+static int scrub_open(const char *path)
 {
-	struct stat status;
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_DIRECT);
 	if (fd < 0 && errno == EINVAL) { /* The file system has no direct reads. */
 		fd = open(path, O_RDONLY | O_CLOEXEC);
 		(void)posix_fadvise(fd, 0, 0, fd < 0 ? POSIX_FADV_NORMAL : POSIX_FADV_DONTNEED);
 	}
+	return fd;
+}
+
+uint64_t ps_scrub_time_read(struct ps_store *store)
+{
+	struct rt_errinfo info = {0};
+	char *path = ps_path(store->db_dir, "CURRENT");
+	struct scrub_reader reader = {.fd = scrub_open(path), .path = path, .info = &info};
+	const uint64_t began_ms = rt_clock_now_ms();
+	if (reader.fd >= 0) {
+		if (scrub_window_fill(&reader, &reader.data, 0, 1) == RT_E_IO) {
+			ps_health_note_read(store, PS_NO_SHARD, RT_E_IO, info.text);
+		}
+		close(reader.fd);
+	}
+	free(reader.data.bytes);
+	free(path);
+	return rt_clock_now_ms() - began_ms;
+}
+
+rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *file,
+	const char *path, const struct ps_scrub_pace *pace, struct rt_errinfo *info)
+{
+	struct stat status;
+	const int fd = scrub_open(path);
 	if (fd < 0 && errno == ENOENT) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "%s is missing", path);
 	}

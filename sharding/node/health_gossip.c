@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "persistence/health.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"
@@ -30,6 +31,16 @@ uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t ca
 	return node->membership.peers == NULL
 		       ? 0
 		       : sh_peers_health(node->membership.peers, out, capacity);
+}
+
+uint64_t sh_health_time_read(struct sh_node *node)
+{
+	return ps_reader_probe(node->reader);
+}
+
+void sh_health_note_slow_reads(struct sh_node *node)
+{
+	ps_health_note_symptom(node->store, PS_READS_SLOW, rt_clock_now_ms());
 }
 
 void sh_health_keep(struct sh_health *kept, struct rt_bytes frame)

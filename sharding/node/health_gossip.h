@@ -37,6 +37,9 @@ void sh_health_post(struct sh_node *node, struct rt_bytes text);
 /* Fills out with the health of up to `capacity` nodes, this node included, and returns their
  * number. The caller takes ownership of each report's text. */
 uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t capacity);
+/* Returns how long a read from this node's disk takes, in ms, and begins the next measurement. */
+uint64_t sh_health_time_read(struct sh_node *node);
+void sh_health_note_slow_reads(struct sh_node *node);
 /* Replaces the report in `kept` by the one in a received SH_FRAME_HEALTH. Used by peers.c. */
 void sh_health_keep(struct sh_health *kept, struct rt_bytes frame);
 

@@ -110,7 +110,7 @@ class Disks(Case):
 
     def test_a_slow_disk_counts_only_beside_faster_ones(self):
         self.begin()
-        self.prepare(self.nodes, "sync:slow", SLOW_MS=250)
+        self.prepare(self.nodes, "sync:slow,read:slow", SLOW_MS=250)
         handed_over = self.groups_sum("handOvers")
         self.sicken()
         for _ in range(12):
@@ -122,6 +122,12 @@ class Disks(Case):
         self.sicken()
         self.assert_relieved(self.nodes[1], "node_slow", "far slower", self.deposit)
         self.assert_deposits()
+
+    def test_slow_reads_count_although_the_node_has_nothing_to_read(self):
+        self.begin()
+        self.prepare([self.nodes[1]], "read:slow", SLOW_MS=250)
+        self.sicken()
+        self.assert_relieved(self.nodes[1], "node_slow", "reads are far slower")
 
 
 class Replacements(Case):

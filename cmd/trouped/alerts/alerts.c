@@ -293,6 +293,10 @@ static void alerts_check(struct td_alerts *alerts)
 	atomic_store(&alerts->silent_ms, td_count_of(status, PR_FIELD(silentMs)));
 	alerts_add_projections(alerts, status);
 	alerts_receive_gossip(alerts, status);
+	if (alerts->peer_rules.count > 0 && td_peer_rules_reads_are_slow(&alerts->peer_rules,
+						    sh_health_time_read(options->node))) {
+		sh_health_note_slow_reads(options->node);
+	}
 	td_instant_rules_check(status, &alerts->subject, &instant);
 	for (uint32_t i = 0; threads == NULL && i < alerts->instant.count; i++) {
 		/* Only the shard threads know whether these alerts have ended. */

@@ -20,6 +20,9 @@
 #define LAG_RECORDS     10000u
 #define OFF_CHECKS      3u
 #define OFF_MS          2000
+#define SLOW_CHECKS     3u
+#define SLOWER_TIMES    4u
+#define SLOWER_MS       100u
 #define TOLD_OF_A_KIND  4u
 
 /* ---- membership ---- */
@@ -216,6 +219,21 @@ void td_peer_rules_check_lag(
 	}
 }
 
+/* ---- slow reads ---- */
+
+bool td_peer_rules_reads_are_slow(struct td_peer_rules *peers, uint64_t read_ms)
+{
+	uint32_t quicker = 0;
+	peers->read_ms = read_ms;
+	for (uint32_t i = 0; i < peers->count; i++) {
+		const json_t *theirs = peer_health_says(&peers->all[i], "readMs");
+		quicker +=
+			json_is_integer(theirs) &&
+			(uint64_t)json_integer_value(theirs) * SLOWER_TIMES + SLOWER_MS < read_ms;
+	}
+	return td_sustained_for(&peers->slow, 2 * quicker > peers->count, SLOW_CHECKS);
+}
+
 /* ---- clocks ---- */
 
 /* Estimates the peer's clock offset. Each of the two nodes knows a lower bound for how far the
@@ -307,7 +325,7 @@ void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct 
 			comma = ",";
 		}
 	}
-	pr_buffer_str(out, "}}");
+	pr_buffer_printf(out, "},\"readMs\":%" PRIu64 "}", peers->read_ms);
 }
 
 void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_buffer *out)

@@ -3,7 +3,7 @@
  * are down, lag behind or have a wrong clock.
  *
  * Nodes exchange this health gossip:
- * {"troubles":[...],"down":[node,...],"ahead":{"node":ms,...},"leaving":bool}.
+ * {"troubles":[...],"down":[node,...],"ahead":{"node":ms,...},"leaving":bool,"readMs":ms}.
  *
  * Threads:  one. Time is counted in checks, as in sustained_rules.h.
  */
@@ -33,7 +33,8 @@ struct td_peer_health {
 /* The health of all other nodes. A zeroed struct knows no nodes yet. */
 struct td_peer_rules {
 	uint64_t self;
-	uint32_t count, off;
+	uint64_t read_ms; /* of this node's disk */
+	uint32_t count, off, slow;
 	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
 
@@ -52,6 +53,8 @@ void td_peer_rules_check_relayed(struct td_peer_rules *peers,
  * leads. `threads` is the status field "threads". */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out);
+/* Returns true if this node's reads have been far slower than those of most peers for some checks. */
+bool td_peer_rules_reads_are_slow(struct td_peer_rules *peers, uint64_t read_ms);
 
 /* Appends this node's gossip message, with its own alerts. */
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,

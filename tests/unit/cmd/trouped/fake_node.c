@@ -156,6 +156,17 @@ void sh_health_post(struct sh_node *node, struct rt_bytes text)
 	(void)node, (void)text;
 }
 
+uint64_t sh_health_time_read(struct sh_node *node)
+{
+	(void)node;
+	return 0;
+}
+
+void sh_health_note_slow_reads(struct sh_node *node)
+{
+	(void)node;
+}
+
 uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t room)
 {
 	(void)node, (void)out, (void)room;
