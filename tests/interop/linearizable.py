@@ -6,6 +6,7 @@
 import argparse
 import collections
 import json
+import math
 import os
 import random
 import secrets
@@ -27,6 +28,7 @@ from troupe_client import OK, RetryingClient  # noqa: E402
 
 CLIENTS, HOT_ACCOUNTS, CALLS_PER_SECOND = 6, 8, 100
 HEALS_WITHIN_S = 300
+CLUSTER_S = 600  # In a longer time a node would use up the repairs of a day, and count as dying.
 
 
 def call_until(stop, url, number, seed):
@@ -61,7 +63,8 @@ class Faults(Case):
         node.signal(signal.SIGCONT)
 
     def sicken_disk(self, node):
-        self.prepare([node], self.dice.choice(("sync:hang", "write:hang", "read:hang", "sync:slow")), SLOW_MS=400)
+        fault = self.dice.choice(("sync:hang", "write:hang", "read:hang", "sync:slow", "read:slow"))
+        self.prepare([node], fault, SLOW_MS=400)
         self.sicken()
         self.pause(8)
         self.cure()
@@ -135,22 +138,27 @@ def with_stale_read(history):
     return [{**call, "seq": 1, "balance": 0} if call is last else call for call in history]
 
 
+def passes(checker, seconds, seed):
+    print("seed", seed)
+    cluster = Faults()
+    cluster.setUp()
+    try:
+        history = cluster.make_history(seconds, seed)
+    finally:
+        cluster.doCleanups()
+    verdicts = check(checker, history), check(checker, with_stale_read(history))
+    print("linearizable, and a planted stale read was found" if verdicts == (0, 1) else f"FAILED: {verdicts}")
+    return verdicts == (0, 1)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("checker")
     parser.add_argument("--seconds", type=float, default=120)
     parser.add_argument("--seed", type=int, default=secrets.randbits(32))
     args = parser.parse_args()
-    print("seed", args.seed)
-    cluster = Faults()
-    cluster.setUp()
-    try:
-        history = cluster.make_history(args.seconds, args.seed)
-    finally:
-        cluster.doCleanups()
-    verdicts = check(args.checker, history), check(args.checker, with_stale_read(history))
-    print("linearizable, and a planted stale read was found" if verdicts == (0, 1) else f"FAILED: {verdicts}")
-    return int(verdicts != (0, 1))
+    clusters = math.ceil(args.seconds / CLUSTER_S)
+    return int(not all(passes(args.checker, args.seconds / clusters, args.seed + i) for i in range(clusters)))
 
 
 if __name__ == "__main__":
