@@ -1,22 +1,46 @@
 /* page_checksums.c - wraps the reads and writes of SQLite's default VFS. The layouts and the checksum
- * are those of sqlite.org/fileformat2.html, sections 1.3, 4.1 and 4.2. */
+ * of frames are those of sqlite.org/fileformat2.html (1.3, 4.1, 4.2) and walformat.html (2.1). */
 #include "persistence/view/page_checksums.h"
 
 #include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "persistence/files.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
 
-#define SUM_SIZE     8
-#define RESERVED_AT  20 /* in the database header */
-#define LAST_WRITER  96 /* the same */
-#define MARKER       "TRVP"
-#define PAGE_MIN     512
-#define WAL_HEADER   32
-#define FRAME_HEADER 24
-#define FRAME_SIZE   (FRAME_HEADER + PS_PAGE_SIZE)
-#define FRAME_SUM_AT 16
+#define SUM_SIZE      8
+#define TRAILER_AT    (PS_PAGE_SIZE - SUM_SIZE)
+#define RESERVED_AT   20 /* in the database header */
+#define LAST_WRITER   96 /* the same */
+#define PAGE_MIN      512
+#define LOCK_PAGE_AT  0x40000000 /* SQLite never writes this page */
+#define WAL_HEADER    32
+#define WAL_SALT_AT   16
+#define FRAME_HEADER  24
+#define FRAME_SIZE    (FRAME_HEADER + PS_PAGE_SIZE)
+#define FRAME_SALT_AT 8
+#define FRAME_SUM_AT  16
+#define INDEX_BYTES   32768
+
+/* Values of LAST_WRITER. A build that knows only SHIM_MARKER takes MARKER for a version of SQLite, and
+ * reads the file without checks. No flip of one bit makes either marker a real version. */
+#define MARKER       0x003c5452u
+#define SHIM_MARKER  0x54525650u
+#define VERSION_MIN  3000000u
+#define VERSION_LAST 0x002fffffu
+
+/* The counts of frames in the WAL index, by their positions as words. */
+enum wal_count {
+	WAL_COMMITTED = 4,
+	WAL_COPIED = 24,
+	WAL_TO_COPY = 32
+};
 
 enum file_state {
 	FILE_UNREAD,
@@ -33,7 +57,12 @@ struct checked_file {
 	/* Of a database: */
 	enum file_state state;
 	bool has_room; /* its pages have the size and the reserved bytes of a checked file */
-	bool is_checkpointing, rejects_zeros;
+	bool is_shim, rejects_zeros;
+	bool is_new;       /* this connection builds the file, without a WAL */
+	int versions;      /* the descriptor of that file, or -1 */
+	sqlite3_file *wal; /* NULL unless it is open */
+	bool is_checkpointing;
+	int checkpoint_rc; /* SQLITE_IOERR_DATA stays, and fails all writes */
 	sqlite3_int64 scrub_at;
 	/* Of a WAL: */
 	bool is_commit;           /* the frame that is being written ends a transaction */
@@ -65,11 +94,28 @@ static void pages_add(uint32_t sum[2], const uint8_t *bytes, size_t size, bool i
 	sum[1] = second;
 }
 
-static void pages_sum(const uint8_t *page, uint8_t out[SUM_SIZE])
+/* The checksum is never 0, so no page of zeros passes. */
+static void pages_make_trailer(const struct checked_file *database, const uint8_t *page,
+	uint32_t number, uint32_t version, uint8_t out[SUM_SIZE])
 {
 	uint32_t sum[2] = {0, 0};
-	pages_add(sum, page, PS_PAGE_SIZE - SUM_SIZE, false);
+	pages_add(sum, page, TRAILER_AT, false);
+	if (!database->is_shim) {
+		const uint64_t place = rt_hash_mix((uint64_t)number << 32 | version);
+		sum[1] = (uint32_t)rt_hash_mix(((uint64_t)sum[0] << 32 | sum[1]) ^ place) | 1;
+		sum[0] = version;
+	}
 	memcpy(out, (uint32_t[]){htole32(sum[0]), htole32(sum[1])}, SUM_SIZE);
+}
+
+static bool pages_is_sound(
+	const struct checked_file *database, const uint8_t *page, uint32_t number)
+{
+	static const uint8_t zeros[PS_PAGE_SIZE];
+	uint8_t trailer[SUM_SIZE];
+	pages_make_trailer(database, page, number, pages_word(page + TRAILER_AT, false), trailer);
+	return memcmp(trailer, page + TRAILER_AT, SUM_SIZE) == 0 &&
+	       !(database->rejects_zeros && memcmp(page, zeros, PS_PAGE_SIZE) == 0);
 }
 
 /* No other page can begin like the first one. */
@@ -78,23 +124,119 @@ static bool pages_is_first(const uint8_t *page)
 	return memcmp(page, "SQLite format 3", 16) == 0;
 }
 
+/* ---- versions ---- */
+static bool pages_has_versions(const struct checked_file *database)
+{
+	return database->state == FILE_CHECKED && !database->is_shim && database->versions >= 0;
+}
+
+/* Reads the lowest version that a page may have; 0 if none is recorded. */
+static bool pages_get_floor(const struct checked_file *database, uint32_t number, uint32_t *out)
+{
+	uint8_t bytes[4] = {0};
+	const bool is_read = !pages_has_versions(database) ||
+			     pread(database->versions, bytes, 4, (off_t)number * 4) >= 0;
+	*out = pages_word(bytes, false);
+	return is_read;
+}
+
+static int pages_put_floor(
+	const struct checked_file *database, uint32_t number, const uint8_t *page)
+{
+	return pwrite(database->versions, page + TRAILER_AT, 4, (off_t)number * 4) == 4 ? SQLITE_OK
+	       : errno == ENOSPC ? SQLITE_FULL
+				 : SQLITE_IOERR_WRITE;
+}
+
+/* Versions wrap around, and compare as in RFC 1982. */
+static bool pages_is_older(const uint8_t *page, uint32_t lowest)
+{
+	return lowest != 0 && pages_word(page + TRAILER_AT, false) - lowest > INT32_MAX;
+}
+
+/* ---- frames ---- */
+static uint32_t pages_count_frames(sqlite3_file *file, enum wal_count which)
+{
+	volatile void *index = NULL;
+	(void)file->pMethods->xShmMap(file, 0, INDEX_BYTES, 0, &index);
+	return index != NULL ? ((volatile uint32_t *)index)[which] : 0;
+}
+
+/* Counts frames from 0. */
+static sqlite3_int64 pages_frame_page_at(uint32_t frame)
+{
+	return WAL_HEADER + (sqlite3_int64)frame * FRAME_SIZE + FRAME_HEADER;
+}
+
+/* Finds the number of the page at an offset of a database or WAL. Another salt shows a frame from
+ * before the WAL started over. Frames of an open transaction may have no salt yet. */
+static int pages_find_number(sqlite3_file *file, sqlite3_int64 at, uint32_t *out)
+{
+	const struct checked_file *self = pages_file_of(file);
+	uint8_t header[FRAME_HEADER], salt[SUM_SIZE];
+	*out = (uint32_t)(at / PS_PAGE_SIZE + 1);
+	if (self == self->database) {
+		return SQLITE_OK;
+	}
+	int rc = self->base->xRead(file, header, FRAME_HEADER, at - FRAME_HEADER);
+	rc = rc == SQLITE_OK ? self->base->xRead(file, salt, SUM_SIZE, WAL_SALT_AT) : rc;
+	if (rc != SQLITE_OK) {
+		return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : SQLITE_IOERR_READ;
+	}
+	*out = pages_word(header, true);
+	const bool is_current = memcmp(header + FRAME_SALT_AT, salt, SUM_SIZE) == 0 ||
+				pages_word(header + FRAME_SALT_AT, true) == 0;
+	return is_current ? SQLITE_OK : SQLITE_IOERR_DATA;
+}
+
+/* Verifies the frames that a checkpoint covers, and makes their versions the floors, durably. SQLite
+ * has synced the WAL, has copied no page yet, and has no reader of an older snapshot. */
+static int pages_raise_floors(sqlite3_file *file)
+{
+	const struct checked_file *database = pages_file_of(file);
+	const uint32_t end = pages_count_frames(file, WAL_TO_COPY);
+	uint8_t page[PS_PAGE_SIZE];
+	int rc = SQLITE_OK;
+	for (uint32_t i = pages_count_frames(file, WAL_COPIED); i < end && rc == SQLITE_OK; i++) {
+		uint32_t number, lowest = 0;
+		const sqlite3_int64 at = pages_frame_page_at(i);
+		rc = pages_find_number(database->wal, at, &number);
+		rc = rc == SQLITE_OK ? database->base->xRead(database->wal, page, PS_PAGE_SIZE, at)
+				     : rc;
+		if (rc == SQLITE_OK) {
+			rc = !pages_is_sound(database, page, number)       ? SQLITE_IOERR_DATA
+			     : !pages_get_floor(database, number, &lowest) ? SQLITE_IOERR_READ
+			     : pages_is_older(page, lowest)
+				     ? SQLITE_OK
+				     : pages_put_floor(database, number, page);
+		}
+	}
+	return rc != SQLITE_OK || fdatasync(database->versions) == 0 ? rc : SQLITE_IOERR_FSYNC;
+}
+
 /* ---- reading ---- */
 /* Only a version number of SQLite 3 ends the checks, so that damage to the marker does not. */
 static void pages_note_header(struct checked_file *database, const uint8_t *page, int size)
 {
-	const bool is_foreign = pages_word(page + LAST_WRITER, true) / 1000000 == 3;
+	const uint32_t writer = pages_word(page + LAST_WRITER, true);
+	const bool is_foreign = writer >= VERSION_MIN && writer <= VERSION_LAST;
+	database->is_shim = writer == SHIM_MARKER;
 	database->has_room = size == PS_PAGE_SIZE && page[RESERVED_AT] == SUM_SIZE;
 	database->state =
 		is_foreign || database->state == FILE_UNCHECKED ? FILE_UNCHECKED : FILE_CHECKED;
 }
 
-static bool pages_is_sound(const struct checked_file *database, const uint8_t *page)
+static int pages_verify(sqlite3_file *file, const uint8_t *page, sqlite3_int64 at)
 {
-	static const uint8_t zeros[PS_PAGE_SIZE];
-	uint8_t sum[SUM_SIZE];
-	pages_sum(page, sum);
-	return memcmp(sum, page + PS_PAGE_SIZE - SUM_SIZE, SUM_SIZE) == 0 &&
-	       !(database->rejects_zeros && memcmp(page, zeros, PS_PAGE_SIZE) == 0);
+	const struct checked_file *database = pages_file_of(file)->database;
+	uint32_t number, lowest;
+	const int rc = pages_find_number(file, at, &number);
+	if (rc != SQLITE_OK || !pages_get_floor(database, number, &lowest)) {
+		return rc != SQLITE_OK ? rc : SQLITE_IOERR_READ;
+	}
+	return pages_is_sound(database, page, number) && !pages_is_older(page, lowest)
+		       ? SQLITE_OK
+		       : SQLITE_IOERR_DATA;
 }
 
 static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
@@ -116,15 +258,19 @@ static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 		memcpy(to, page, (size_t)size);
 	}
 	/* A checkpoint copies pages with their checksums, so it hides no damage. */
+	if (database->is_checkpointing && database->checkpoint_rc != SQLITE_OK) {
+		return database->checkpoint_rc;
+	}
 	if (count < PAGE_MIN || (count & (count - 1)) != 0 || database->is_checkpointing) {
 		return rc;
 	}
 	if ((at == 0 || self != database) && pages_is_first(page)) {
 		pages_note_header(database, page, count);
 	}
-	const bool is_damaged = database->state == FILE_CHECKED &&
-				(count != PS_PAGE_SIZE || !pages_is_sound(database, page));
-	return is_damaged ? SQLITE_IOERR_DATA : rc;
+	if (database->state != FILE_CHECKED) {
+		return rc;
+	}
+	return count == PS_PAGE_SIZE ? pages_verify(file, page, at) : SQLITE_IOERR_DATA;
 }
 
 /* ---- writing ---- */
@@ -173,11 +319,34 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *from, int size, 
 	return rc == SQLITE_OK && is_commit ? pages_chain_frames(file, at + size) : rc;
 }
 
+/* A frame's version is the floor plus the frame's number. It exceeds all earlier versions of the page,
+ * because floors never fall, and have covered all frames when the WAL starts over. A write to a file
+ * that is neither new nor in WAL mode may be rolled back, and so keeps the version. */
+static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
+{
+	const struct checked_file *self = pages_file_of(file), *database = self->database;
+	uint32_t number, version;
+	const int rc = pages_find_number(file, at, &number);
+	if (rc != SQLITE_OK || !pages_get_floor(database, number, &version)) {
+		return rc != SQLITE_OK ? rc : SQLITE_IOERR_READ;
+	}
+	version += self != database ? (uint32_t)(at / FRAME_SIZE + 1) : self->is_new;
+	if (pages_is_first(page)) {
+		const uint32_t marker = htobe32(database->is_shim ? SHIM_MARKER : MARKER);
+		memcpy(page + LAST_WRITER, &marker, sizeof(marker));
+	}
+	pages_make_trailer(database, page, number, version, page + TRAILER_AT);
+	return self->is_new ? pages_put_floor(database, number, page) : SQLITE_OK;
+}
+
 static int pages_write(sqlite3_file *file, const void *from, int size, sqlite3_int64 at)
 {
 	const struct checked_file *self = pages_file_of(file);
 	struct checked_file *database = self->database;
 	uint8_t page[PS_PAGE_SIZE];
+	if (database->checkpoint_rc == SQLITE_IOERR_DATA) {
+		return SQLITE_IOERR_DATA;
+	}
 	if (size == PS_PAGE_SIZE && database->state == FILE_NEW && pages_is_first(from)) {
 		database->has_room = ((const uint8_t *)from)[RESERVED_AT] == SUM_SIZE;
 		database->state = database->has_room ? FILE_CHECKED : FILE_UNCHECKED;
@@ -185,10 +354,10 @@ static int pages_write(sqlite3_file *file, const void *from, int size, sqlite3_i
 	if (size == PS_PAGE_SIZE && database->state == FILE_CHECKED &&
 		!database->is_checkpointing) {
 		from = memcpy(page, from, PS_PAGE_SIZE);
-		if (pages_is_first(page)) {
-			memcpy(page + LAST_WRITER, MARKER, sizeof(MARKER) - 1);
+		const int rc = pages_stamp(file, page, at);
+		if (rc != SQLITE_OK) {
+			return rc;
 		}
-		pages_sum(page, page + PS_PAGE_SIZE - SUM_SIZE);
 	}
 	return self != database && database->has_room ? pages_write_frame(file, from, size, at)
 						      : self->base->xWrite(file, from, size, at);
@@ -201,7 +370,35 @@ static int pages_control(sqlite3_file *file, int op, void *arg)
 	if (op == SQLITE_FCNTL_CKPT_START || op == SQLITE_FCNTL_CKPT_DONE) {
 		self->is_checkpointing = op == SQLITE_FCNTL_CKPT_START;
 	}
+	if (op == SQLITE_FCNTL_CKPT_START && self->checkpoint_rc != SQLITE_IOERR_DATA) {
+		self->checkpoint_rc =
+			pages_has_versions(self) ? pages_raise_floors(file) : SQLITE_OK;
+	}
 	return self->base->xFileControl(file, op, arg);
+}
+
+static int pages_close(sqlite3_file *file)
+{
+	const struct checked_file *self = pages_file_of(file);
+	self->database->wal = NULL;
+	if (self->versions >= 0) {
+		close(self->versions);
+	}
+	return self->base->xClose(file);
+}
+
+/* Only a new database gets the file, because versions that begin anew would seem old. */
+static int pages_open_versions(struct checked_file *database, const char *name, int flags)
+{
+	char *path = ps_concat(name, PS_PAGE_VERSIONS);
+	database->is_new = (flags & SQLITE_OPEN_CREATE) != 0;
+	const int mode = database->is_new                       ? O_RDWR | O_CREAT | O_TRUNC
+			 : (flags & SQLITE_OPEN_READWRITE) != 0 ? O_RDWR
+								: O_RDONLY;
+	database->versions = open(path, mode | O_CLOEXEC, 0644);
+	const bool is_open = database->versions >= 0 || (errno == ENOENT && !database->is_new);
+	free(path);
+	return is_open ? SQLITE_OK : SQLITE_CANTOPEN;
 }
 
 static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, int flags, int *out)
@@ -216,13 +413,16 @@ static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
 		.database = (flags & SQLITE_OPEN_WAL) != 0
 				    ? pages_file_of(sqlite3_database_file_object(name))
 				    : self,
+		.versions = -1,
 		.chained_to = WAL_HEADER};
 	self->methods.iVersion = 2; /* without memory-mapped reads */
 	self->methods.xRead = pages_read;
 	self->methods.xWrite = pages_write;
 	self->methods.xFileControl = pages_control;
+	self->methods.xClose = pages_close;
 	file->pMethods = &self->methods;
-	return SQLITE_OK;
+	self->database->wal = self != self->database ? file : NULL;
+	return self != self->database ? SQLITE_OK : pages_open_versions(self, name, flags);
 }
 
 static void pages_register(void)
@@ -255,7 +455,9 @@ int ps_pages_reserve(sqlite3 *db)
 {
 	int reserved = SUM_SIZE;
 	pages_file_of(pages_database_of(db))->state = FILE_NEW;
-	const int rc = sqlite3_exec(db, "PRAGMA page_size=4096", NULL, NULL, NULL);
+	/* Without secure_delete, SQLite may read a freed page that it has never written. */
+	const int rc = sqlite3_exec(
+		db, "PRAGMA page_size=4096; PRAGMA secure_delete=ON", NULL, NULL, NULL);
 	return rc != SQLITE_OK
 		       ? rc
 		       : sqlite3_file_control(db, "main", SQLITE_FCNTL_RESERVE_BYTES, &reserved);
@@ -271,15 +473,38 @@ void ps_pages_reject_zeros(sqlite3 *db, bool rejects)
 	pages_file_of(pages_database_of(db))->rejects_zeros = rejects;
 }
 
+/* Returns true if the WAL has the page, so that its copy in the database is not in use. */
+static bool pages_is_superseded(sqlite3_file *file, sqlite3_int64 at)
+{
+	sqlite3_file *wal = pages_file_of(file)->wal;
+	for (uint32_t i = wal != NULL ? pages_count_frames(file, WAL_COMMITTED) : 0; i > 0; i--) {
+		uint32_t number;
+		if (pages_find_number(wal, pages_frame_page_at(i - 1), &number) == SQLITE_OK &&
+			number == at / PS_PAGE_SIZE + 1) {
+			return true;
+		}
+	}
+	return false;
+}
+
 bool ps_pages_scrub(sqlite3 *db, uint32_t count)
 {
 	sqlite3_file *file = pages_database_of(db);
 	struct checked_file *self = pages_file_of(file);
 	uint8_t page[PS_PAGE_SIZE];
-	int rc = SQLITE_OK;
-	for (uint32_t i = 0; i < count && rc == SQLITE_OK && self->state == FILE_CHECKED; i++) {
-		rc = pages_read(file, page, PS_PAGE_SIZE, self->scrub_at);
-		self->scrub_at = rc == SQLITE_IOERR_SHORT_READ ? 0 : self->scrub_at + PS_PAGE_SIZE;
+	sqlite3_int64 size = 0;
+	(void)self->base->xFileSize(file, &size);
+	for (uint32_t i = 0; i < count && self->state == FILE_CHECKED; i++) {
+		const sqlite3_int64 at = self->scrub_at < size ? self->scrub_at : 0;
+		self->scrub_at = at + PS_PAGE_SIZE;
+		if (at != LOCK_PAGE_AT &&
+			pages_read(file, page, PS_PAGE_SIZE, at) == SQLITE_IOERR_DATA &&
+			!pages_is_superseded(file, at)) {
+			return false;
+		}
+		if (i >= size / PS_PAGE_SIZE) {
+			break;
+		}
 	}
-	return rc != SQLITE_IOERR_DATA;
+	return true;
 }

@@ -2,8 +2,17 @@
  * page_checksums.h - an SQLite VFS that writes a checksum into each page, and verifies it at each
  * read. Private to this directory.
  *
- * The format is that of SQLite's checksum VFS shim (sqlite.org/cksumvfs.html): 8 reserved bytes at
- * the end of each page. Pages in the WAL have their checksums too, so any program may checkpoint.
+ * The last 8 bytes of a page are its version, which rises with each write, and a checksum of the
+ * content, the version and the page's number. Pages in the WAL have them too, so any program may
+ * checkpoint.
+ *
+ * A file beside the database has a *floor* for each page: its version in the snapshot that the last
+ * checkpoint began to copy. An older page is damage. That reveals a lost write, and also the loss of
+ * frames that the database file depends on. If no page is below its floor, a WAL that was cut short
+ * still yields one committed snapshot. Floors that are missing or too low only weaken the check.
+ *
+ * Files of the first format keep it until they are rebuilt. It is that of SQLite's checksum VFS shim
+ * (sqlite.org/cksumvfs.html), and covers only the content.
  *
  * A program without this VFS leaves stale checksums in the pages that it writes, which must not be
  * taken for damage. SQLite puts its version number into the header whenever it writes the first
@@ -20,7 +29,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PS_PAGE_SIZE 4096
+#define PS_PAGE_SIZE     4096
+#define PS_PAGE_VERSIONS "-versions" /* ends the name of the file with the floors */
 
 /* Registers the VFS once, and returns its name. The other functions need a connection with it. */
 const char *ps_pages_vfs(void);
@@ -28,8 +38,8 @@ const char *ps_pages_vfs(void);
 int ps_pages_reserve(sqlite3 *db);
 /* The connection must have read the database. */
 bool ps_pages_are_checked(sqlite3 *db);
-/* A page of zeros has a valid checksum. Only a free page or the end of a long BLOB can be one, so a
- * caller that reads neither can have such pages rejected. */
+/* In the shim's format, a page of zeros has a valid checksum. Only a free page or the end of a long
+ * BLOB can be one, so a caller that reads neither can have such pages rejected. */
 void ps_pages_reject_zeros(sqlite3 *db, bool rejects);
 /* Reads up to `count` pages of the database file, past the WAL and SQLite's cache, and starts over
  * after the last one. Returns false if a checksum failed, perhaps in a page that is not in use. */

@@ -67,6 +67,7 @@ static rt_err sqlite_add_triggers(struct ps_sql *sql, struct rt_errinfo *info)
 static rt_err make_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_view_file_remove(view->dir, "build", view->generation, info));
+	RT_TRY(ps_view_file_remove(view->dir, "view", view->generation, info));
 	RT_TRY(sqlite_connect(view, PS_SQLITE_BUILD, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
 	rt_err err = ps_meta_create(view, info);
@@ -192,7 +193,7 @@ static rt_err build_live(struct ps_view *view, struct ps_current *current, struc
 	struct ps_view_files found;
 	rt_err err = ps_current_read(view->dir, current, info);
 	if (err == RT_E_CORRUPT && view->repairs) {
-		/* The newest sealed generation is then resumed. */
+		/* The newest sealed generation that no swap-back has rejected is then resumed. */
 		*current = (struct ps_current){0};
 		err = ps_file_remove(view->dir, "CURRENT", info);
 	}
@@ -306,6 +307,7 @@ static rt_err sqlite_exchange(const char *dir, struct rt_errinfo *info)
 	}
 	RT_TRY(carry_to_kept(dir, &current, info));
 	current = (struct ps_current){.live = current.kept, .kept = current.live};
+	RT_TRY(ps_view_file_reject(dir, &current, info));
 	return ps_current_write(dir, &current, info);
 }
 

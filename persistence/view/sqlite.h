@@ -45,7 +45,7 @@ rt_err ps_current_write(const char *dir, const struct ps_current *current, struc
 uint64_t ps_current_stamp(const char *dir);
 struct ps_view_files {
 	uint64_t highest; /* the highest generation that has a file */
-	/* The highest sealed generation that is neither live nor kept; 0 if there is none. */
+	/* The highest sealed generation that is neither live, kept nor rejected; or 0. */
 	uint64_t unfinished;
 };
 rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps_view_files *out,
@@ -55,6 +55,9 @@ rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t
 	struct rt_errinfo *info);
 rt_err ps_view_file_remove(
 	const char *dir, const char *kind, uint64_t generation, struct rt_errinfo *info);
+/* Before a swap-back to `next`, marks only its kept generation as rejected. That generation is then
+ * not taken for the live one if CURRENT is lost. */
+rt_err ps_view_file_reject(const char *dir, const struct ps_current *next, struct rt_errinfo *info);
 /* Syncs build-<n>.db, which must be closed, and durably renames it to view-<n>.db. */
 rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo *info);
 /* Takes a generation's write lock, or returns RT_E_AGAIN if another handle holds it. With a

@@ -14,11 +14,13 @@
 #include <uv.h>
 
 #include "persistence/files.h"
+#include "persistence/view/page_checksums.h"
 #include "persistence/view/sqlite.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
 #define CURRENT_TEXT 128
+#define REJECTED     "-rejected"
 
 char *ps_view_dir(const char *url, const char *name)
 {
@@ -123,7 +125,8 @@ rt_err ps_view_file_remove(
 {
 	/* The log goes first: a database without its log is older, a log without its database
 	 * would be played into the next one of that name. */
-	static const char *const ends[] = {"-wal", "-shm", "-journal", ""};
+	static const char *const ends[] = {
+		"-wal", "-shm", "-journal", "", PS_PAGE_VERSIONS, REJECTED};
 	char *path = ps_view_file(dir, kind, generation);
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]) && err == RT_OK; i++) {
@@ -135,6 +138,23 @@ rt_err ps_view_file_remove(
 	}
 	free(path);
 	return err;
+}
+
+rt_err ps_view_file_reject(const char *dir, const struct ps_current *next, struct rt_errinfo *info)
+{
+	char name[CURRENT_TEXT];
+	snprintf(name, sizeof(name), "view-%" PRIu64 ".db" REJECTED, next->live);
+	RT_TRY(ps_file_remove(dir, name, info));
+	snprintf(name, sizeof(name), "view-%" PRIu64 ".db" REJECTED, next->kept);
+	return ps_file_write(dir, name, "\n", info);
+}
+
+static bool sqlite_files_is_rejected(const char *dir, uint64_t generation)
+{
+	char *path = rt_text_format("%s/view-%" PRIu64 ".db" REJECTED, dir, generation);
+	const bool is_rejected = ps_exists(path);
+	free(path);
+	return is_rejected;
 }
 
 /* Iterates over the generations' database files in a directory. */
@@ -177,7 +197,8 @@ rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps
 		if (list.number > out->highest) {
 			out->highest = list.number;
 		}
-		if (strcmp(list.kind, "view") == 0 && unused && list.number > out->unfinished) {
+		if (strcmp(list.kind, "view") == 0 && unused && list.number > out->unfinished &&
+			!sqlite_files_is_rejected(dir, list.number)) {
 			out->unfinished = list.number;
 		}
 	}
@@ -218,10 +239,13 @@ rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo
 {
 	char *from = ps_view_file(dir, "build", generation);
 	char *to = ps_view_file(dir, "view", generation);
+	char *versions[] = {ps_concat(from, PS_PAGE_VERSIONS), ps_concat(to, PS_PAGE_VERSIONS)};
 	rt_err err = sqlite_files_sync_file(from, info);
-	if (err == RT_OK) {
-		err = ps_dir_rename(dir, from, to, info);
-	}
+	err = err == RT_OK ? sqlite_files_sync_file(versions[0], info) : err;
+	err = err == RT_OK ? ps_dir_rename(dir, versions[0], versions[1], info) : err;
+	err = err == RT_OK ? ps_dir_rename(dir, from, to, info) : err;
+	free(versions[0]);
+	free(versions[1]);
 	free(from);
 	free(to);
 	return err;
@@ -281,7 +305,7 @@ void ps_view_measure(const char *dir, const struct ps_current *current, struct p
 							       : &sizes->building;
 		char *path = ps_view_file(dir, list.kind, list.number);
 		*sum += ps_file_size(path, "") + ps_file_size(path, "-wal") +
-			ps_file_size(path, "-shm");
+			ps_file_size(path, "-shm") + ps_file_size(path, PS_PAGE_VERSIONS);
 		free(path);
 	}
 	uv_fs_req_cleanup(&list.scan);

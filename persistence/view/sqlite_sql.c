@@ -538,7 +538,7 @@ bool ps_sqlite_scrub(struct ps_sql *sql, uint32_t pages)
 	if (ps_exists(sqlite->path) && ps_pages_scrub(sqlite->db, pages)) {
 		return true;
 	}
-	/* The page may be free, have a newer version in the WAL, or be another program's. */
+	/* The page may be free, or be another program's. */
 	if (ps_sqlite_verify(sqlite->path, &checked, &info) == RT_E_CORRUPT) {
 		rt_errinfo_set(sql->damage, RT_E_CORRUPT, "%s", info.text);
 	}

@@ -39,21 +39,22 @@ int rename(const char *from, const char *to)
 	step();
 	return (int)syscall(SYS_rename, from, to);
 }
+/* Calls that change nothing are no steps: a kill before the next step leaves the same files. */
 int unlink(const char *path)
 {
-	step();
+	if (access(path, F_OK) == 0) {
+		step();
+	}
 	return (int)syscall(SYS_unlink, path);
 }
 int fsync(int file)
 {
 	(void)file;
-	step();
 	return 0;
 }
 int fdatasync(int file)
 {
 	(void)file;
-	step();
 	return 0;
 }
 ssize_t write(int file, const void *data, size_t size)

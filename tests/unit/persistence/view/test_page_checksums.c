@@ -8,9 +8,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "persistence/files.h"
 #include "tests/support/viewbed.h"
 
 #define PAGE  4096
+#define FRAME (PAGE + 24)
 #define TOTAL "SELECT sum(sum) AS total FROM item"
 
 struct place {
@@ -128,23 +130,143 @@ static void no_flip_in_the_header_ends_the_checks(void **state)
 	expect_sound(bed, true);
 }
 
-/* The formula of sqlite.org/cksumvfs.html, whose tools must accept each page. */
-static void pages_have_the_format_of_the_checksum_shim(void **state)
+static void read_page(const char *path, off_t at, uint8_t page[PAGE])
+{
+	const int file = open(path, O_RDONLY);
+	assert_int_equal(pread(file, page, PAGE, at), PAGE);
+	close(file);
+}
+
+static void write_at(const char *path, off_t at, const void *bytes, size_t size)
+{
+	const int file = open(path, O_WRONLY);
+	assert_int_equal(pwrite(file, bytes, size, at), size);
+	close(file);
+}
+
+/* Gives each page the checksum of sqlite.org/cksumvfs.html. Returns how many had another one. */
+static int convert_to_the_shim(const char *path)
+{
+	uint32_t words[PAGE / 4];
+	int changed = 0;
+	write_at(path, 96, "TRVP", 4);
+	for (off_t at = 0; at < (off_t)ps_file_size(path, ""); at += PAGE) {
+		uint32_t sum[2] = {0, 0};
+		read_page(path, at, (uint8_t *)words);
+		for (size_t i = 0; i < PAGE / 4 - 2; i += 2) {
+			sum[0] += words[i] + sum[1];
+			sum[1] += words[i + 1] + sum[0];
+		}
+		changed += memcmp(sum, &words[PAGE / 4 - 2], sizeof(sum)) != 0;
+		write_at(path, at + PAGE - 8, sum, sizeof(sum));
+	}
+	return changed;
+}
+
+static void a_file_of_the_first_format_keeps_it(void **state)
 {
 	struct viewbed *bed = *state;
-	uint32_t words[PAGE / 4];
+	const struct place place = place_of(bed);
 	fill(bed, 2000, 7);
-	FILE *file = fopen(place_of(bed).file, "rb");
-	for (int page = 0; fread(words, PAGE, 1, file) == 1; page++) {
-		uint32_t first = 0, second = 0;
-		for (size_t i = 0; i < PAGE / 4 - 2; i += 2) {
-			first += words[i] + second;
-			second += words[i + 1] + first;
+	(void)convert_to_the_shim(place.file);
+	fill(bed, 3000, 1);
+	fill(bed, 1, 0x01234567 - 8);
+	expect_sound(bed, true);
+	assert_int_equal(convert_to_the_shim(place.file), 0);
+	flip(place.file, find_number(place.file), 6);
+	expect_damage(bed);
+}
+
+static void a_page_at_the_wrong_place_is_not_served(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	char versions[340];
+	uint8_t page[PAGE];
+	fill(bed, 1, 0x01234567);
+	snprintf(versions, sizeof(versions), "%s-versions", place.file);
+	(void)unlink(versions); /* The page's number alone must tell. */
+	const off_t at = find_number(place.file) / PAGE * PAGE;
+	for (off_t from = PAGE; from < (off_t)ps_file_size(place.file, ""); from += PAGE) {
+		read_page(place.file, from, page);
+		if (from > at) {
+			write_at(place.file, at, page, PAGE);
+			expect_damage(bed);
 		}
-		assert_true(words[PAGE / 4 - 2] == first && words[PAGE / 4 - 1] == second);
-		assert_true(page > 0 || ((uint8_t *)words)[20] == 8);
 	}
-	assert_int_equal(fclose(file), 0);
+}
+
+static void a_lost_write_is_not_served(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	uint8_t page[PAGE];
+	fill(bed, 1, 0x01234567);
+	const off_t at = find_number(place.file) / PAGE * PAGE;
+	read_page(place.file, at, page);
+	fill(bed, 1, 1);
+	write_at(place.file, at, page, PAGE);
+	expect_damage(bed);
+}
+
+/* Both passes through the WAL write the same pages to the same frames. */
+static void a_lost_write_of_frames_is_not_checkpointed(void **state)
+{
+	static uint8_t frames[FRAME];
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	struct ps_view *view = viewbed_alone(bed);
+	add(view, 1, 1);
+	run_plain(bed, "SELECT * FROM item; PRAGMA wal_checkpoint(RESTART)");
+	add(view, 1, 1);
+	const int file = open(place.wal, O_RDONLY);
+	assert_int_equal(pread(file, frames, FRAME, 32), FRAME);
+	close(file);
+	run_plain(bed, "SELECT * FROM item; PRAGMA wal_checkpoint(RESTART)");
+	add(view, 1, 1);
+	write_at(place.wal, 32, frames, FRAME);
+	expect_damage(bed);
+	ps_view_close(view);
+	assert_true(ps_file_size(place.wal, "") > 0);
+}
+
+/* Each commit adds 1 to one of two distant rows, and to the offset. A reader makes the checkpoints stop
+ * halfway. */
+static void add_beside_a_reader(struct viewbed *bed, struct ps_view *view)
+{
+	sqlite3 *db = NULL;
+	for (uint64_t i = 1; i <= 300; i++) {
+		viewbed_begin(view);
+		assert_true(bed_add(view, i <= 20 ? 1 : 2000, 1));
+		ps_view_advance(view, 0, i, 0);
+		viewbed_commit(view);
+		if (i == 20) {
+			assert_int_equal(sqlite3_open(place_of(bed).file, &db), SQLITE_OK);
+			assert_int_equal(
+				sqlite3_exec(db, "BEGIN; SELECT * FROM item", NULL, NULL, NULL), 0);
+		}
+	}
+	assert_true(ps_view_scrub(view, 1000));
+}
+
+static void a_damaged_wal_goes_back_with_its_position_or_is_noticed(void **state)
+{
+	static const off_t places[] = {20, 32 + 20 * FRAME, 32 + 400 * FRAME};
+	for (size_t i = 0; i < 3; i++) {
+		char text[64];
+		uint64_t offsets[BED_SHARDS];
+		assert_int_equal(viewbed_setup(state), 0);
+		struct viewbed *bed = *state;
+		fill(bed, 2000, 0);
+		crash_after(bed, add_beside_a_reader);
+		flip(place_of(bed).wal, places[i], 0);
+		const rt_err err = viewbed_query(bed, TOTAL, text, sizeof(text), offsets, NULL);
+		assert_err(err, i < 2 ? RT_E_CORRUPT : RT_OK);
+		if (err == RT_OK) {
+			assert_in_range(offsets[0], 21, 299);
+			assert_int_equal(strtoull(text, NULL, 10), offsets[0]);
+		}
+	}
 }
 
 static void add_often(struct viewbed *bed, struct ps_view *view)
@@ -238,10 +360,10 @@ static void the_scrub_finds_damage_that_nobody_reads(void **state)
 	ps_view_close(view);
 }
 
-static void zeros_at_the_end_of_a_long_text_are_not_served(void **state)
+static void zeros_at_the_end_of_a_long_blob_are_not_served(void **state)
 {
 	static const struct troupe_column columns[] = {
-		{"id", TROUPE_INTEGER, TROUPE_KEY}, {"body", TROUPE_TEXT, TROUPE_SET}, {0}};
+		{"id", TROUPE_INTEGER, TROUPE_KEY}, {"body", TROUPE_BLOB, TROUPE_SET}, {0}};
 	static const struct troupe_table tables[] = {{.name = "note", .columns = columns}, {0}};
 	static char body[PAGE + 1000], zeros[PAGE];
 	struct viewbed *bed = *state;
@@ -255,17 +377,37 @@ static void zeros_at_the_end_of_a_long_text_are_not_served(void **state)
 	struct ps_view *view = viewbed_alone(bed);
 	viewbed_begin(view);
 	assert_true(troupe_tx_put(ps_view_tx(view), 0,
-		(struct troupe_value[]){troupe_integer(1), troupe_text(body)}));
+		(struct troupe_value[]){
+			troupe_integer(1), troupe_bytes(TROUPE_BLOB, body, sizeof(body))}));
 	viewbed_commit(view);
 	ps_view_close(view);
 	const struct place place = place_of(bed);
-	const off_t at = find_number(place.file) / PAGE * PAGE;
-	const int file = open(place.file, O_WRONLY);
-	assert_int_equal(pwrite(file, zeros, PAGE, at), PAGE);
-	close(file);
-	assert_err(viewbed_query(bed, "SELECT substr(body, -1) AS last FROM note", text,
+	write_at(place.file, find_number(place.file) / PAGE * PAGE, zeros, PAGE);
+	assert_err(viewbed_query(bed, "SELECT hex(substr(body, -2)) AS last FROM note", text,
 			   sizeof(text), NULL, NULL),
 		RT_E_CORRUPT);
+}
+
+static void a_lost_pointer_undoes_no_swap_back(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	fill(bed, 1, 1);
+	struct ps_view *view = viewbed_build(bed);
+	add(view, 1, 2);
+	assert_err(ps_view_seal(view, NULL), RT_OK);
+	assert_err(ps_view_swap(view, NULL), RT_OK);
+	ps_view_close(view);
+	for (int i = 0; i < 3; i++) {
+		assert_err(ps_view_swap_back(&bed->options, NULL), RT_OK);
+	}
+	assert_err(ps_file_write(place.dir, "CURRENT", "x", NULL), RT_OK);
+	bed->options.repairs = true;
+	view = viewbed_build(bed);
+	assert_err(ps_view_seal(view, NULL), RT_OK);
+	assert_err(ps_view_replace(view, NULL), RT_OK);
+	ps_view_close(view);
+	assert_string_equal(viewbed_ask(bed, TOTAL), "1");
 }
 
 int main(void)
@@ -273,7 +415,12 @@ int main(void)
 	static const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(a_changed_number_is_not_served, viewbed_setup),
 		cmocka_unit_test_setup(no_flip_in_the_header_ends_the_checks, viewbed_setup),
-		cmocka_unit_test_setup(pages_have_the_format_of_the_checksum_shim, viewbed_setup),
+		cmocka_unit_test_setup(a_file_of_the_first_format_keeps_it, viewbed_setup),
+		cmocka_unit_test_setup(a_page_at_the_wrong_place_is_not_served, viewbed_setup),
+		cmocka_unit_test_setup(a_lost_write_is_not_served, viewbed_setup),
+		cmocka_unit_test_setup(a_lost_write_of_frames_is_not_checkpointed, viewbed_setup),
+		cmocka_unit_test_setup(a_lost_pointer_undoes_no_swap_back, viewbed_setup),
+		cmocka_unit_test(a_damaged_wal_goes_back_with_its_position_or_is_noticed),
 		cmocka_unit_test_setup(
 			a_crash_loses_no_commit_and_anybody_may_checkpoint, viewbed_setup),
 		cmocka_unit_test_setup(
@@ -282,7 +429,7 @@ int main(void)
 		cmocka_unit_test(what_other_programs_write_is_no_damage),
 		cmocka_unit_test_setup(the_scrub_finds_damage_that_nobody_reads, viewbed_setup),
 		cmocka_unit_test_setup(
-			zeros_at_the_end_of_a_long_text_are_not_served, viewbed_setup),
+			zeros_at_the_end_of_a_long_blob_are_not_served, viewbed_setup),
 	};
 	return viewbed_run_sqlite(tests, sizeof(tests) / sizeof(tests[0]));
 }
