@@ -645,6 +645,31 @@ static void a_slow_projection_delays_nobody(void **state)
 	readbed_done(&bed);
 }
 
+/* The feed is away, so the runner cannot choose its slot. Slot 0 has a view of fewer shards. */
+static void an_early_query_blames_no_view(void **state)
+{
+	(void)state;
+	struct readbed bed;
+	char away[128];
+	readbed_open(&bed, all);
+	start(&bed, "sums");
+	assert_err(readbed_ask(&bed, "sums", "all", "", ""), RT_OK);
+	readbed_stop(&bed);
+	snprintf(away, sizeof(away), "%s-away", bed.feed_url);
+	const struct ac_projections_options options = {.registry = bed.registry,
+		.view_url = bed.view_url,
+		.feed_url = away,
+		.instance = "one",
+		.shard_count = 8,
+		.names = (const char *[]){"sums", NULL}};
+	assert_err(ac_projections_open(&options, &bed.projections, &bed.info), RT_OK);
+	const struct ac_projection_query early = {
+		.query = "all", .position = "0:1", .timeout_ms = 100};
+	assert_err(ac_projections_query(bed.projections, "sums", &early, &bed.text, &bed.info),
+		RT_E_TIMEOUT);
+	readbed_done(&bed);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -669,6 +694,7 @@ int main(void)
 		cmocka_unit_test(builds_a_new_version_by_itself),
 		cmocka_unit_test(builds_a_new_version_of_another_history),
 		cmocka_unit_test(a_slow_projection_delays_nobody),
+		cmocka_unit_test(an_early_query_blames_no_view),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
