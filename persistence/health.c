@@ -36,7 +36,12 @@ bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
 static void health_add_damage(struct ps_health *health, const char *place, const char *why)
 {
 	struct ps_damage damage;
-	(void)ps_health_find_file(why, damage.file);
+	const char *cause = strstr(why, "Corruption: ");
+	/* RocksDB does not name a blob file whose checksum fails. */
+	if (!ps_health_find_file(why, damage.file) && cause != NULL && strchr(cause, '/') == NULL &&
+		strcasestr(cause, "blob") != NULL) {
+		snprintf(damage.file, sizeof(damage.file), "*.blob");
+	}
 	snprintf(damage.text, sizeof(damage.text), "%s%s", place, why);
 	uv_mutex_lock(&health->lock);
 	uint32_t at = 0;

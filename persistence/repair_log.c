@@ -10,6 +10,7 @@
 #include "persistence/files.h"
 #include "persistence/progress.h"
 #include "persistence/repair_files.h"
+#include "persistence/scrub.h"
 #include "persistence/sweep_range.h"
 #include "persistence/table.h"
 #include "runtime/base/hash.h"
@@ -397,6 +398,7 @@ static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 		return replacement_again(job);
 	}
 	RT_TRY(replacement_check_successor(job));
+	RT_TRY(job->is_outvoted ? ps_scrub_note_outvoted(store, job->info) : RT_OK);
 	if (rebuilds) {
 		RT_TRY(ps_rebuild_request(store, PS_REMEDY_REBUILD, job->info));
 		ps_sweep_state_note(&at->sweep, 0, &(struct ps_record){.needs_sweep = job->sweep});

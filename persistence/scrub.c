@@ -2,17 +2,23 @@
 #include "persistence/scrub.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "persistence/background.h"
 #include "persistence/db.h"
+#include "persistence/files.h"
 #include "persistence/scrub_file.h"
 #include "persistence/sweep_range.h"
 #include "runtime/base/array.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
 #define HASH_BYTES (1024u * 1024u)
+#define BLOB_BYTES (16u * 1024u * 1024u) /* between two rests */
+#define OUTVOTED   "outvoted"            /* a time; one in the future stands for the next start */
 
 void ps_scrub_enter(void)
 {
@@ -121,6 +127,35 @@ bool ps_scrub_check_sizes(struct ps_store *store)
 	return is_whole;
 }
 
+/* Each step has an iterator of its own, so that a rest keeps no file from being deleted. */
+rt_err ps_scrub_read_blobs(
+	struct ps_store *store, const struct ps_scrub_pace *pace, struct rt_errinfo *info)
+{
+	uint8_t low[PS_KEY_NAMED + 1] = {0}, high[PS_KEY_NAMED + 1];
+	struct ps_range range = {
+		rt_bytes_of(low, 1), ps_key_shard_end(high, UINT16_MAX), true, HASH_BYTES};
+	bool has_more = ps_db_property(store, PS_SNAPSHOTS, "rocksdb.total-blob-file-size") > 0;
+	/* RocksDB aborts on a table that was cut. */
+	while (has_more && ps_health_count_damage(store) == 0 && ps_scrub_check_sizes(store)) {
+		struct ps_iter iter;
+		size_t bytes = 0;
+		ps_iter_init(&iter, store, PS_SNAPSHOTS, &range);
+		iter.shard = PS_NO_SHARD;
+		for (ps_iter_rewind(&iter); ps_iter_valid(&iter) && bytes < BLOB_BYTES;
+			rocksdb_iter_next(iter.it)) {
+			bytes += ps_iter_value(&iter).size;
+		}
+		has_more = ps_iter_valid(&iter) && ps_iter_key(&iter).size <= sizeof(low);
+		if (has_more) {
+			range.lower.size = ps_iter_key(&iter).size;
+			rt_bytes_put(low, ps_iter_key(&iter));
+		}
+		RT_TRY(ps_iter_done(&iter, info, "read the snapshots"));
+		RT_TRY(pace == NULL || pace->rest(pace->arg) ? RT_OK : RT_E_CLOSED);
+	}
+	return RT_OK;
+}
+
 /* ---- ranges of a log ---- */
 
 uint64_t ps_scrub_committed(struct ps_store *store, uint32_t shard)
@@ -203,7 +238,9 @@ bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
 	char *path = scrub_find_record(store, shard, offset);
-	if (path == NULL) {
+	/* A wrong record in the journal leads to a refill, which does not know the cause. */
+	if (path == NULL || ps_scrub_note_outvoted(store, info) != RT_OK) {
+		free(path);
 		return false;
 	}
 	(void)rt_errinfo_set(info, RT_E_CORRUPT,
@@ -212,4 +249,23 @@ bool ps_scrub_report_record(
 	ps_health_note_read(store, shard, RT_E_CORRUPT, info->text);
 	free(path);
 	return true;
+}
+
+rt_err ps_scrub_note_outvoted(struct ps_store *store, struct rt_errinfo *info)
+{
+	return ps_file_write(store->dir, OUTVOTED, "9999999999999999\n", info);
+}
+
+rt_err ps_scrub_date_outvoted(const char *dir, uint64_t *out_ms, struct rt_errinfo *info)
+{
+	char text[24] = "";
+	const uint64_t now_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
+	(void)ps_file_read_text(dir, OUTVOTED, text, sizeof(text));
+	*out_ms = strtoull(text, NULL, 10);
+	if (*out_ms <= now_ms) {
+		return RT_OK;
+	}
+	*out_ms = now_ms;
+	snprintf(text, sizeof(text), "%" PRIu64 "\n", now_ms);
+	return ps_file_write(dir, OUTVOTED, text, info);
 }

@@ -35,6 +35,10 @@ struct ps_scrub_file *ps_scrub_list(struct ps_store *store, size_t *out_count);
  * if `pace` has ended it. After any other error the file is unchecked. */
 RT_NODISCARD rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_file *file,
 	const struct ps_scrub_pace *pace, struct rt_errinfo *info);
+/* Reads all snapshots if some are in blob files, whose checksums that verifies. Returns like
+ * ps_scrub_read, and reads nothing of a store that is known to be damaged. */
+RT_NODISCARD rt_err ps_scrub_read_blobs(
+	struct ps_store *store, const struct ps_scrub_pace *pace, struct rt_errinfo *info);
 /* Looks for live files that are missing or cut, and returns false if there are any. */
 bool ps_scrub_check_sizes(struct ps_store *store);
 
@@ -46,8 +50,15 @@ RT_NODISCARD rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64
 /* Returns the offset up to which ps_scrub_hash can read. */
 uint64_t ps_scrub_committed(struct ps_store *store, uint32_t shard);
 /* Reports the file with a record that differs from the other replicas, and describes it in `info`.
- * Returns false if no file has the record. */
+ * Returns false if no file has the record, or ps_scrub_note_outvoted fails. */
 bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info);
+
+/* Durably notes, for the next start, that readers of the log may have got a wrong record. */
+RT_NODISCARD rt_err ps_scrub_note_outvoted(struct ps_store *store, struct rt_errinfo *info);
+/* Call it at the start, before any view reads the store in `dir`. Views that were created before
+ * *out_ms, in Unix milliseconds, may reflect a wrong record. It is 0 if there has been none. */
+RT_NODISCARD rt_err ps_scrub_date_outvoted(
+	const char *dir, uint64_t *out_ms, struct rt_errinfo *info);
 
 #endif

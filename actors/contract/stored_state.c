@@ -87,8 +87,8 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(FILE, "stranded*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "started*", DROPS, KEEPS, NOTHING), KIND(FILE, "crashes", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "local.sock", DROPS, KEEPS, NOTHING), KIND(FILE, "tmp", DROPS, KEEPS, NOTHING),
-	KIND(FILE, "scrub*", DROPS, KEEPS, NOTHING), KIND(FILE, "loads", DROPS, KEEPS, NOTHING),
-	{0}};
+	KIND(FILE, "outvoted*", DROPS, KEEPS, NOTHING), KIND(FILE, "scrub*", DROPS, KEEPS, NOTHING),
+	KIND(FILE, "loads", DROPS, KEEPS, NOTHING), {0}};
 
 /* A lone "*" is for users' names, so it does not hide a name of the node's that has no row. */
 static bool stored_matches(const char *pattern, struct rt_bytes name)

@@ -44,6 +44,7 @@ static rt_err projections_add(struct ac_projections *projections,
 		.reserve_bytes = options->reserve_bytes,
 		.home = options->home,
 		.is_private = options->is_private,
+		.outvoted_ms = options->outvoted_ms,
 		.moved = options->moved,
 		.arg = options->arg};
 	struct entry entry = {.name = projection->name};
@@ -396,4 +397,19 @@ uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_bu
 	uv_mutex_unlock(&projections->lock);
 	pr_buffer_str(out, "]");
 	return behind;
+}
+
+/* The cursor has the index of a projection in its upper half, and the step in the lower one. */
+rt_err ac_projections_scrub(
+	struct ac_projections *projections, uint64_t *cursor, struct rt_errinfo *info)
+{
+	const uint64_t index = *cursor >> 32;
+	if (index >= projections->count - projections->model_count) {
+		*cursor = 0;
+		return RT_OK;
+	}
+	const rt_err err =
+		ac_projection_runner_scrub(projections->all[index].runner, (uint32_t)*cursor, info);
+	*cursor = err == RT_OK ? *cursor + 1 : (index + 1) << 32;
+	return err == RT_E_NOTFOUND ? RT_OK : err;
 }

@@ -34,6 +34,8 @@ struct ac_projections_options {
 	uint64_t home;
 	/* True if the views are stored inside the node's data directory. */
 	bool is_private;
+	/* A view that was created before this Unix time may reflect a wrong record of the log. */
+	uint64_t outvoted_ms;
 	/* The reserve of free space on the views' disk. A rebuild pauses while less than half of it
 	 * is free. */
 	uint64_t reserve_bytes;
@@ -87,6 +89,9 @@ RT_NODISCARD rt_err ac_projections_query(struct ac_projections *projections, con
  * projection. */
 RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
 	const char *projection, const char *position, struct rt_errinfo *info);
+/* Verifies the next pages of the SQLite views; implements `scrub` of struct sh_node_hooks. */
+RT_NODISCARD rt_err ac_projections_scrub(
+	struct ac_projections *projections, uint64_t *cursor, struct rt_errinfo *info);
 /* Fetches the position of the feed's end, from which ac_projections_summary computes the lag.
  * Blocks. Only one thread at a time may call it. */
 void ac_projections_refresh_head(struct ac_projections *projections);

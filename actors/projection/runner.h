@@ -90,6 +90,8 @@ struct ac_projection_options {
 	uint64_t home;
 	/* True if the view is stored inside the node's data directory. */
 	bool is_private;
+	/* A view that was created before this Unix time may reflect a wrong record of the log. */
+	uint64_t outvoted_ms;
 	/* Called on the runner's thread, with no lock held, whenever the view has advanced. May be
 	 * NULL. */
 	void (*moved)(void *arg);
@@ -427,6 +429,14 @@ void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const
 /* Notes the damage, and returns true, if `err` means that the view's file is damaged. */
 bool ac_projection_runner_damaged(
 	struct ac_projection_runner *runner, rt_err err, const char *what);
+/* For a live view that was just opened, and may reflect a wrong record of the log: returns true if it
+ * now counts as damaged. A view in PostgreSQL counts as one of another history instead. */
+bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner);
+/* Has the runner's thread scrub the next pages of the view; any other thread may call it. `step` counts
+ * the calls of a pass. Returns RT_E_NOTFOUND when the pass has covered the view, RT_E_CORRUPT for
+ * damage, and any other error if the view cannot be read now. */
+RT_NODISCARD rt_err ac_projection_runner_scrub(
+	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info);
 /* Scrubs some pages when due, and acts on noted damage: a live runner enters the state DAMAGED, and a
  * builder ends. */
 void ac_projection_runner_watch_damage(struct ac_projection_runner *runner);

@@ -18,6 +18,7 @@
 #define FEED_RETRY_MS  500u
 #define SCRUB_EVERY_MS 2000u
 #define SCRUB_PAGES    64u
+#define PAGE_BYTES     4096u
 #define SCRUB_REST_MS  3600000u /* after a failed checksum in a page that is not in use */
 
 void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const char *what)
@@ -44,6 +45,56 @@ bool ac_projection_runner_damaged(struct ac_projection_runner *runner, rt_err er
 	ac_projection_runner_note_damage(runner, what);
 	uv_mutex_unlock(&runner->lock);
 	return true;
+}
+
+bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner)
+{
+	const uint64_t created_ms = ps_view_created_ms(runner->view);
+	if (created_ms >= runner->options.outvoted_ms) {
+		return false;
+	}
+	runner->feed.since_ms = created_ms + 1;
+	runner->slot_state.must_build = true;
+	return ac_projection_runner_damaged(
+		runner, RT_E_CORRUPT, "it may reflect a record that this node had stored wrongly");
+}
+
+struct scrub_task {
+	struct ac_projection_task task; /* must be the first member */
+	uint32_t step;
+};
+
+/* The view's own cursor wraps around, so enough steps cover all pages from wherever it stands. */
+static rt_err damage_scrub_step(
+	struct ac_projection_runner *runner, struct ac_projection_task *task)
+{
+	const uint64_t step = ((struct scrub_task *)task)->step;
+	if (runner->view == NULL) {
+		return rt_errinfo_set(&task->info, RT_E_AGAIN, "the view %s is not open",
+			runner->options.projection->name);
+	}
+	if (step == 0) {
+		ac_projection_runner_measure(runner);
+	}
+	if (!ps_view_scrub(runner->view, SCRUB_PAGES)) { /* It has read the whole file. */
+		task->info = *ps_view_damage(runner->view);
+		return ac_projection_runner_damaged(runner, task->info.code, task->info.text)
+			       ? RT_E_CORRUPT
+			       : RT_E_NOTFOUND;
+	}
+	return step * SCRUB_PAGES * PAGE_BYTES < runner->status.sizes.live ? RT_OK : RT_E_NOTFOUND;
+}
+
+rt_err ac_projection_runner_scrub(
+	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info)
+{
+	struct scrub_task scrub = {{.run = damage_scrub_step}, step};
+	if (!ps_view_is_on_disk(runner->options.view_url)) {
+		return RT_E_NOTFOUND;
+	}
+	const rt_err err = ac_projection_runner_run_task(runner, &scrub.task);
+	*info = scrub.task.info;
+	return err;
 }
 
 static void damage_scrub(struct ac_projection_runner *runner)

@@ -202,7 +202,8 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 	rt_err err = runner->live != NULL ? ps_view_build(&options, &runner->view, &info)
 					  : ps_view_open(&options, &runner->view, &state, &info);
 	if (err == RT_OK) {
-		if (runner->live == NULL && !ac_projection_runner_claim(runner)) {
+		if (runner->live == NULL && (ac_projection_runner_is_tainted(runner) ||
+						    !ac_projection_runner_claim(runner))) {
 			return false;
 		}
 		runner_view_opened(runner, state);

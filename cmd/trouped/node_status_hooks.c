@@ -105,9 +105,16 @@ void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 	call->done(call);
 }
 
+static rt_err hooks_scrub(void *arg, uint64_t *cursor, struct rt_errinfo *info)
+{
+	const struct td_node_hooks *hooks = arg;
+	return hooks->views != NULL ? td_views_scrub(hooks->views, cursor, info) : RT_OK;
+}
+
 struct sh_node_hooks td_node_hooks_table(struct td_node_hooks *hooks)
 {
 	return (struct sh_node_hooks){.answer = hooks_answer,
+		.scrub = hooks_scrub,
 		.status = hooks_status,
 		.usage = hooks_usage,
 		.follow = hooks->traces != NULL ? hooks_follow : NULL,

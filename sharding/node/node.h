@@ -75,6 +75,10 @@ struct sh_node_hooks {
 	/* Sees each call that is submitted to this node. It may wrap the call's `done` to see the
 	 * response too. */
 	void (*follow)(void *arg, struct ac_call *call);
+	/* Verifies the next few pages of the views, and may block. *cursor is 0 before the first call of
+	 * a pass, and after the last. Returns RT_E_CORRUPT for a finding, and any other error if a view
+	 * was skipped. */
+	rt_err (*scrub)(void *arg, uint64_t *cursor, struct rt_errinfo *info);
 	void *arg;
 };
 

@@ -162,6 +162,30 @@ static bool scrub_rest(void *scrub)
 	return sh_scrub_yield(scrub, 0);
 }
 
+static void scrub_note_result(struct sh_scrub *scrub, rt_err err, const struct rt_errinfo *info)
+{
+	if (err == RT_E_CORRUPT) {
+		sh_scrub_note_finding(scrub, info->text);
+	} else if (err != RT_OK && err != RT_E_CLOSED) {
+		rt_log(RT_LOG_WARN, "scrub", "a file was skipped: %s", info->text);
+		scrub->progress.of[SH_SCRUB_SKIPPED]++;
+	}
+}
+
+static bool scrub_read_views(struct sh_scrub *scrub)
+{
+	const struct sh_node_hooks *hooks = &scrub->node->options.hooks;
+	uint64_t cursor = 0;
+	while (hooks->scrub != NULL) {
+		struct rt_errinfo info = {0};
+		scrub_note_result(scrub, hooks->scrub(hooks->arg, &cursor, &info), &info);
+		if (cursor == 0 || !sh_scrub_yield(scrub, 0)) {
+			break;
+		}
+	}
+	return cursor == 0;
+}
+
 /* The journal is read again after each restart, because that replaces much of it. */
 static bool scrub_read_files(struct sh_scrub *scrub)
 {
@@ -183,17 +207,17 @@ static bool scrub_read_files(struct sh_scrub *scrub)
 		of[SH_SCRUB_PERCENT] =
 			(scrub->node->membership.peers != NULL ? 50 : 100) * i / count;
 		err = ps_scrub_read(scrub->node->store, file, &pace, &info);
-		if (err == RT_E_CORRUPT) {
-			sh_scrub_note_finding(scrub, info.text);
-		} else if (err != RT_OK && err != RT_E_CLOSED) {
-			rt_log(RT_LOG_WARN, "scrub", "a file was skipped: %s", info.text);
-			of[SH_SCRUB_SKIPPED]++;
-		}
+		scrub_note_result(scrub, err, &info);
 		if (err != RT_E_CLOSED && file->used == 0) {
 			of[SH_SCRUB_TABLE] = file->number;
 		}
 	}
 	free(files);
+	if (err != RT_E_CLOSED) {
+		struct rt_errinfo info = {0};
+		err = ps_scrub_read_blobs(scrub->node->store, &pace, &info);
+		scrub_note_result(scrub, err, &info);
+	}
 	return err != RT_E_CLOSED;
 }
 
@@ -211,6 +235,9 @@ static void scrub_continue(struct sh_scrub *scrub)
 		if (!sh_scrub_compare(scrub)) {
 			return;
 		}
+	}
+	if (!scrub_read_views(scrub)) {
+		return;
 	}
 	of[SH_SCRUB_PASSES]++;
 	of[SH_SCRUB_ENDED_MS] = rt_clock_wall_ms();

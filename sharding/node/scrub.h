@@ -1,7 +1,7 @@
 /*
  * scrub.h - finds damage before a call meets it. A pass verifies the checksums of the journal and of
- * all table files, and then compares each committed log with its other replicas. Between passes,
- * the thread looks for missing files, and hashes ranges for the passes of other nodes.
+ * all table files, compares each committed log with its other replicas, and reads the views. Between
+ * passes, the thread looks for missing files, and hashes ranges for the passes of other nodes.
  *
  * The file "scrub" has the progress, so that a pass goes on after a restart.
  *

@@ -14,10 +14,14 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
+sys.path.append(os.path.join(os.path.dirname(HERE), "support"))
+import sick_nodes  # noqa: E402
 from cli import DONE, REFUSED, run_troupe  # noqa: E402
+from cluster import PATIENCE  # noqa: E402
 from cluster_days import health  # noqa: E402
+from forged_journal import forge  # noqa: E402
 from node import Node, until  # noqa: E402
-from troupe_client import OK, UNAVAILABLE, CallFailed, TroupeClient  # noqa: E402
+from troupe_client import OK, UNAVAILABLE, CallFailed, RetryingClient, TroupeClient  # noqa: E402
 
 VIEW = "account_list"
 BALANCE = 0x01234567
@@ -190,6 +194,50 @@ class Damage(Case):
         self.rebuild(node)
         self.stop(node)
         self.assertNotIn("has no checksums", run_troupe("verify", node.data).err)
+
+
+class Scrub(Case):
+    def test_a_pass_reads_all_pages_of_a_view(self):
+        node = self.view_node("data", "--roles", "write,view", "--shards", "2")
+        self.open_account(node)
+        self.assertTrue(self.serves(node, self.position))
+        self.assertEqual(run_troupe("cluster", "scrub", url=node.url).code, DONE)
+        path = self.live_file(node)
+        flip(path, page_of(path, "troupe_parked") + 100)
+        run_troupe("cluster", "scrub", url=node.url)
+        self.assertEqual(self.status(node)["failedReads"], 1)
+        self.wait_healed(node)
+
+
+class WrongRecord(sick_nodes.Case):
+    def test_a_view_of_an_outvoted_record_is_rebuilt_once(self):
+        self.begin("--roles", "write,view", "--projection", VIEW)
+        node = self.nodes[1]
+        self.client.command("account", "ann", "Open", {})
+        answer = self.client.command("account", "ann", "Deposit", {"amount": BALANCE})
+        self.deposit()  # The scrub blames a record only if the next one is equal.
+
+        def ask():
+            with RetryingClient(node.url, deadline_s=PATIENCE) as client:
+                rows = client.view(VIEW, "account", {"id": "ann"}, position="%d:%d" % (answer.shard, answer.offset))
+                return rows[0]["balance"], client.projection("status", VIEW)["failedReads"]
+
+        ask()
+        node.terminate()
+        shutil.rmtree(Path(node.data, "views"))
+        forge(node.data, b"\xe7\x8a\x8d\x09", b"\xe6\x8a\x8d\x09")  # BALANCE as a varint
+        node.start()
+        ask()
+
+        def is_healed():
+            if "differs from the other replicas" not in node.log():
+                run_troupe("cluster", "scrub", node.name, url=node.url)
+            with contextlib.suppress(OSError, CallFailed):  # The node restarts.
+                return ask() == (BALANCE, 1)
+        until(self, is_healed)
+        node.terminate()
+        node.start()
+        self.assertEqual(ask(), (BALANCE, 0))
 
 
 class Joining(Case):

@@ -143,7 +143,8 @@ CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
 # Rules that only one kind of world exercises.
-OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs", "Z": "disasters", "V": "scrub", "F": "repairs"}
+OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs", "Z": "disasters", "V": "scrub", "F": "repairs",
+             "P": "pages"}
 NOT_REPLICA = "test_(raft_|node|message|members|transport(?!_intake)|handshake|cluster|coordinator|allocate|reports)"
 
 
@@ -158,6 +159,7 @@ def lanes(args):
     ]
     if not args.few:
         found.append(Lane("scrub", ["tests/unit/persistence/test_scrub.c"], 120))
+        found.append(Lane("pages", ["tests/unit/persistence/view/test_page_checksums.c"], 120))
         found.append(Lane("repairs", ["tests/unit/persistence/test_repair.c"], 120))
     if not args.few and os.path.exists("tests/sim/main.c"):
         sim = Lane("sim", [], 300, ["-n", str(args.seeds), "-j", str(args.jobs)])

@@ -15,6 +15,7 @@
 #include "actors/contract/catalog.h"
 #include "actors/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
+#include "persistence/scrub.h"
 #include "proto/client/monotonic.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
@@ -36,6 +37,7 @@ struct td_views {
 	/* Set by start before it wakes the pools. Only the pools' threads read it. */
 	_Atomic(struct ac_projections *) serving;
 
+	pthread_mutex_t scrubbing; /* keeps `projections` open; it is taken before `lock` */
 	pthread_mutex_t lock;
 	pthread_cond_t ends;
 	struct ac_projections *projections; /* guarded by lock; NULL: not yet, or no more */
@@ -281,6 +283,23 @@ bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)
 	return caught_up;
 }
 
+rt_err td_views_scrub(struct td_views *views, uint64_t *cursor, struct rt_errinfo *info)
+{
+	rt_err err = RT_OK;
+	pthread_mutex_lock(&views->scrubbing);
+	pthread_mutex_lock(&views->lock);
+	struct ac_projections *projections = views->projections;
+	pthread_mutex_unlock(&views->lock);
+	if (projections != NULL) {
+		err = ac_projections_scrub(projections, cursor, info);
+	} else {
+		*cursor = 0;
+		err = rt_errinfo_set(info, RT_E_AGAIN, "the views are not running");
+	}
+	pthread_mutex_unlock(&views->scrubbing);
+	return err;
+}
+
 /* ---- life ---- */
 rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info)
@@ -288,6 +307,7 @@ rt_err td_views_new(
 	struct td_views *views = RT_MUST(calloc(1, sizeof(*views)));
 	views->options = *options;
 	pr_wait_init(&views->lock, &views->ends);
+	pthread_mutex_init(&views->scrubbing, NULL);
 	const struct td_call_pool_options queries = {
 		.threads = VIEW_THREADS, .serve = views_serve_query, .arg = views};
 	const struct td_call_pool_options actions = {
@@ -335,6 +355,8 @@ static bool views_are_private(const struct td_views_options *options)
 
 rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_errinfo *info)
 {
+	uint64_t outvoted_ms;
+	RT_TRY(ps_scrub_date_outvoted(views->options.data, &outvoted_ms, info));
 	const struct ac_projections_options options = {.registry = views->options.registry,
 		.view_url = views->options.view_url,
 		.feed_url = feed_url,
@@ -343,6 +365,7 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 		.reserve_bytes = views->options.reserve_bytes,
 		.home = views_home(views->options.data),
 		.is_private = views_are_private(&views->options),
+		.outvoted_ms = outvoted_ms,
 		.moved = on_moved,
 		.arg = views};
 	struct ac_projections *projections = NULL;
@@ -375,9 +398,11 @@ void td_views_stop(struct td_views *views)
 	if (views->actions != NULL) {
 		td_call_pool_stop(views->actions);
 	}
+	pthread_mutex_lock(&views->scrubbing);
 	pthread_mutex_lock(&views->lock);
 	views->projections = NULL;
 	pthread_mutex_unlock(&views->lock);
+	pthread_mutex_unlock(&views->scrubbing);
 	ac_projections_close(projections);
 }
 
@@ -392,5 +417,6 @@ void td_views_free(struct td_views *views)
 	troupe_client_close(views->cluster);
 	pthread_cond_destroy(&views->ends);
 	pthread_mutex_destroy(&views->lock);
+	pthread_mutex_destroy(&views->scrubbing);
 	free(views);
 }

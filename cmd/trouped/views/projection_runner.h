@@ -63,5 +63,8 @@ void td_views_add_usage(struct td_views *views, struct pr_buffer *object);
 /* Returns true if every projection that is not paused or stopped has reached the position where the
  * feed ended when the projection started. Sets *out_behind to the total lag in events. */
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind);
+/* Implements `scrub` of struct sh_node_hooks, and blocks. */
+RT_NODISCARD rt_err td_views_scrub(
+	struct td_views *views, uint64_t *cursor, struct rt_errinfo *info);
 
 #endif

@@ -6,6 +6,7 @@
 #include "persistence/chunk.h"
 #include "persistence/files.h"
 #include "persistence/repair_files.h"
+#include "persistence/scrub.h"
 #include "persistence/sweep_rows.h"
 #include "persistence/table.h"
 #include "tests/unit/persistence/world.h"
@@ -238,6 +239,9 @@ static void a_readable_record_yields_only_to_two_that_agree(void **state)
 	edit(group->replicas[1], 2000, wrong);
 	edit(group->replicas[2], 2000, other);
 	assert_err(repair(group), RT_OK);
+	uint64_t outvoted_ms;
+	assert_err(ps_scrub_date_outvoted(group->replicas[0]->dir, &outvoted_ms, NULL), RT_OK);
+	assert_true(outvoted_ms > 0);
 	assert_true(group->reopens);
 	assert_int_equal(hash_of(group->replicas[0]), group->hash);
 	rt_bytes_free(wrong);

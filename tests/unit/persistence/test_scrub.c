@@ -2,9 +2,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "persistence/files.h"
 #include "persistence/footer.h"
 #include "persistence/merge.h"
+#include "persistence/repair.h"
 #include "persistence/scrub.h"
+#include "runtime/base/hash.h"
 #include "tests/unit/persistence/world.h"
 
 #define RECORDS 600u
@@ -212,6 +215,33 @@ static void a_differing_record_is_reported_with_its_file(void **state)
 	free(files);
 }
 
+static void a_flipped_bit_is_found_in_a_large_snapshot(void **state)
+{
+	struct world *world = *state;
+	static uint64_t words[1024];
+	struct rt_errinfo info = {0};
+	struct ps_damage damage;
+	char name[32], path[128];
+	for (size_t i = 0; i < 1024; i++) {
+		words[i] = rt_hash_mix(i);
+	}
+	const struct ps_snapshot snapshot = {1, 1, 1, rt_bytes_of(words, sizeof(words))};
+	assert_err(
+		ps_store_snapshot_put(world->store, 0, world_pid(name, 7), &snapshot, NULL), RT_OK);
+	reopen(world);
+	assert_err(ps_db_flush(world->store, PS_SNAPSHOTS, NULL), RT_OK);
+	assert_err(ps_scrub_read_blobs(world->store, NULL, &info), RT_OK);
+	ps_file_names(world->store->db_dir, ".blob", name, sizeof(name));
+	snprintf(path, sizeof(path), "%s/db/%.11s", world->dir, name);
+	const int fd = open(path, O_RDWR);
+	flip(fd, 4000);
+	close(fd);
+	assert_err(ps_scrub_read_blobs(world->store, NULL, &info), RT_E_CORRUPT);
+	assert_true(ps_health_get_damage(world->store, 0, &damage));
+	assert_int_equal(
+		ps_repair_find_remedy(world->store, damage.file), PS_REMEDY_DROP_SNAPSHOTS);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -222,6 +252,7 @@ int main(void)
 		TEST(files_that_were_merged_or_recycled_are_not_blamed),
 		TEST(only_committed_records_outside_of_a_sweep_are_hashed),
 		TEST(a_differing_record_is_reported_with_its_file),
+		TEST(a_flipped_bit_is_found_in_a_large_snapshot),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
