@@ -66,6 +66,8 @@ struct checked_file {
 	sqlite3_int64 scrub_at;
 	/* Of a WAL: */
 	bool is_commit;           /* the frame that is being written ends a transaction */
+	uint32_t number;          /* in the frame header that was written last */
+	sqlite3_int64 number_at;  /* where that frame has its page */
 	sqlite3_int64 chained_to; /* the frames before this offset have valid frame checksums */
 };
 
@@ -307,6 +309,8 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *from, int size, 
 	const int rc = wal->base->xWrite(file, from, size, at);
 	if (size == FRAME_HEADER) {
 		wal->is_commit = pages_word(from + 4, true) != 0;
+		wal->number = pages_word(from, true);
+		wal->number_at = at + FRAME_HEADER;
 	}
 	if (size != PS_PAGE_SIZE) {
 		return rc;
@@ -325,8 +329,9 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *from, int size, 
 static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 {
 	const struct checked_file *self = pages_file_of(file), *database = self->database;
-	uint32_t number, version;
-	const int rc = pages_find_number(file, at, &number);
+	uint32_t number = self->number, version;
+	const bool is_known = self != database && at == self->number_at;
+	const int rc = is_known ? SQLITE_OK : pages_find_number(file, at, &number);
 	if (rc != SQLITE_OK || !pages_get_floor(database, number, &version)) {
 		return rc != SQLITE_OK ? rc : SQLITE_IOERR_READ;
 	}
