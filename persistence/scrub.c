@@ -142,7 +142,7 @@ rt_err ps_scrub_read_blobs(
 		ps_iter_init(&iter, store, PS_SNAPSHOTS, &range);
 		iter.shard = PS_NO_SHARD;
 		for (ps_iter_rewind(&iter); ps_iter_valid(&iter) && bytes < BLOB_BYTES;
-			rocksdb_iter_next(iter.it)) {
+			ps_iter_next(&iter)) {
 			bytes += ps_iter_value(&iter).size;
 		}
 		has_more = ps_iter_valid(&iter) && ps_iter_key(&iter).size <= sizeof(low);
