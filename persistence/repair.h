@@ -37,6 +37,12 @@ struct ps_repair_tally ps_repair_read_tally(const struct ps_store *store);
 RT_NODISCARD rt_err ps_rebuild_request(
 	struct ps_store *store, enum ps_remedy remedy, struct rt_errinfo *info);
 
+/* For a store that a file of a log has failed; `why` names the file. Returns true if the next start
+ * will find the request, and can replace the file. */
+bool ps_repair_request(struct ps_store *store, const char *why);
+/* Deletes that request. Returns true if there was one, and then sets `info` for ps_repair_open. */
+bool ps_repair_take_request(const char *dir, struct rt_errinfo *info);
+
 /* For a store whose open has failed with RT_E_CORRUPT and `info`. If the cause is a derived file, it
  * opens the store without the derived families. If it is a file of a log, it opens the store for
  * repairs alone (ps_repair_is_exclusive). Otherwise it returns RT_E_CORRUPT, and keeps `info`. */
@@ -71,6 +77,8 @@ struct ps_repair_port {
 	/* Is called between pieces. Returns false to give up. */
 	bool (*proceed)(void *arg);
 	void *arg;
+	/* Returns true if the log's owner knows that the record at this offset has another term. */
+	bool (*contradicts)(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t term);
 };
 /* Replaces a file whose remedy is PS_REMEDY_FETCH. Records that can be read are only changed where
  * two other replicas agree. *out_reopens says that the derived rows no longer fit the log, so

@@ -9,6 +9,7 @@
 #include "runtime/base/clock.h"
 
 #define TALLY        "REPAIRS"
+#define REQUEST      "REPAIR"
 #define TALLY_BYTES  96u
 #define DAY_MS       86400000u
 #define DAILY_BUDGET 500u
@@ -134,6 +135,27 @@ enum ps_remedy ps_repair_find_remedy(struct ps_store *store, const char *file)
 	return live.family == PS_META        ? PS_REMEDY_REFILL
 	       : live.family == PS_SNAPSHOTS ? PS_REMEDY_DROP_SNAPSHOTS
 					     : PS_REMEDY_REBUILD;
+}
+
+bool ps_repair_request(struct ps_store *store, const char *why)
+{
+	char file[PS_FILE_NAME_BYTES];
+	struct rt_errinfo info = {0};
+	struct ps_live_file live;
+	bool is_alone;
+	return !store->is_lenient && ps_health_find_file(why, file) &&
+	       ps_repair_find_remedy(store, file) == PS_REMEDY_FETCH &&
+	       ps_live_file_find(store, file, &live, &is_alone) && is_alone && live.level > 0 &&
+	       ps_file_write(store->db_dir, REQUEST, why, &info) == RT_OK;
+}
+
+bool ps_repair_take_request(const char *dir, struct rt_errinfo *info)
+{
+	char why[RT_ERRINFO_TEXT] = "", *db_dir = ps_path(dir, "db");
+	(void)ps_file_read_text(db_dir, REQUEST, why, sizeof(why));
+	const bool is_taken = why[0] != '\0' && ps_file_remove(db_dir, REQUEST, info) == RT_OK;
+	free(db_dir);
+	return is_taken && rt_errinfo_set(info, RT_E_CORRUPT, "%s", why) != RT_OK;
 }
 
 /* ---- the tally ---- */

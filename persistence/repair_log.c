@@ -188,6 +188,9 @@ static bool replacement_contradicts(const struct replacement *job, const struct 
 	struct pr_buffer buffer = {0};
 	uint64_t last = 0, at = 0, own = 0;
 	const uint64_t term = piece_last_term(piece, &last);
+	if (term != 0 && job->port->contradicts(job->store, job->shard, last, term)) {
+		return true;
+	}
 	const uint64_t end = ps_progress_committed(job->store, job->shard);
 	for (uint64_t ahead = 0; term != 0 && own == 0 && at < end; ahead = 2 * ahead + 1) {
 		at = last + ahead < end ? last + ahead : end;

@@ -2,10 +2,13 @@
  * recovered store starts without any. */
 #include "sharding/node/copies.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
+#include "persistence/files.h"
 #include "persistence/progress.h"
 #include "persistence/writer.h"
 #include "proto/status_fields.h"
@@ -13,6 +16,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 #include "runtime/base/printable.h"
 #include "sharding/node/node_core.h"
@@ -20,11 +24,13 @@
 #include "sharding/transport/outgoing.h"
 
 #define ROW_TIMELINES "timelines"
-#define ROW_STAMP     "stamp"    /* one for each peer */
-#define ROW_DIVERGED  "diverged" /* the rival of each group, as u64 */
+#define ROW_STAMP     "stamp"          /* one for each peer */
+#define ROW_DIVERGED  "diverged"       /* the rival of each group, as u64 */
+#define STAMPS        "members.stamps" /* the stamps again, for the successor of a damaged store */
+#define STAMPS_BYTES  (256u * 1024u)
 #define KEY_BYTES     64u
 #define TELL_MS       100u
-#define SAVE_MS       1000u /* also how often an unchanged stamp is told */
+#define REPEAT_MS     1000u /* how often an unchanged stamp is told */
 
 struct sh_copies {
 	struct sh_node *node;
@@ -32,10 +38,11 @@ struct sh_copies {
 	struct sh_divergence *divergences;
 	uint64_t timeline; /* the id for the timeline of this start */
 	bool is_refilled;  /* this start has begun an era */
+	uint64_t exported; /* the hash of STAMPS; belongs to the thread that exports */
 
 	/* Shard thread 0. */
 	struct rt_timer timer;
-	uint64_t told_ms, saved_ms;
+	uint64_t told_ms;
 	uint64_t told;         /* the progress that the peers were told */
 	uint8_t *saved_rivals; /* ROW_DIVERGED as it is stored */
 	bool is_writing;
@@ -106,6 +113,52 @@ void sh_copies_recall(struct sh_copies *copies, uint64_t node, char out[SH_STAMP
 	uv_mutex_unlock(&copies->lock);
 }
 
+/* ---- STAMPS: a line with a hash, then the cluster's id, and a line for each peer ---- */
+
+void sh_copies_export(struct sh_copies *copies)
+{
+	struct pr_buffer text = {0};
+	pr_buffer_printf(&text, "%s\n", copies->node->self.cluster);
+	uv_mutex_lock(&copies->lock);
+	for (uint32_t i = 0; i < copies->peer_count; i++) {
+		pr_buffer_printf(
+			&text, "%" PRIu64 " %s\n", copies->peers[i].node, copies->peers[i].stamp);
+	}
+	uv_mutex_unlock(&copies->lock);
+	const uint64_t hash = text.failed ? copies->exported : rt_hash(text.data, text.size);
+	char *path = ps_path(copies->node->options.dir, STAMPS);
+	/* In place and without a sync: the hash shows a torn file, and its loss does no harm alone. */
+	const int fd =
+		hash != copies->exported ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
+	if (fd >= 0) {
+		if (dprintf(fd, "%016" PRIx64 "\n%.*s%c", hash, (int)text.size, text.data, '\0') >
+			0) {
+			copies->exported = hash;
+		}
+		close(fd);
+	}
+	free(path);
+	pr_buffer_clear(&text);
+}
+
+static void copies_import(struct sh_copies *copies)
+{
+	char *text = RT_MUST(calloc(1, STAMPS_BYTES)), *at = text;
+	(void)ps_file_read_text(copies->node->options.dir, STAMPS, text, STAMPS_BYTES);
+	const uint64_t hash = strtoull(at, &at, 16);
+	if (*at++ == '\n' && hash == rt_hash(at, strlen(at)) &&
+		strncmp(at, copies->node->self.cluster, SH_ID_CHARS) == 0) {
+		while ((at = strchr(at, '\n')) != NULL && at[1] != '\0') {
+			const uint64_t node = strtoull(at + 1, &at, 10);
+			at += *at == ' ';
+			if (copies_peer(copies, node)->stamp[0] == '\0') {
+				sh_copies_note(copies, node, rt_bytes_of(at, strcspn(at, "\n")));
+			}
+		}
+	}
+	free(text);
+}
+
 /* ---- what peers remember of this node ---- */
 
 /* A stamp's text is "era,timeline,progress,URL". Returns the URL, or NULL for any other text. */
@@ -155,8 +208,11 @@ static void copies_cut_off(struct sh_copies *copies, uint64_t witness, const cha
 	}
 	snprintf(copies->why, sizeof(copies->why),
 		"its directory is an old copy, which lacks writes that node %" PRIu64
-		" has seen it make",
-		witness);
+		" has seen it make%s",
+		witness,
+		ps_progress_logged(copies->node->store) == 0
+			? ""
+			: "; it has taken part since, so acknowledged commands may be lost");
 	const int failed = uv_thread_create(&copies->asker, copies_ask_refill, copies);
 	copies->has_asker = failed == 0;
 	if (failed != 0) {
@@ -273,7 +329,7 @@ static void copies_tell(struct sh_copies *copies, const struct sh_stamp *stamp, 
 	struct sh_peers *peers = copies->node->membership.peers;
 	char frame[1 + SH_STAMP_MAX + 1];
 	if (!copies->is_writing &&
-		(stamp->progress != copies->told || now_ms >= copies->told_ms + SAVE_MS)) {
+		(stamp->progress != copies->told || now_ms >= copies->told_ms + REPEAT_MS)) {
 		snprintf(frame, sizeof(frame), "%c%" PRIx64 ",%" PRIx64 ",%" PRIx64 ",%s",
 			SH_FRAME_STAMP, stamp->era, stamp->timeline, stamp->progress,
 			sh_peers_url(peers));
@@ -283,15 +339,12 @@ static void copies_tell(struct sh_copies *copies, const struct sh_stamp *stamp, 
 	}
 }
 
-static void copies_step(struct sh_copies *copies, bool is_last)
+static void copies_step(struct sh_copies *copies)
 {
 	struct ps_round *round = NULL;
 	const uint64_t now_ms = rt_clock_now_ms();
 	uv_mutex_lock(&copies->lock);
-	if (is_last || now_ms >= copies->saved_ms + SAVE_MS) {
-		copies_save(copies, &round);
-		copies->saved_ms = round != NULL ? now_ms : copies->saved_ms;
-	}
+	copies_save(copies, &round);
 	copies_advance(copies, &round);
 	const struct sh_stamp stamp = sh_timelines_newest(&copies->timelines);
 	uv_mutex_unlock(&copies->lock);
@@ -306,9 +359,9 @@ static void copies_on_timer(struct rt_thread *thread, struct rt_timer *timer)
 	struct sh_copies *copies = RT_CONTAINER(timer, struct sh_copies, timer);
 	const bool has_peers = sh_peers_has_others(copies->node->membership.peers);
 	if (has_peers) {
-		copies_step(copies, false);
+		copies_step(copies);
 	}
-	rt_timer_start(thread, timer, has_peers ? TELL_MS : SAVE_MS);
+	rt_timer_start(thread, timer, has_peers ? TELL_MS : REPEAT_MS);
 }
 
 void sh_copies_start(struct sh_copies *copies)
@@ -322,7 +375,7 @@ void sh_copies_stop(struct sh_copies *copies)
 {
 	rt_timer_stop(rt_thread_self(), &copies->timer);
 	if (sh_peers_has_others(copies->node->membership.peers)) {
-		copies_step(copies, true);
+		copies_step(copies);
 	}
 }
 
@@ -387,6 +440,7 @@ rt_err sh_copies_open(struct sh_node *node, uint64_t progress, struct rt_errinfo
 	copies->is_refilled = sh_refill_is_due(node);
 	rt_timer_init(&copies->timer, copies_on_timer);
 	copies_open_divergences(copies);
+	copies_import(copies);
 	return copies_open_timelines(copies, progress, info);
 }
 

@@ -36,6 +36,9 @@ void sh_copies_free(struct sh_copies *copies);
 void sh_copies_note(struct sh_copies *copies, uint64_t node, struct rt_bytes stamp);
 /* Writes the newest stamp that the node has told, or "". */
 void sh_copies_recall(struct sh_copies *copies, uint64_t node, char out[SH_STAMP_MAX + 1]);
+/* Copies the stamps into a file beside the store; blocks. A node that is refilled after damage thus still
+ * recognises an old copy, whose history it would otherwise take. One thread may call it. */
+void sh_copies_export(struct sh_copies *copies);
 /* Compares the directory with what an authenticated peer remembers of it. Returns false if the two must not
  * connect. */
 bool sh_copies_check(struct sh_copies *copies, const struct sh_identity *peer, const char *own_url);

@@ -162,6 +162,11 @@ static rt_err open_or_renew(
 	Troupe__Cluster__Joined *member = NULL;
 	RT_TRY(sh_refill_set_aside(node, &member, info));
 	store->create = member != NULL;
+	struct rt_errinfo damage = {0};
+	if (member == NULL && ps_repair_take_request(store->dir, &damage) &&
+		ps_repair_open(store, &node->store, &damage) == RT_OK) {
+		return RT_OK;
+	}
 	const rt_err err = member != NULL ? make_joined(node, store, member, info)
 					  : ps_store_open(store, &node->store, info);
 	troupe__cluster__joined__free_unpacked(member, NULL);

@@ -270,8 +270,18 @@ rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	return RT_E_CORRUPT;
 }
 
+static rt_err refill_remove_set_aside(const char *dir, struct rt_errinfo *info)
+{
+	char *path = ps_path(dir, SH_SET_ASIDE);
+	const rt_err err = ps_dir_remove(path, info);
+	free(path);
+	return err;
+}
+
 rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info)
 {
+	RT_TRY(refill_remove_set_aside(dir, info));
+	RT_TRY(ps_file_remove(dir, DIVERGED, info));
 	RT_TRY(ps_file_remove(dir, MEMBER, info));
 	return ps_file_remove(dir, SH_REFILLING, info);
 }
@@ -333,7 +343,8 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 	/* The store is no longer the one that had the loss. */
 	if (refill->key[0] != '\0' && strcmp(refill->key, node->self.key) != 0) {
 		refill->is_running = false;
-		return sh_refill_cancel(node->options.dir, info);
+		RT_TRY(ps_file_remove(node->options.dir, MEMBER, info));
+		return ps_file_remove(node->options.dir, SH_REFILLING, info);
 	}
 	rt_log(RT_LOG_WARN, "node",
 		"this node has lost data, and does not vote until the other nodes have refilled "
@@ -360,13 +371,11 @@ static uint32_t refill_count_unfilled(const struct sh_node *node)
 static rt_err refill_end(struct sh_refill *refill, struct rt_errinfo *info)
 {
 	const char *dir = refill->node->options.dir;
-	char *set_aside = ps_path(dir, SH_SET_ASIDE);
 	uv_mutex_lock(&refill->asking);
 	const bool may_end = !refill->is_asked[0] && !refill->is_asked[1] && !refill->node->failed;
-	rt_err err = may_end ? ps_dir_remove(set_aside, info) : RT_OK;
+	rt_err err = may_end ? refill_remove_set_aside(dir, info) : RT_OK;
 	err = may_end && err == RT_OK ? ps_file_remove(dir, SH_REFILLING, info) : err;
 	uv_mutex_unlock(&refill->asking);
-	free(set_aside);
 	if (may_end && err == RT_OK) {
 		refill->has_set_aside = refill->is_running = false;
 		rt_log(RT_LOG_INFO, "node", "the other nodes have refilled this node");
@@ -386,6 +395,9 @@ static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
 		err = refill_end(refill, info);
 	}
 	err = err == RT_OK ? refill_mark_divergence(refill, info) : err;
+	if (refill->has_peers) {
+		sh_copies_export(refill->node->copies);
+	}
 	free(member);
 	uv_mutex_lock(&refill->lock);
 	refill->is_changed = refill->is_changed || is_unwritten;

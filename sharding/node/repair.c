@@ -17,6 +17,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
+#include "sharding/replica/restart_mark.h"
 #include "sharding/transport/outgoing.h"
 
 #define REQUEST        'q'
@@ -238,7 +239,8 @@ static rt_err repair_damage(
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"this node has committed records that the other nodes lack");
 	}
-	const struct ps_repair_port port = {repair_ask, repair_proceed, repair};
+	const struct ps_repair_port port = {
+		repair_ask, repair_proceed, repair, sh_mark_contradicts};
 	const uint64_t began_ms = rt_clock_now_ms(), before = repair->fetched_bytes;
 	bool reopens = false;
 	RT_TRY(ps_repair_log(store, damage, &port, &reopens, info));
@@ -307,14 +309,34 @@ static void repair_thread_run(void *arg)
 	}
 }
 
+static bool repair_can_fetch(struct sh_node *node, const char *why)
+{
+	char file[PS_FILE_NAME_BYTES];
+	if (node->membership.peers == NULL || node->options.restart == NULL ||
+		sh_refill_has_diverged(node) || !ps_health_find_file(why, file) ||
+		ps_repair_find_remedy(node->store, file) == PS_REMEDY_REFILL) {
+		return false;
+	}
+	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(node->store);
+	const bool has_peers =
+		table != NULL && sh_cluster_size(table->state) > 1 && table->state->replication > 1;
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
+	return has_peers;
+}
+
 void sh_repair_on_failure(struct sh_node *node, const struct ps_store_stats *stats)
 {
 	struct rt_errinfo info = {0};
 	char file[PS_FILE_NAME_BYTES];
 	(void)ps_health_find_file(stats->failure, file);
-	if (stats->is_damaged &&
-		repair_by_restart(node->repair, ps_repair_find_remedy(node->store, file),
-			stats->failure, &info) != RT_E_CLOSED) {
+	if (!stats->is_damaged) {
+		return;
+	}
+	if (repair_can_fetch(node, stats->failure) &&
+		ps_repair_request(node->store, stats->failure)) {
+		(void)sh_node_restart(node, stats->failure);
+	} else if (repair_by_restart(node->repair, ps_repair_find_remedy(node->store, file),
+			   stats->failure, &info) != RT_E_CLOSED) {
 		rt_log(RT_LOG_ERROR, "node", "the damage cannot be repaired: %s", info.text);
 	}
 }
@@ -351,21 +373,6 @@ static void repair_read_ends(struct ps_store *store)
 			ps_store_read_span(store, &span, repair_skip_record, NULL, &info);
 		RT_MAYBE(err != RT_OK);
 	}
-}
-
-static bool repair_can_fetch(struct sh_node *node, const char *why)
-{
-	char file[PS_FILE_NAME_BYTES];
-	if (node->membership.peers == NULL || node->options.restart == NULL ||
-		sh_refill_has_diverged(node) || !ps_health_find_file(why, file) ||
-		ps_repair_find_remedy(node->store, file) == PS_REMEDY_REFILL) {
-		return false;
-	}
-	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(node->store);
-	const bool has_peers =
-		table != NULL && sh_cluster_size(table->state) > 1 && table->state->replication > 1;
-	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	return has_peers;
 }
 
 rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)

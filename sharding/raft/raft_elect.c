@@ -219,7 +219,7 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	const struct sh_raft_set *newest = sh_raft_members(raft);
 	const struct sh_raft_set *set = sh_raft_members_at(raft, raft->commit);
 	/* A new leader may not know what is committed, so there must be no set between the two. */
-	if (raft->role != SH_LEADER || set->index > raft->commit || newest - set > 1 ||
+	if (raft->role != SH_LEADER || newest - set > 1 ||
 		sh_members_find(&set->members, m->from) >= 0 ||
 		sh_members_find(&newest->members, m->from) >= 0) {
 		return false;

@@ -6,7 +6,24 @@
 static bool divergence_differs(const struct sh_raft *raft, uint64_t index, uint64_t term)
 {
 	const uint64_t own = sh_raft_term_at(raft, index);
-	return own != 0 && own != term;
+	return index < raft->floor ? term > sh_raft_term_at(raft, raft->floor)
+				   : own != 0 && own != term;
+}
+
+static void divergence_note_rival(struct sh_divergence *divergence, uint64_t rival)
+{
+	divergence->heard = 0; /* It may be a commit of the other history. */
+	atomic_store_explicit(&divergence->rival, rival, memory_order_relaxed);
+}
+
+/* A log that ends before a commit can win an election only if a voter has lost what it had acknowledged.
+ * This replica may be that voter, on a copy that is too recent to be recognised. */
+static bool divergence_elects_short_log(const struct sh_divergence *divergence,
+	const struct sh_raft *raft, const struct sh_raft_message *head)
+{
+	return raft->last < divergence->heard &&
+	       (head->type == SH_MSG_VOTE ? head->index < divergence->heard
+					  : (head->flags & SH_FLAG_GRANTED) != 0);
 }
 
 /* Every leader of this term or a later one has all committed entries [D 3.6.3]. */
@@ -36,7 +53,13 @@ bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft
 		atomic_store_explicit(&divergence->rival, 0, memory_order_relaxed);
 	}
 	if (divergence_is_shown(raft, divergence->committed, message)) {
-		atomic_store_explicit(&divergence->rival, head->from, memory_order_relaxed);
+		divergence_note_rival(divergence, head->from);
+		return false;
+	}
+	if (head->type == SH_MSG_APPEND && head->commit > divergence->heard) {
+		divergence->heard = head->commit;
+	}
+	if (divergence_elects_short_log(divergence, raft, head)) {
 		return false;
 	}
 	/* An install or a removal would discard the log. Elections with the rival would never end, since
@@ -45,4 +68,41 @@ bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft
 	return rival == 0 || head->type == SH_MSG_APPEND ||
 	       (head->from != rival && head->type != SH_MSG_INSTALL &&
 		       head->type != SH_MSG_REMOVED);
+}
+
+uint64_t sh_divergence_doubts(const struct sh_divergence *divergence, const struct sh_raft *raft,
+	const struct sh_raft_message *notice)
+{
+	const bool discards =
+		notice->type == SH_MSG_INSTALL
+			? notice->index > divergence->committed &&
+				  sh_raft_term_at(raft, notice->index) != notice->log_term
+			: notice->type == SH_MSG_REMOVED && raft->role == SH_PRE_CANDIDATE;
+	/* A log that ends with an entry of this leader is a part of the leader's log [D 3.5]. */
+	if (!discards || raft->last == 0 || notice->term < raft->term ||
+		notice->term == divergence->agreed ||
+		notice->term == sh_raft_term_at(raft, raft->last)) {
+		return 0;
+	}
+	const uint64_t index =
+		notice->index < divergence->committed ? notice->index : divergence->committed;
+	return index > raft->floor ? index : raft->floor;
+}
+
+void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raft *raft,
+	const struct sh_raft_message *notice, const struct sh_message *chunk)
+{
+	const struct sh_raft_message *head = &chunk->head;
+	const uint64_t index = sh_divergence_doubts(divergence, raft, notice);
+	struct ps_record record;
+	if (index != 0 && head->index == index && head->count > 0 &&
+		ps_record_peek(chunk->records[0], &record) == RT_OK) {
+		if (divergence_differs(raft, index, record.term)) {
+			divergence_note_rival(divergence, head->from);
+		} else {
+			divergence->agreed = notice->term;
+		}
+	} else if (head->hint > index) { /* The leader's log has lost its front. */
+		divergence->agreed = notice->term;
+	}
 }

@@ -8,7 +8,9 @@
 #include "runtime/base/assert.h"
 #include "sharding/replica/replica_core.h"
 
-#define SETS_MAX 16u /* above the floor; SETS_MAX / 2 stay */
+#define SETS_MAX 16u   /* above the floor; SETS_MAX / 2 stay */
+#define QUIET_MS 2000u /* without entries for so long, and nothing outstanding: idle */
+#define MARK_MS  500u  /* without entries for so long: the commit is stored */
 
 /* ---- writing ---- */
 rt_err sh_replica_end(struct sh_replica *replica)
@@ -202,7 +204,17 @@ rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms)
 static uint64_t quiet_due(const struct sh_replica *replica)
 {
 	bool settled = replica->applied == replica->raft.last && replica->cache.memory > 0;
-	return settled ? replica->quiet_at : UINT64_MAX;
+	return settled ? replica->appended_at + QUIET_MS : UINT64_MAX;
+}
+
+/* The store notes a commit with the next record. If none comes, the mark has to, or a start could not
+ * defend the last records against a diverged leader. */
+static uint64_t mark_due(const struct sh_replica *replica)
+{
+	const bool is_needed = replica->divergence != NULL && replica->install == NULL &&
+			       replica->applied > replica->marked &&
+			       sh_raft_members(&replica->raft)->members.count > 1;
+	return is_needed ? replica->appended_at + MARK_MS : UINT64_MAX;
 }
 
 rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
@@ -213,6 +225,9 @@ rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
 	}
 	if (quiet_due(replica) <= replica->now) {
 		sh_cache_clear(&replica->cache);
+	}
+	if (mark_due(replica) <= replica->now && sh_replica_mark(replica) != RT_OK) {
+		return sh_replica_end(replica);
 	}
 	sh_install_tick(replica);
 	RT_TRY(sh_replica_stored(replica)); /* again, if there was no memory the last time */
@@ -228,7 +243,9 @@ uint64_t sh_replica_next_timeout(const struct sh_replica *replica)
 	uint64_t next = sh_raft_next_timeout(&replica->raft);
 	uint64_t install = sh_install_next_timeout(replica);
 	uint64_t quiet = quiet_due(replica);
+	uint64_t mark = mark_due(replica);
 	next = install < next ? install : next;
+	next = mark < next ? mark : next;
 	return quiet < next ? quiet : next;
 }
 
@@ -287,6 +304,45 @@ static rt_err recv_append(struct sh_replica *replica, const struct sh_message *m
 	return err;
 }
 
+/* Passes a message without records to the core, or holds it back (divergence.h). The leader repeats its
+ * notice, and so the request is repeated too. */
+static rt_err recv_plain(struct sh_replica *replica, const struct sh_raft_message *head)
+{
+	const uint64_t index =
+		replica->divergence != NULL
+			? sh_divergence_doubts(replica->divergence, &replica->raft, head)
+			: 0;
+	if (index == 0) {
+		return sh_replica_pump(
+			replica, sh_raft_recv(&replica->raft, replica->now, head, NULL));
+	}
+	replica->notice = replica->notice != NULL ? replica->notice : malloc(sizeof(*head));
+	if (replica->notice == NULL) {
+		return RT_E_NOMEM;
+	}
+	*replica->notice = *head;
+	const struct sh_raft_message fetch = {.type = SH_MSG_FETCH,
+		.from = head->to,
+		.to = head->from,
+		.term = replica->raft.term,
+		.index = index,
+		.commit = index < head->index ? index : head->index};
+	return sh_sender_send(replica, &fetch);
+}
+
+static rt_err recv_chunk(struct sh_replica *replica, const struct sh_message *chunk)
+{
+	if (replica->divergence == NULL || replica->install != NULL || replica->notice == NULL ||
+		replica->notice->from != chunk->head.from) {
+		return sh_install_chunk(replica, chunk);
+	}
+	const struct sh_raft_message notice = *replica->notice;
+	free(replica->notice);
+	replica->notice = NULL;
+	sh_divergence_compare(replica->divergence, &replica->raft, &notice, chunk);
+	return replica->divergence->agreed == notice.term ? recv_plain(replica, &notice) : RT_OK;
+}
+
 static rt_err replica_dispatch(struct sh_replica *replica, const struct sh_message *message)
 {
 	const struct sh_raft_message *head = &message->head;
@@ -305,11 +361,9 @@ static rt_err replica_dispatch(struct sh_replica *replica, const struct sh_messa
 		sh_install_fetch(replica, head);
 		return RT_OK;
 	case SH_MSG_CHUNK:
-		return head->count > SH_MESSAGE_RECORDS ? RT_E_PROTO
-							: sh_install_chunk(replica, message);
+		return head->count > SH_MESSAGE_RECORDS ? RT_E_PROTO : recv_chunk(replica, message);
 	default:
-		return sh_replica_pump(
-			replica, sh_raft_recv(&replica->raft, replica->now, head, NULL));
+		return recv_plain(replica, head);
 	}
 }
 

@@ -91,7 +91,7 @@ struct sh_replica {
 	/* Committed and durable up to this index, as reported to the owner. */
 	uint64_t applied;
 	uint64_t marked;       /* index of the newest mark */
-	uint64_t quiet_at;     /* when an idle replica frees its cache */
+	uint64_t appended_at;  /* when the newest entry was written */
 	uint64_t known_leader; /* the leader that the owner knows */
 	uintptr_t ticket;      /* ticket of the newest read from the log */
 
@@ -101,6 +101,7 @@ struct sh_replica {
 	struct sh_lag *lags;
 	struct sh_install_peer *serves;
 	struct sh_install *install;
+	struct sh_raft_message *notice; /* malloc'd while it is held back (divergence.h) */
 	struct sh_reads reads;
 	uint64_t refused, installs; /* see sh_replica_stats */
 };

@@ -4,8 +4,6 @@
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica_core.h"
 
-#define QUIET_MS 2000u /* without entries for so long, and nothing outstanding: idle */
-
 rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write)
 {
 	rt_err err = replica->port->write(replica->arg, write);
@@ -119,7 +117,7 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 		break;
 	}
 	remember_store(replica, from + out->append.count - 1, out->append.generation);
-	replica->quiet_at = replica->now + QUIET_MS;
+	replica->appended_at = replica->now;
 	/* The batch is written anyway, so a mark costs little now. */
 	if (err == RT_OK && replica->applied >= replica->marked + replica->mark_every) {
 		err = sh_replica_mark(replica);

@@ -243,6 +243,36 @@ rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info)
 	return ps_store_sync(store, info);
 }
 
+uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index)
+{
+	uint64_t term = mark->floor_term;
+	for (uint32_t i = 0; i < mark->run_count && mark->runs[i].first <= index; i++) {
+		term = mark->runs[i].term;
+	}
+	return term;
+}
+
+bool sh_mark_contradicts(struct ps_store *store, uint32_t shard, uint64_t index, uint64_t term)
+{
+	uint8_t key[SH_KEY_BYTES];
+	struct rt_bytes row = {0}, hard = {0};
+	struct sh_mark mark = {0};
+	uint64_t newest = 0, vote;
+	const bool is_known =
+		ps_store_meta_get(store, sh_mark_key(shard, key), &row, NULL) == RT_OK &&
+		ps_store_meta_get(store, sh_mark_hard_key(shard, key), &hard, NULL) == RT_OK &&
+		sh_mark_decode(row, &mark) == RT_OK &&
+		sh_mark_hard_decode(hard, &newest, &vote) == RT_OK && mark.state == SH_MARK_NORMAL;
+	const uint64_t own = sh_mark_term_at(&mark, index);
+	const bool differs = index < mark.floor   ? term > own
+			     : index <= mark.mark ? term != own
+						  : term < own || (term > own && term > newest);
+	sh_mark_clear(&mark);
+	rt_bytes_free(row);
+	rt_bytes_free(hard);
+	return is_known && differs;
+}
+
 void sh_mark_clear(struct sh_mark *mark)
 {
 	free(mark->memory);

@@ -65,6 +65,10 @@ RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *o
 /* Does that durably for all replicas of a store whose writer does not run yet. */
 struct ps_store;
 RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
+/* Returns the term at an index, or the nearest one that the mark describes. */
+uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);
+/* Returns true if the stored rows of a replica show that its log has another term at this index. */
+bool sh_mark_contradicts(struct ps_store *store, uint32_t shard, uint64_t index, uint64_t term);
 void sh_mark_clear(struct sh_mark *mark); /* frees the memory of a mark from sh_mark_decode */
 
 #endif

@@ -74,15 +74,6 @@ static rt_err read_mark(
 }
 
 /* ---- the entries that a mark describes ---- */
-static uint64_t mark_term_at(const struct sh_mark *mark, uint64_t index)
-{
-	uint64_t term = mark->floor_term;
-	for (uint32_t i = 0; i < mark->run_count && mark->runs[i].first <= index; i++) {
-		term = mark->runs[i].term;
-	}
-	return term;
-}
-
 static rt_err restore_give(
 	struct sh_replica *replica, uint64_t count, uint64_t term, const struct sh_members *members)
 {
@@ -178,7 +169,7 @@ static rt_err restore_read_log(
 	}
 	if (mark->mark > 0 && first <= mark->mark) {
 		scan.next = scan.check = mark->mark;
-		scan.term = mark_term_at(mark, mark->mark);
+		scan.term = sh_mark_term_at(mark, mark->mark);
 	}
 	rt_err err = replica->port->scan(replica->arg, scan.next, restore_visit, &scan, info);
 	if (err != RT_OK) {
@@ -286,6 +277,10 @@ rt_err sh_replica_open(
 		sh_replica_close(replica);
 		return err;
 	}
+	/* Otherwise the commit of the mark would count as a new one, and end a divergence. */
+	if (replica->divergence != NULL && replica->raft.commit > replica->divergence->committed) {
+		replica->divergence->committed = replica->raft.commit;
+	}
 	*out = replica;
 	return RT_OK;
 }
@@ -304,6 +299,8 @@ void sh_replica_forget(struct sh_replica *replica)
 {
 	sh_sender_free(replica);
 	sh_install_free(replica);
+	free(replica->notice);
+	replica->notice = NULL;
 	sh_cache_clear(&replica->cache);
 	replica->disk.store_count = 0;
 }

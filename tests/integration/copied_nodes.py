@@ -28,6 +28,13 @@ class Copies(Case):
         super().begin("--roles", "write")
         self.client = self.enterContext(RetryingClient(self.url, deadline_s=PATIENCE))
 
+    def outgrows(self, copy, node, paths):
+        """Returns True if one of the files has a stamp of the node that the copy lacks."""
+        slots = Path(copy, "db", "SYNCED").read_bytes()
+        synced = max(int.from_bytes(slots[at:at + 8], "big") for at in (0, 16))
+        stamp = re.compile(rb",([0-9a-f]+)," + re.escape(node.peer.encode()))
+        return any(int(progress, 16) > synced + 5 for path in paths for progress in stamp.findall(path.read_bytes()))
+
     def snapshot(self, node, name):
         """Copies the directory of a running node, and returns once its peers have stored that it has gone on."""
         copy = os.path.join(self.directory, name)
@@ -35,13 +42,9 @@ class Copies(Case):
         os.waitid(os.P_PID, node.pid, os.WSTOPPED)
         shutil.copytree(node.data, copy, ignore=shutil.ignore_patterns("*.sock"))
         node.signal(signal.SIGCONT)
-        slots = Path(copy, "db", "SYNCED").read_bytes()
-        synced = max(int.from_bytes(slots[at:at + 8], "big") for at in (0, 16))
-        stamp = re.compile(rb",([0-9a-f]+)," + re.escape(node.peer.encode()))
 
         def knows(peer):
-            return any(int(progress, 16) > synced + 5 for path in Path(peer.data, "db").glob("*.journal")
-                       for progress in stamp.findall(path.read_bytes()))
+            return self.outgrows(copy, node, Path(peer.data, "db").glob("*.journal"))
 
         for _ in range(6):
             self.deposit()
@@ -126,16 +129,43 @@ class Copies(Case):
         self.assertEqual([node.terminate() for node in (n1, n3)], [0, 0], self.logs())
         n2.kill9()
         witness.start(wait=False)
-        until(self, lambda: alerts(witness))
+        until(self, lambda: alerts(witness) and Path(witness.data, "diverged").exists())
         witness.terminate()
+        current = Path(witness.data, "db", "CURRENT")
+        manifest = current.read_bytes()
+        current.write_bytes(b"damaged")
+        witness.start(wait=False)
+        self.assertEqual(witness.wait(PATIENCE), 1)
+        self.assertIn("because this node has committed records that the other nodes lack", witness.log())
+        current.write_bytes(manifest)
 
         for node, self.deposits in histories.items():
             self.assertEqual(run_troupe("cluster", "recover", node.data).code, 0)
+            self.assertFalse(Path(node.data, "diverged").exists())
             node.join = None
             node.start()
             self.assert_deposits()
             self.assertEqual(until(self, lambda: status_of(node).get("store"))["diverged"], 0)
             node.terminate()
+
+    def test_a_damaged_node_is_not_refilled_with_the_history_of_an_old_copy(self):
+        self.begin()
+        n1, n2, n3 = self.nodes
+        until(self, lambda: Path(n1.data, "members.last").exists())
+        n3.kill9()
+        copy = self.snapshot(n2, "copy")
+        stamps = Path(n1.data, "members.stamps")
+        until(self, lambda: stamps.exists() and self.outgrows(copy, n2, [stamps]))
+        n1.terminate()
+        Path(n1.data, "db", "CURRENT").write_bytes(b"damaged")
+        self.put_back(n2, copy)
+        n2.start(wait=False)
+        n3.start(wait=False)
+        self.deposit()
+        n1.start(wait=False)
+        until(self, lambda: "is an old copy" in n2.log() or REFILLED in n1.log())
+        self.assertIn("acknowledged commands may be lost", n2.log())
+        self.assertTrue(Path(n1.data, "db.damaged").exists())
 
     def test_a_directory_of_another_cluster_is_refused(self):
         n1, n2 = self.start(2)

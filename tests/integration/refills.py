@@ -4,6 +4,7 @@
     python3 tests/integration/refills.py        REFILL_ALL=1: each damage of both the coordinator and another node
 """
 import os
+import shutil
 import sys
 import unittest
 from pathlib import Path
@@ -97,6 +98,12 @@ class Refills(Case):
                   if one["kind"] == "data_damaged"]
         self.assertRegex(alert, r"On n2: .*\.journal.*groups left: 17")
         self.assertTrue(Path(damaged.data, "db.damaged", "CURRENT").exists())
+        damaged.kill9()
+        copy = shutil.copytree(damaged.data, damaged.data + "-copy", ignore=shutil.ignore_patterns("*.sock"))
+        for args, is_recovered in ((), False), (("--accept-loss",), True):
+            said = run_troupe("cluster", "recover", copy, *args)
+            self.assertEqual((said.code == 0, Path(copy, "db.damaged").exists()), (is_recovered, not is_recovered))
+        damaged.start(wait=False)
         first.start()
         self.assert_healed(damaged, 1)
         self.assert_deposits()

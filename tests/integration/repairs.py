@@ -111,6 +111,24 @@ class Repairs(Case):
         self.assert_deposits()
         self.check()
 
+    def test_two_nodes_whose_stores_a_log_file_has_failed_repair_it_at_their_start(self):
+        """Only damage between the check of a merge and the merge leaves such a request."""
+        self.fill()
+        damaged = {}
+        for number, node in enumerate(self.nodes[1:], 1):
+            node.terminate()
+            damaged[node] = log_tables(node)[0]
+            flip(damaged[node], 100 + number * BLOCK)
+            Path(node.data, "db", "REPAIR").write_text("compact: checksum mismatch in " + damaged[node])
+        for node in damaged:
+            node.start(wait=False)
+        for node, table in damaged.items():
+            node.wait_ready()
+            self.assertRegex(node.log(), "repaired .*compact: checksum mismatch in " + table)
+            self.assertEqual(node.log().count("restarting for a repair"), 1)
+            self.wait_healed(node, 1)
+        self.assert_deposits()
+
     def test_a_single_node_rebuilds_its_index_and_says_that_it_cannot_repair_its_log(self):
         node = self.add("n1", args=("--journal", "1M"))
         self.client = self.enterContext(RetryingClient(node.url, deadline_s=PATIENCE))

@@ -111,13 +111,21 @@ static bool proceed(void *arg)
 	return arg != NULL;
 }
 
+static uint64_t known_term; /* of all records, as the log's owner knows it; or 0 */
+
+static bool contradicts(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t term)
+{
+	(void)store, (void)shard, (void)offset;
+	return known_term != 0 && term != known_term;
+}
+
 static rt_err repair(struct group *group)
 {
 	struct rt_errinfo info = {0};
 	struct ps_damage damage = {0};
 	memcpy(damage.file, find_file(group->replicas[0], PS_LOG).name, sizeof(damage.file));
 	return ps_repair_log(group->replicas[0]->store, &damage,
-		&(struct ps_repair_port){ask, proceed, group}, &group->reopens, &info);
+		&(struct ps_repair_port){ask, proceed, group, contradicts}, &group->reopens, &info);
 }
 
 /* Replaces a record of the log, or removes it, and rewrites its file. */
@@ -261,6 +269,30 @@ static void two_replicas_of_another_history_change_no_record(void **state)
 	assert_int_equal(hash_of(group->replicas[0]), group->hash);
 }
 
+static void the_owner_refuses_a_piece_that_the_log_cannot_contradict(void **state)
+{
+	struct group *group = *state;
+	flip(group->replicas[0], group->files[0], 50);
+	known_term = 2;
+	assert_err(repair(group), RT_E_NOTFOUND);
+	known_term = 0;
+	assert_err(repair(group), RT_OK);
+}
+
+static void a_file_that_has_failed_the_store_is_named_to_one_start(void **state)
+{
+	struct group *group = *state;
+	struct world *own = group->replicas[0];
+	struct rt_errinfo info = {0};
+	char *path = ps_path(own->store->db_dir, group->files[0]);
+	assert_false(ps_repair_request(own->store, "the journal is damaged"));
+	assert_true(ps_repair_request(own->store, path));
+	assert_true(ps_repair_take_request(own->store->dir, &info));
+	assert_string_equal(info.text, path);
+	assert_false(ps_repair_take_request(own->store->dir, &info));
+	free(path);
+}
+
 static void a_read_notices_damage_at_the_start_of_the_next_file(void **state)
 {
 	struct world *world = ((struct group *)*state)->replicas[0];
@@ -357,6 +389,8 @@ int main(void)
 		TEST(records_of_a_later_sweep_need_that_sweep_and_a_new_index),
 		TEST(a_readable_record_yields_only_to_two_that_agree),
 		TEST(two_replicas_of_another_history_change_no_record),
+		TEST(a_file_that_has_failed_the_store_is_named_to_one_start),
+		TEST(the_owner_refuses_a_piece_that_the_log_cannot_contradict),
 		TEST(a_read_notices_damage_at_the_start_of_the_next_file),
 		TEST(an_open_completes_a_replacement_that_a_crash_has_interrupted),
 		TEST(a_rebuild_restores_the_derived_rows_and_the_state_of_sweeps),

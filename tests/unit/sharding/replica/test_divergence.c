@@ -20,8 +20,7 @@ static void append(
 static struct replicabed *follower(void)
 {
 	struct replicabed *bed = replicabed_new(2, "1 2 3");
-	divergence.committed = 0;
-	divergence.rival = 0;
+	divergence = (struct sh_divergence){0};
 	bed->options.divergence = &divergence;
 	replicabed_open(bed);
 	replicabed_start(bed);
@@ -91,6 +90,97 @@ static void uncommitted_entries_and_deposed_leaders_show_nothing(void **state)
 	replicabed_free(bed);
 }
 
+/* Responds to the replica's question for the end of its committed log. */
+static void show(struct replicabed *bed, uint64_t term)
+{
+	struct replicabed_message *fetch = replicabed_take(bed, SH_MSG_FETCH);
+	assert_non_null(fetch);
+	assert_int_equal(fetch->message.head.index, 2);
+	replicabed_drop(fetch);
+	replicabed_forget(bed);
+	const struct rt_bytes record = replicabed_record(term, 20);
+	const struct sh_raft_message chunk = {
+		.type = SH_MSG_CHUNK, .count = 1, .term = 5, .index = 2, .hint = 1};
+	assert_err(replicabed_give(bed, 3, chunk, &record), RT_OK);
+	rt_bytes_free(record);
+}
+
+/* Waits for a pre-vote, and returns a response to it from term 5. */
+static struct sh_raft_message campaign(struct replicabed *bed, enum sh_message_type type)
+{
+	replicabed_wait(bed, 1600);
+	replicabed_sync(bed);
+	replicabed_forget(bed);
+	const struct sh_raft *raft = sh_replica_raft(bed->replica);
+	assert_int_equal(raft->role, SH_PRE_CANDIDATE);
+	return (struct sh_raft_message){
+		.type = (uint8_t)type, .term = 5, .round = raft->round, .stamp = raft->round_at};
+}
+
+static void a_log_is_discarded_only_for_a_leader_that_has_it(void **state)
+{
+	(void)state;
+	for (uint32_t turn = 0; turn < 4; turn++) {
+		struct replicabed *bed = follower();
+		const struct sh_raft *raft = sh_replica_raft(bed->replica);
+		const bool is_install = turn < 2, agrees = turn % 2 == 0;
+		struct sh_raft_message notice =
+			campaign(bed, is_install ? SH_MSG_INSTALL : SH_MSG_REMOVED);
+		notice.index = 9;
+		notice.log_term = is_install ? 4 : 0;
+		assert_err(replicabed_give(bed, 3, notice, NULL), RT_OK);
+		assert_false(raft->install.running || raft->removed);
+		show(bed, agrees ? 1 : 4);
+		assert_int_equal(is_install ? raft->install.running : raft->removed, agrees);
+		if (!agrees) {
+			assert_kept(bed);
+		}
+		replicabed_free(bed);
+	}
+}
+
+static void an_idle_replica_stores_its_commit(void **state)
+{
+	struct replicabed *bed = follower();
+	(void)state;
+	append(bed, 1, (struct sh_raft_message){.term = 1, .index = 2, .log_term = 1, .commit = 3},
+		1);
+	replicabed_wait(bed, 600);
+	replicabed_sync(bed);
+	replicabed_crash(bed);
+	divergence = (struct sh_divergence){.rival = 3};
+	replicabed_open(bed);
+	replicabed_start(bed);
+	replicabed_forget(bed);
+	assert_int_equal(divergence.committed, 3);
+	const struct sh_raft_message install = {
+		.type = SH_MSG_INSTALL, .term = 2, .index = 9, .log_term = 2};
+	assert_err(replicabed_give(bed, 1, install, NULL), RT_OK);
+	assert_int_equal(divergence.rival, 3);
+	replicabed_free(bed);
+}
+
+static void a_replica_that_lacks_a_commit_elects_no_log_that_lacks_it(void **state)
+{
+	struct replicabed *bed = follower();
+	const struct sh_raft *raft = sh_replica_raft(bed->replica);
+	(void)state;
+	append(bed, 1, (struct sh_raft_message){.term = 1, .index = 4, .log_term = 1, .commit = 4},
+		1);
+	struct sh_raft_message grant = campaign(bed, SH_MSG_VOTE_RESULT);
+	grant.term = 2;
+	grant.flags = SH_FLAG_PRE | SH_FLAG_GRANTED;
+	assert_err(replicabed_give(bed, 3, grant, NULL), RT_OK);
+	assert_int_equal(raft->role, SH_PRE_CANDIDATE);
+	for (uint64_t last = 3; last <= 4; last++) {
+		const struct sh_raft_message ask = {
+			.type = SH_MSG_VOTE, .term = 2, .index = last, .log_term = 1};
+		assert_err(replicabed_give(bed, 3, ask, NULL), RT_OK);
+		assert_int_equal(raft->vote == 3, last == 4);
+	}
+	replicabed_free(bed);
+}
+
 static void only_the_first_election_skips_terms(void **state)
 {
 	struct replicabed *bed = replicabed_new(1, "1");
@@ -111,6 +201,9 @@ int main(void)
 		cmocka_unit_test(a_diverged_log_is_not_replaced_by_an_install),
 		cmocka_unit_test(a_leader_that_agrees_ends_the_divergence),
 		cmocka_unit_test(uncommitted_entries_and_deposed_leaders_show_nothing),
+		cmocka_unit_test(a_log_is_discarded_only_for_a_leader_that_has_it),
+		cmocka_unit_test(an_idle_replica_stores_its_commit),
+		cmocka_unit_test(a_replica_that_lacks_a_commit_elects_no_log_that_lacks_it),
 		cmocka_unit_test(only_the_first_election_skips_terms),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

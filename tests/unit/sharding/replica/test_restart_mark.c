@@ -4,6 +4,7 @@
 #include "runtime/base/hash.h"
 #include "sharding/replica/restart_mark.h"
 #include "tests/support/test.h"
+#include "tests/unit/persistence/world.h"
 
 static struct sh_members three(uint64_t a)
 {
@@ -198,6 +199,37 @@ static void hard_state_is_sixteen_bytes(void **state)
 	assert_err(sh_mark_hard_decode(rt_bytes_of(row, 15), &term, &vote), RT_E_CORRUPT);
 }
 
+static void the_stored_rows_contradict_terms_of_another_history(void **state)
+{
+	static const struct sh_raft_run run = {20, 40};
+	const struct sh_mark mark = {.floor = 10,
+		.floor_term = 5,
+		.mark = 30,
+		.runs = &run,
+		.run_count = 1,
+		.base.members = {.node = {1}, .count = 1, .voters = 1}};
+	uint8_t keys[2][SH_KEY_BYTES], hard[SH_HARD_BYTES];
+	struct ps_meta_row rows[] = {{.key = sh_mark_key(0, keys[0])},
+		{sh_mark_hard_key(0, keys[1]), rt_bytes_of(hard, sizeof(hard))}};
+	struct world *world = world_new();
+	(void)state;
+	world_open(world);
+	assert_false(sh_mark_contradicts(world->store, 0, 15, 20));
+	sh_mark_hard_encode(41, 0, hard);
+	assert_err(sh_mark_encode(&mark, &rows[0].value), RT_OK);
+	assert_err(ps_store_append(world->store, NULL, 0, rows, 2, NULL), RT_OK);
+	assert_err(ps_store_sync(world->store, NULL), RT_OK);
+	static const uint64_t cases[][3] = {{5, 4, false}, {5, 6, true}, {15, 5, false},
+		{15, 20, true}, {25, 5, true}, {25, 40, false}, {35, 39, true}, {35, 41, false},
+		{35, 42, true}};
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		assert_int_equal(sh_mark_contradicts(world->store, 0, cases[i][0], cases[i][1]),
+			cases[i][2]);
+	}
+	rt_bytes_free(rows[0].value);
+	world_free(world);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -206,6 +238,7 @@ int main(void)
 		cmocka_unit_test(nonsense_with_a_good_hash_is_refused_or_consistent),
 		cmocka_unit_test(each_contradiction_is_refused),
 		cmocka_unit_test(hard_state_is_sixteen_bytes),
+		cmocka_unit_test(the_stored_rows_contradict_terms_of_another_history),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
