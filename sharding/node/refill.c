@@ -270,17 +270,8 @@ rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	return RT_E_CORRUPT;
 }
 
-static rt_err refill_remove_set_aside(const char *dir, struct rt_errinfo *info)
-{
-	char *path = ps_path(dir, SH_SET_ASIDE);
-	const rt_err err = ps_dir_remove(path, info);
-	free(path);
-	return err;
-}
-
 rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info)
 {
-	RT_TRY(refill_remove_set_aside(dir, info));
 	RT_TRY(ps_file_remove(dir, DIVERGED, info));
 	RT_TRY(ps_file_remove(dir, MEMBER, info));
 	return ps_file_remove(dir, SH_REFILLING, info);
@@ -371,11 +362,13 @@ static uint32_t refill_count_unfilled(const struct sh_node *node)
 static rt_err refill_end(struct sh_refill *refill, struct rt_errinfo *info)
 {
 	const char *dir = refill->node->options.dir;
+	char *set_aside = ps_path(dir, SH_SET_ASIDE);
 	uv_mutex_lock(&refill->asking);
 	const bool may_end = !refill->is_asked[0] && !refill->is_asked[1] && !refill->node->failed;
-	rt_err err = may_end ? refill_remove_set_aside(dir, info) : RT_OK;
+	rt_err err = may_end ? ps_dir_remove(set_aside, info) : RT_OK;
 	err = may_end && err == RT_OK ? ps_file_remove(dir, SH_REFILLING, info) : err;
 	uv_mutex_unlock(&refill->asking);
+	free(set_aside);
 	if (may_end && err == RT_OK) {
 		refill->has_set_aside = refill->is_running = false;
 		rt_log(RT_LOG_INFO, "node", "the other nodes have refilled this node");
@@ -466,7 +459,7 @@ bool sh_refill_is_due(const struct sh_node *node)
 
 bool sh_refill_has_set_aside(const struct sh_node *node)
 {
-	return node->refill->has_set_aside;
+	return node->refill->has_set_aside && refill_exists(node, SH_SET_ASIDE);
 }
 
 void sh_refill_add_status(const struct sh_node *node, struct pr_buffer *text)

@@ -47,8 +47,8 @@ const char *sh_refill_request(struct sh_node *node, enum sh_refill_kind kind, co
 RT_NODISCARD rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info);
 void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
-/* Forgets which member the directory was, because its store becomes that of a new cluster. Also deletes
- * a store that was set aside, which no erasure would reach. */
+/* Forgets which member the directory was, because its store becomes that of a new cluster. A store that was
+ * set aside stays, since it may be the only one with some records. */
 RT_NODISCARD rt_err sh_refill_cancel(const char *dir, struct rt_errinfo *info);
 
 /* Returns what the node has lost, or "" if it is not being refilled. */

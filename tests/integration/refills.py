@@ -102,7 +102,8 @@ class Refills(Case):
         copy = shutil.copytree(damaged.data, damaged.data + "-copy", ignore=shutil.ignore_patterns("*.sock"))
         for args, is_recovered in ((), False), (("--accept-loss",), True):
             said = run_troupe("cluster", "recover", copy, *args)
-            self.assertEqual((said.code == 0, Path(copy, "db.damaged").exists()), (is_recovered, not is_recovered))
+            self.assertEqual((said.code == 0, Path(copy, "db.damaged").exists()), (is_recovered, True))
+            self.assertIn("was being refilled", said.err)
         damaged.start(wait=False)
         first.start()
         self.assert_healed(damaged, 1)

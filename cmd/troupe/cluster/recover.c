@@ -63,6 +63,14 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 		tr_terminal_error("%s: %s%s", options->words[0], rt_errinfo_text(&info, err),
 			missing ? ": use the data of another node, or --accept-loss" : "");
 	}
+	char *set_aside = ps_path(options->words[0], SH_SET_ASIDE);
+	if (ps_exists(set_aside)) {
+		tr_terminal_error(
+			"this node was being refilled, so another node may have more data. Its "
+			"earlier store is in %s; erasures are not complete until you delete that",
+			set_aside);
+	}
+	free(set_aside);
 	if (done.shard_count > 0) {
 		cli_recover_print(&done);
 	}
