@@ -146,6 +146,16 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 	bool expected = one->gossip == NULL || cmd_flag_of(one->gossip, "leaving");
 	one->down = td_sustained_for(
 		&one->unlinked, !one->linked, expected ? EXPECTED_CHECKS : DOWN_CHECKS);
+	/* A node that waits for a repair before it can start is connected, but sends no gossip. An old release never sends any, so that alone proves nothing. */
+	if (td_sustained_for(&one->mute, one->linked && one->unheard > 0,
+		    expected ? EXPECTED_CHECKS : STALE_CHECKS) &&
+		(one->gossip != NULL || one->dead)) {
+		td_alert_list_add(out, TD_NODE_DOWN,
+			"The node %s is connected but does not serve, so its shards are missing a "
+			"replica; to see what it waits for, run on its machine: journalctl -e -u "
+			"trouped",
+			one->name);
+	}
 	if (!one->down && (one->linked || !(one->dead || peer_rules_miss(peers, one->node)))) {
 		return;
 	}

@@ -22,8 +22,9 @@ struct td_peer_health {
 	bool linked, dead, down;
 	uint64_t via; /* as in struct sh_health */
 	/* Consecutive checks in which the peer was disconnected, was reached through another node,
-	 * sent no gossip, had a wrong clock, and fell further behind. */
-	uint32_t unlinked, relayed, unheard, off, falling;
+	 * sent no gossip, sent none although connected, had a wrong clock, and fell further behind.
+	 */
+	uint32_t unlinked, relayed, unheard, mute, off, falling;
 	unsigned long long lag;
 	json_t *gossip; /* the peer's last gossip message; NULL if none has arrived */
 	/* The peer's clock was at least this far ahead, judging by that message. */

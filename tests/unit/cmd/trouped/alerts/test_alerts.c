@@ -284,6 +284,18 @@ static void a_node_that_may_be_back_soon_has_a_minute(void **state)
 	assert_int_equal(hear((struct news){"{'down':[3]}", 0}, away), 1);
 }
 
+static void a_node_that_is_connected_but_silent_is_down(void **state)
+{
+	const struct news silent = {"", 0};
+	(void)state;
+	assert_int_equal(heard_at(well, silent), NEVER); /* of an earlier release */
+	assert_int_equal(hear(well, well), 0);
+	assert_int_equal(heard_at(well, silent), 10);
+	expect(TD_NODE_DOWN, "n3 is connected but does not serve");
+	assert_int_equal(hear(well, (struct news){"{'leaving':true}", 0}), 0);
+	assert_int_equal(heard_at(well, silent), 60);
+}
+
 /* A machine that has lost its disk comes back under its name, as another member. */
 static void a_command_cannot_be_taken_for_another_node(void **state)
 {
@@ -307,7 +319,8 @@ static void what_a_node_says_holds_while_it_is_heard(void **state)
 	assert_int_equal(hear(away, well), 0);
 	assert_int_equal(hear(full, well), 1);
 	for (uint32_t i = 1; i <= 10; i++) {
-		assert_int_equal(hear((struct news){i % 2 ? "" : "{'trou", 0}, well), i < 10);
+		assert_int_equal(hear((struct news){i % 2 ? "" : "{'trou", 0}, well), 1);
+		expect(i < 10 ? TD_DISK_FULL : TD_NODE_DOWN, i < 10 ? "Full." : "does not serve");
 	}
 }
 
@@ -476,6 +489,7 @@ int main(void)
 		CASE(timers_are_stuck_if_it_lasts_and_effects_at_once),
 		CASE(effects_that_wait_for_capacity_are_said_after_30_s),
 		CASE(a_node_that_may_be_back_soon_has_a_minute),
+		CASE(a_node_that_is_connected_but_silent_is_down),
 		CASE(a_command_cannot_be_taken_for_another_node),
 		CASE(what_a_node_says_holds_while_it_is_heard),
 		CASE(a_late_bulletin_is_no_wrong_clock),
