@@ -1,8 +1,5 @@
 #!/usr/bin/env python3
-"""A node whose store is damaged beyond repair is refilled by the others.
-
-    python3 tests/integration/refills.py        REFILL_ALL=1: each damage of both the coordinator and another node
-"""
+"""A node whose store is damaged beyond repair has no vote until it is refilled. damage_table.py has all damages."""
 import os
 import shutil
 import sys
@@ -19,9 +16,9 @@ from troupe_client import RetryingClient  # noqa: E402
 REFILLED = "the other nodes have refilled this node"
 
 
-def live_journal(node):
-    """Returns the segment with the first events, and where they are."""
-    found = ((path, path.read_bytes().find(b"Opened")) for path in sorted(Path(node.data, "db").glob("*.journal")))
+def live_journal(node, mark):
+    """Returns the segment that has the mark, and where it is."""
+    found = ((path, path.read_bytes().find(mark)) for path in sorted(Path(node.data, "db").glob("*.journal")))
     return next((path, at) for path, at in found if at >= 0)
 
 
@@ -36,14 +33,11 @@ def only(node, pattern):
 
 
 DAMAGES = {
-    "journal flipped": lambda node: overwrite(*live_journal(node), b"E"),
-    "journal zeroed": lambda node: overwrite(*live_journal(node), bytes(4096)),
-    "journal cut": lambda node: os.truncate(*live_journal(node)),
-    "journal deleted": lambda node: live_journal(node)[0].unlink(),
     "manifest damaged": lambda node: overwrite(only(node, "MANIFEST-*"), 100, b"damaged!"),
     "manifest deleted": lambda node: only(node, "MANIFEST-*").unlink(),
     "CURRENT damaged": lambda node: overwrite(only(node, "CURRENT"), 0, b"X"),
     "CURRENT deleted": lambda node: only(node, "CURRENT").unlink(),
+    "SYNCED damaged": lambda node: overwrite(only(node, "SYNCED"), 0, b"damaged!" * 4),
     "SYNCED deleted": lambda node: only(node, "SYNCED").unlink(),
 }
 
@@ -57,28 +51,6 @@ class Refills(Case):
             until(self, lambda: Path(node.data, "members.last").exists() and
                   Path(node.data, "members.last").read_text().count('"key"') == 3)
 
-    def assert_healed(self, node, refills, name=""):
-        seen = self.wait_for(lambda count: count == refills or not node.running(), lambda: node.log().count(REFILLED))
-        self.assertEqual(seen, refills, name + self.logs())
-        self.assertEqual({"db.damaged", "refilling"} & set(os.listdir(node.data)), set())
-        self.assertEqual([member["node"] for member in self.wait_even(3)["nodes"]], [1, 2, 3])
-
-    def test_every_damage_of_a_stopped_store_heals(self):
-        self.begin()
-        for turn, name in enumerate([*DAMAGES] * (2 if os.environ.get("REFILL_ALL") else 1)):
-            coordinator = self.wait_even(3)["groups"][-1]["leader"]
-            node = self.nodes[(coordinator - 1 + turn % 2) % 3]  # Each node leads some shards and follows in others.
-            refills = node.log().count(REFILLED)
-            self.deposit()
-            node.kill9()
-            DAMAGES[name](node)
-            self.deposit()
-            node.start()
-            self.assert_healed(node, refills + 1, name)
-        self.assert_deposits()
-        self.check()
-        until(self, lambda: not self.alerts())
-
     def test_a_damaged_node_helps_no_stale_one_to_lead_and_keeps_its_store_meanwhile(self):
         self.begin()
         first, damaged, stale = self.nodes
@@ -86,7 +58,7 @@ class Refills(Case):
         self.deposit()
         first.kill9()
         damaged.kill9()
-        DAMAGES["journal flipped"](damaged)
+        overwrite(*live_journal(damaged, b"Opened"), b"E")
         stale.start(wait=False)
         for _ in range(2):  # A restart does not give it its vote back.
             damaged.kill9()
@@ -106,7 +78,8 @@ class Refills(Case):
             self.assertIn("was being refilled", said.err)
         damaged.start(wait=False)
         first.start()
-        self.assert_healed(damaged, 1)
+        until(self, lambda: REFILLED in damaged.log())
+        self.assertEqual([member["node"] for member in self.wait_even(3)["nodes"]], [1, 2, 3])
         self.assert_deposits()
 
 

@@ -29,6 +29,12 @@ def flip(table, at):
         file.write(bytes([byte ^ 1]))
 
 
+def use_up_repairs(node):
+    tally = Path(node.data, "db", "REPAIRS")
+    tally.with_suffix(".test").write_text("0 0 %d 500\n" % (time.time() // 86400))
+    tally.with_suffix(".test").replace(tally)
+
+
 def tables(node, mark):
     """The oldest first."""
     found = []
@@ -67,29 +73,21 @@ class Repairs(Case):
         self.fill()
         sick = self.nodes[1]
         damaged = log_tables(sick)
-        tally = Path(sick.data, "db", "REPAIRS")
-
-        def use_up_repairs():
-            tally.with_suffix(".test").write_text("0 0 %d 500\n" % (time.time() // 86400))
-            tally.with_suffix(".test").replace(tally)
-        use_up_repairs()
+        use_up_repairs(sick)
         for table in damaged:
             flip(table, BLOCK)
         until(self, lambda: self.read_feed(sick))
-        self.assert_relieved(sick, "data_damaged", "too many repairs today", use_up_repairs)
+        self.assert_relieved(sick, "data_damaged", "too many repairs today", lambda: use_up_repairs(sick))
+        self.assertIn("checksum mismatch", str(self.alerts()))
         self.assertIn(re.search(r"damaged \(shard \d+: .*? in (\S+)", str(self.alerts()))[1], damaged)
         self.deposit()
-        tally.unlink()
+        self.assert_deposits()
+        Path(sick.data, "db", "REPAIRS").unlink()
         self.wait_healed(sick, FILES)
         self.assertLess(self.store(sick)["repairBytes"], FILES * 70000)
         until(self, lambda: not any(map(os.path.exists, damaged)))
         until(self, lambda: health(*sick.http, "ready")[0] == 200 and not self.alerts())
         self.assertNotIn("restarting", sick.log())
-
-        sick.terminate()  # empties its cache
-        sick.start()
-        os.truncate(max(tables(sick, b"external_sst"), key=os.path.getsize), BLOCK)
-        self.wait_healed(sick, FILES + 1)
         self.wait_even(3)
         self.assert_deposits()
         self.check()

@@ -71,7 +71,7 @@ class Faults(Case):
 
     def damage_store(self, node):
         node.kill9()
-        DAMAGES[self.dice.choice([name for name in DAMAGES if "journal" not in name])](node)
+        DAMAGES[self.dice.choice(list(DAMAGES))](node)
         node.start()
 
     def flip_bit(self, node):
