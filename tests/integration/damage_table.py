@@ -15,6 +15,7 @@ import re
 import shutil
 import signal
 import sqlite3
+import ssl
 import sys
 import time
 import unittest
@@ -451,8 +452,13 @@ class AllRows(Rows):
             node.kill9()
             own, node.data = node.data, other.data
             node.start(wait=False)
-            self.assertEqual(node.wait(PATIENCE), 1)
-            self.assert_logged(node, "cluster %s, but .* cluster " % self.until(self.status)["cluster"])
+            if self.has_tls:  # It cannot ask the others for their cluster, but no client trusts its certificate.
+                node.wait_ready()
+                self.assertRaises(ssl.SSLCertVerificationError, TroupeClient, node.host, node.port, **self.access)
+                node.kill9()
+            else:
+                self.assertEqual(node.wait(PATIENCE), 1)
+                self.assert_logged(node, "cluster %s, but .* cluster " % self.until(self.status)["cluster"])
             self.serve()
             self.assert_alert(node, "node_down")
             node.data = own

@@ -53,7 +53,7 @@ def log_tables(node):
 class Repairs(Case):
     def fill(self):
         """The first files of a shard begin with the same blocks on all nodes."""
-        self.begin("--journal", "1M")
+        self.begin("--journal", "1M", "--roles", "write")  # A view that lags would fill the block cache.
         while any(len(log_tables(node)) < FILES for node in self.nodes):
             self.deposit(ref=secrets.token_hex(100))
 
@@ -83,6 +83,7 @@ class Repairs(Case):
         self.deposit()
         self.assert_deposits()
         Path(sick.data, "db", "REPAIRS").unlink()
+        run_troupe("cluster", "scrub", "n2", url=sick.url)  # finds the blocks that the feed had in its cache
         self.wait_healed(sick, FILES)
         self.assertLess(self.store(sick)["repairBytes"], FILES * 70000)
         until(self, lambda: not any(map(os.path.exists, damaged)))
