@@ -5,7 +5,7 @@
     python3 tests/integration/damage_table.py --all    all forms and erasures, for a leader and, with TLS, a follower
 
 The leader leads the meta group and the affected shard, and the follower neither. Each row holds the repair back
-until it has seen the alert. The table has the seconds from the end of that hold until all is well, and no alert is left.
+until it has seen the alert. The table has the seconds from the end of that hold until no alert is left.
 """
 import contextlib
 import hashlib
