@@ -72,6 +72,20 @@ void cs_check_truth_done(struct cs_truth *truth)
 	free(truth->leader_of);
 }
 
+struct sh_members cs_check_members(const struct cs_truth *truth)
+{
+	struct sh_members members = {0};
+	struct ps_record record;
+	for (uint64_t i = truth->count; i-- > 0 && members.count == 0;) {
+		const struct rt_bytes bytes =
+			rt_bytes_of(truth->records[i].bytes, truth->records[i].size);
+		if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_MEMBERS) {
+			RT_ASSERT(sh_members_decode(record.answer, &members) == RT_OK);
+		}
+	}
+	return members;
+}
+
 static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uint64_t offset)
 {
 	struct rt_bytes bytes;
@@ -82,10 +96,10 @@ static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uin
 }
 
 /* ---- what is on disks ---- */
-static bool disk_holds(const struct cs *cs, uint64_t id, uint32_t group, uint64_t offset)
+bool cs_check_disk_holds(const struct cs_node *node, uint32_t group, uint64_t offset)
 {
-	const struct cs_node *node = &cs->nodes[id];
-	if (id > CS_NODES || !node->exists) {
+	const struct cs *cs = node->cs;
+	if (!node->exists) {
 		return false;
 	}
 	struct rt_bytes bytes = mem_disk_record(node->disk, group, offset);
@@ -104,8 +118,8 @@ static bool is_safe(struct cs_node *node, uint32_t group)
 		bool votes = (set->members.voters >> i & 1) != 0;
 		voters += votes;
 		held += votes && (cs->nodes[set->members.node[i]].is_refilling ||
-					 disk_holds(cs, set->members.node[i], group,
-						 cs->truth[group].count));
+					 cs_check_disk_holds(&cs->nodes[set->members.node[i]],
+						 group, cs->truth[group].count));
 	}
 	return 2 * held >= voters;
 }
@@ -146,6 +160,11 @@ static void check_leader(struct cs_node *node, uint32_t group, const struct sh_r
 	bool alone = sh_members_voter_count(&sh_raft_members(raft)->members) == 1;
 	if (alone) {
 		cs_wall_leads_alone(node, group);
+	}
+	const struct sh_raft_set *set = sh_raft_members(raft);
+	if (set->index > raft->lead.noop && set->index != node->seen[group].proposed) {
+		node->seen[group].proposed = set->index;
+		cs_damage_check_change(node, group, &set->members);
 	}
 	/* Who votes for itself only leads before that vote is durable. Nothing leaves before it is,
 	 * and a crash until then makes it as if it had never led. */
@@ -189,6 +208,8 @@ static void check_replica(struct cs_node *node, uint32_t group)
 	CS_CHECK(cs, raft->term >= seen->term, "n%u g%u goes back to term %" PRIu64, node->id,
 		group, raft->term);
 	seen->term = raft->term;
+	CS_CHECK(cs, node->divergences[group].rival == 0, "n%u g%u: FALSE ALARM of a divergence",
+		node->id, group);
 	if (sh_replica_removed(replica)) {
 		seen->commit = 0;
 		seen->removed = true;
@@ -358,6 +379,9 @@ const char *cs_check_converged(struct cs *cs)
 		if (node->leaving || (holds(node) && !node->up)) {
 			return say("n%u is not back", id);
 		}
+		if (holds(node) && mem_disk_damages(node->disk)->count > 0) {
+			return say("n%u is not repaired", id);
+		}
 		if (holds(node) && node->is_refilling) {
 			return say("n%u is not refilled", id);
 		}
@@ -384,7 +408,9 @@ void cs_check_done(struct cs *cs)
 			sh_raft_members(sh_replica_raft(cs_node_replica(leader, group)));
 		for (uint32_t i = 0; i < set->members.count; i++) {
 			for (uint64_t at = 1; at <= cs->truth[group].count; at++) {
-				CS_CHECK(cs, disk_holds(cs, set->members.node[i], group, at),
+				CS_CHECK(cs,
+					cs_check_disk_holds(
+						&cs->nodes[set->members.node[i]], group, at),
 					"n%u g%u: its disk is without %" PRIu64,
 					(uint32_t)set->members.node[i], group, at);
 			}

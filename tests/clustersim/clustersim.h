@@ -43,76 +43,82 @@
 #define CS_S(n)  ((uint64_t)(n)*UINT64_C(1000000))
 
 /* ---- what is counted ---- */
-#define CS_STATS(X)     \
-	X(seeds)        \
-	X(virtual_ms)   \
-	X(events)       \
-	X(slices)       \
-	X(frames)       \
-	X(lost)         \
-	X(breaks)       \
-	X(partitions)   \
-	X(crashes)      \
-	X(restarts)     \
-	X(losses)       \
-	X(leaves)       \
-	X(pauses)       \
-	X(jumps)        \
-	X(joins)        \
-	X(drains)       \
-	X(removes)      \
-	X(moves)        \
-	X(installs)     \
-	X(elections)    \
-	X(commits)      \
-	X(calls)        \
-	X(answers)      \
-	X(commands)     \
-	X(refusals)     \
-	X(conflicts)    \
-	X(repeats)      \
-	X(reads)        \
-	X(stale)        \
-	X(pages)        \
-	X(shown)        \
-	X(retries)      \
-	X(unknown)      \
-	X(busy)         \
-	X(given_up)     \
-	X(leaps)        \
-	X(timers)       \
-	X(replaced)     \
-	X(cleared)      \
-	X(cleared_due)  \
-	X(rings)        \
-	X(effects)      \
-	X(tasks)        \
-	X(parked)       \
-	X(retried)      \
-	X(dropped)      \
-	X(senders_died) \
-	X(scheduled)    \
-	X(sweeps)       \
-	X(removed)      \
-	X(expired)      \
-	X(deleted)      \
-	X(freed)        \
-	X(missed)       \
-	X(patches)      \
-	X(managed)      \
-	X(recoveries)   \
-	X(restores)     \
-	X(erased_again) \
-	X(held)         \
-	X(diverged)     \
-	X(transactions) \
-	X(discarded)    \
-	X(inherited)    \
-	X(cut_locks)    \
-	X(runs)         \
-	X(replays)      \
-	X(attempts)     \
-	X(matches)      \
+#define CS_STATS(X)      \
+	X(seeds)         \
+	X(virtual_ms)    \
+	X(events)        \
+	X(slices)        \
+	X(frames)        \
+	X(lost)          \
+	X(breaks)        \
+	X(partitions)    \
+	X(crashes)       \
+	X(restarts)      \
+	X(losses)        \
+	X(damages)       \
+	X(repairs)       \
+	X(rebuilds)      \
+	X(spared)        \
+	X(failing_reads) \
+	X(hanging_reads) \
+	X(leaves)        \
+	X(pauses)        \
+	X(jumps)         \
+	X(joins)         \
+	X(drains)        \
+	X(removes)       \
+	X(moves)         \
+	X(installs)      \
+	X(elections)     \
+	X(commits)       \
+	X(calls)         \
+	X(answers)       \
+	X(commands)      \
+	X(refusals)      \
+	X(conflicts)     \
+	X(repeats)       \
+	X(reads)         \
+	X(stale)         \
+	X(pages)         \
+	X(shown)         \
+	X(retries)       \
+	X(unknown)       \
+	X(busy)          \
+	X(given_up)      \
+	X(leaps)         \
+	X(timers)        \
+	X(replaced)      \
+	X(cleared)       \
+	X(cleared_due)   \
+	X(rings)         \
+	X(effects)       \
+	X(tasks)         \
+	X(parked)        \
+	X(retried)       \
+	X(dropped)       \
+	X(senders_died)  \
+	X(scheduled)     \
+	X(sweeps)        \
+	X(removed)       \
+	X(expired)       \
+	X(deleted)       \
+	X(freed)         \
+	X(missed)        \
+	X(patches)       \
+	X(managed)       \
+	X(recoveries)    \
+	X(restores)      \
+	X(erased_again)  \
+	X(held)          \
+	X(diverged)      \
+	X(transactions)  \
+	X(discarded)     \
+	X(inherited)     \
+	X(cut_locks)     \
+	X(runs)          \
+	X(replays)       \
+	X(attempts)      \
+	X(matches)       \
 	X(cancelled)
 struct cs_stats {
 #define X(name) uint64_t name;
@@ -187,7 +193,7 @@ struct cs_conn { /* One way, all lanes. */
 
 /* ---- nodes ---- */
 struct cs_seen { /* of one replica, by the checks */
-	uint64_t term, commit, led_term;
+	uint64_t term, commit, led_term, proposed;
 	bool installing, candidate, removed;
 };
 struct cs_node {
@@ -209,7 +215,9 @@ struct cs_node {
 	struct mem_disk *disk;
 	struct mem_disk *copy;       /* of the disk at some start; or NULL */
 	bool has_lost, is_refilling; /* data, ever; and not yet made up for */
-	uint32_t amnesia;            /* a bit for each group */
+	bool is_repairing;           /* is not up, but fetches and sends damaged records */
+	struct sh_divergence divergences[CS_GROUPS];
+	uint32_t amnesia; /* a bit for each group */
 	struct mem_shape shape;
 	struct rt_sim_world world;
 	struct rt_sim *sim;
@@ -355,6 +363,7 @@ struct cs_shape { /* The character of a seed. Times in microseconds, shares in p
 	uint32_t crash_lead, crash_install, at_leaders, pause_alone;
 	uint32_t drift_ppm;
 	struct mem_shape disk;
+	uint32_t damages, upset_reads, repairs; /* percent of the ticks of damage.c */
 	/* clients */
 	uint32_t client_loss, think_max, timeout_min, timeout_max, double_send, reads, stale_reads,
 		repeats, expecting, deadlines, gives_up;
@@ -438,6 +447,16 @@ static inline uint32_t cs_groups(const struct cs *cs)
 {
 	return cs->shape.shards + 1;
 }
+/* Small seeds lack the newer faults and guards, so that those in the lists keep their traces. */
+static inline bool cs_is_large_seed(const struct cs *cs)
+{
+	return cs->seed >> 40 != 0;
+}
+static inline bool cs_has_sick_disks(const struct cs *cs)
+{
+	return cs_is_large_seed(cs) && !cs->shape.calm && !cs->is_doomed && !cs->night &&
+	       cs->day.minutes == 0;
+}
 
 /* ---- world.c ---- */
 void cs_run(struct cs *cs); /* one seed to its end */
@@ -460,6 +479,13 @@ void cs_shape(struct cs *cs);
 void cs_day_shape(struct cs *cs);
 void cs_day_due(struct cs *cs);
 void cs_day_check(struct cs *cs); /* in the end: nothing grew or got slower */
+
+/* ---- damage.c ---- */
+void cs_damage_start(struct cs *cs);
+/* Stops the node again if its start has read damage. */
+void cs_damage_after_open(struct cs_node *node);
+/* The leader has proposed these members in this turn. */
+void cs_damage_check_change(struct cs_node *leader, uint32_t group, const struct sh_members *next);
 
 /* ---- losses.c ---- */
 void cs_losses_shape(struct cs *cs);
@@ -605,6 +631,8 @@ bool cs_admin_idle(const struct cs *cs);
 void cs_check_add_truth(struct cs_node *node, uint32_t group, struct rt_bytes bytes);
 bool cs_check_is_true(const struct cs_truth *truth, uint64_t offset, struct rt_bytes bytes);
 void cs_check_truth_done(struct cs_truth *truth);
+struct sh_members cs_check_members(const struct cs_truth *truth); /* the committed ones */
+bool cs_check_disk_holds(const struct cs_node *node, uint32_t group, uint64_t offset);
 void cs_check_node(struct cs_node *node);
 void cs_check_commits(struct cs_node *node); /* after each of its turns */
 /* Who serves a group; NULL: nobody, or more than one node. */

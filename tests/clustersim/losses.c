@@ -3,12 +3,10 @@
 #include "sharding/replica/restart_mark.h"
 #include "tests/clustersim/clustersim.h"
 
-/* Small seeds have none, so that those in the lists keep their faults. */
 void cs_losses_shape(struct cs *cs)
 {
-	cs->has_losses = cs->seed >> 40 != 0 && cs->seed % 3 == 0 && cs->shape.replication >= 3 &&
-			 cs->shape.nodes >= 3 && !cs->shape.calm && !cs->is_doomed && !cs->night &&
-			 cs->day.minutes == 0;
+	cs->has_losses = cs_has_sick_disks(cs) && cs->seed % 3 == 0 && cs->shape.replication >= 3 &&
+			 cs->shape.nodes >= 3;
 	if (cs->has_losses) {
 		cs->shape.every[CS_EV_LOSE] = 0;
 	}
@@ -23,20 +21,6 @@ bool cs_losses_forbid_drain(const struct cs *cs)
 	return cs->has_losses && staying <= 3;
 }
 
-static struct sh_members committed_members(const struct cs_truth *truth)
-{
-	struct sh_members members = {0};
-	struct ps_record record;
-	for (uint64_t i = truth->count; i-- > 0 && members.count == 0;) {
-		const struct rt_bytes bytes =
-			rt_bytes_of(truth->records[i].bytes, truth->records[i].size);
-		if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_MEMBERS) {
-			RT_ASSERT(sh_members_decode(record.answer, &members) == RT_OK);
-		}
-	}
-	return members;
-}
-
 static bool others_are_a_majority(const struct cs_node *node)
 {
 	const struct cs *cs = node->cs;
@@ -45,7 +29,7 @@ static bool others_are_a_majority(const struct cs_node *node)
 		are = are && (id == node->id || !cs->nodes[id].is_refilling);
 	}
 	for (uint32_t group = 0; group < cs_groups(cs); group++) {
-		const struct sh_members members = committed_members(&cs->truth[group]);
+		const struct sh_members members = cs_check_members(&cs->truth[group]);
 		are = are && sh_members_voter_count(&members) >= 3;
 		/* A refill can end too early if a leader's messages are held up for long. */
 		for (int i = 0; i < members.count; i++) {

@@ -31,11 +31,11 @@ struct mem_shape {
 	uint32_t late_news, late_max;  /* completions that reach the worker late */
 	uint32_t survives;             /* of what was written and not synced, in a crash */
 	uint32_t read_min, read_max, slow_reads, slow_read_max;
-	uint32_t early_reads;           /* that see the store as it is when they are asked for */
-	uint32_t full_reads, bad_reads; /* refused as RT_E_FULL; failing */
-	uint32_t chunk_us;              /* staged rows wait so long; 0: as the indexer does */
-	uint32_t sweep_step_max;        /* between two steps of a sweep */
-	bool keeps_rows;                /* a crash takes no derived rows back */
+	uint32_t early_reads;    /* that see the store as it is when they are asked for */
+	uint32_t full_reads;     /* refused as RT_E_FULL */
+	uint32_t chunk_us;       /* staged rows wait so long; 0: as the indexer does */
+	uint32_t sweep_step_max; /* between two steps of a sweep */
+	bool keeps_rows;         /* a crash takes no derived rows back */
 };
 
 struct mem_disk;
@@ -75,6 +75,33 @@ bool mem_disk_busy(const struct mem_disk *disk);
 bool mem_disk_broken(const struct mem_disk *disk);
 bool mem_disk_failed(const struct mem_disk *disk);
 void mem_disk_space_low(struct mem_disk *disk, bool low);
+
+/* ---- damage (mem_damage.c) ---- */
+#define MEM_DAMAGES 8u
+struct mem_damage {
+	enum ps_family family; /* all of the shard's rows in it, unless it is PS_LOG */
+	uint32_t shard, file;
+	uint64_t from, upto;
+	uint64_t noticed_us;
+	bool is_noticed; /* since the store was opened */
+	bool is_dropped; /* by the next open, with the other derived rows */
+};
+struct mem_damages {
+	struct mem_damage items[MEM_DAMAGES];
+	uint32_t count, files;
+	bool is_lenient; /* reads notice the damage, but succeed */
+};
+struct mem_damages *mem_disk_damages(struct mem_disk *disk);
+bool mem_damage_covers(const struct mem_damage *damage, uint32_t shard, uint64_t offset);
+/* Notes the damage in the open store, and returns the error of a read. */
+rt_err mem_disk_notice(struct mem_disk *disk, struct mem_damage *damage, struct rt_errinfo *info);
+/* Moves the last damage of the list into its place. */
+void mem_disk_repair(struct mem_disk *disk, struct mem_damage *damage);
+/* Some reads of the running process fail with RT_E_IO, or all of its readers hang. */
+void mem_disk_upset_reads(struct mem_disk *disk, uint64_t fail_until_us, uint64_t hang_until_us);
+/* The last synced record that the store knows to be committed, and the last sweep that it has applied. */
+uint64_t mem_disk_committed(const struct mem_disk *disk, uint32_t shard);
+uint64_t mem_disk_swept(const struct mem_disk *disk, uint32_t shard);
 
 /* What a restart would find: for checks. NULL: no record there. */
 uint64_t mem_disk_first(const struct mem_disk *disk, uint32_t shard);

@@ -67,6 +67,7 @@ void mem_disk_erase(struct mem_disk *disk)
 	mem_rows_done(&disk->image.meta);
 	mem_snapshots_done(&disk->image.snapshots);
 	disk->image = (struct mem_image){0};
+	disk->damages.count = 0;
 	disk->exists = false;
 	disk->log_count = disk->shard_count = 0;
 }
@@ -355,6 +356,7 @@ static void load_shard(struct mem_store *store, uint32_t shard)
 	uint64_t watermark = disk->image.watermarks[shard];
 	at->watermark = watermark > log->first - 1 ? watermark : log->first - 1;
 	RT_ASSERT(at->watermark <= at->last); /* The real store calls that a lost end. */
+	at->rebuild_upto = mem_disk_committed(disk, shard);
 	mem_sweeper_load(store, shard);
 }
 
@@ -363,6 +365,7 @@ static struct mem_store *store_new(struct mem_disk *disk)
 	struct mem_store *store = calloc(1, sizeof(*store));
 	RT_ASSERT(store != NULL);
 	store->disk = disk;
+	store->base.was_rebuilt = mem_damage_open(disk);
 	store->base.db_dir = disk->name;
 	store->base.dir = disk->name;
 	memcpy(store->base.id, disk->id, sizeof(disk->id));

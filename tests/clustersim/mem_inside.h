@@ -146,6 +146,7 @@ struct mem_disk {
 	enum mem_break how;
 	uint32_t shard_count, log_count;
 	uint64_t stalled_until;
+	struct mem_damages damages;
 	struct mem_image image;
 	struct mem_store *store; /* open */
 };
@@ -168,6 +169,7 @@ struct mem_store {
 	uint32_t heap_count, heap_cap;
 	uint64_t event_order, news_at;
 	uint32_t reads, news; /* under way */
+	uint64_t reads_fail_until, reads_hang_until;
 	struct ps_sweep_run sweep;
 	bool sweeper_is_due;
 };
@@ -191,6 +193,13 @@ void mem_ops_done(struct mem_ops *ops);
 /* Into the image, rounds below `rounds` only. */
 void mem_image_apply(struct mem_disk *disk, struct mem_ops *ops, uint32_t rounds);
 
+/* mem_damage.c */
+/* Returns the error with which a read of that row fails. Only a log's rows have offsets. */
+rt_err mem_read(struct ps_store *base, enum ps_family family, uint32_t shard, uint64_t offset,
+	struct rt_errinfo *info);
+void mem_damage_wipe(struct mem_disk *disk, uint32_t shard);
+/* Drops what a repair has asked for. Returns true if that is all derived rows. */
+bool mem_damage_open(struct mem_disk *disk);
 /* mem_writer.c */
 void mem_writer_write(struct ps_writer *writer);
 void mem_writer_synced(struct ps_writer *writer);

@@ -6,6 +6,7 @@
 
 struct ps_reader {
 	struct mem_store *store;
+	uint64_t blocked_ms;
 };
 
 static void run_done(struct rt_thread *worker, struct rt_post *post)
@@ -48,6 +49,7 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, stru
 	if (mem_chance(disk, shape->slow_reads)) {
 		at += mem_below(disk, shape->slow_read_max + 1);
 	}
+	at = at > store->reads_hang_until ? at : store->reads_hang_until;
 	if (mem_chance(disk, shape->early_reads)) {
 		job->post.run = run_done_late;
 		job->work(job, &store->base);
@@ -57,12 +59,12 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, stru
 	return RT_OK;
 }
 
-/* These reads are slow at worst. */
 uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
 {
-	(void)reader;
-	(void)elapsed_ms;
-	return 0;
+	const struct mem_store *store = reader->store;
+	const bool hangs = store->reads > 0 && store->reads_hang_until > mem_now_us(store->disk);
+	reader->blocked_ms = hangs ? reader->blocked_ms + elapsed_ms : 0;
+	return reader->blocked_ms;
 }
 
 rt_err ps_reader_start(

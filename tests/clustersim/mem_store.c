@@ -99,6 +99,7 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 	for (uint64_t offset = span->from; offset <= upto; offset++) {
 		const struct mem_record *record = mem_log_at(log, offset);
 		RT_ASSERT(record != NULL);
+		RT_TRY(mem_read(store, PS_LOG, span->shard, offset, info));
 		const bool is_shown =
 			!record->missing || span->gaps == PS_GAPS_EVERY ||
 			(span->gaps == PS_GAPS_LAST &&
@@ -127,6 +128,7 @@ rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset, str
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "shard %u: no offset %llu", shard,
 			(unsigned long long)offset);
 	}
+	RT_TRY(mem_read(store, PS_LOG, shard, offset, info));
 	return copied(bytes_of(record), out);
 }
 
@@ -179,6 +181,7 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	struct rt_bytes pid = entity->pid;
 	uint32_t shard = entity->shard;
 	uint64_t next_seq = 0;
+	RT_TRY(mem_read(store, PS_INDEX, shard, 0, info));
 	const struct ps_sweep_status sweeps = ps_sweep_status_of(store, shard);
 	uint64_t hash = rt_hash(pid.data, pid.size);
 	bool go = list.max > 0;
@@ -206,7 +209,7 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *span,
 	struct ps_offsets *out, struct rt_errinfo *info)
 {
-	(void)info;
+	RT_TRY(mem_read(store, PS_INDEX, span->shard, 0, info));
 	struct ps_offsets list = {.max = out->max};
 	bool go = list.max > 0;
 	const struct mem_record *record;
@@ -237,7 +240,7 @@ static bool in_window(const struct ps_store *store, uint32_t shard, uint64_t off
 rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_found *out,
 	struct rt_errinfo *info)
 {
-	(void)info;
+	RT_TRY(mem_read(store, PS_DEDUPE, id->shard, 0, info));
 	uint64_t hash = ps_dedupe_hash(rt_hash(id->pid.data, id->pid.size), id->bytes);
 	const struct mem_record *record, *newest = NULL;
 	for (uint64_t at = shard_of(store, id->shard)->first;
@@ -250,13 +253,14 @@ rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_
 			newest = record;
 		}
 	}
-	return newest != NULL ? copied(bytes_of(newest), &out->record) : RT_E_NOTFOUND;
+	return newest != NULL ? ps_store_get(store, id->shard, out->offset, &out->record, info)
+			      : RT_E_NOTFOUND;
 }
 
 rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,
 	void *arg, struct rt_errinfo *info)
 {
-	(void)info;
+	RT_TRY(mem_read(store, PS_DEDUPE, shard, 0, info));
 	bool go = true;
 	const struct mem_record *record;
 	for (uint64_t at = shard_of(store, shard)->first;
@@ -288,7 +292,7 @@ static bool has_tag(const struct ps_record *head, struct rt_bytes tag)
 rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes tag, uint64_t from,
 	uint64_t upto, struct ps_offsets *out, struct rt_errinfo *info)
 {
-	(void)info;
+	RT_TRY(mem_read(store, PS_TAGS, shard, 0, info));
 	struct ps_offsets list = {.max = out->max};
 	bool go = list.max > 0;
 	const struct mem_record *record;
@@ -312,7 +316,7 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_bytes pid,
 	uint64_t upto_seq, struct ps_snapshot *out, struct rt_errinfo *info)
 {
-	(void)info;
+	RT_TRY(mem_read(store, PS_SNAPSHOTS, shard, 0, info));
 	const struct mem_snapshot *found = mem_snapshots_get(&mem_store_of(store)->snapshots, shard,
 		pid, upto_seq, shard_of(store, shard)->last);
 	if (found == NULL) {
@@ -333,6 +337,7 @@ rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take
 		if (record == NULL) {
 			return rt_errinfo_set(info, RT_E_CORRUPT, "an offset is missing");
 		}
+		RT_TRY(mem_read(store, PS_LOG, picks->shard, picks->offsets[i], info));
 		RT_TRY(take(arg, picks->offsets[i], rt_bytes_of(record->bytes, record->size)));
 	}
 	return RT_OK;

@@ -6,6 +6,7 @@
 #include "tests/clustersim/mem_inside.h"
 
 #define WINDOW_MAX 200u /* offsets */
+#define RETRY_US   100000u
 
 struct ps_sweep_window {
 	struct ps_sweep_run *run;
@@ -233,6 +234,14 @@ void mem_sweeper_run(struct mem_store *store)
 	}
 	if (run->shard < store->base.log_count && !store->base.failed) {
 		const rt_err err = ps_sweep_step(run);
+		if (err == RT_E_CORRUPT || err == RT_E_IO) {
+			RT_ASSERT(ps_health_failed_reads(&store->base) > 0);
+			ps_sweep_run_done(run);
+			run->sweep = 0;
+			store->sweeper_is_due = true;
+			mem_at(store, mem_now_us(store->disk) + RETRY_US, MEM_EV_SWEEP, NULL);
+			return;
+		}
 		RT_ASSERT(err == RT_OK || err == RT_E_AGAIN || err == RT_E_FENCED ||
 			  err == RT_E_NOSPACE);
 	}

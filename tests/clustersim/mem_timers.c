@@ -143,7 +143,7 @@ uint64_t mem_disk_timer_sum(const struct mem_disk *disk, uint32_t shard)
 	return sum;
 }
 
-/* A copy, for end() to free. */
+/* A copy, which the caller frees. */
 static struct table rows_by_due(const struct ps_timer_walk *walk)
 {
 	const struct mem_timers *timers = rows_by_name(walk);
@@ -156,17 +156,9 @@ static struct table rows_by_due(const struct ps_timer_walk *walk)
 	return table;
 }
 
-static rt_err end(const struct ps_timer_walk *walk, struct table *table)
-{
-	struct mem_disk *disk = mem_store_of(walk->store)->disk;
-	free(table->rows);
-	return mem_chance(disk, disk->options.shape->bad_reads)
-		       ? rt_errinfo_set(walk->info, RT_E_IO, "the disk does not answer")
-		       : RT_OK;
-}
-
 rt_err ps_timers_due(const struct ps_timer_walk *walk, struct rt_bytes queue, struct ps_due from)
 {
+	RT_TRY(mem_read(walk->store, PS_TIMERS, walk->shard, 0, walk->info));
 	struct table table = rows_by_due(walk);
 	bool go = true;
 	for (size_t i = 0; go && i < table.count; i++) {
@@ -175,11 +167,13 @@ rt_err ps_timers_due(const struct ps_timer_walk *walk, struct rt_bytes queue, st
 			go = walk->visit(walk->arg, row);
 		}
 	}
-	return end(walk, &table);
+	free(table.rows);
+	return RT_OK;
 }
 
 rt_err ps_timers_fronts(const struct ps_timer_walk *walk)
 {
+	RT_TRY(mem_read(walk->store, PS_TIMERS, walk->shard, 0, walk->info));
 	struct table table = rows_by_due(walk);
 	bool go = true;
 	for (size_t i = 0; go && i < table.count; i++) {
@@ -188,13 +182,14 @@ rt_err ps_timers_fronts(const struct ps_timer_walk *walk)
 			go = walk->visit(walk->arg, row);
 		}
 	}
-	return end(walk, &table);
+	free(table.rows);
+	return RT_OK;
 }
 
 rt_err ps_timers_named(const struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes from)
 {
+	RT_TRY(mem_read(walk->store, PS_TIMERS, walk->shard, 0, walk->info));
 	const struct mem_timers *timers = rows_by_name(walk);
-	struct table table = {0};
 	bool go = true;
 	for (size_t i = 0; go && i < timers->count; i++) {
 		const struct ps_timer_row *row = &timers->rows[i];
@@ -203,5 +198,5 @@ rt_err ps_timers_named(const struct ps_timer_walk *walk, struct rt_bytes pid, st
 			go = walk->visit(walk->arg, row);
 		}
 	}
-	return end(walk, &table);
+	return RT_OK;
 }

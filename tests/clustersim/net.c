@@ -242,7 +242,7 @@ static void relay_tick(struct cs *cs, struct cs_event *event)
 /* Small seeds have no relay, so that those in the lists keep their partitions. */
 static bool has_relays(const struct cs *cs)
 {
-	return cs->seed >= UINT64_C(1) << 40;
+	return cs_is_large_seed(cs);
 }
 
 void cs_net_open(struct cs_node *node)

@@ -169,8 +169,9 @@ static void failed(void *arg, rt_err err)
 	if (node->muted) {
 		return;
 	}
-	CS_CHECK(node->cs, mem_disk_failed(node->disk), "n%u gives up with %s, its disk is well",
-		node->id, rt_err_name(err));
+	const bool cannot_index = err == RT_E_IO && ps_health_io_errors(node->store) > 0;
+	CS_CHECK(node->cs, cannot_index || mem_disk_failed(node->disk),
+		"n%u gives up with %s, its disk is well", node->id, rt_err_name(err));
 	node->failing = node->cs->stores_failed = true;
 	cs_at(node->cs, node->cs->now + cs_below(node->cs, CS_MS(50)),
 		(struct cs_event){.kind = CS_EV_KILL, .node = node->id, .boot = node->boot});
@@ -189,12 +190,10 @@ static void progressed(void *arg)
 		return;
 	}
 	for (uint32_t i = 0; i < view.count; i++) {
-		struct rt_bytes stored;
-		rt_err err = ps_store_get(node->store, shard, from + i, &stored, NULL);
-		CS_CHECK(node->cs, err == RT_OK && rt_bytes_equal(stored, view.records[i].bytes),
+		const struct rt_bytes stored = mem_disk_written(node->disk, shard, from + i);
+		CS_CHECK(node->cs, rt_bytes_equal(stored, view.records[i].bytes),
 			"n%u: feeds are shown another record at %u/%llu", node->id, shard,
 			(unsigned long long)(from + i));
-		rt_bytes_free(stored);
 	}
 	sh_tails_release(&view);
 }
@@ -338,6 +337,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.calls = &node->calls,
 		.tails = node->tails,
 		.pace = &node->pace,
+		.divergences = cs_is_large_seed(cs) ? node->divergences : NULL,
 		.node = node->id,
 		.founder = node->id == 1 && !node->has_lost,
 		.is_refilling = node->is_refilling,
@@ -406,6 +406,9 @@ static void open_parts(struct cs_node *node)
 	node->sim = rt_sim_join(&system, &node->world);
 	rt_err err = ps_store_open(&store, &node->store, &info);
 	CS_CHECK(cs, err == RT_OK, "n%u cannot open its store: %s", node->id, info.text);
+	for (uint32_t group = 0; group < cs_groups(cs); group++) {
+		node->divergences[group].committed = mem_disk_committed(node->disk, group);
+	}
 	err = ps_indexer_start(node->store, node->thread_count, &node->indexer, &info);
 	RT_ASSERT(err == RT_OK);
 	err = ps_writer_start(node->store, rt_sim_system(node->sim), &node->writer, &info);
@@ -479,6 +482,7 @@ void cs_node_start(struct cs_node *node)
 	cs->stats->restarts += node->boot > 1;
 	CS_TRACE(cs, "n%u starts, its clock is %" PRIu64, node->id, cs_node_clock_ns(node));
 	cs_clock_node = node;
+	mem_disk_damages(node->disk)->is_lenient = true;
 	open_parts(node);
 	cs_net_open(node);
 	if (cs->has_runs) {
@@ -501,6 +505,7 @@ void cs_node_start(struct cs_node *node)
 	cs_net_started(node);
 	dial_known(node);
 	cs_clock_node = NULL;
+	cs_damage_after_open(node);
 }
 
 /* ---- turns ---- */

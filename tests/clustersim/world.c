@@ -134,8 +134,8 @@ static void pause_node(struct cs *cs, struct cs_node *node)
 static void stall(struct cs *cs, struct cs_node *node)
 {
 	const uint64_t drawn = cs_below(cs, CS_MS(800));
-	/* A long stall makes the node sick. Small seeds have none, so that those in the lists keep their faults. */
-	const bool is_long = cs->seed >= UINT64_C(1) << 40 && drawn % 16 == 0;
+	/* A long stall makes the node sick. */
+	const bool is_long = cs_is_large_seed(cs) && drawn % 16 == 0;
 	uint64_t until = cs->now + (is_long ? 10 * drawn : drawn);
 	CS_TRACE(cs, "n%u its disk stalls until %.6f", node->id, (double)until / 1e6);
 	mem_disk_stall(node->disk, until);
@@ -177,8 +177,9 @@ static void heal(struct cs *cs)
 		}
 		mem_disk_space_low(node->disk, false);
 		mem_disk_stall(node->disk, 0);
+		mem_disk_upset_reads(node->disk, 0, 0);
 		node->paused_until = 0;
-		node->shape.bad_reads = node->shape.full_reads = node->shape.sweep_step_max = 0;
+		node->shape.full_reads = node->shape.sweep_step_max = 0;
 		if (node->up && (node->failing || mem_disk_broken(node->disk))) {
 			cs_node_crash(node);
 		}
@@ -422,6 +423,7 @@ static void begin(struct cs *cs)
 	CS_TRACE(cs, "seed %" PRIu64 " is %s: %u nodes, %u replicas, %u shards, %u workers",
 		cs->seed, cs->shape.name, cs->shape.nodes, cs->shape.replication, cs->shape.shards,
 		cs->shape.workers);
+	cs_damage_start(cs);
 	cs_timed_start(cs);
 	if (cs->swept) {
 		cs_sweeps_start(cs);
