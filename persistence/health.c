@@ -5,8 +5,10 @@
 #include <stdio.h>
 
 #include "persistence/db.h"
+#include "persistence/repair.h"
 #include "runtime/base/log.h"
 
+#define PLACE        "shard %u: " /* begins the text of a damage */
 #define ACUTE_MS     5000u
 #define LASTS_MS     10000u
 #define LASTS_MAX_MS 640000u
@@ -63,7 +65,7 @@ void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, con
 		return;
 	}
 	if (shard != PS_NO_SHARD) {
-		snprintf(place, sizeof(place), "shard %u: ", shard);
+		snprintf(place, sizeof(place), PLACE, shard);
 	}
 	if (err == RT_E_CORRUPT) {
 		health_add_damage(health, place, why);
@@ -118,6 +120,20 @@ bool ps_health_get_damage(struct ps_store *store, uint32_t index, struct ps_dama
 	}
 	uv_mutex_unlock(&health->lock);
 	return exists;
+}
+
+bool ps_health_is_damaged(struct ps_store *store, uint32_t shard)
+{
+	struct ps_damage damage;
+	for (uint32_t i = 0;
+		i < store->health.damage_count && ps_health_get_damage(store, i, &damage); i++) {
+		char place[24];
+		const int size = snprintf(place, sizeof(place), PLACE, shard);
+		if (strncmp(damage.text, place, (size_t)size) == 0) {
+			return true;
+		}
+	}
+	return false;
 }
 
 void ps_health_forget_damage(struct ps_store *store, uint32_t index)

@@ -1,6 +1,7 @@
 /* reconcile.c - brings each group that this node leads to the placement in the cluster table, one
  * step at a time. Adds missing nodes as learners, promotes them once they have caught up, removes
  * surplus nodes, and transfers leadership to the preferred node. */
+#include "persistence/repair.h"
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
@@ -82,7 +83,10 @@ static void reconcile_step(
 	struct sh_region *region = group->region;
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	struct sh_members set = sh_raft_members(raft)->members;
-	if (sh_reconcile_next(target, region->options.node, reconcile_alive(raft), &set)) {
+	/* A member that is removed drops its log, which may be the last good copy. */
+	const bool is_damaged = ps_health_is_damaged(region->host.store, group->shard.index);
+	const uint32_t alive = is_damaged ? 0 : reconcile_alive(raft);
+	if (sh_reconcile_next(target, region->options.node, alive, &set)) {
 		sh_upkeep_soon(region);
 		reconcile_change(group, &set);
 		return;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/entity/catalog_mark.h"
+#include "persistence/repair.h"
 #include "persistence/writer.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
@@ -99,6 +100,10 @@ static void port_send(void *arg, const struct sh_message *message)
 	const struct sh_raft_message *head = &message->head;
 	enum sh_outgoing_kind kind =
 		head->type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
+	if (head->type == SH_MSG_INSTALL &&
+		ps_health_is_damaged(region->host.store, group->shard.index)) {
+		return; /* The peer would drop its log, which the repair may need. Raft retries. */
+	}
 	if (head->type == SH_MSG_VOTE && (head->flags & SH_FLAG_TRANSFER) != 0) {
 		sh_serve_note_transfer(&group->serve, head->term);
 	}

@@ -162,9 +162,10 @@ static void check_leader(struct cs_node *node, uint32_t group, const struct sh_r
 		cs_wall_leads_alone(node, group);
 	}
 	const struct sh_raft_set *set = sh_raft_members(raft);
-	if (set->index > raft->lead.noop && set->index != node->seen[group].proposed) {
+	if (set->index > raft->lead.noop && set->index > raft->floor &&
+		set->index != node->seen[group].proposed) {
 		node->seen[group].proposed = set->index;
-		cs_damage_check_change(node, group, &set->members);
+		cs_damage_check_change(node, group, raft);
 	}
 	/* Who votes for itself only leads before that vote is durable. Nothing leaves before it is,
 	 * and a crash until then makes it as if it had never led. */

@@ -452,10 +452,9 @@ static inline bool cs_is_large_seed(const struct cs *cs)
 {
 	return cs->seed >> 40 != 0;
 }
-static inline bool cs_has_sick_disks(const struct cs *cs)
+static inline bool cs_may_have_sick_disks(const struct cs *cs)
 {
-	return cs_is_large_seed(cs) && !cs->shape.calm && !cs->is_doomed && !cs->night &&
-	       cs->day.minutes == 0;
+	return cs_is_large_seed(cs) && !cs->is_doomed && !cs->night && cs->day.minutes == 0;
 }
 
 /* ---- world.c ---- */
@@ -484,8 +483,8 @@ void cs_day_check(struct cs *cs); /* in the end: nothing grew or got slower */
 void cs_damage_start(struct cs *cs);
 /* Stops the node again if its start has read damage. */
 void cs_damage_after_open(struct cs_node *node);
-/* The leader has proposed these members in this turn. */
-void cs_damage_check_change(struct cs_node *leader, uint32_t group, const struct sh_members *next);
+/* The leader has proposed other members in this turn. */
+void cs_damage_check_change(struct cs_node *leader, uint32_t group, const struct sh_raft *raft);
 
 /* ---- losses.c ---- */
 void cs_losses_shape(struct cs *cs);

@@ -10,6 +10,9 @@
 #define TICK_MAX    CS_MS(200)
 #define BLOCK_MAX   20u /* records */
 #define TROUBLE_MAX CS_S(4)
+#define SICK_FROM   CS_S(5)
+#define SICK_SEEN   CS_S(6)
+#define SICK_UNTIL  CS_MS(13900)
 
 static bool is_readable(struct cs_node *node, uint32_t group, uint64_t offset)
 {
@@ -25,7 +28,7 @@ static bool is_readable(struct cs_node *node, uint32_t group, uint64_t offset)
 	return true;
 }
 
-/* Returns true if the other nodes in `among` have all records of the block. */
+/* Returns true if the other nodes in `among` have all records of the block, and the node's sweeps. */
 static bool has_good_copy(
 	const struct cs_node *node, const struct mem_damage *damage, const struct sh_members *among)
 {
@@ -34,7 +37,9 @@ static bool has_good_copy(
 		has = false;
 		for (int i = 0; i < among->count; i++) {
 			struct cs_node *other = &node->cs->nodes[among->node[i]];
-			has = has || (other != node && is_readable(other, damage->shard, offset));
+			has = has || (other != node && is_readable(other, damage->shard, offset) &&
+					     mem_disk_swept(other->disk, damage->shard) >=
+						     mem_disk_swept(node->disk, damage->shard));
 		}
 	}
 	return has;
@@ -109,9 +114,7 @@ static bool can_fetch(const struct cs_node *node, const struct mem_damage *damag
 		const struct cs_node *other = &cs->nodes[sources.node[i]];
 		const bool is_cut = cs->cut[node->id][other->id] || cs->cut[other->id][node->id];
 		if (!(other->up || other->is_repairing) || other->paused_until > cs->now ||
-			(is_cut && !cs->healed) || /* A link that stays cut is relayed. */
-			mem_disk_swept(other->disk, damage->shard) <
-				mem_disk_swept(node->disk, damage->shard)) {
+			(is_cut && !cs->healed)) { /* A link that stays cut is relayed. */
 			sh_members_remove(&sources, other->id);
 		}
 	}
@@ -187,13 +190,65 @@ static void tick(struct cs *cs, struct cs_event *event)
 	cs_at(cs, cs->now + 1 + cs_below(cs, TICK_MAX), *event);
 }
 
+/* ---- one sick node in a calm world ---- */
+static void sick_check(struct cs *cs, struct cs_event *event)
+{
+	const struct cs_node *node = &cs->nodes[event->node];
+	for (uint32_t group = 0; node->up && node->boot == event->boot && group < cs_groups(cs);
+		group++) {
+		CS_CHECK(cs, !sh_raft_leads(sh_replica_raft(cs_node_replica(node, group))),
+			"n%u g%u: a SICK NODE still leads", node->id, group);
+	}
+}
+
+/* A disk that nobody uses shows nothing. */
+static void sick_look(struct cs *cs, struct cs_event *event)
+{
+	const struct cs_node *node = &cs->nodes[event->node];
+	if (node->up && (mem_disk_hangs(node->disk) || ps_health_failed_reads(node->store) > 0)) {
+		event->run = sick_check;
+		cs_at(cs, SICK_UNTIL - 1, *event);
+	}
+}
+
+static void sick_begin(struct cs *cs, struct cs_event *event)
+{
+	struct cs_node *node = cs_victim(cs);
+	for (uint32_t group = 0; group < cs_groups(cs); group++) {
+		const struct sh_members members = cs_check_members(&cs->truth[group]);
+		if (sh_members_voter_count(&members) < 3) {
+			return;
+		}
+	}
+	const uint32_t how = cs_below(cs, 4);
+	CS_TRACE(cs, "n%u falls SICK (%u)", node->id, how);
+	mem_disk_stall(node->disk, how == 0 ? SICK_UNTIL : 0);
+	mem_disk_upset_reads(node->disk, how == 1 ? SICK_UNTIL : 0, how == 2 ? SICK_UNTIL : 0);
+	if (how == 3) {
+		damage_block(node, (struct mem_damage){.family = PS_LOG, .from = 1, .upto = 1});
+	}
+	if (mem_disk_damages(node->disk)->count > 0) {
+		(void)mem_disk_notice(node->disk, mem_disk_damages(node->disk)->items, NULL);
+	}
+	*event = (struct cs_event){.node = node->id, .boot = node->boot, .run = sick_look};
+	cs_at(cs, SICK_SEEN, *event);
+}
+
+/* ---- life ---- */
 void cs_damage_start(struct cs *cs)
 {
-	if (cs_has_sick_disks(cs) && cs->seed / 6 % 2 == 0) {
+	if (!cs_may_have_sick_disks(cs) || cs->seed / 6 % 2 != 0) {
+		return;
+	}
+	if (!cs->shape.calm) {
 		cs->shape.damages = 2u << cs_below(cs, 4);
 		cs->shape.upset_reads = cs_below(cs, 3);
 		cs->shape.repairs = cs_chance(cs, 50) ? 5 : 30;
-		cs_at(cs, 0, (struct cs_event){.kind = CS_EV_RUN, .run = tick});
+		cs_at(cs, 0, (struct cs_event){.run = tick});
+	} else if (!cs->swept && !cs->transacts && !cs->has_runs) {
+		cs->shape.calm = false;
+		cs_at(cs, SICK_FROM, (struct cs_event){.run = sick_begin});
+		cs_at(cs, SICK_UNTIL, (struct cs_event){.run = tick});
 	}
 }
 
@@ -208,15 +263,18 @@ void cs_damage_after_open(struct cs_node *node)
 }
 
 /* ---- checks ---- */
-void cs_damage_check_change(struct cs_node *leader, uint32_t group, const struct sh_members *next)
+void cs_damage_check_change(struct cs_node *leader, uint32_t group, const struct sh_raft *raft)
 {
+	const struct sh_raft_set *next = sh_raft_members(raft),
+				 *old = sh_raft_members_at(raft, next->index - 1);
 	const struct mem_damages *damages = mem_disk_damages(leader->disk);
 	for (const struct mem_damage *one = damages->items; one < damages->items + damages->count;
 		one++) {
 		const bool is_known = one->is_noticed && one->noticed_us < leader->cs->now;
 		CS_CHECK(leader->cs,
 			!is_known || one->family != PS_LOG || one->shard != group ||
-				!is_within_limit(leader, one) || has_good_copy(leader, one, next),
+				!has_good_copy(leader, one, &old->members) ||
+				has_good_copy(leader, one, &next->members),
 			"n%u g%u removes the LAST GOOD COPY of %" PRIu64, leader->id, group,
 			one->from);
 	}

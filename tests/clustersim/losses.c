@@ -5,8 +5,8 @@
 
 void cs_losses_shape(struct cs *cs)
 {
-	cs->has_losses = cs_has_sick_disks(cs) && cs->seed % 3 == 0 && cs->shape.replication >= 3 &&
-			 cs->shape.nodes >= 3;
+	cs->has_losses = cs_may_have_sick_disks(cs) && !cs->shape.calm && cs->seed % 3 == 0 &&
+			 cs->shape.replication >= 3 && cs->shape.nodes >= 3;
 	if (cs->has_losses) {
 		cs->shape.every[CS_EV_LOSE] = 0;
 	}

@@ -99,6 +99,8 @@ rt_err mem_disk_notice(struct mem_disk *disk, struct mem_damage *damage, struct 
 void mem_disk_repair(struct mem_disk *disk, struct mem_damage *damage);
 /* Some reads of the running process fail with RT_E_IO, or all of its readers hang. */
 void mem_disk_upset_reads(struct mem_disk *disk, uint64_t fail_until_us, uint64_t hang_until_us);
+/* A write or a read has been held up. */
+bool mem_disk_hangs(const struct mem_disk *disk);
 /* The last synced record that the store knows to be committed, and the last sweep that it has applied. */
 uint64_t mem_disk_committed(const struct mem_disk *disk, uint32_t shard);
 uint64_t mem_disk_swept(const struct mem_disk *disk, uint32_t shard);

@@ -62,6 +62,22 @@ void mem_disk_upset_reads(struct mem_disk *disk, uint64_t fail_until_us, uint64_
 	}
 }
 
+bool mem_disk_hangs(const struct mem_disk *disk)
+{
+	const struct mem_store *store = disk->store;
+	const uint64_t until_us = disk->stalled_until > store->reads_hang_until
+					  ? disk->stalled_until
+					  : store->reads_hang_until;
+	for (uint32_t i = 0; until_us > mem_now_us(disk) && i < store->heap_count; i++) {
+		const struct mem_event *event = &store->heap[i];
+		if (event->at >= until_us &&
+			(event->kind == MEM_EV_WRITE || event->kind == MEM_EV_READ)) {
+			return true;
+		}
+	}
+	return false;
+}
+
 rt_err mem_read(struct ps_store *base, enum ps_family family, uint32_t shard, uint64_t offset,
 	struct rt_errinfo *info)
 {

@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
 """Breaks one rule of consensus at a time and shows which tests notice.
 
-    tests/mutants/mutants.py [--few] [--all] [--only NAME,NAME] [--without LANE] [--seeds N] [--keep]
+    tests/mutants/mutants.py [--few] [--all] [--only NAME,NAME] [--since COMMIT] [--without LANE] [--seeds N] [--keep]
 
 list.toml says what to break: a text that must occur exactly once in its file (else the list has
 rotted, which is an error) and what to put there. Each mutant is compiled into the programs of the
 lanes. The test that the list names runs first, then the lanes in the order of their cost, until one
 program kills it: a failed or aborted test, a violation, a hang. First the unbroken code must pass all lanes. Exit code 1: a mutant survives, or the directed
 test that the list names for it does not see it. Run by `make mutants`; builds what it needs, for
-debugging.
+debugging. If each chosen mutant names its test or its seeds, only those programs are built and run.
 Standard library only.
 """
 
@@ -111,7 +111,8 @@ class Lane:
         core = any(path.startswith("sharding/raft/") for path in objects)
         cluster = all(re.match(CLUSTER, path) for path in objects)
         return {"directed": core, "replica": not cluster, "sim": not cluster, "explore": not cluster,
-                "actors": any(path.startswith("actors/") for path in objects), "clusters": cluster or all(re.match(BETWEEN, path) for path in objects)}[self.name]
+                "actors": any(path.startswith("actors/") for path in objects), "clusters": cluster or all(re.match(BETWEEN, path) for path in objects),
+                "named": False}[self.name]
 
     def kill(self, objects, directory, jobs, leaning=None, only=None, one=False):
         """only: the name of the one test to run. one: the first program that fails is enough; those named
@@ -143,8 +144,7 @@ CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
 # Rules that only one kind of world exercises.
-OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs", "Z": "disasters", "V": "scrub", "F": "repairs",
-             "P": "pages"}
+OWN_LANES = {"S": "sweeps", "X": "together", "R": "runs", "Z": "disasters"}
 NOT_REPLICA = "test_(raft_|node|message|members|transport(?!_intake)|handshake|cluster|coordinator|allocate|reports)"
 
 
@@ -157,10 +157,8 @@ def lanes(args):
         Lane("actors", ["tests/unit/actors/entity/test_%s.c" % name for name in ("offset_wait", "dedupe", "shard", "shard_story", "unindexed")],
              30),
     ]
-    if not args.few:
-        found.append(Lane("scrub", ["tests/unit/persistence/test_scrub.c"], 120))
-        found.append(Lane("pages", ["tests/unit/persistence/view/test_page_checksums.c"], 120))
-        found.append(Lane("repairs", ["tests/unit/persistence/test_repair.c"], 120))
+    taken = {program.source for lane in found for program in lane.programs}
+    found.append(Lane("named", sorted(set(glob.glob("tests/unit/**/test_*.c", recursive=True)) - taken), 120))
     if not args.few and os.path.exists("tests/sim/main.c"):
         sim = Lane("sim", [], 300, ["-n", str(args.seeds), "-j", str(args.jobs)])
         sim.programs = [Program("tests/sim/main.c", "tests/sim/sim")]
@@ -252,8 +250,10 @@ def try_mutant(mutant, all_lanes, args):
     killers, first = [], []
     named = mutant.get("by") if args.few or not args.all else None
     tries = [(lane, named) for lane in all_lanes if named] + [(lane, None) for lane in all_lanes if not args.few]
-    for lane, only in tries:
-        if mutant["rule"] in OWN_LANES or lane.name in OWN_LANES.values():
+    for lane, only in [(lane, None) for lane in all_lanes] if "seeds" in mutant else tries:
+        if "seeds" in mutant or lane.name == "seeds":
+            seen = lane.name == "seeds" and lane.words == mutant.get("seeds", "").split()
+        elif mutant["rule"] in OWN_LANES or lane.name in OWN_LANES.values():
             seen = OWN_LANES.get(mutant["rule"]) == lane.name
         else:
             seen = lane.sees(objects) or any(only and only in p.text for p in lane.programs)
@@ -313,6 +313,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--few", action="store_true", help="some per rule, each against its own test, for every merge")
     parser.add_argument("--only", default="", metavar="NAME,NAME")
+    parser.add_argument("--since", metavar="COMMIT", help="only those that were added after it")
     parser.add_argument("--all", action="store_true", help="all lanes, not only up to the first that kills")
     parser.add_argument("--without", default="", metavar="LANE,LANE")
     parser.add_argument("--seeds", type=int, default=100, metavar="N", help="of the simulation")
@@ -327,9 +328,19 @@ def main():
     only = [name for name in args.only.split(",") if name]
     rotten = [text for text in map(rot, mutants) if text]
     mutants = [m for m in mutants if (not only or m["name"] in only) and (not args.few or m.get("few"))]
+    if args.since:
+        old = subprocess.check_output(["git", "show", args.since + ":tests/mutants/list.toml"], text=True)
+        known = {m["name"] for m in tomllib.loads(old)["mutant"]}
+        mutants = [m for m in mutants if m["name"] not in known]
     all_lanes = lanes(args)
-    for lane in all_lanes if args.few else ():
-        lane.programs = [p for p in lane.programs if any(m["by"] in p.text for m in mutants)]
+    directed = not args.all and all("by" in m or "seeds" in m for m in mutants)
+    for lane in all_lanes:
+        if directed or lane.name == "named":
+            lane.programs = [p for p in lane.programs if any("by" in m and m["by"] in p.text for m in mutants)]
+    for words in sorted({m["seeds"] for m in mutants if "seeds" in m}):
+        all_lanes.append(Lane("seeds", [], 600, words.split()))
+        all_lanes[-1].programs = [Program("tests/clustersim/main.c", "tests/clustersim/clustersim")]
+    all_lanes = [lane for lane in all_lanes if lane.programs]
     programs = [p for lane in all_lanes for p in lane.programs]
     build(programs)
     link_lines(programs)

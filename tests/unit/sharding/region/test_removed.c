@@ -1,8 +1,10 @@
 /* A replica that the group has left behind gives up its log, whatever that log says about it: else
  * feeds at its node would wait at a log that never grows. Two real replicas; of the region around
  * the second one, only what sh_reconcile and sh_region_locate look at. */
+#include <stdlib.h>
 #include <string.h>
 
+#include "persistence/db.h"
 #include "sharding/region/region_core.h"
 #include "tests/support/floor.h"
 #include "tests/support/replicabed.h"
@@ -194,6 +196,45 @@ static void a_feed_does_not_wait_at_a_log_that_never_grows(void **state)
 	assert_false(place_of_a_feed_ahead().here);
 }
 
+/* Lets the leader's region try to drop the log of node 2 in both ways. Returns how many it took. */
+static int count_drops(void)
+{
+	const struct sh_message install = {
+		.head = {.type = SH_MSG_INSTALL, .from = 1, .to = 2, .term = 1}};
+	the.region.outgoing.dirty = false;
+	sh_region_port.send(&the.group, &install);
+	sh_reconcile(&the.region, the.leader->now);
+	return the.region.outgoing.dirty +
+	       (sh_raft_members(raft_of(the.leader))->members.count == 1);
+}
+
+static void a_damaged_leader_makes_no_member_drop_its_log(void **state)
+{
+	(void)state;
+	uint64_t self = 1;
+	Troupe__Cluster__Placement target = {.n_replicas = 1, .replicas = &self, .preferred = 1};
+	Troupe__Cluster__ClusterState cluster = {
+		.n_placements = 1, .placements = (Troupe__Cluster__Placement *[]){&target}};
+	Troupe__Cluster__ClusterTable table = {.state = &cluster};
+	struct ps_store *store = calloc(1, sizeof(*store));
+	change_members("1 2s");
+	pass_time(1000, false);
+	the.region.options.node = 1;
+	the.region.host.store = store;
+	the.region.report.table = &table;
+	the.region.outgoing.wire = &wire;
+	the.group.replica = the.leader->replica;
+	the.group.serve.state = SH_SERVING;
+	the.group.shard.tail = replicabed_last(the.leader);
+	ps_health_note_read(store, 0, RT_E_CORRUPT, "7.sst");
+	ps_health_note_read(store, 1, RT_E_CORRUPT, "8.sst");
+	assert_int_equal(count_drops(), 0);
+	ps_health_forget_damage(store, 0);
+	assert_int_equal(count_drops(), 2);
+	sh_outgoing_done(&the.region.outgoing);
+	free(store);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -203,6 +244,7 @@ int main(void)
 		CASE(it_gives_up_the_log_after_a_restart_too),
 		CASE(a_replica_removed_before_its_log_names_it_gives_up_the_log),
 		CASE(a_member_whose_log_does_not_name_it_yet_keeps_the_log),
+		CASE(a_damaged_leader_makes_no_member_drop_its_log),
 		CASE(a_feed_does_not_wait_at_a_log_that_never_grows),
 	};
 	return cmocka_run_group_tests_name("sharding/removed", tests, NULL, NULL);
