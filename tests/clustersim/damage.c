@@ -194,8 +194,14 @@ static void tick(struct cs *cs, struct cs_event *event)
 static void sick_check(struct cs *cs, struct cs_event *event)
 {
 	const struct cs_node *node = &cs->nodes[event->node];
-	for (uint32_t group = 0; node->up && node->boot == event->boot && group < cs_groups(cs);
-		group++) {
+	if (!node->up || node->boot != event->boot) {
+		return;
+	}
+	/* Damage goes with a replica that moves away. */
+	const bool is_cured =
+		ps_health_failed_reads(node->store) > ps_health_io_errors(node->store) &&
+		mem_disk_damages(node->disk)->count == 0;
+	for (uint32_t group = 0; !is_cured && group < cs_groups(cs); group++) {
 		CS_CHECK(cs, !sh_raft_leads(sh_replica_raft(cs_node_replica(node, group))),
 			"n%u g%u: a SICK NODE still leads", node->id, group);
 	}
@@ -247,6 +253,7 @@ void cs_damage_start(struct cs *cs)
 		cs_at(cs, 0, (struct cs_event){.run = tick});
 	} else if (!cs->swept && !cs->transacts && !cs->has_runs) {
 		cs->shape.calm = false;
+		cs->shape.every[CS_EV_MOVE] = 0;
 		cs_at(cs, SICK_FROM, (struct cs_event){.run = sick_begin});
 		cs_at(cs, SICK_UNTIL, (struct cs_event){.run = tick});
 	}
