@@ -5,10 +5,8 @@
 #include <stdio.h>
 
 #include "persistence/db.h"
-#include "persistence/repair.h"
 #include "runtime/base/log.h"
 
-#define PLACE        "shard %u: " /* begins the text of a damage */
 #define ACUTE_MS     5000u
 #define LASTS_MS     10000u
 #define LASTS_MAX_MS 640000u
@@ -35,9 +33,10 @@ bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
 	return false;
 }
 
-static void health_add_damage(struct ps_health *health, const char *place, const char *why)
+static void health_add_damage(
+	struct ps_health *health, uint32_t shard, const char *place, const char *why)
 {
-	struct ps_damage damage;
+	struct ps_damage damage = {.shard = shard};
 	const char *cause = strstr(why, "Corruption: ");
 	/* RocksDB does not name a blob file whose checksum fails. */
 	if (!ps_health_find_file(why, damage.file) && cause != NULL && strchr(cause, '/') == NULL &&
@@ -65,10 +64,10 @@ void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, con
 		return;
 	}
 	if (shard != PS_NO_SHARD) {
-		snprintf(place, sizeof(place), PLACE, shard);
+		snprintf(place, sizeof(place), "shard %u: ", shard);
 	}
 	if (err == RT_E_CORRUPT) {
-		health_add_damage(health, place, why);
+		health_add_damage(health, shard, place, why);
 	} else {
 		health->io_errors++;
 	}
@@ -127,9 +126,7 @@ bool ps_health_is_damaged(struct ps_store *store, uint32_t shard)
 	struct ps_damage damage;
 	for (uint32_t i = 0;
 		i < store->health.damage_count && ps_health_get_damage(store, i, &damage); i++) {
-		char place[24];
-		const int size = snprintf(place, sizeof(place), PLACE, shard);
-		if (strncmp(damage.text, place, (size_t)size) == 0) {
+		if (damage.shard == shard) {
 			return true;
 		}
 	}

@@ -28,6 +28,7 @@ enum ps_ailment {
 struct ps_damage {
 	char file[PS_FILE_NAME_BYTES]; /* the name of a table file, or "" */
 	char text[RT_ERRINFO_TEXT + 24];
+	uint32_t shard; /* of the first read that failed, or PS_NO_SHARD */
 };
 
 struct ps_health {
@@ -51,6 +52,8 @@ uint64_t ps_health_io_errors(const struct ps_store *store);
  * call. */
 const char *ps_health_damage(struct ps_store *store);
 uint32_t ps_health_count_damage(const struct ps_store *store);
+/* Returns true while damage that was found in the shard awaits its repair. Does not block. */
+bool ps_health_is_damaged(struct ps_store *store, uint32_t shard);
 /* Returns false if there are not so many. Only one thread may forget, so that its indexes stay valid. */
 bool ps_health_get_damage(struct ps_store *store, uint32_t index, struct ps_damage *out);
 void ps_health_forget_damage(struct ps_store *store, uint32_t index);

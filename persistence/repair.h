@@ -23,9 +23,6 @@ enum ps_remedy {
 	PS_REMEDY_REFILL /* only a new store helps */
 };
 
-/* Returns true while damage that was found in the shard awaits its repair. Does not block. */
-bool ps_health_is_damaged(struct ps_store *store, uint32_t shard);
-
 /* `file` is the name in a struct ps_damage. */
 enum ps_remedy ps_repair_find_remedy(struct ps_store *store, const char *file);
 

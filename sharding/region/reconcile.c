@@ -1,7 +1,6 @@
 /* reconcile.c - brings each group that this node leads to the placement in the cluster table, one
  * step at a time. Adds missing nodes as learners, promotes them once they have caught up, removes
  * surplus nodes, and transfers leadership to the preferred node. */
-#include "persistence/repair.h"
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "actors/entity/catalog_mark.h"
-#include "persistence/repair.h"
 #include "persistence/writer.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
