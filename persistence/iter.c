@@ -52,6 +52,11 @@ rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struc
 	if (ps_iter_done(&iter, NULL, "delete rows") == RT_OK && !has_rows) {
 		return RT_OK;
 	}
+	/* A seek jumps over the deleted rows of older memtables and files, but walks those in the
+	 * deletion's own memtable, which would make a scan quadratic. An open has written no rows. */
+	if (store->loaded) {
+		RT_TRY(ps_db_flush_soon(store, family, info));
+	}
 	store->shards[ps_get_u16(low.data)].has_deletions |= 1u << family;
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	rocksdb_writebatch_delete_range_cf(batch, store->rocks.family[family],
