@@ -95,7 +95,10 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 	const struct sh_raft_message *head = &chunk->head;
 	const uint64_t index = sh_divergence_doubts(divergence, raft, notice);
 	struct ps_record record;
-	if (index != 0 && head->index == index && head->count > 0 &&
+	if (index == 0) {
+		return; /* The campaign has ended, for example. The next notice is compared. */
+	}
+	if (head->index == index && head->count > 0 &&
 		ps_record_peek(chunk->records[0], &record) == RT_OK) {
 		if (divergence_differs(raft, index, record.term)) {
 			divergence_note_rival(divergence, head->from);

@@ -139,6 +139,23 @@ static void a_log_is_discarded_only_for_a_leader_that_has_it(void **state)
 	}
 }
 
+static void a_chunk_after_the_campaign_is_no_agreement(void **state)
+{
+	struct replicabed *bed = follower();
+	(void)state;
+	struct sh_raft_message response = campaign(bed, SH_MSG_REMOVED);
+	response.index = 9;
+	assert_err(replicabed_give(bed, 3, response, NULL), RT_OK);
+	response.type = SH_MSG_VOTE_RESULT;
+	response.flags = SH_FLAG_PRE;
+	response.index = 0;
+	assert_err(replicabed_give(bed, 1, response, NULL), RT_OK);
+	assert_int_equal(sh_replica_raft(bed->replica)->role, SH_FOLLOWER);
+	show(bed, 4);
+	assert_int_equal(divergence.agreed, 0);
+	replicabed_free(bed);
+}
+
 static void an_idle_replica_stores_its_commit(void **state)
 {
 	struct replicabed *bed = follower();
@@ -202,6 +219,7 @@ int main(void)
 		cmocka_unit_test(a_leader_that_agrees_ends_the_divergence),
 		cmocka_unit_test(uncommitted_entries_and_deposed_leaders_show_nothing),
 		cmocka_unit_test(a_log_is_discarded_only_for_a_leader_that_has_it),
+		cmocka_unit_test(a_chunk_after_the_campaign_is_no_agreement),
 		cmocka_unit_test(an_idle_replica_stores_its_commit),
 		cmocka_unit_test(a_replica_that_lacks_a_commit_elects_no_log_that_lacks_it),
 		cmocka_unit_test(only_the_first_election_skips_terms),
