@@ -54,11 +54,16 @@ class Repairs(Case):
     def fill(self):
         """The first files of a shard begin with the same blocks on all nodes."""
         self.begin("--journal", "1M", "--roles", "write")  # A view that lags would fill the block cache.
+        self.checkpoint()
+
+    def checkpoint(self):
         while any(len(log_tables(node)) < FILES for node in self.nodes):
             self.deposit(ref=secrets.token_hex(100))
+        for node in self.nodes:  # A stop would abort a checkpoint that has not ended.
+            until(self, lambda: not Path(node.data, "db", "000001.journal").exists() or self.deposit())
 
     def store(self, node):
-        return (run_troupe("status", "--json", url=node.url).answer or {}).get("store", {})
+        return self.status_of(node).get("store", {})
 
     def wait_healed(self, node, repairs):
         def is_healed():
@@ -78,8 +83,9 @@ class Repairs(Case):
             flip(table, BLOCK)
         until(self, lambda: self.read_feed(sick))
         self.assert_relieved(sick, "data_damaged", "too many repairs today", lambda: use_up_repairs(sick))
-        self.assertIn("checksum mismatch", str(self.alerts()))
-        self.assertIn(re.search(r"damaged \(shard \d+: .*? in (\S+)", str(self.alerts()))[1], damaged)
+        named = until(self, lambda: re.search(r"damaged \(shard \d+: .*? in (\S+)", str(self.alerts())))
+        self.assertIn("checksum mismatch", named.string)
+        self.assertIn(named[1], damaged)
         self.deposit()
         self.assert_deposits()
         Path(sick.data, "db", "REPAIRS").unlink()
@@ -136,8 +142,7 @@ class Repairs(Case):
         first = [command("account", id, "Deposit", {"amount": 1}, command_id=b"first") for id in ACCOUNTS]
         self.client.send_batch(first)
         self.deposits += 1
-        while len(log_tables(node)) < FILES:
-            self.deposit(ref=secrets.token_hex(100))
+        self.checkpoint()
         for repairs, family in enumerate((b"index", b"dedupe"), 1):
             node.terminate()
             for table in tables(node, b"column.family.id"):

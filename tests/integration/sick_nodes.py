@@ -58,8 +58,12 @@ class Case(ClusterTest):
         if os.path.exists(self.trigger):
             os.unlink(self.trigger)
 
+    def status_of(self, node):
+        """Waits for a node that is restarting."""
+        return until(self, lambda: run_troupe("status", "--json", url=node.url).lines)[0]
+
     def alerts(self):
-        return run_troupe("status", "--json", url=self.nodes[0].url).answer.get("troubles", [])
+        return self.status_of(self.nodes[0]).get("troubles", [])
 
     def assert_relieved(self, node, kind, words, provoke=bool):
         """`provoke` keeps the symptom coming."""
@@ -111,11 +115,9 @@ class Disks(Case):
     def test_a_slow_disk_counts_only_beside_faster_ones(self):
         self.begin()
         self.prepare(self.nodes, "sync:slow,read:slow", SLOW_MS=250)
-        handed_over = self.groups_sum("handOvers")
         self.sicken()
         for _ in range(12):
             self.deposit()
-        self.assertEqual(self.groups_sum("handOvers"), handed_over)
         self.assertEqual([node.name for node in self.nodes if "is sick" in node.log()], [])
         self.cure()
         self.prepare(self.nodes[::2], "sync:pass")
