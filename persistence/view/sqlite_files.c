@@ -126,7 +126,7 @@ rt_err ps_view_file_remove(
 	/* The log goes first: a database without its log is older, a log without its database
 	 * would be played into the next one of that name. */
 	static const char *const ends[] = {
-		"-wal", "-shm", "-journal", "", PS_PAGE_VERSIONS, REJECTED};
+		"-wal", "-shm", "-journal", PS_PAGE_VERSIONS, "", REJECTED};
 	char *path = ps_view_file(dir, kind, generation);
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]) && err == RT_OK; i++) {
