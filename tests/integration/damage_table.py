@@ -382,8 +382,8 @@ class Rows:
                     table = self.log_table(node)
                     damage(table)
                     node.start(wait=False)
-                    self.assert_logged(node, WAITS + ".*" + table.name)
-                    self.assert_alert(node, "node_down", "does not serve", hold)
+                    self.scrub(node)  # If the start reads the damage, the node waits for the repair.
+                    self.assert_alert(node, "data_damaged|node_down", table.name + "|does not serve", hold)
                     self.serve()
         for name, damage in forms(("table file deleted", lambda node: self.log_table(node).unlink()),
                                   ("bit in meta", lambda node: flip_all(tables(node, b"meta")))):
@@ -431,6 +431,7 @@ class Rows:
 
 class AllRows(Rows):
     """The short form leaves these to sick_nodes.py, copied_nodes.py and damaged_views.py."""
+    outgrows = copied_nodes.Copies.outgrows
 
     def test_a_sick_disk_is_left_alone_until_it_is_well(self):
         for name, fault, words in (("sync hangs", "sync:hang", "writes hang"), ("reads fail", "read:EIO", "reads fail"),
@@ -523,8 +524,13 @@ class Erasures:
                 flip_inside(table)
                 self.scrub(node)
                 self.assert_alert(node, "data_damaged", table.name, hold)
-                self.assertFalse(self.erase(person, 3).code == DONE and table.exists())
-                self.until(lambda: not self.holders(person, set(self.nodes) - {node}))
+
+                def is_erased_elsewhere():
+                    hold()
+                    self.assertFalse(self.erase(person, 3).code == DONE and table.exists())
+                    return not self.holders(person, set(self.nodes) - {node})
+
+                self.until(is_erased_elsewhere)
             self.assert_erased(person)
         self.assertEqual(self.holders(person, self.nodes), {})
 
