@@ -171,6 +171,20 @@ static bool db_misses_file(const char *message)
 	return strstr(message, "No such file") != NULL && ps_health_find_file(message, file);
 }
 
+/* A read of one log may fail in the first block of the next. */
+static uint32_t db_find_shard(struct ps_store *store, uint32_t asked, const char *message)
+{
+	char name[PS_FILE_NAME_BYTES];
+	struct ps_live_file file;
+	bool is_alone;
+	return ps_health_find_file(message, name) &&
+			       ps_live_file_find(store, name, &file, &is_alone) &&
+			       file.family == PS_LOG &&
+			       ps_get_u16(file.low) == ps_get_u16(file.high)
+		       ? ps_get_u16(file.low)
+		       : asked;
+}
+
 rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 	struct rt_errinfo *info, const char *what)
 {
@@ -180,8 +194,8 @@ rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 			   strstr(message, "Cannot allocate memory") == NULL;
 	const rt_err code = ps_db_error(message, &own, what);
 	if (is_io || code == RT_E_CORRUPT) {
-		ps_health_note_read(
-			store, shard, db_misses_file(own.text) ? RT_E_CORRUPT : code, own.text);
+		ps_health_note_read(store, db_find_shard(store, shard, own.text),
+			db_misses_file(own.text) ? RT_E_CORRUPT : code, own.text);
 	}
 	return rt_errinfo_set(info, code, "%s", own.text);
 }

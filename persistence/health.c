@@ -70,6 +70,9 @@ void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, con
 		health_add_damage(health, shard, place, why);
 	} else {
 		health->io_errors++;
+		uv_mutex_lock(&health->lock);
+		snprintf(health->suspect, sizeof(health->suspect), "%s", why);
+		uv_mutex_unlock(&health->lock);
 	}
 	const uint64_t count = atomic_fetch_add(&health->failed_reads, 1) + 1;
 	if ((count & (count - 1)) == 0) { /* A reader may retry without a pause. */

@@ -37,6 +37,8 @@ struct ps_health {
 		lasts_ms; /* when the last one was seen, and for how long it counts */
 	_Atomic enum ps_ailment ailment;
 	uv_mutex_t lock; /* guards changes to the rest */
+	char suspect
+		[RT_ERRINFO_TEXT]; /* the last I/O error of a read, until the scrub looks into it */
 	_Atomic uint32_t damage_count;
 	struct ps_damage damages[PS_DAMAGES_MAX]; /* one for each file, the oldest first */
 };

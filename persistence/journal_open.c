@@ -274,7 +274,7 @@ static rt_err reading_damaged(struct reading *reading)
 	}
 	return rt_errinfo_set(reading->info, RT_E_CORRUPT,
 		"%s: write group %llu at byte %llu%s is damaged or missing, but groups up to %llu "
-		"were synced; replace this node if it is in a cluster, or else restore a backup",
+		"were synced",
 		segment->path, (unsigned long long)journal->number + 1, (unsigned long long)at,
 		other, (unsigned long long)reading->synced);
 }

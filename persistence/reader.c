@@ -7,7 +7,7 @@
 
 #include "persistence/db.h"
 #include "persistence/read_share.h"
-#include "persistence/scrub_file.h"
+#include "persistence/scrub.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
@@ -255,8 +255,13 @@ uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
 static void reader_probe(struct ps_job *job, struct ps_store *store)
 {
 	struct ps_reader *reader = RT_CONTAINER(job, struct ps_reader, probe);
+	struct rt_errinfo info = {0};
+	const uint64_t began_ns = uv_hrtime();
+	if (ps_scrub_probe(store->dir, &info) == RT_E_IO) {
+		ps_health_note_read(store, PS_NO_SHARD, RT_E_IO, info.text);
+	}
 	reader->probe_ms[1] = reader->probe_ms[0];
-	reader->probe_ms[0] = ps_scrub_time_read(store);
+	reader->probe_ms[0] = (uv_hrtime() - began_ns) / 1000000u;
 }
 
 uint64_t ps_reader_probe(struct ps_reader *reader)

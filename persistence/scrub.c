@@ -114,11 +114,17 @@ bool ps_scrub_check_sizes(struct ps_store *store)
 	size_t count;
 	struct ps_scrub_file *files = ps_scrub_list(store, &count);
 	bool is_whole = true;
+	char suspect[sizeof(store->health.suspect)];
+	uv_mutex_lock(&store->health.lock);
+	memcpy(suspect, store->health.suspect, sizeof(suspect));
+	store->health.suspect[0] = '\0';
+	uv_mutex_unlock(&store->health.lock);
 	for (size_t i = 0; is_whole && i < count; i++) {
 		struct rt_errinfo info = {0};
 		struct stat status;
 		char *path = scrub_path(store, &files[i]);
-		if (stat(path, &status) != 0 || (uint64_t)status.st_size < files[i].size) {
+		if (stat(path, &status) != 0 || (uint64_t)status.st_size < files[i].size ||
+			strstr(suspect, strrchr(path, '/')) != NULL) {
 			is_whole = ps_scrub_read(store, &files[i], NULL, &info) == RT_OK;
 		}
 		free(path);

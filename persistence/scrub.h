@@ -39,7 +39,14 @@ RT_NODISCARD rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_
  * ps_scrub_read, and reads nothing of a store that is known to be damaged. */
 RT_NODISCARD rt_err ps_scrub_read_blobs(
 	struct ps_store *store, const struct ps_scrub_pace *pace, struct rt_errinfo *info);
-/* Looks for live files that are missing or cut, and returns false if there are any. */
+/* Reads one page of the data directory `dir` from the disk itself. Returns RT_E_IO if that fails, and
+ * another error if it cannot be tried. */
+RT_NODISCARD rt_err ps_scrub_probe(const char *dir, struct rt_errinfo *info);
+/* For an open that has failed with RT_E_IO and `info`. Returns RT_E_CORRUPT if the file that it names has a
+ * bad sector, and otherwise RT_E_IO. */
+RT_NODISCARD rt_err ps_scrub_blame_sector(const char *dir, struct rt_errinfo *info);
+/* Looks for live files that are missing or cut, and reads the one in which a read has failed last. Returns
+ * false if any is damaged. */
 bool ps_scrub_check_sizes(struct ps_store *store);
 
 /* Hashes committed records from `from` to `upto`, but no more than about a megabyte of them. Returns

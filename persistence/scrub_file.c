@@ -15,8 +15,9 @@
 #include "persistence/files.h"
 #include "persistence/footer.h"
 #include "proto/wire.h"
-#include "runtime/base/clock.h"
 
+#define PROBE           "db/PROBE"
+#define SECTOR_TRIES    12u
 #define AHEAD_BYTES     (512u * 1024u)
 #define TRAILER_BYTES   5u /* after each block: its compression, and its checksum */
 #define CHECKSUM_XXH3   4u
@@ -36,8 +37,8 @@ struct scrub_window {
 struct scrub_reader {
 	int fd;
 	const char *path;
+	const char *dir; /* the data directory; NULL for the probe itself */
 	uint64_t size;
-	bool has_read;
 	const struct ps_scrub_pace *pace;
 	struct rt_errinfo *info;
 	struct scrub_window data;
@@ -58,6 +59,21 @@ static rt_err scrub_unknown(const struct scrub_reader *reader)
 	return rt_errinfo_set(reader->info, RT_E_VERSION, "%s has an unknown format", reader->path);
 }
 
+/* Returns RT_OK if the read is to be repeated. A place that fails every time, while another can be read
+ * in between, is a bad sector. Otherwise the whole disk fails, and may come back. */
+static rt_err scrub_judge_failure(
+	const struct scrub_reader *reader, uint64_t at, int code, uint32_t failures)
+{
+	struct rt_errinfo ignored = {0};
+	if (code == EIO && reader->dir != NULL && ps_scrub_probe(reader->dir, &ignored) == RT_OK) {
+		return failures < SECTOR_TRIES
+			       ? RT_OK
+			       : scrub_damaged(reader, at, "the disk cannot read this part");
+	}
+	(void)ps_file_failed(reader->info, "read", reader->path, -code);
+	return code == EIO ? RT_E_IO : RT_E_AGAIN;
+}
+
 static rt_err scrub_window_fill(
 	struct scrub_reader *reader, struct scrub_window *window, uint64_t at, uint64_t size)
 {
@@ -72,7 +88,7 @@ static rt_err scrub_window_fill(
 	if (window->bytes == NULL) {
 		return rt_errinfo_set(reader->info, RT_E_NOMEM, "out of memory");
 	}
-	while (window->size < needed) {
+	for (uint32_t failures = 0; window->size < needed;) {
 		const ssize_t got = pread(reader->fd, window->bytes + window->size,
 			wanted - window->size, (off_t)(from + window->size));
 		if (got == 0) {
@@ -80,15 +96,10 @@ static rt_err scrub_window_fill(
 		}
 		if (got > 0) {
 			window->size += (size_t)got;
-		} else if (errno == EIO && reader->has_read) {
-			return scrub_damaged(reader, at, "the disk cannot read this part");
 		} else if (errno != EINTR) {
-			const rt_err code = errno == EIO ? RT_E_IO : RT_E_AGAIN;
-			(void)ps_file_failed(reader->info, "read", reader->path, -errno);
-			return code;
+			RT_TRY(scrub_judge_failure(reader, at, errno, ++failures));
 		}
 	}
-	reader->has_read = true;
 	return RT_OK;
 }
 
@@ -113,6 +124,7 @@ static rt_err scrub_segment(
 {
 	struct ps_segment *segment;
 	uint8_t *bytes = NULL;
+	RT_TRY(scrub_look(reader, &reader->data, 0, PS_SEGMENT_HEAD, &bytes));
 	const rt_err err =
 		ps_segment_open(&store->journal->home, file->number, &segment, reader->info);
 	RT_TRY(err == RT_E_IO ? RT_E_AGAIN : err); /* There may be no descriptor left. */
@@ -288,21 +300,62 @@ static int scrub_open(const char *path)
 	return fd;
 }
 
-uint64_t ps_scrub_time_read(struct ps_store *store)
+static rt_err probe_read(const char *path, struct rt_errinfo *info)
 {
-	struct rt_errinfo info = {0};
-	char *path = ps_path(store->db_dir, "CURRENT");
-	struct scrub_reader reader = {.fd = scrub_open(path), .path = path, .info = &info};
-	const uint64_t began_ms = rt_clock_now_ms();
-	if (reader.fd >= 0) {
-		if (scrub_window_fill(&reader, &reader.data, 0, 1) == RT_E_IO) {
-			ps_health_note_read(store, PS_NO_SHARD, RT_E_IO, info.text);
+	struct scrub_reader reader = {.fd = scrub_open(path), .path = path, .info = info};
+	if (reader.fd < 0) {
+		return RT_E_AGAIN;
+	}
+	const rt_err err = scrub_window_fill(&reader, &reader.data, 0, 1);
+	close(reader.fd);
+	free(reader.data.bytes);
+	return err;
+}
+
+/* The file is written anew if it cannot be read, because its own sector may be the bad one. */
+rt_err ps_scrub_probe(const char *dir, struct rt_errinfo *info)
+{
+	char *path = ps_path(dir, PROBE);
+	rt_err err = probe_read(path, info);
+	if (err != RT_OK) {
+		(void)unlink(path);
+		const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+		if (fd >= 0) {
+			err = write(fd, "\n", 1) == 1 ? probe_read(path, info) : err;
+			close(fd);
 		}
+	}
+	free(path);
+	return err;
+}
+
+rt_err ps_scrub_blame_sector(const char *dir, struct rt_errinfo *info)
+{
+	struct rt_errinfo own = {0};
+	char *db_dir = ps_path(dir, "db/");
+	const char *named = strstr(info->text, db_dir);
+	char *path = RT_MUST(
+		named == NULL
+			? strdup("")
+			: strndup(named, strlen(db_dir) + strcspn(named + strlen(db_dir), ": ")));
+	struct scrub_reader reader = {
+		.fd = scrub_open(path), .path = path, .dir = dir, .info = &own};
+	struct stat status;
+	const uint64_t size = fstat(reader.fd, &status) == 0 && S_ISREG(status.st_mode)
+				      ? (uint64_t)status.st_size
+				      : 0;
+	rt_err err = RT_OK;
+	for (uint64_t at = 0; err == RT_OK && at < size; at += AHEAD_BYTES) {
+		err = scrub_window_fill(&reader, &reader.data, at,
+			size - at < AHEAD_BYTES ? size - at : AHEAD_BYTES);
+	}
+	if (reader.fd >= 0) {
 		close(reader.fd);
 	}
 	free(reader.data.bytes);
 	free(path);
-	return rt_clock_now_ms() - began_ms;
+	free(db_dir);
+	return err == RT_E_CORRUPT ? rt_errinfo_set(info, err, "%s", own.text) : RT_E_IO;
 }
 
 rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *file,
@@ -320,6 +373,7 @@ rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *
 	const uint64_t size = fstat(fd, &status) == 0 ? (uint64_t)status.st_size : file->size;
 	struct scrub_reader reader = {.fd = fd,
 		.path = path,
+		.dir = store->dir,
 		.size = size,
 		.pace = pace,
 		.info = info,

@@ -15,7 +15,4 @@
 RT_NODISCARD rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *file,
 	const char *path, const struct ps_scrub_pace *pace, struct rt_errinfo *info);
 
-/* Reads one page past all caches, and returns the ms that it took. */
-uint64_t ps_scrub_time_read(struct ps_store *store);
-
 #endif

@@ -9,6 +9,7 @@
 #include "persistence/files.h"
 #include "persistence/progress.h"
 #include "persistence/repair.h"
+#include "persistence/scrub.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -167,9 +168,10 @@ static rt_err open_or_renew(
 		ps_repair_open(store, &node->store, &damage) == RT_OK) {
 		return RT_OK;
 	}
-	const rt_err err = member != NULL ? make_joined(node, store, member, info)
-					  : ps_store_open(store, &node->store, info);
+	rt_err err = member != NULL ? make_joined(node, store, member, info)
+				    : ps_store_open(store, &node->store, info);
 	troupe__cluster__joined__free_unpacked(member, NULL);
+	err = err == RT_E_IO ? ps_scrub_blame_sector(store->dir, info) : err;
 	return err == RT_E_CORRUPT ? ps_repair_open(store, &node->store, info) : err;
 }
 

@@ -232,12 +232,27 @@ static const char *refill_find_obstacle(
 	return NULL;
 }
 
+/* A running node knows which member it is, although its disk may have damaged that file too. */
+static struct member_file member_renew(struct sh_refill *refill)
+{
+	struct rt_errinfo info = {0};
+	const struct member_file file = member_read(refill->node);
+	uv_mutex_lock(&refill->lock);
+	char *member = file.joined == NULL && refill->member != NULL
+			       ? RT_MUST(strdup(refill->member))
+			       : NULL;
+	uv_mutex_unlock(&refill->lock);
+	const bool is_renewed = member != NULL && member_write(refill, member, &info) == RT_OK;
+	free(member);
+	return is_renewed ? member_read(refill->node) : file;
+}
+
 const char *sh_refill_request(struct sh_node *node, enum sh_refill_kind kind, const char *why)
 {
 	struct sh_refill *refill = node->refill;
 	struct rt_errinfo info = {0};
 	uv_mutex_lock(&refill->asking);
-	const struct member_file file = member_read(node);
+	const struct member_file file = member_renew(refill);
 	const char *obstacle = refill_find_obstacle(node, kind, &file);
 	const char *key = kind == SH_REFILL_DAMAGED ? file.self.key : node->self.key;
 	if (obstacle == NULL && !refill->is_asked[kind] && !refill->is_asked[SH_REFILL_DAMAGED]) {
@@ -260,12 +275,17 @@ rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	if (obstacle == NULL) {
 		return RT_E_CLOSED;
 	}
-	if (refill_exists(node, MEMBER)) {
+	if (refill_exists(node, MEMBER) || node->options.cluster.join != NULL) {
 		rt_log(RT_LOG_ERROR, "node",
 			"the other nodes cannot refill this one, because %s. Keep %s, and start "
 			"the "
 			"node with --join and an empty directory on a sound disk",
 			obstacle, node->options.dir);
+	} else {
+		rt_log(RT_LOG_ERROR, "node",
+			"keep %s. If other nodes have the data, start this one with --join and an "
+			"empty directory; otherwise restore a backup",
+			node->options.dir);
 	}
 	return RT_E_CORRUPT;
 }

@@ -95,8 +95,9 @@ class Member(cluster.Member):
         return "\nready " in self.screen
 
     def set_fault(self, fault="open:hang", file="db/REBUILD"):
-        """From the next start on, and while the trigger exists."""
-        self.env.update(rig.faulty(fault, MATCH=os.path.join(self.data, file), TRIGGER=self.trigger))
+        """From the next start on, and while the trigger exists. Without `file`, it hits the trigger's own file."""
+        self.env.update(rig.faulty(fault, MATCH=os.path.join(self.data, file or ""), TRIGGER=self.trigger,
+                                   SAME="" if file else self.trigger))
 
 
 class Case(cluster.ClusterTest):
@@ -394,6 +395,7 @@ class Rows:
         with self.row("running: bit in the journal") as node:
             place = self.journal_record(node)
             with self.no_majority(node):
+                Path(node.data, "members.last").write_text("junk")
                 flip(*place)
                 self.scrub(node)
                 self.assert_alert(node, "data_damaged", LOST + r".*\.journal")
@@ -418,6 +420,21 @@ class Rows:
                 node.kill9()
                 damage(node)
                 self.start_refill(node)
+        self.restart_all("read:EIO", None)
+        for name, find in forms(("the journal", lambda node: self.journal_record(node)[0]),
+                                ("SYNCED", lambda node: only(node, "SYNCED"))):
+            with self.row("stopped: bad sector in " + name) as node:
+                path = find(node)
+                node.kill9()
+                os.link(path, node.trigger)
+                self.start_refill(node, "cannot read this part")
+            node.trigger.unlink()
+        self.restart_all("read:EIO", None)
+        with self.row("running: bad sector in a log table") as node, self.no_repairs(node) as hold:
+            os.link(self.log_table(node), node.trigger)
+            self.assert_alert(node, "data_damaged|node_down", "cannot read this part|does not serve",
+                              lambda: (hold(), self.ask(node, self.check_feed)))
+        node.trigger.unlink()
         self.restart_all("sync:EIO", "db")
         with self.row("sync fails", "not by itself: the write's outcome is unknown, so it exits 70") as node:
             node.trigger.touch()

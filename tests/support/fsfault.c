@@ -15,6 +15,7 @@
  *              after  the first so many - 1 matching calls are left alone
  *              ppm    of a million later ones so many are hit; all when missing or 0
  * FS_MATCH   only files whose path has this in it
+ * FS_SAME    only the open file to which this path is a hard link, as with a bad sector
  * FS_TRIGGER only while a file of this name exists
  * FS_SEED    of the dice
  *
@@ -73,7 +74,7 @@ struct rule {
 
 static struct rule rules[RULES_MAX];
 static size_t rule_count;
-static const char *match, *trigger;
+static const char *match, *same, *trigger;
 static _Atomic uint64_t dice;
 static long slow_ms;
 
@@ -99,6 +100,7 @@ __attribute__((constructor)) static void read_environment(void)
 	const char *slow = getenv("FS_SLOW_MS");
 
 	match = getenv("FS_MATCH");
+	same = getenv("FS_SAME");
 	trigger = getenv("FS_TRIGGER");
 	dice = seed != NULL ? strtoull(seed, NULL, 10) : 1;
 	slow_ms = slow != NULL ? strtol(slow, NULL, 10) : 100;
@@ -129,7 +131,12 @@ static bool roll(long ppm)
 static bool matches_fd(int fd)
 {
 	char link[64], path[1024];
+	struct stat one, other;
 
+	if (same != NULL && same[0] != '\0') {
+		return stat(same, &one) == 0 && fstat(fd, &other) == 0 &&
+		       one.st_ino == other.st_ino;
+	}
 	if (match == NULL) {
 		return true;
 	}

@@ -96,7 +96,10 @@ static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinf
 	}
 	rt_secret_free(text);
 	return err == RT_OK ? err
-			    : rt_errinfo_wrap(info, err, "%s/" TD_CERTS_AUTHORITY, certs->dir);
+			    : rt_errinfo_wrap(info, err,
+				      "%s/" TD_CERTS_AUTHORITY
+				      " is damaged; copy it from another member",
+				      certs->dir);
 }
 
 /* Reuses the certificate of the last run, which a browser may have been told to accept, and which
