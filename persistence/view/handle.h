@@ -5,6 +5,8 @@
 #ifndef PERSISTENCE_VIEW_HANDLE_H
 #define PERSISTENCE_VIEW_HANDLE_H
 
+#include <sys/queue.h>
+
 #include "persistence/view/sql.h"
 #include "persistence/view/tx.h"
 
@@ -35,6 +37,11 @@ struct ps_view {
 	struct ps_sql *sql; /* NULL after the connection was lost */
 	char *dir;          /* SQLite only: DIR/NAME */
 	int lock;           /* SQLite only: descriptor of the generation's write lock, or -1 */
+
+	/* SQLite only (committed.c): */
+	LIST_ENTRY(ps_view) link;
+	int64_t committed; /* the sum of the offsets at the last commit; linked unless 0 */
+	bool is_in_doubt;  /* a later commit has failed, but may have been stored */
 
 	struct rt_errinfo damage; /* see ps_view_damage */
 	bool repairs;             /* as in struct ps_view_options */
@@ -158,6 +165,16 @@ struct ps_settings_place {
 /* Copies the settings of one generation to the generation that replaces it. */
 rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_settings_place *to,
 	struct rt_errinfo *info);
+
+/* ---- the position that was last committed (committed.c) ---- */
+/* Return RT_E_CORRUPT if an SQLite view's files have gone back since it was opened or written. The
+ * reader's transaction must not have read anything yet. */
+rt_err ps_committed_check(struct ps_view *view, struct rt_errinfo *info);
+rt_err ps_committed_check_reader(struct ps_view_reader *reader, struct rt_errinfo *info);
+/* Like ps_sql_end, and remembers the position. */
+rt_err ps_committed_end(struct ps_view *view, rt_err err, struct rt_errinfo *info);
+/* Must be called before the position may fall, and before the view is closed. */
+void ps_committed_forget(struct ps_view *view);
 
 /* Makes sure that the view has a connection, and reconnects if it was lost. */
 rt_err ps_view_connect(struct ps_view *view, struct rt_errinfo *info);

@@ -8,11 +8,14 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/log.h"
+#include "runtime/base/text.h"
 
 #define SUM_SIZE      8
 #define TRAILER_AT    (PS_PAGE_SIZE - SUM_SIZE)
@@ -27,6 +30,7 @@
 #define FRAME_SALT_AT 8
 #define FRAME_SUM_AT  16
 #define INDEX_BYTES   32768
+#define READ_ATTEMPTS 3
 
 /* Values of LAST_WRITER. A build that knows only SHIM_MARKER takes MARKER for a version of SQLite, and
  * reads the file without checks. No flip of one bit makes either marker a real version. */
@@ -54,6 +58,7 @@ struct checked_file {
 	sqlite3_io_methods methods; /* must be the first member */
 	const sqlite3_io_methods *base;
 	struct checked_file *database; /* itself, unless this is a WAL */
+	const char *name;
 	/* Of a database: */
 	enum file_state state;
 	bool has_room; /* its pages have the size and the reserved bytes of a checked file */
@@ -126,6 +131,45 @@ static bool pages_is_first(const uint8_t *page)
 	return memcmp(page, "SQLite format 3", 16) == 0;
 }
 
+/* ---- bad sectors ---- */
+/* Reads the view's file CURRENT past the operating system's cache, if the file system allows it. */
+static bool pages_disk_works(const char *name)
+{
+	_Alignas(PS_PAGE_SIZE) uint8_t bytes[PS_PAGE_SIZE];
+	/* SQLite has made the name absolute. */
+	char *path = rt_text_format("%.*s/CURRENT", (int)(strrchr(name, '/') - name), name);
+	int file = open(path, O_RDONLY | O_CLOEXEC | O_DIRECT);
+	file = file < 0 && errno == EINVAL ? open(path, O_RDONLY | O_CLOEXEC) : file;
+	const bool works = file >= 0 && pread(file, bytes, sizeof(bytes), 0) > 0;
+	if (file >= 0) {
+		close(file);
+	}
+	free(path);
+	return works;
+}
+
+/* Reads from `file`, or from the versions if that is NULL. SQLite would report each EIO as corruption,
+ * although the disk may come back. Here it is damage only if it repeats between reads that work. */
+static int pages_fetch(
+	const struct checked_file *self, sqlite3_file *file, void *to, int size, sqlite3_int64 at)
+{
+	for (int i = 0; i < READ_ATTEMPTS; i++) {
+		const int rc = file != NULL ? self->base->xRead(file, to, size, at)
+			       : pread(self->versions, to, (size_t)size, at) >= 0 ? SQLITE_OK
+			       : errno == EIO ? SQLITE_IOERR_CORRUPTFS
+					      : SQLITE_IOERR_READ;
+		if (rc == SQLITE_OK || rc == SQLITE_IOERR_SHORT_READ) {
+			return rc;
+		}
+		if (rc != SQLITE_IOERR_CORRUPTFS || !pages_disk_works(self->name)) {
+			return SQLITE_IOERR_READ;
+		}
+	}
+	rt_log(RT_LOG_WARN, "view", "%s%s: the disk cannot read the bytes at offset %lld",
+		self->name, file != NULL ? "" : PS_PAGE_VERSIONS, at);
+	return SQLITE_IOERR_DATA;
+}
+
 /* ---- versions ---- */
 static bool pages_has_versions(const struct checked_file *database)
 {
@@ -133,13 +177,14 @@ static bool pages_has_versions(const struct checked_file *database)
 }
 
 /* Reads the lowest version that a page may have; 0 if none is recorded. */
-static bool pages_get_floor(const struct checked_file *database, uint32_t number, uint32_t *out)
+static int pages_get_floor(const struct checked_file *database, uint32_t number, uint32_t *out)
 {
 	uint8_t bytes[4] = {0};
-	const bool is_read = !pages_has_versions(database) ||
-			     pread(database->versions, bytes, 4, (off_t)number * 4) >= 0;
+	const int rc = pages_has_versions(database)
+			       ? pages_fetch(database, NULL, bytes, 4, (off_t)number * 4)
+			       : SQLITE_OK;
 	*out = pages_word(bytes, false);
-	return is_read;
+	return rc;
 }
 
 static int pages_put_floor(
@@ -180,10 +225,10 @@ static int pages_find_number(sqlite3_file *file, sqlite3_int64 at, uint32_t *out
 	if (self == self->database) {
 		return SQLITE_OK;
 	}
-	int rc = self->base->xRead(file, header, FRAME_HEADER, at - FRAME_HEADER);
-	rc = rc == SQLITE_OK ? self->base->xRead(file, salt, SUM_SIZE, WAL_SALT_AT) : rc;
+	int rc = pages_fetch(self, file, header, FRAME_HEADER, at - FRAME_HEADER);
+	rc = rc == SQLITE_OK ? pages_fetch(self, file, salt, SUM_SIZE, WAL_SALT_AT) : rc;
 	if (rc != SQLITE_OK) {
-		return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : SQLITE_IOERR_READ;
+		return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : rc;
 	}
 	*out = pages_word(header, true);
 	const bool is_current = memcmp(header + FRAME_SALT_AT, salt, SUM_SIZE) == 0 ||
@@ -203,14 +248,16 @@ static int pages_raise_floors(sqlite3_file *file)
 		uint32_t number, lowest = 0;
 		const sqlite3_int64 at = pages_frame_page_at(i);
 		rc = pages_find_number(database->wal, at, &number);
-		rc = rc == SQLITE_OK ? database->base->xRead(database->wal, page, PS_PAGE_SIZE, at)
+		rc = rc == SQLITE_OK ? pages_fetch(pages_file_of(database->wal), database->wal,
+					       page, PS_PAGE_SIZE, at)
 				     : rc;
 		if (rc == SQLITE_OK) {
-			rc = !pages_is_sound(database, page, number)       ? SQLITE_IOERR_DATA
-			     : !pages_get_floor(database, number, &lowest) ? SQLITE_IOERR_READ
-			     : pages_is_older(page, lowest)
-				     ? SQLITE_OK
-				     : pages_put_floor(database, number, page);
+			rc = pages_is_sound(database, page, number)
+				     ? pages_get_floor(database, number, &lowest)
+				     : SQLITE_IOERR_DATA;
+		}
+		if (rc == SQLITE_OK && !pages_is_older(page, lowest)) {
+			rc = pages_put_floor(database, number, page);
 		}
 	}
 	return rc != SQLITE_OK || fdatasync(database->versions) == 0 ? rc : SQLITE_IOERR_FSYNC;
@@ -231,10 +278,11 @@ static void pages_note_header(struct checked_file *database, const uint8_t *page
 static int pages_verify(sqlite3_file *file, const uint8_t *page, sqlite3_int64 at)
 {
 	const struct checked_file *database = pages_file_of(file)->database;
-	uint32_t number, lowest;
-	const int rc = pages_find_number(file, at, &number);
-	if (rc != SQLITE_OK || !pages_get_floor(database, number, &lowest)) {
-		return rc != SQLITE_OK ? rc : SQLITE_IOERR_READ;
+	uint32_t number, lowest = 0;
+	int rc = pages_find_number(file, at, &number);
+	rc = rc == SQLITE_OK ? pages_get_floor(database, number, &lowest) : rc;
+	if (rc != SQLITE_OK) {
+		return rc;
 	}
 	return pages_is_sound(database, page, number) && !pages_is_older(page, lowest)
 		       ? SQLITE_OK
@@ -251,10 +299,13 @@ static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 			     at % PS_PAGE_SIZE == 0 && size < PS_PAGE_SIZE;
 	uint8_t *page = is_part ? whole : to;
 	const int count = is_part ? PS_PAGE_SIZE : size;
-	const int rc = self->base->xRead(file, page, count, at);
+	const int rc = pages_fetch(self, file, page, count, at);
 	if (rc != SQLITE_OK && rc != SQLITE_IOERR_SHORT_READ) {
-		/* SQLite would report EIO as corruption, although the disk may come back. */
-		return SQLITE_IOERR_READ;
+		/* SQLite ignores the failure of an automatic checkpoint. */
+		if (database->is_checkpointing && rc == SQLITE_IOERR_DATA) {
+			database->checkpoint_rc = rc;
+		}
+		return rc;
 	}
 	if (is_part) {
 		memcpy(to, page, (size_t)size);
@@ -286,10 +337,10 @@ static int pages_chain_frames(sqlite3_file *file, sqlite3_int64 end)
 	const sqlite3_int64 before = wal->chained_to == WAL_HEADER
 					     ? WAL_HEADER - SUM_SIZE
 					     : wal->chained_to - FRAME_SIZE + FRAME_SUM_AT;
-	int rc = wal->base->xRead(file, frame, SUM_SIZE, before);
+	int rc = pages_fetch(wal, file, frame, SUM_SIZE, before);
 	uint32_t sum[2] = {pages_word(frame, true), pages_word(frame + 4, true)};
 	for (sqlite3_int64 at = wal->chained_to; rc == SQLITE_OK && at < end; at += FRAME_SIZE) {
-		rc = wal->base->xRead(file, frame, FRAME_SIZE, at);
+		rc = pages_fetch(wal, file, frame, FRAME_SIZE, at);
 		/* A WAL has the byte order of the machine that began it. */
 		pages_add(sum, frame, 8, BYTE_ORDER == BIG_ENDIAN);
 		pages_add(sum, frame + FRAME_HEADER, PS_PAGE_SIZE, BYTE_ORDER == BIG_ENDIAN);
@@ -299,7 +350,8 @@ static int pages_chain_frames(sqlite3_file *file, sqlite3_int64 end)
 		}
 	}
 	wal->chained_to = rc == SQLITE_OK ? end : wal->chained_to;
-	return rc == SQLITE_OK || rc == SQLITE_FULL ? rc : SQLITE_IOERR_WRITE;
+	return rc == SQLITE_OK || rc == SQLITE_FULL || rc == SQLITE_IOERR_DATA ? rc
+									       : SQLITE_IOERR_WRITE;
 }
 
 /* SQLite writes a frame as its header and then its page. */
@@ -329,11 +381,12 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *from, int size, 
 static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 {
 	const struct checked_file *self = pages_file_of(file), *database = self->database;
-	uint32_t number = self->number, version;
+	uint32_t number = self->number, version = 0;
 	const bool is_known = self != database && at == self->number_at;
-	const int rc = is_known ? SQLITE_OK : pages_find_number(file, at, &number);
-	if (rc != SQLITE_OK || !pages_get_floor(database, number, &version)) {
-		return rc != SQLITE_OK ? rc : SQLITE_IOERR_READ;
+	int rc = is_known ? SQLITE_OK : pages_find_number(file, at, &number);
+	rc = rc == SQLITE_OK ? pages_get_floor(database, number, &version) : rc;
+	if (rc != SQLITE_OK) {
+		return rc;
 	}
 	version += self != database ? (uint32_t)(at / FRAME_SIZE + 1) : self->is_new;
 	if (pages_is_first(page)) {
@@ -382,6 +435,18 @@ static int pages_control(sqlite3_file *file, int op, void *arg)
 	return self->base->xFileControl(file, op, arg);
 }
 
+/* The WAL index has no checksums, so the kernel must not evict it and read it back from the disk. */
+static int pages_map_index(
+	sqlite3_file *file, int region, int size, int extends, volatile void **out)
+{
+	const int rc = pages_file_of(file)->base->xShmMap(file, region, size, extends, out);
+	if (rc == SQLITE_OK && *out != NULL) {
+		(void)mlock((const void *)(uintptr_t)*out,
+			(size_t)size); /* NOLINT(performance-no-int-to-ptr) */
+	}
+	return rc;
+}
+
 static int pages_close(sqlite3_file *file)
 {
 	const struct checked_file *self = pages_file_of(file);
@@ -415,6 +480,7 @@ static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
 	struct checked_file *self = (void *)((char *)file + vfs->szOsFile - sizeof(*self));
 	*self = (struct checked_file){.methods = *file->pMethods,
 		.base = file->pMethods,
+		.name = name,
 		.database = (flags & SQLITE_OPEN_WAL) != 0
 				    ? pages_file_of(sqlite3_database_file_object(name))
 				    : self,
@@ -424,6 +490,7 @@ static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
 	self->methods.xRead = pages_read;
 	self->methods.xWrite = pages_write;
 	self->methods.xFileControl = pages_control;
+	self->methods.xShmMap = pages_map_index;
 	self->methods.xClose = pages_close;
 	file->pMethods = &self->methods;
 	self->database->wal = self != self->database ? file : NULL;

@@ -20,7 +20,7 @@
  * Once another program has written the first page, the file is read without checks for good.
  *
  * Threads: as the connection.
- * Failure: a read of a damaged page returns SQLITE_IOERR_DATA.
+ * Failure: a read of a damaged page or of a bad sector returns SQLITE_IOERR_DATA.
  */
 #ifndef PERSISTENCE_VIEW_PAGE_CHECKSUMS_H
 #define PERSISTENCE_VIEW_PAGE_CHECKSUMS_H

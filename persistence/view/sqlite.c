@@ -455,7 +455,9 @@ static rt_err sqlite_advance(struct ps_view *view, struct rt_errinfo *info)
 bool ps_view_scrub(struct ps_view *view, uint32_t pages)
 {
 	return view->backend != &ps_backend_sqlite || view->sql == NULL ||
-	       sqlite_check(view, NULL) != RT_OK || ps_sqlite_scrub(view->sql, pages);
+	       sqlite_check(view, NULL) != RT_OK ||
+	       (ps_committed_check(view, NULL) != RT_E_CORRUPT &&
+		       ps_sqlite_scrub(view->sql, pages));
 }
 
 rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *info)
@@ -504,6 +506,11 @@ static rt_err sqlite_snapshot(
 	reader->empty = reader->lacks_file = false;
 	RT_TRY(sqlite_follow(reader, info));
 	RT_TRY(ps_sql_script(reader->sql, "BEGIN", info));
+	const rt_err err = ps_committed_check_reader(reader, info);
+	if (err != RT_OK) {
+		reader->backend->release(reader);
+		return err;
+	}
 	ps_sqlite_restrict(reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);
 	return RT_OK;
 }

@@ -107,8 +107,8 @@ uint64_t ps_current_stamp(const char *dir)
 }
 
 /* ---- files of generations ---- */
-/* "view-12.db": 12; anything else: 0. */
-static uint64_t sqlite_files_number_of(const char *name, const char *kind)
+/* "view-12.db": 12, and so is "view-12.db-versions" if `has_companions`; anything else: 0. */
+static uint64_t sqlite_files_number_of(const char *name, const char *kind, bool has_companions)
 {
 	size_t length = strlen(kind);
 	char *end;
@@ -117,7 +117,8 @@ static uint64_t sqlite_files_number_of(const char *name, const char *kind)
 		return 0;
 	}
 	uint64_t number = strtoull(name + length + 1, &end, 10);
-	return strcmp(end, ".db") == 0 ? number : 0;
+	return strcmp(end, ".db") == 0 || (has_companions && strncmp(end, ".db-", 4) == 0) ? number
+											   : 0;
 }
 
 rt_err ps_view_file_remove(
@@ -173,12 +174,12 @@ static rt_err listing_open(struct listing *list, const char *dir, struct rt_erri
 	return code < 0 ? ps_file_failed(info, "read directory", dir, code) : RT_OK;
 }
 
-static bool listing_next(struct listing *list)
+static bool listing_next(struct listing *list, bool has_companions)
 {
 	uv_dirent_t entry;
 	while (uv_fs_scandir_next(&list->scan, &entry) == 0) {
 		list->kind = entry.name[0] == 'v' ? "view" : "build";
-		list->number = sqlite_files_number_of(entry.name, list->kind);
+		list->number = sqlite_files_number_of(entry.name, list->kind, has_companions);
 		if (list->number != 0) {
 			return true;
 		}
@@ -192,7 +193,7 @@ rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps
 	struct listing list;
 	*out = (struct ps_view_files){0};
 	RT_TRY(listing_open(&list, dir, info));
-	while (listing_next(&list)) {
+	while (listing_next(&list, false)) {
 		bool unused = list.number != current->live && list.number != current->kept;
 		if (list.number > out->highest) {
 			out->highest = list.number;
@@ -212,7 +213,7 @@ rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t
 	struct listing list;
 	rt_err err = RT_OK;
 	RT_TRY(listing_open(&list, dir, info));
-	while (err == RT_OK && listing_next(&list)) {
+	while (err == RT_OK && listing_next(&list, true)) {
 		if (list.number != current->live && list.number != current->kept &&
 			list.number != generation) {
 			err = ps_view_file_remove(dir, list.kind, list.number, info);
@@ -299,7 +300,7 @@ void ps_view_measure(const char *dir, const struct ps_current *current, struct p
 	if (listing_open(&list, dir, NULL) != RT_OK) {
 		return;
 	}
-	while (listing_next(&list)) {
+	while (listing_next(&list, false)) {
 		uint64_t *sum = list.number == current->live   ? &sizes->live
 				: list.number == current->kept ? &sizes->old
 							       : &sizes->building;

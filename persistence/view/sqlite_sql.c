@@ -409,8 +409,9 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 	} else if (strchr(text, '\n') != NULL) {
 		text = strchr(text, '\n') + 1; /* The first line names the schema. */
 	}
-	rt_err err = strcmp(text, "ok") == 0
-			     ? RT_OK
+	rt_err err = strcmp(text, "ok") == 0 ? RT_OK
+		     : strstr(text, "error code=266") != NULL /* SQLITE_IOERR_READ */
+			     ? rt_errinfo_set(info, RT_E_IO, "%s: disk I/O error", sqlite->path)
 			     : rt_errinfo_set(info, RT_E_CORRUPT,
 				       "%s: the database is damaged: %.255s", sqlite->path, text);
 	free(result);

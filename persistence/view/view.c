@@ -89,6 +89,9 @@ static rt_err open_any(const struct ps_view_options *options, bool build, struct
 	if (err == RT_OK && !build) {
 		err = ps_meta_adopt(view, info);
 	}
+	if (err == RT_OK && view->state == PS_VIEW_READY) {
+		err = ps_committed_check(view, info);
+	}
 	if (err != RT_OK) {
 		view->spoiled = true;
 		ps_view_close(view);
@@ -130,6 +133,7 @@ void ps_view_close(struct ps_view *view)
 		return;
 	}
 	ps_view_rollback(view);
+	ps_committed_forget(view);
 	view->backend->close(view);
 	ps_write_set_done(&view->tx.write_set);
 	ps_schema_done(&view->schema);
@@ -233,8 +237,9 @@ rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
-	view->in_db = true;
-	return RT_OK;
+	const rt_err err = ps_committed_check(view, info);
+	view->in_db = err == RT_OK;
+	return view->in_db ? RT_OK : ps_sql_end(view->sql, err, info);
 }
 
 /* The row that project() asks for. */
@@ -349,7 +354,7 @@ rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info)
 	view->sql->blameless = false; /* ps_view_begin has connected */
 	rt_err err = view_write_all(view, info);
 	if (view->in_db) {
-		err = ps_sql_end(view->sql, err, info);
+		err = ps_committed_end(view, err, info);
 	}
 	if (err == RT_OK && view->forgets && view->sql->ops->purge != NULL) {
 		const rt_err purged = ps_sql_script(view->sql, view->sql->ops->purge, NULL);
@@ -373,6 +378,8 @@ void ps_view_rollback(struct ps_view *view)
 static rt_err view_reset(
 	struct ps_view *view, const uint64_t *offsets, bool clear_tables, struct rt_errinfo *info)
 {
+	RT_TRY(ps_committed_check(view, info));
+	ps_committed_forget(view);
 	for (uint32_t i = 0; i < view->shard_count; i++) {
 		struct troupe_value values[] = {troupe_integer((int64_t)offsets[i]),
 			troupe_integer(i), troupe_text(view->instance)};
@@ -410,7 +417,7 @@ rt_err ps_view_reset(
 		err = ps_sql_script(view->sql, view->sql->ops->begin, info);
 	}
 	if (err == RT_OK) {
-		err = ps_sql_end(view->sql, view_reset(view, offsets, clear_tables, info), info);
+		err = ps_committed_end(view, view_reset(view, offsets, clear_tables, info), info);
 	}
 	ps_sql_close_if_lost(&view->sql);
 	return err;

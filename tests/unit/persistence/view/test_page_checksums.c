@@ -1,14 +1,17 @@
 /* The checksums of a view's pages in SQLite, and what other programs do to them. */
 /* Threads: one. */
+#include <errno.h>
 #include <fcntl.h>
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "persistence/view/sqlite.h"
 #include "tests/support/viewbed.h"
 
 #define PAGE  4096
@@ -410,6 +413,106 @@ static void a_lost_pointer_undoes_no_swap_back(void **state)
 	assert_string_equal(viewbed_ask(bed, TOTAL), "1");
 }
 
+static void add_at(struct ps_view *view, uint64_t offset)
+{
+	viewbed_begin(view);
+	assert_true(bed_add(view, 1, 1));
+	ps_view_advance(view, 0, offset, 0);
+	viewbed_commit(view);
+}
+
+static void an_old_index_of_the_wal_is_damage(void **state)
+{
+	struct viewbed *bed = *state;
+	uint8_t old[PAGE];
+	char text[64], *index = ps_concat(place_of(bed).file, "-shm");
+	struct ps_view *view = viewbed_alone(bed);
+	add_at(view, 9);
+	assert_err(ps_view_reset(view, (uint64_t[BED_SHARDS]){1}, false, NULL), RT_OK);
+	assert_string_equal(viewbed_ask(bed, TOTAL), "1");
+	read_page(index, 0, old);
+	add_at(view, 2);
+	write_at(index, 0, old, PAGE);
+	assert_err(viewbed_query(bed, TOTAL, text, sizeof(text), NULL, NULL), RT_E_CORRUPT);
+	viewbed_begin(view);
+	ps_view_advance(view, 0, 3, 0);
+	assert_err(ps_view_commit(view, NULL), RT_E_CORRUPT);
+	assert_err(ps_view_damage(view)->code, RT_E_CORRUPT);
+	ps_view_close(view);
+	free(index);
+}
+
+static long locked_kib(void)
+{
+	char line[256];
+	long kib = 0;
+	FILE *status = fopen("/proc/self/status", "re");
+	while (fgets(line, sizeof(line), status) != NULL) {
+		kib = strncmp(line, "VmLck:", 6) == 0 ? strtol(line + 6, NULL, 10) : kib;
+	}
+	fclose(status);
+	return kib;
+}
+
+static void the_index_of_the_wal_stays_in_memory(void **state)
+{
+	static uint8_t probe[8 * PAGE];
+	/* Sanitizers ignore mlock, and a limit may forbid it. */
+	const bool can_lock = mlock(probe, sizeof(probe)) == 0 && locked_kib() > 0;
+	munlock(probe, sizeof(probe));
+	struct ps_view *view = viewbed_alone(*state);
+	assert_true(!can_lock || locked_kib() >= 32);
+	ps_view_close(view);
+}
+
+static off_t bad_at;
+static int failures_left;
+
+static ssize_t read_badly(int file, void *to, size_t size, off_t at)
+{
+	errno = EIO;
+	return at == bad_at && failures_left-- > 0 ? -1 : pread(file, to, size, at);
+}
+
+static rt_err verify_with_failures(const char *path, int failures)
+{
+	bool checked;
+	sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
+	const char *call = vfs->xGetSystemCall(vfs, "pread") != NULL ? "pread" : "pread64";
+	const sqlite3_syscall_ptr real = vfs->xGetSystemCall(vfs, call);
+	failures_left = failures;
+	vfs->xSetSystemCall(vfs, call, (sqlite3_syscall_ptr)read_badly);
+	const rt_err err = ps_sqlite_verify(path, &checked, NULL);
+	vfs->xSetSystemCall(vfs, call, real);
+	return err;
+}
+
+static void a_bad_sector_is_damage_only_if_the_disk_works(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	fill(bed, 1, 0x01234567);
+	bad_at = find_number(place.file) / PAGE * PAGE;
+	assert_err(verify_with_failures(place.file, 1), RT_OK);
+	assert_err(verify_with_failures(place.file, 1000), RT_E_CORRUPT);
+	assert_err(ps_file_remove(place.dir, "CURRENT", NULL), RT_OK); /* No other read works. */
+	assert_err(verify_with_failures(place.file, 1000), RT_E_IO);
+}
+
+static void files_without_their_database_are_removed(void **state)
+{
+	struct viewbed *bed = *state;
+	const struct place place = place_of(bed);
+	struct ps_view *view = viewbed_alone(bed);
+	assert_err(ps_file_write(place.dir, "view-7.db-versions", "x", NULL), RT_OK);
+	assert_err(ps_file_write(place.dir, "view-8.db-rejected", "x", NULL), RT_OK);
+	assert_err(ps_view_drop_old(view, NULL), RT_OK);
+	ps_view_close(view);
+	assert_int_equal(ps_file_size(place.dir, "/view-7.db-versions"), 0);
+	assert_int_equal(ps_file_size(place.dir, "/view-8.db-rejected"), 0);
+	assert_true(ps_file_size(place.file, "-versions") > 0);
+}
+
 int main(void)
 {
 	static const struct CMUnitTest tests[] = {
@@ -426,6 +529,11 @@ int main(void)
 		cmocka_unit_test_setup(
 			a_crash_loses_no_transaction_that_outgrew_the_cache, viewbed_setup),
 		cmocka_unit_test_setup(a_crash_loses_nothing_after_another_writer, viewbed_setup),
+		cmocka_unit_test_setup(an_old_index_of_the_wal_is_damage, viewbed_setup),
+		cmocka_unit_test_setup(the_index_of_the_wal_stays_in_memory, viewbed_setup),
+		cmocka_unit_test_setup(
+			a_bad_sector_is_damage_only_if_the_disk_works, viewbed_setup),
+		cmocka_unit_test_setup(files_without_their_database_are_removed, viewbed_setup),
 		cmocka_unit_test(what_other_programs_write_is_no_damage),
 		cmocka_unit_test_setup(the_scrub_finds_damage_that_nobody_reads, viewbed_setup),
 		cmocka_unit_test_setup(
