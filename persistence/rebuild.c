@@ -73,7 +73,7 @@ static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 		if (expected == 0) {
 			(void)ps_live_files_find_end(store, shard, &expected);
 		}
-		state->begun = expected;
+		state->begun = state->guessed = expected;
 	}
 	state->reach = state->begun > state->reach ? state->begun : state->reach;
 }

@@ -22,6 +22,15 @@ void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_curren
 	if (atomic_load_explicit(&state->is_current, memory_order_relaxed) != is_current) {
 		state->is_current = is_current;
 	}
+	/* The index has passed all records up to the guess, so `newest` is the sweep that was meant. */
+	uint64_t begun = state->guessed, needed = begun;
+	if (begun != 0 && store->shards[shard].watermark >= begun) {
+		const uint64_t meant = state->newest < begun ? state->newest : begun;
+		(void)atomic_compare_exchange_strong(&state->begun, &begun, meant);
+		(void)atomic_compare_exchange_strong(&state->needed, &needed, meant);
+		state->guessed = 0;
+		state->unsaved = true;
+	}
 }
 
 struct rt_bytes ps_patch_tag(char out[PS_PATCH_TAG_BYTES], uint64_t hash)

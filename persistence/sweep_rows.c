@@ -17,7 +17,7 @@
 #include "persistence/timer_key.h"
 #include "runtime/base/hash.h"
 
-#define STATE_NUMBERS    7u
+#define STATE_NUMBERS    8u
 #define STATE_LEAST      6u /* numbers in a stored row */
 #define WINDOW_OFFSETS   (1u << 20)
 #define WINDOW_BYTES     (128u << 20) /* of table files that a window may make RocksDB rewrite */
@@ -49,7 +49,8 @@ static struct rt_bytes sweep_state_key(uint8_t out[PS_KEY_MARK + 1], uint32_t sh
 static _Atomic uint64_t *sweep_state_number(struct ps_sweep_state *state, size_t index)
 {
 	_Atomic uint64_t *const numbers[STATE_NUMBERS] = {&state->newest, &state->applied,
-		&state->needed, &state->begun, &state->reach, &state->residue, &state->patched};
+		&state->needed, &state->begun, &state->reach, &state->residue, &state->patched,
+		&state->guessed};
 	return numbers[index];
 }
 

@@ -24,6 +24,8 @@ struct ps_sweep_state {
 	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
 	/* Up to this offset a row that is missing from the log is a removed record. */
 	_Atomic uint64_t reach;
+	/* What a rebuild has put into `begun` and `needed` because it could not read the log; or 0. */
+	_Atomic uint64_t guessed;
 	_Atomic uint64_t residue; /* a set of enum ps_residue */
 	_Atomic bool is_current;  /* see ps_sweep_set_current */
 	_Atomic bool unsaved;     /* `newest`, `needed` or `patched` is ahead of the row */
@@ -59,7 +61,7 @@ static inline uint64_t ps_sweep_state_source(const struct ps_sweep_state *state)
 static inline void ps_sweep_state_reset(struct ps_sweep_state *state)
 {
 	state->reach = state->begun = state->needed = state->newest = state->applied = 0;
-	state->patched = state->residue = 0;
+	state->patched = state->residue = state->guessed = 0;
 	state->unsaved = false;
 }
 

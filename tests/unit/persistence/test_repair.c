@@ -378,6 +378,26 @@ static void a_rebuild_restores_the_derived_rows_and_the_state_of_sweeps(void **s
 	assert_int_equal(world_readable(world, SHARD), RECORDS);
 }
 
+static void a_sweep_that_a_rebuild_had_to_assume_is_not_awaited_for_ever(void **state)
+{
+	struct group *group = *state;
+	struct world *world = group->replicas[0];
+	struct rt_errinfo info = {0};
+	const struct ps_store_options options = {.dir = world->dir, .leave_tail = true};
+	assert_err(ps_store_mark_swept(world->store, NULL), RT_OK);
+	assert_err(ps_rebuild_request(world->store, PS_REMEDY_REBUILD, &info), RT_OK);
+	flip(world, group->files[0], 100);
+	ps_store_close(world->store);
+	assert_err(ps_store_open(&options, &world->store, &info), RT_OK);
+	ps_sweep_set_current(world->store, SHARD, true);
+	assert_int_not_equal(ps_sweep_status_of(world->store, SHARD).needed, 0);
+	flip(world, group->files[0], 100);
+	reopen(world);
+	ps_sweep_set_current(world->store, SHARD, true);
+	assert_int_equal(ps_sweep_status_of(world->store, SHARD).needed, 0);
+	assert_int_equal(ps_sweep_state_source(&world->store->shards[SHARD].sweep), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -393,6 +413,7 @@ int main(void)
 		TEST(the_owner_refuses_a_piece_that_the_log_cannot_contradict),
 		TEST(a_read_notices_damage_at_the_start_of_the_next_file),
 		TEST(an_open_completes_a_replacement_that_a_crash_has_interrupted),
+		TEST(a_sweep_that_a_rebuild_had_to_assume_is_not_awaited_for_ever),
 		TEST(a_rebuild_restores_the_derived_rows_and_the_state_of_sweeps),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
