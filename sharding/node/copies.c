@@ -46,6 +46,7 @@ struct sh_copies {
 	uint64_t told;         /* the progress that the peers were told */
 	uint8_t *saved_rivals; /* ROW_DIVERGED as it is stored */
 	bool is_writing;
+	bool bars_rollback; /* the row "self" has SH_SELF_REFILLING */
 
 	uv_mutex_t lock; /* guards the timelines and the peers */
 	struct sh_timelines timelines;
@@ -346,6 +347,12 @@ static void copies_step(struct sh_copies *copies)
 	uv_mutex_lock(&copies->lock);
 	copies_save(copies, &round);
 	copies_advance(copies, &round);
+	if (copies->bars_rollback && sh_refill_reason(copies->node)[0] == '\0') {
+		uint8_t row[SH_SELF_BYTES];
+		sh_self_encode(&copies->node->self, row);
+		copies_write(copies, rt_bytes_str("self"), rt_bytes_of(row, sizeof(row)), &round);
+		copies->bars_rollback = false;
+	}
 	const struct sh_stamp stamp = sh_timelines_newest(&copies->timelines);
 	uv_mutex_unlock(&copies->lock);
 	if (round != NULL) {
@@ -438,6 +445,7 @@ rt_err sh_copies_open(struct sh_node *node, uint64_t progress, struct rt_errinfo
 	copies->node = node;
 	copies->timeline = sh_node_random();
 	copies->is_refilled = sh_refill_is_due(node);
+	copies->bars_rollback = sh_refill_reason(node)[0] != '\0';
 	rt_timer_init(&copies->timer, copies_on_timer);
 	copies_open_divergences(copies);
 	copies_import(copies);

@@ -60,7 +60,8 @@ static rt_err self_write_row(
 
 static rt_err read_row(struct rt_bytes row, struct sh_self *out, struct rt_errinfo *info)
 {
-	if (row.size != SH_SELF_BYTES || row.data[0] != VERSION || row.data[1] > 1 ||
+	if (row.size != SH_SELF_BYTES ||
+		(row.data[0] != VERSION && row.data[0] != SH_SELF_REFILLING) || row.data[1] > 1 ||
 		rt_get_le(row.data + 2, 8) == 0) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"the store's record of this node's id and cluster is damaged");

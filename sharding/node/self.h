@@ -27,7 +27,10 @@ struct sh_self {
 	bool founder;
 };
 
-#define SH_SELF_BYTES (2u + 16u + 2u * SH_ID_CHARS)
+#define SH_SELF_BYTES     (2u + 16u + 2u * SH_ID_CHARS)
+/* The row's first byte during a refill, so that older releases refuse the store. They would never fill it, and
+ * would overlook the store that was set aside. */
+#define SH_SELF_REFILLING 2u
 /* Encodes `self` as the row that is stored. */
 void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES]);
 /* Writes 32 random hexadecimal digits and a NUL to out. */

@@ -81,9 +81,9 @@ static void instant_sickness(
 		td_alert_list_add(out, TD_DATA_DAMAGED,
 			"%sThis node has lost data (%s), and the other nodes refill it; groups "
 			"left: "
-			"%llu. It does not vote until then, so keep all other nodes running; to "
-			"see "
-			"whether they have a majority: troupe cluster status",
+			"%llu. It does not vote until then, so keep all other nodes running. "
+			"A majority of them must elect a leader of 0.18.0 or later; to see the "
+			"leaders: troupe cluster status",
 			subject->on, refilling, td_count_of(store, PR_FIELD(unfilled)));
 	} else if (damage[0] != '\0') {
 		instant_damage(damage, cmd_text_of(store, PR_FIELD(repairStall)), subject, out);
