@@ -65,6 +65,10 @@ static enum tr_exit scrub_print(
 			findings > 0 ? "; last: " : "", cmd_text_of(status, PR_FIELD(lastFinding)));
 	}
 	tr_print_line(&line);
+	if (skipped > 0) {
+		tr_terminal_error("the log of %s says what its scrub has skipped, and why",
+			tr_table_member(member).text);
+	}
 	return findings > 0 ? TR_REFUSED : skipped > 0 ? TR_UNAVAILABLE : TR_DONE;
 }
 
@@ -86,8 +90,9 @@ static enum tr_exit scrub_await(const struct tr_options *options, struct scrubbe
 		}
 		uv_sleep(failures > 0 ? POLL_MAX_MS : ms);
 	}
-	return TR_FAIL(
-		node->code, "the scrub of %s is incomplete", tr_table_member(node->member).text);
+	return TR_FAIL(node->code, "the scrub of %s is incomplete%s",
+		tr_table_member(node->member).text,
+		node->code == TR_DENIED ? "" : "; it must run, with 0.18.0 or later");
 }
 
 enum tr_exit tr_cluster_scrub(const struct tr_options *options)
@@ -107,7 +112,9 @@ enum tr_exit tr_cluster_scrub(const struct tr_options *options)
 	if (name != NULL && only == NULL) {
 		code = TR_FAIL(TR_USAGE, "%s", info.text);
 	}
-	for (size_t i = 0; i < topology.member_count; i++) {
+	for (size_t i = 0;
+		i < topology.member_count && (count == 0 || nodes[count - 1].code != TR_DENIED);
+		i++) {
 		const struct tr_member *member = &topology.members[i];
 		if (name != NULL ? only != NULL && member->node == only->node
 				 : !tr_member_is(member, "left") && !tr_member_is(member, "dead")) {

@@ -745,7 +745,8 @@ bool td_authorize_is_audited(const struct pr_call *in)
 		return sh_log_is_call(in) && rt_bytes_is(in->id, SH_LOG_META) &&
 		       rt_bytes_is(in->name, SH_LOG_END);
 	case TROUPE__KIND__KIND_CLUSTER:
-		return rt_bytes_is(in->name, "enter") || rt_bytes_is(in->name, "certify");
+		return rt_bytes_is(in->name, "enter") || rt_bytes_is(in->name, "certify") ||
+		       rt_bytes_is(in->name, "scrub");
 	case TROUPE__KIND__KIND_PROJECTION:
 		return !authorize_is_read_only(in->name) && !rt_bytes_is(in->name, "parked");
 	default:

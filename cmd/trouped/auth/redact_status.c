@@ -61,7 +61,7 @@ static const struct {
 	{"histories_diverged", NULL, AC_MAY_STATUS},
 	{"majority_lost", NULL, AC_MAY_STATUS},
 	{"disk_full", NULL, AC_MAY_STATUS},
-	{"data_damaged", NULL, AC_MAY_STATUS},
+	{"data_damaged", "Stored data or a message between nodes is damaged", AC_MAY_CLUSTER},
 	{"node_down", NULL, AC_MAY_STATUS},
 	{"redundancy_low", NULL, AC_MAY_STATUS},
 	{"node_slow", NULL, AC_MAY_STATUS},
