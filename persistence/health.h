@@ -13,7 +13,9 @@
 
 #define PS_NO_SHARD        UINT32_MAX
 #define PS_FILE_NAME_BYTES 32u
-#define PS_DAMAGES_MAX     32u /* further damage is noted when it is found again */
+/* Further damage is noted when it is found again. A file's repair can need that of the next file first, so
+ * the list must hold all that a day may repair. */
+#define PS_DAMAGES_MAX     512u
 
 enum ps_ailment {
 	PS_WELL,

@@ -28,6 +28,7 @@
 #define QUEUE_FRAMES   (2u * SH_CLUSTER_NODES_MAX)
 #define LOOK_MS        250u
 #define RESPONSE_MS    3000u
+#define STALL_MS       2000u /* a shorter wait is no stall, as when the peers are still connecting */
 #define RETRY_MAX_MS   16000u
 #define SILENT_ASKS    6u    /* after which the connected nodes count as too old to answer */
 #define START_RECORDS  8192u /* at the end of each log; a start reads about half as many */
@@ -264,7 +265,7 @@ static void repair_report(struct sh_repair *repair, const char *stall)
 }
 
 /* Tries each damage once, also those that it finds meanwhile. Returns true if it has repaired any. */
-static bool repair_try_all(struct sh_repair *repair)
+static bool repair_try_all(struct sh_repair *repair, bool has_waited)
 {
 	struct ps_store *store = repair->node->store;
 	struct rt_errinfo stall = {0};
@@ -282,7 +283,8 @@ static bool repair_try_all(struct sh_repair *repair)
 		stall = stall.code == RT_OK || stall.code == RT_E_AGAIN ? info : stall;
 		i++;
 	}
-	repair_report(repair, has_progress || repair->is_restarting ? "" : stall.text);
+	repair_report(
+		repair, has_progress || repair->is_restarting || !has_waited ? "" : stall.text);
 	return has_progress;
 }
 
@@ -295,7 +297,7 @@ static void repair_thread_run(void *arg)
 	for (uint32_t left = 0; !repair->is_stopping;) {
 		const uint32_t count = ps_health_count_damage(repair->node->store);
 		if (count > left || (count > 0 && rt_clock_now_ms() >= due_ms)) {
-			if (repair_try_all(repair)) {
+			if (repair_try_all(repair, 2 * retry_ms >= STALL_MS)) {
 				has_progress = true;
 				retry_ms = due_ms = 0;
 				continue;

@@ -55,7 +55,7 @@ static void instant_damage(const char *damage, const char *stall,
 			"the "
 			"cause on that machine: journalctl -e -k",
 			subject->on, damage);
-	} else if (subject->nodes > 1) {
+	} else if (subject->nodes != 1) { /* 0 before the first check */
 		td_alert_list_add(out, TD_DATA_DAMAGED,
 			"%sStored data is damaged (%s), and the repair is stalled: %s. Keep this "
 			"directory, and start or upgrade the other nodes. If none can read the "
