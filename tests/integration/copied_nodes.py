@@ -32,8 +32,10 @@ class Copies(Case):
         """Returns True if one of the files has a stamp of the node that the copy lacks."""
         slots = Path(copy, "db", "SYNCED").read_bytes()
         synced = max(int.from_bytes(slots[at:at + 8], "big") for at in (0, 16))
-        stamp = re.compile(rb",([0-9a-f]+)," + re.escape(node.peer.encode()))
-        return any(int(progress, 16) > synced + 5 for path in paths for progress in stamp.findall(path.read_bytes()))
+        stamp = re.compile(rb"(0|[0-9a-f]{11}),[0-9a-f]+,([0-9a-f]+)," + re.escape(node.peer.encode()))
+        stamps = [(int(era, 16), int(progress, 16)) for path in paths
+                  for era, progress in stamp.findall(path.read_bytes())]
+        return max(stamps, default=(0, 0))[1] > synced + 5  # A refill begins an era, which may count from 0.
 
     def snapshot(self, node, name):
         """Copies the directory of a running node, and returns once its peers have stored that it has gone on."""

@@ -265,8 +265,7 @@ class Case(cluster.ClusterTest):
         def has_role(node, shard):
             return (status["groups"][shard]["leader"] == numbers[node.name]) == (role == "leader")
 
-        # A node gets only ten refills a day.
-        node = min((node for node in self.nodes if has_role(node, SHARDS)), key=lambda one: one.log().count(LOST))
+        node = next(node for node in self.nodes if has_role(node, SHARDS))
         self.account = next(id for id, ack in self.acks.items() if has_role(node, ack.shard))
         self.alert, self.logged = "none", len(node.log())
         yield node
@@ -331,6 +330,8 @@ class Case(cluster.ClusterTest):
 
     def start_refill(self, node, words=LOST):
         self.serve()
+        last = Path(node.data, "members.last")  # A node gets only ten refills a day.
+        last.write_text(re.sub(r" \d+", " 0", last.read_text(), count=1))
         with self.no_majority(node):
             node.start(wait=False)
             self.assert_alert(node, "data_damaged", words)
