@@ -287,6 +287,7 @@ class Case(cluster.ClusterTest):
         self.assert_no_wrong_data(is_whole=True)
         self.assertIn(": 0 findings", run_troupe("cluster", "scrub", node.name, url=self.url).out, self.logs())
         self.assertIn("%d equal, 0 differ" % (SHARDS + 1), self.call("cluster", "check").err)
+        self.until(lambda: not self.has_tls or "scrub" in run_troupe("audit", url=self.url).out)
 
     def assert_alert(self, node, kind, words="", provoke=bool):
         def find():

@@ -7,6 +7,7 @@
 #include "persistence/files.h"
 #include "persistence/repair_files.h"
 #include "persistence/scrub.h"
+#include "persistence/sweep.h"
 #include "persistence/sweep_rows.h"
 #include "persistence/table.h"
 #include "tests/unit/persistence/world.h"

@@ -67,6 +67,17 @@ static void each_permission_opens_its_own_section_and_what_is_new_is_closed(void
 	assert_sees("operate", "TIMER ALERT FIELD ENTITY DEFECT VIEW PROCESS OTHER");
 }
 
+static void the_text_of_damage_needs_the_permission_cluster(void **unused)
+{
+	(void)unused;
+	const char *given = "{\"troubles\":[{\"kind\":\"data_damaged\",\"text\":\"SECRET\"}]}";
+	struct pr_buffer narrow = redacted(given, "status"), wide = redacted(given, "cluster");
+	assert_null(strstr(narrow.data, "SECRET"));
+	assert_non_null(strstr(wide.data, "SECRET"));
+	pr_buffer_clear(&narrow);
+	pr_buffer_clear(&wide);
+}
+
 static void what_cannot_be_parsed_is_not_shown(void **unused)
 {
 	(void)unused;
@@ -79,6 +90,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_permission_opens_its_own_section_and_what_is_new_is_closed),
+		cmocka_unit_test(the_text_of_damage_needs_the_permission_cluster),
 		cmocka_unit_test(what_cannot_be_parsed_is_not_shown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
