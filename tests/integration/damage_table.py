@@ -360,6 +360,12 @@ class Rows:
                 self.assert_alert(node, "data_damaged|node_down", "shard %d: .*%s|does not serve" % (
                     self.acks[self.account].shard, table), hold)
                 self.serve()
+        self.restart_all("read:EIO", None)
+        with self.row("running: bad sector in a log table") as node, self.no_repairs(node) as hold:
+            os.link(self.log_table(node), node.trigger)
+            self.assert_alert(node, "data_damaged|node_down", "cannot read this part|does not serve",
+                              lambda: (hold(), self.ask(node, self.check_feed)))
+        node.trigger.unlink()
         for name, family in *forms(("snapshots", b"snapshots"), ("command ids", b"dedupe")), ("the index", b"index"):
             self.restart_all()
             with self.row("bit in " + name) as node:
@@ -431,12 +437,6 @@ class Rows:
                 os.link(path, node.trigger)
                 self.start_refill(node, "cannot read this part")
             node.trigger.unlink()
-        self.restart_all("read:EIO", None)
-        with self.row("running: bad sector in a log table") as node, self.no_repairs(node) as hold:
-            os.link(self.log_table(node), node.trigger)
-            self.assert_alert(node, "data_damaged|node_down", "cannot read this part|does not serve",
-                              lambda: (hold(), self.ask(node, self.check_feed)))
-        node.trigger.unlink()
         self.restart_all("sync:EIO", "db")
         with self.row("sync fails", "not by itself: the write's outcome is unknown, so it exits 70") as node:
             node.trigger.touch()
