@@ -237,8 +237,9 @@ static void check_replica(struct cs_node *node, uint32_t group)
 void cs_check_commits(struct cs_node *node)
 {
 	for (uint32_t group = 0; group < cs_groups(node->cs); group++) {
-		if (cs_node_serves(node, group)) {
-			compare_commit(node, group, sh_replica_raft(cs_node_replica(node, group)));
+		const struct sh_raft *raft = sh_replica_raft(cs_node_replica(node, group));
+		if (raft->role == SH_LEADER) {
+			compare_commit(node, group, raft);
 		}
 	}
 }

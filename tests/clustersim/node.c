@@ -537,7 +537,7 @@ void cs_node_run(struct cs_node *node)
 	if (!node->failing) {
 		cs_check_node(node);
 		cs_losses_after_turn(node);
-	} else if (cs->runs != NULL) {
+	} else {
 		cs_check_commits(node);
 	}
 	plan(node, settled);
