@@ -102,6 +102,8 @@ def stretch(cluster: Cluster, seconds: float, scrubs: bool) -> Any:
     for node in cluster.nodes:
         node.await_ready()
     cluster.settle()
+    for node in cluster.nodes:  # A stop aborts a checkpoint, and after many of them the journal is full.
+        node.await_rest(WITHIN)
 
     def watch(line: dict[str, Any]) -> None:
         for node in cluster.nodes:
