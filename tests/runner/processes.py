@@ -57,7 +57,8 @@ def _inspect(pid: str) -> tuple[list[bytes], bytes]:
             is_forbidden = isinstance(error, PermissionError)
         with open("/proc/%s/stat" % pid, "rb") as stat:
             fields = stat.read().rpartition(b")")[2].split()
-        has_none = fields[47] == fields[48] != b"0"  # env_start and env_end
+        # env_start and env_end, which are also equal for a moment of an exec
+        has_none = fields[47] == fields[48] != b"0" and fields[0] not in (b"R", b"D")
         if environment or has_none or is_forbidden or fields[0] == b"Z" or int(fields[6]) & PF_KTHREAD:
             break
         time.sleep(0.001)
