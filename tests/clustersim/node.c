@@ -407,7 +407,8 @@ static void open_parts(struct cs_node *node)
 	rt_err err = ps_store_open(&store, &node->store, &info);
 	CS_CHECK(cs, err == RT_OK, "n%u cannot open its store: %s", node->id, info.text);
 	for (uint32_t group = 0; group < cs_groups(cs); group++) {
-		node->divergences[group].committed = mem_disk_committed(node->disk, group);
+		node->divergences[group] =
+			(struct sh_divergence){.committed = mem_disk_committed(node->disk, group)};
 	}
 	err = ps_indexer_start(node->store, node->thread_count, &node->indexer, &info);
 	RT_ASSERT(err == RT_OK);
