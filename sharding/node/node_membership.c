@@ -183,7 +183,7 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	if (made) {
 		RT_TRY(ps_file_remove(o->dir, SH_STRANDED, info));
 	}
-	RT_TRY(sh_self_open(node->store, &node->self, info));
+	RT_TRY(sh_self_open(node->store, sh_refill_reason(node)[0] != '\0', &node->self, info));
 	RT_TRY(keep_members(node, info));
 	RT_TRY(sh_copies_open(node, progress, info));
 	RT_TRY(sh_refill_open(node, info));

@@ -102,7 +102,7 @@ static rt_err look_at_all(
 	struct recovery *recovery, struct sh_recovered *out, struct rt_errinfo *info)
 {
 	struct sh_self old;
-	RT_TRY(sh_self_open(recovery->store, &old, info));
+	RT_TRY(sh_self_open(recovery->store, false, &old, info));
 	recovery->self =
 		(struct sh_self){.node = 1, .incarnation = old.incarnation, .founder = true};
 	for (uint32_t i = 0; i < recovery->group_count; i++) {

@@ -361,14 +361,8 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 		"this node has lost data, and does not vote until the other nodes have refilled "
 		"it: %s",
 		refill->reason);
-	uint8_t row[SH_SELF_BYTES];
-	sh_self_encode(&node->self, row);
-	row[0] = SH_SELF_REFILLING;
-	RT_TRY(ps_store_append(node->store, NULL, 0,
-		&(struct ps_meta_row){rt_bytes_str("self"), rt_bytes_of(row, sizeof(row))}, 1,
-		info));
 	if (refill->has_begun) {
-		return ps_store_sync(node->store, info);
+		return RT_OK;
 	}
 	RT_TRY(sh_mark_store_amnesia(node->store, info));
 	return refill_write(node, HAS_BEGUN, node->self.key, refill->reason, info);

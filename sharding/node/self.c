@@ -48,11 +48,12 @@ void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES])
 	memcpy(at + SH_ID_CHARS, self->key, SH_ID_CHARS);
 }
 
-static rt_err self_write_row(
-	struct ps_store *store, const struct sh_self *self, struct rt_errinfo *info)
+static rt_err self_write_row(struct ps_store *store, const struct sh_self *self, bool is_refilling,
+	struct rt_errinfo *info)
 {
 	uint8_t row[SH_SELF_BYTES];
 	sh_self_encode(self, row);
+	row[0] = is_refilling ? SH_SELF_REFILLING : VERSION;
 	struct ps_meta_row meta = {rt_bytes_str("self"), rt_bytes_of(row, sizeof(row))};
 	RT_TRY(ps_store_append(store, NULL, 0, &meta, 1, info));
 	return ps_store_sync(store, info);
@@ -74,7 +75,8 @@ static rt_err read_row(struct rt_bytes row, struct sh_self *out, struct rt_errin
 	return RT_OK;
 }
 
-rt_err sh_self_open(struct ps_store *store, struct sh_self *out, struct rt_errinfo *info)
+rt_err sh_self_open(
+	struct ps_store *store, bool is_refilling, struct sh_self *out, struct rt_errinfo *info)
 {
 	struct rt_bytes row = {0};
 	struct sh_self self = {.node = 1, .founder = true};
@@ -89,7 +91,7 @@ rt_err sh_self_open(struct ps_store *store, struct sh_self *out, struct rt_errin
 	}
 	RT_TRY(err);
 	self.incarnation++;
-	RT_TRY(self_write_row(store, &self, info));
+	RT_TRY(self_write_row(store, &self, is_refilling, info));
 	*out = self;
 	return RT_OK;
 }

@@ -46,7 +46,7 @@ RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
 /* Reads the row "self", or creates a founder's row if there is none, and increments the stored
  * incarnation. Returns RT_E_CORRUPT if the row is malformed. */
 RT_NODISCARD rt_err sh_self_open(
-	struct ps_store *store, struct sh_self *out, struct rt_errinfo *info);
+	struct ps_store *store, bool is_refilling, struct sh_self *out, struct rt_errinfo *info);
 /* Reads the cluster's feature level from the newest table in the store. *out is SH_NO_TABLE if there
  * is none. RT_E_VERSION: the level is higher than this build supports; info names both versions. */
 #define SH_NO_TABLE UINT32_MAX

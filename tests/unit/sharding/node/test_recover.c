@@ -99,11 +99,11 @@ static void a_vote_that_was_lost_is_done_without(void **state)
 	struct sh_self before;
 	struct sh_self after;
 	struct sh_recovered done;
-	assert_err(sh_self_open(store, &before, NULL), RT_OK);
+	assert_err(sh_self_open(store, false, &before, NULL), RT_OK);
 	assert_err(sh_recover(store, false, &done, NULL), RT_OK);
 	assert_int_equal(done.missing_count, 0);
 	assert_int_equal(done.shard_count, SHARDS);
-	assert_err(sh_self_open(store, &after, NULL), RT_OK);
+	assert_err(sh_self_open(store, false, &after, NULL), RT_OK);
 	assert_string_equal(after.cluster, done.cluster);
 	assert_string_not_equal(after.cluster, before.cluster);
 	assert_string_not_equal(after.key, before.key);

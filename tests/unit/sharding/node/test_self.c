@@ -42,7 +42,7 @@ static void who_joins_is_never_taken_for_a_founder(void **state)
 	for (uint64_t i = 1; i <= 2; i++) {
 		struct ps_store *store = open_store(dir, NULL);
 		struct sh_self self;
-		assert_err(sh_self_open(store, &self, NULL), RT_OK);
+		assert_err(sh_self_open(store, false, &self, NULL), RT_OK);
 		assert_int_equal(self.node, 9);
 		assert_false(self.founder);
 		assert_string_equal(self.cluster, joined.cluster);
@@ -60,7 +60,7 @@ static void a_new_store_is_a_cluster_of_its_own(void **state)
 	assert_non_null(mkdtemp(dir));
 	struct ps_store *store = open_store(dir, NULL);
 	struct sh_self self;
-	assert_err(sh_self_open(store, &self, NULL), RT_OK);
+	assert_err(sh_self_open(store, false, &self, NULL), RT_OK);
 	assert_int_equal(self.node, 1);
 	assert_true(self.founder);
 	assert_string_equal(self.cluster, ps_store_id(store));
