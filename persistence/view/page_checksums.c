@@ -31,6 +31,7 @@
 #define FRAME_SUM_AT  16
 #define INDEX_BYTES   32768
 #define READ_ATTEMPTS 3
+#define FLOORS_BYTES  1024 /* read and written at once */
 
 /* Values of LAST_WRITER. A build that knows only SHIM_MARKER takes MARKER for a version of SQLite, and
  * reads the file without checks. No flip of one bit makes either marker a real version. */
@@ -58,6 +59,7 @@ struct checked_file {
 	sqlite3_io_methods methods; /* must be the first member */
 	const sqlite3_io_methods *base;
 	struct checked_file *database; /* itself, unless this is a WAL */
+	sqlite3_file *database_file;
 	const char *name;
 	/* Of a database: */
 	enum file_state state;
@@ -69,11 +71,17 @@ struct checked_file {
 	bool is_checkpointing;
 	int checkpoint_rc; /* SQLITE_IOERR_DATA stays, and fails all writes */
 	sqlite3_int64 scrub_at;
+	/* A part of the versions, or none if floors_at is -1. Other connections raise floors, so it is
+	 * kept only while this one's locks stay as they are. */
+	uint8_t floors[FLOORS_BYTES];
+	off_t floors_at;
+	bool has_new_floors;
 	/* Of a WAL: */
-	bool is_commit;           /* the frame that is being written ends a transaction */
-	uint32_t number;          /* in the frame header that was written last */
-	sqlite3_int64 number_at;  /* where that frame has its page */
-	sqlite3_int64 chained_to; /* the frames before this offset have valid frame checksums */
+	uint8_t header[FRAME_HEADER]; /* of the frame that is being written */
+	sqlite3_int64 page_at;        /* where that frame has its page; 0 once it is written */
+	sqlite3_int64 chained_to; /* the committed frames before this offset have valid checksums */
+	sqlite3_int64 summed_to;  /* the same with the open transaction; 0 if it rewrote a frame */
+	uint32_t sum[2];          /* of the frame before summed_to */
 };
 
 static sqlite3_vfs *base_vfs;
@@ -176,23 +184,44 @@ static bool pages_has_versions(const struct checked_file *database)
 	return database->state == FILE_CHECKED && !database->is_shim && database->versions >= 0;
 }
 
-/* Reads the lowest version that a page may have; 0 if none is recorded. */
-static int pages_get_floor(const struct checked_file *database, uint32_t number, uint32_t *out)
+static int pages_write_floors(struct checked_file *database)
 {
-	uint8_t bytes[4] = {0};
-	const int rc = pages_has_versions(database)
-			       ? pages_fetch(database, NULL, bytes, 4, (off_t)number * 4)
-			       : SQLITE_OK;
-	*out = pages_word(bytes, false);
-	return rc;
+	const bool is_written = !database->has_new_floors ||
+				pwrite(database->versions, database->floors, FLOORS_BYTES,
+					database->floors_at) == FLOORS_BYTES;
+	database->has_new_floors = false;
+	database->floors_at = is_written ? database->floors_at : -1;
+	return is_written ? SQLITE_OK : errno == ENOSPC ? SQLITE_FULL : SQLITE_IOERR_WRITE;
 }
 
-static int pages_put_floor(
-	const struct checked_file *database, uint32_t number, const uint8_t *page)
+/* Reads the lowest version that a page may have; 0 if none is recorded. */
+static int pages_get_floor(struct checked_file *database, uint32_t number, uint32_t *out)
 {
-	return pwrite(database->versions, page + TRAILER_AT, 4, (off_t)number * 4) == 4 ? SQLITE_OK
-	       : errno == ENOSPC ? SQLITE_FULL
-				 : SQLITE_IOERR_WRITE;
+	const off_t at = (off_t)number * 4, part_at = at - at % FLOORS_BYTES;
+	*out = 0;
+	if (!pages_has_versions(database)) {
+		return SQLITE_OK;
+	}
+	if (part_at != database->floors_at) {
+		int rc = pages_write_floors(database);
+		memset(database->floors, 0, FLOORS_BYTES);
+		rc = rc == SQLITE_OK
+			     ? pages_fetch(database, NULL, database->floors, FLOORS_BYTES, part_at)
+			     : rc;
+		database->floors_at = rc == SQLITE_OK ? part_at : -1;
+		if (rc != SQLITE_OK) {
+			return rc;
+		}
+	}
+	*out = pages_word(database->floors + at % FLOORS_BYTES, false);
+	return SQLITE_OK;
+}
+
+/* Must follow pages_get_floor for that page, and be followed by pages_write_floors. */
+static void pages_put_floor(struct checked_file *database, uint32_t number, const uint8_t *page)
+{
+	memcpy(database->floors + (off_t)number * 4 % FLOORS_BYTES, page + TRAILER_AT, 4);
+	database->has_new_floors = true;
 }
 
 /* Versions wrap around, and compare as in RFC 1982. */
@@ -205,18 +234,32 @@ static bool pages_is_older(const uint8_t *page, uint32_t lowest)
 static uint32_t pages_count_frames(sqlite3_file *file, enum wal_count which)
 {
 	volatile void *index = NULL;
-	(void)file->pMethods->xShmMap(file, 0, INDEX_BYTES, 0, &index);
+	(void)pages_file_of(file)->base->xShmMap(file, 0, INDEX_BYTES, 0, &index);
 	return index != NULL ? ((volatile uint32_t *)index)[which] : 0;
 }
 
 /* Counts frames from 0. */
-static sqlite3_int64 pages_frame_page_at(uint32_t frame)
+static sqlite3_int64 pages_frame_at(uint32_t frame)
 {
-	return WAL_HEADER + (sqlite3_int64)frame * FRAME_SIZE + FRAME_HEADER;
+	return WAL_HEADER + (sqlite3_int64)frame * FRAME_SIZE;
 }
 
-/* Finds the number of the page at an offset of a database or WAL. Another salt shows a frame from
- * before the WAL started over. Frames of an open transaction may have no salt yet. */
+/* Reads a part of a WAL that must exist. */
+static int pages_fetch_whole(sqlite3_file *wal, void *to, int size, sqlite3_int64 at)
+{
+	const int rc = pages_fetch(pages_file_of(wal), wal, to, size, at);
+	return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : rc;
+}
+
+/* Another salt shows a frame from before the WAL started over. Frames of an open transaction may have
+ * no salt yet. */
+static bool pages_is_current(const uint8_t *header, const uint8_t *salt)
+{
+	return memcmp(header + FRAME_SALT_AT, salt, SUM_SIZE) == 0 ||
+	       pages_word(header + FRAME_SALT_AT, true) == 0;
+}
+
+/* Finds the number of the page at an offset of a database or WAL. */
 static int pages_find_number(sqlite3_file *file, sqlite3_int64 at, uint32_t *out)
 {
 	const struct checked_file *self = pages_file_of(file);
@@ -225,41 +268,47 @@ static int pages_find_number(sqlite3_file *file, sqlite3_int64 at, uint32_t *out
 	if (self == self->database) {
 		return SQLITE_OK;
 	}
-	int rc = pages_fetch(self, file, header, FRAME_HEADER, at - FRAME_HEADER);
-	rc = rc == SQLITE_OK ? pages_fetch(self, file, salt, SUM_SIZE, WAL_SALT_AT) : rc;
+	int rc = pages_fetch_whole(file, header, FRAME_HEADER, at - FRAME_HEADER);
+	rc = rc == SQLITE_OK ? pages_fetch_whole(file, salt, SUM_SIZE, WAL_SALT_AT) : rc;
 	if (rc != SQLITE_OK) {
-		return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : rc;
+		return rc;
 	}
 	*out = pages_word(header, true);
-	const bool is_current = memcmp(header + FRAME_SALT_AT, salt, SUM_SIZE) == 0 ||
-				pages_word(header + FRAME_SALT_AT, true) == 0;
-	return is_current ? SQLITE_OK : SQLITE_IOERR_DATA;
+	return pages_is_current(header, salt) ? SQLITE_OK : SQLITE_IOERR_DATA;
+}
+
+static int pages_raise_floor(struct checked_file *database, uint32_t index, const uint8_t *salt)
+{
+	uint8_t frame[FRAME_SIZE];
+	const uint8_t *page = frame + FRAME_HEADER;
+	int rc = pages_fetch_whole(database->wal, frame, FRAME_SIZE, pages_frame_at(index));
+	if (rc != SQLITE_OK) {
+		return rc;
+	}
+	uint32_t number = pages_word(frame, true), lowest = 0;
+	rc = pages_is_current(frame, salt) && pages_is_sound(database, page, number)
+		     ? pages_get_floor(database, number, &lowest)
+		     : SQLITE_IOERR_DATA;
+	if (rc == SQLITE_OK && !pages_is_older(page, lowest)) {
+		pages_put_floor(database, number, page);
+	}
+	return rc;
 }
 
 /* Verifies the frames that a checkpoint covers, and makes their versions the floors, durably. SQLite
  * has synced the WAL, has copied no page yet, and has no reader of an older snapshot. */
 static int pages_raise_floors(sqlite3_file *file)
 {
-	const struct checked_file *database = pages_file_of(file);
+	struct checked_file *database = pages_file_of(file);
 	const uint32_t end = pages_count_frames(file, WAL_TO_COPY);
-	uint8_t page[PS_PAGE_SIZE];
-	int rc = SQLITE_OK;
+	uint8_t salt[SUM_SIZE];
+	database->floors_at = -1;
+	int rc = pages_fetch_whole(database->wal, salt, SUM_SIZE, WAL_SALT_AT);
 	for (uint32_t i = pages_count_frames(file, WAL_COPIED); i < end && rc == SQLITE_OK; i++) {
-		uint32_t number, lowest = 0;
-		const sqlite3_int64 at = pages_frame_page_at(i);
-		rc = pages_find_number(database->wal, at, &number);
-		rc = rc == SQLITE_OK ? pages_fetch(pages_file_of(database->wal), database->wal,
-					       page, PS_PAGE_SIZE, at)
-				     : rc;
-		if (rc == SQLITE_OK) {
-			rc = pages_is_sound(database, page, number)
-				     ? pages_get_floor(database, number, &lowest)
-				     : SQLITE_IOERR_DATA;
-		}
-		if (rc == SQLITE_OK && !pages_is_older(page, lowest)) {
-			rc = pages_put_floor(database, number, page);
-		}
+		rc = pages_raise_floor(database, i, salt);
 	}
+	const int written = pages_write_floors(database);
+	rc = rc == SQLITE_OK ? written : rc;
 	return rc != SQLITE_OK || fdatasync(database->versions) == 0 ? rc : SQLITE_IOERR_FSYNC;
 }
 
@@ -277,7 +326,7 @@ static void pages_note_header(struct checked_file *database, const uint8_t *page
 
 static int pages_verify(sqlite3_file *file, const uint8_t *page, sqlite3_int64 at)
 {
-	const struct checked_file *database = pages_file_of(file)->database;
+	struct checked_file *database = pages_file_of(file)->database;
 	uint32_t number, lowest = 0;
 	int rc = pages_find_number(file, at, &number);
 	rc = rc == SQLITE_OK ? pages_get_floor(database, number, &lowest) : rc;
@@ -327,52 +376,74 @@ static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 }
 
 /* ---- writing ---- */
-/* SQLite computes a frame's checksum before it hands over the page, and each such checksum continues
- * the one before. This computes them again for the frames up to `end`, or a recovery would drop
- * those. It also covers the frames that another program has appended since the last commit. */
+/* Continues a checksum over a frame, and puts it into the frame. A WAL has the byte order of the machine
+ * that began it. */
+static void pages_sum_frame(uint32_t sum[2], uint8_t frame[FRAME_SIZE])
+{
+	pages_add(sum, frame, 8, BYTE_ORDER == BIG_ENDIAN);
+	pages_add(sum, frame + FRAME_HEADER, PS_PAGE_SIZE, BYTE_ORDER == BIG_ENDIAN);
+	memcpy(frame + FRAME_SUM_AT, (uint32_t[]){htobe32(sum[0]), htobe32(sum[1])}, SUM_SIZE);
+}
+
+/* Corrects the checksums of the stored frames up to `end`. */
 static int pages_chain_frames(sqlite3_file *file, sqlite3_int64 end)
 {
 	struct checked_file *wal = pages_file_of(file);
-	uint8_t frame[FRAME_SIZE];
+	uint8_t frame[FRAME_SIZE], stored[SUM_SIZE];
 	const sqlite3_int64 before = wal->chained_to == WAL_HEADER
 					     ? WAL_HEADER - SUM_SIZE
 					     : wal->chained_to - FRAME_SIZE + FRAME_SUM_AT;
 	int rc = pages_fetch(wal, file, frame, SUM_SIZE, before);
-	uint32_t sum[2] = {pages_word(frame, true), pages_word(frame + 4, true)};
+	wal->sum[0] = pages_word(frame, true);
+	wal->sum[1] = pages_word(frame + 4, true);
 	for (sqlite3_int64 at = wal->chained_to; rc == SQLITE_OK && at < end; at += FRAME_SIZE) {
 		rc = pages_fetch(wal, file, frame, FRAME_SIZE, at);
-		/* A WAL has the byte order of the machine that began it. */
-		pages_add(sum, frame, 8, BYTE_ORDER == BIG_ENDIAN);
-		pages_add(sum, frame + FRAME_HEADER, PS_PAGE_SIZE, BYTE_ORDER == BIG_ENDIAN);
-		const uint32_t stored[2] = {htobe32(sum[0]), htobe32(sum[1])};
+		memcpy(stored, frame + FRAME_SUM_AT, SUM_SIZE);
+		pages_sum_frame(wal->sum, frame);
 		if (rc == SQLITE_OK && memcmp(frame + FRAME_SUM_AT, stored, SUM_SIZE) != 0) {
-			rc = wal->base->xWrite(file, stored, SUM_SIZE, at + FRAME_SUM_AT);
+			rc = wal->base->xWrite(
+				file, frame + FRAME_SUM_AT, SUM_SIZE, at + FRAME_SUM_AT);
 		}
 	}
 	wal->chained_to = rc == SQLITE_OK ? end : wal->chained_to;
+	wal->summed_to = rc == SQLITE_OK ? end : 0;
 	return rc == SQLITE_OK || rc == SQLITE_FULL || rc == SQLITE_IOERR_DATA ? rc
 									       : SQLITE_IOERR_WRITE;
 }
 
-/* SQLite writes a frame as its header and then its page. */
-static int pages_write_frame(sqlite3_file *file, const uint8_t *from, int size, sqlite3_int64 at)
+/* SQLite writes a frame as its header and then its page, or the page alone if the transaction has
+ * written it before. It computes the frame's checksum before it hands over the page, and each such
+ * checksum continues the one before. They are all computed again, or a recovery would drop the frames:
+ * as they are written if that happens in order, and otherwise at the commit. */
+static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_int64 at)
 {
 	struct checked_file *wal = pages_file_of(file);
-	const int rc = wal->base->xWrite(file, from, size, at);
-	if (size == FRAME_HEADER) {
-		wal->is_commit = pages_word(from + 4, true) != 0;
-		wal->number = pages_word(from, true);
-		wal->number_at = at + FRAME_HEADER;
+	const sqlite3_int64 frame_at = at - FRAME_HEADER, end = at + PS_PAGE_SIZE;
+	const bool has_header = at == wal->page_at;
+	int rc = SQLITE_OK;
+	wal->page_at = 0;
+	wal->chained_to = frame_at < wal->chained_to ? frame_at : wal->chained_to;
+	/* A transaction begins. Another program may have appended frames since the last one. */
+	if (frame_at == pages_frame_at(pages_count_frames(wal->database_file, WAL_COMMITTED))) {
+		rc = pages_chain_frames(file, frame_at);
 	}
-	if (size != PS_PAGE_SIZE) {
+	const bool is_next = has_header && frame_at == wal->summed_to;
+	if (rc == SQLITE_OK && is_next) {
+		uint8_t frame[FRAME_SIZE];
+		memcpy(frame, wal->header, FRAME_HEADER);
+		memcpy(frame + FRAME_HEADER, page, PS_PAGE_SIZE);
+		pages_sum_frame(wal->sum, frame);
+		rc = wal->base->xWrite(
+			file, frame + FRAME_SUM_AT, SUM_SIZE + PS_PAGE_SIZE, at - SUM_SIZE);
+	} else if (rc == SQLITE_OK) {
+		rc = wal->base->xWrite(file, page, PS_PAGE_SIZE, at);
+	}
+	wal->summed_to = rc == SQLITE_OK && is_next ? end : 0;
+	if (rc != SQLITE_OK || !has_header || pages_word(wal->header + 4, true) == 0) {
 		return rc;
 	}
-	const bool is_commit = wal->is_commit;
-	wal->is_commit = false;
-	if (at - FRAME_HEADER < wal->chained_to) {
-		wal->chained_to = at - FRAME_HEADER;
-	}
-	return rc == SQLITE_OK && is_commit ? pages_chain_frames(file, at + size) : rc;
+	wal->chained_to = is_next ? end : wal->chained_to;
+	return is_next ? SQLITE_OK : pages_chain_frames(file, end);
 }
 
 /* A frame's version is the floor plus the frame's number. It exceeds all earlier versions of the page,
@@ -380,9 +451,9 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *from, int size, 
  * that is neither new nor in WAL mode may be rolled back, and so keeps the version. */
 static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 {
-	const struct checked_file *self = pages_file_of(file), *database = self->database;
-	uint32_t number = self->number, version = 0;
-	const bool is_known = self != database && at == self->number_at;
+	struct checked_file *self = pages_file_of(file), *database = self->database;
+	uint32_t number = pages_word(self->header, true), version = 0;
+	const bool is_known = self != database && at == self->page_at;
 	int rc = is_known ? SQLITE_OK : pages_find_number(file, at, &number);
 	rc = rc == SQLITE_OK ? pages_get_floor(database, number, &version) : rc;
 	if (rc != SQLITE_OK) {
@@ -394,13 +465,15 @@ static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 		memcpy(page + LAST_WRITER, &marker, sizeof(marker));
 	}
 	pages_make_trailer(database, page, number, version, page + TRAILER_AT);
-	return self->is_new ? pages_put_floor(database, number, page) : SQLITE_OK;
+	if (self->is_new && pages_has_versions(database)) {
+		pages_put_floor(database, number, page);
+	}
+	return pages_write_floors(database);
 }
 
 static int pages_write(sqlite3_file *file, const void *from, int size, sqlite3_int64 at)
 {
-	const struct checked_file *self = pages_file_of(file);
-	struct checked_file *database = self->database;
+	struct checked_file *self = pages_file_of(file), *database = self->database;
 	uint8_t page[PS_PAGE_SIZE];
 	if (database->checkpoint_rc == SQLITE_IOERR_DATA) {
 		return SQLITE_IOERR_DATA;
@@ -417,8 +490,13 @@ static int pages_write(sqlite3_file *file, const void *from, int size, sqlite3_i
 			return rc;
 		}
 	}
-	return self != database && database->has_room ? pages_write_frame(file, from, size, at)
-						      : self->base->xWrite(file, from, size, at);
+	if (self != database && size == FRAME_HEADER) {
+		memcpy(self->header, from, FRAME_HEADER);
+		self->page_at = at + FRAME_HEADER;
+	}
+	return self != database && database->has_room && size == PS_PAGE_SIZE
+		       ? pages_write_frame(file, from, at)
+		       : self->base->xWrite(file, from, size, at);
 }
 
 /* ---- the VFS ---- */
@@ -445,6 +523,12 @@ static int pages_map_index(
 			(size_t)size); /* NOLINT(performance-no-int-to-ptr) */
 	}
 	return rc;
+}
+
+static int pages_lock_index(sqlite3_file *file, int first, int count, int flags)
+{
+	pages_file_of(file)->floors_at = -1;
+	return pages_file_of(file)->base->xShmLock(file, first, count, flags);
 }
 
 static int pages_close(sqlite3_file *file)
@@ -481,10 +565,10 @@ static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
 	*self = (struct checked_file){.methods = *file->pMethods,
 		.base = file->pMethods,
 		.name = name,
-		.database = (flags & SQLITE_OPEN_WAL) != 0
-				    ? pages_file_of(sqlite3_database_file_object(name))
-				    : self,
+		.database_file =
+			(flags & SQLITE_OPEN_WAL) != 0 ? sqlite3_database_file_object(name) : file,
 		.versions = -1,
+		.floors_at = -1,
 		.chained_to = WAL_HEADER};
 	self->methods.iVersion = 2; /* without memory-mapped reads */
 	self->methods.xRead = pages_read;
@@ -492,7 +576,9 @@ static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
 	self->methods.xFileControl = pages_control;
 	self->methods.xShmMap = pages_map_index;
 	self->methods.xClose = pages_close;
+	self->methods.xShmLock = pages_lock_index;
 	file->pMethods = &self->methods;
+	self->database = pages_file_of(self->database_file);
 	self->database->wal = self != self->database ? file : NULL;
 	return self != self->database ? SQLITE_OK : pages_open_versions(self, name, flags);
 }
@@ -551,7 +637,8 @@ static bool pages_is_superseded(sqlite3_file *file, sqlite3_int64 at)
 	sqlite3_file *wal = pages_file_of(file)->wal;
 	for (uint32_t i = wal != NULL ? pages_count_frames(file, WAL_COMMITTED) : 0; i > 0; i--) {
 		uint32_t number;
-		if (pages_find_number(wal, pages_frame_page_at(i - 1), &number) == SQLITE_OK &&
+		if (pages_find_number(wal, pages_frame_at(i - 1) + FRAME_HEADER, &number) ==
+				SQLITE_OK &&
 			number == at / PS_PAGE_SIZE + 1) {
 			return true;
 		}
