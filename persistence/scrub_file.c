@@ -14,10 +14,10 @@
 #include "persistence/db.h"
 #include "persistence/files.h"
 #include "persistence/footer.h"
+#include "persistence/sectors.h"
 #include "proto/wire.h"
 
 #define PROBE           "db/PROBE"
-#define SECTOR_TRIES    12u
 #define AHEAD_BYTES     (512u * 1024u)
 #define TRAILER_BYTES   5u /* after each block: its compression, and its checksum */
 #define CHECKSUM_XXH3   4u
@@ -37,7 +37,7 @@ struct scrub_window {
 struct scrub_reader {
 	int fd;
 	const char *path;
-	const char *dir; /* the data directory; NULL for the probe itself */
+	const char *dir; /* the data directory */
 	uint64_t size;
 	const struct ps_scrub_pace *pace;
 	struct rt_errinfo *info;
@@ -59,14 +59,13 @@ static rt_err scrub_unknown(const struct scrub_reader *reader)
 	return rt_errinfo_set(reader->info, RT_E_VERSION, "%s has an unknown format", reader->path);
 }
 
-/* Returns RT_OK if the read is to be repeated. A place that fails every time, while another can be read
- * in between, is a bad sector. Otherwise the whole disk fails, and may come back. */
+/* Returns RT_OK if the read is to be repeated. */
 static rt_err scrub_judge_failure(
 	const struct scrub_reader *reader, uint64_t at, int code, uint32_t failures)
 {
 	struct rt_errinfo ignored = {0};
-	if (code == EIO && reader->dir != NULL && ps_scrub_probe(reader->dir, &ignored) == RT_OK) {
-		return failures < SECTOR_TRIES
+	if (code == EIO && ps_scrub_probe(reader->dir, &ignored) == RT_OK) {
+		return failures < PS_SECTOR_TRIES
 			       ? RT_OK
 			       : scrub_damaged(reader, at, "the disk cannot read this part");
 	}
@@ -290,38 +289,16 @@ static rt_err scrub_table(struct scrub_reader *reader)
 	return err;
 }
 
-static int scrub_open(const char *path)
-{
-	int fd = open(path, O_RDONLY | O_CLOEXEC | O_DIRECT);
-	if (fd < 0 && errno == EINVAL) { /* The file system has no direct reads. */
-		fd = open(path, O_RDONLY | O_CLOEXEC);
-		(void)posix_fadvise(fd, 0, 0, fd < 0 ? POSIX_FADV_NORMAL : POSIX_FADV_DONTNEED);
-	}
-	return fd;
-}
-
-static rt_err probe_read(const char *path, struct rt_errinfo *info)
-{
-	struct scrub_reader reader = {.fd = scrub_open(path), .path = path, .info = info};
-	if (reader.fd < 0) {
-		return RT_E_AGAIN;
-	}
-	const rt_err err = scrub_window_fill(&reader, &reader.data, 0, 1);
-	close(reader.fd);
-	free(reader.data.bytes);
-	return err;
-}
-
 /* The file is written anew if it cannot be read, because its own sector may be the bad one. */
 rt_err ps_scrub_probe(const char *dir, struct rt_errinfo *info)
 {
 	char *path = ps_path(dir, PROBE);
-	rt_err err = probe_read(path, info);
+	rt_err err = ps_sectors_probe(path, info);
 	if (err != RT_OK) {
 		(void)unlink(path);
 		const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		if (fd >= 0) {
-			err = write(fd, "\n", 1) == 1 ? probe_read(path, info) : err;
+			err = write(fd, "\n", 1) == 1 ? ps_sectors_probe(path, info) : err;
 			close(fd);
 		}
 	}
@@ -339,7 +316,7 @@ rt_err ps_scrub_blame_sector(const char *dir, struct rt_errinfo *info)
 			? strdup("")
 			: strndup(named, strlen(db_dir) + strcspn(named + strlen(db_dir), ": ")));
 	struct scrub_reader reader = {
-		.fd = scrub_open(path), .path = path, .dir = dir, .info = &own};
+		.fd = ps_sectors_open(path), .path = path, .dir = dir, .info = &own};
 	struct stat status;
 	const uint64_t size = fstat(reader.fd, &status) == 0 && S_ISREG(status.st_mode)
 				      ? (uint64_t)status.st_size
@@ -362,7 +339,7 @@ rt_err ps_scrub_file_verify(struct ps_store *store, const struct ps_scrub_file *
 	const char *path, const struct ps_scrub_pace *pace, struct rt_errinfo *info)
 {
 	struct stat status;
-	const int fd = scrub_open(path);
+	const int fd = ps_sectors_open(path);
 	if (fd < 0 && errno == ENOENT) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "%s is missing", path);
 	}

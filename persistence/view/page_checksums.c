@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "persistence/sectors.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
@@ -30,7 +31,6 @@
 #define FRAME_SALT_AT 8
 #define FRAME_SUM_AT  16
 #define INDEX_BYTES   32768
-#define READ_ATTEMPTS 3
 #define FLOORS_BYTES  1024 /* read and written at once */
 
 /* Values of LAST_WRITER. A build that knows only SHIM_MARKER takes MARKER for a version of SQLite, and
@@ -70,6 +70,7 @@ struct checked_file {
 	sqlite3_file *wal; /* NULL unless it is open */
 	bool is_checkpointing;
 	int checkpoint_rc; /* SQLITE_IOERR_DATA stays, and fails all writes */
+	int read_rc;       /* of the last read that failed */
 	sqlite3_int64 scrub_at;
 	/* A part of the versions, or none if floors_at is -1. Other connections raise floors, so it is
 	 * kept only while this one's locks stay as they are. */
@@ -140,18 +141,12 @@ static bool pages_is_first(const uint8_t *page)
 }
 
 /* ---- bad sectors ---- */
-/* Reads the view's file CURRENT past the operating system's cache, if the file system allows it. */
 static bool pages_disk_works(const char *name)
 {
-	_Alignas(PS_PAGE_SIZE) uint8_t bytes[PS_PAGE_SIZE];
+	struct rt_errinfo ignored = {0};
 	/* SQLite has made the name absolute. */
 	char *path = rt_text_format("%.*s/CURRENT", (int)(strrchr(name, '/') - name), name);
-	int file = open(path, O_RDONLY | O_CLOEXEC | O_DIRECT);
-	file = file < 0 && errno == EINVAL ? open(path, O_RDONLY | O_CLOEXEC) : file;
-	const bool works = file >= 0 && pread(file, bytes, sizeof(bytes), 0) > 0;
-	if (file >= 0) {
-		close(file);
-	}
+	const bool works = ps_sectors_probe(path, &ignored) == RT_OK;
 	free(path);
 	return works;
 }
@@ -161,7 +156,7 @@ static bool pages_disk_works(const char *name)
 static int pages_fetch(
 	const struct checked_file *self, sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 {
-	for (int i = 0; i < READ_ATTEMPTS; i++) {
+	for (uint32_t i = 0; i < PS_SECTOR_TRIES; i++) {
 		const int rc = file != NULL ? self->base->xRead(file, to, size, at)
 			       : pread(self->versions, to, (size_t)size, at) >= 0 ? SQLITE_OK
 			       : errno == EIO ? SQLITE_IOERR_CORRUPTFS
@@ -338,7 +333,7 @@ static int pages_verify(sqlite3_file *file, const uint8_t *page, sqlite3_int64 a
 		       : SQLITE_IOERR_DATA;
 }
 
-static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
+static int pages_read_checked(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 {
 	const struct checked_file *self = pages_file_of(file);
 	struct checked_file *database = self->database;
@@ -373,6 +368,15 @@ static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 		return rc;
 	}
 	return count == PS_PAGE_SIZE ? pages_verify(file, page, at) : SQLITE_IOERR_DATA;
+}
+
+static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
+{
+	const int rc = pages_read_checked(file, to, size, at);
+	if (rc != SQLITE_OK && rc != SQLITE_IOERR_SHORT_READ) {
+		pages_file_of(file)->database->read_rc = rc;
+	}
+	return rc;
 }
 
 /* ---- writing ---- */
@@ -624,6 +628,14 @@ int ps_pages_reserve(sqlite3 *db)
 bool ps_pages_are_checked(sqlite3 *db)
 {
 	return pages_file_of(pages_database_of(db))->state == FILE_CHECKED;
+}
+
+int ps_pages_take_failure(sqlite3 *db)
+{
+	struct checked_file *database = pages_file_of(pages_database_of(db));
+	const int rc = database->read_rc;
+	database->read_rc = SQLITE_OK;
+	return rc;
 }
 
 void ps_pages_reject_zeros(sqlite3 *db, bool rejects)

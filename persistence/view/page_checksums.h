@@ -38,6 +38,8 @@ const char *ps_pages_vfs(void);
 int ps_pages_reserve(sqlite3 *db);
 /* The connection must have read the database. */
 bool ps_pages_are_checked(sqlite3 *db);
+/* Returns the result code of the last read that failed since the last call, or SQLITE_OK. */
+int ps_pages_take_failure(sqlite3 *db);
 /* In the shim's format, a page of zeros has a valid checksum. Only a free page or the end of a long
  * BLOB can be one, so a caller that reads neither can have such pages rejected. */
 void ps_pages_reject_zeros(sqlite3 *db, bool rejects);

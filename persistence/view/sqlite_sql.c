@@ -402,15 +402,18 @@ static rt_err check_ours(struct sqlite *sqlite, struct rt_errinfo *info)
 static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 {
 	char *result = NULL;
+	(void)ps_pages_take_failure(sqlite->db);
 	RT_TRY(ps_sql_ask_text(&sqlite->sql, "PRAGMA quick_check(1)", NULL, &result, info));
 	const char *text = result != NULL ? result : "";
-	if (strstr(text, "error code=8202") != NULL) { /* SQLITE_IOERR_DATA */
+	/* The text does not always say why a page could not be read. */
+	const int failure = ps_pages_take_failure(sqlite->db);
+	if (failure == SQLITE_IOERR_DATA) {
 		text = "checksum mismatch in a page";
 	} else if (strchr(text, '\n') != NULL) {
 		text = strchr(text, '\n') + 1; /* The first line names the schema. */
 	}
 	rt_err err = strcmp(text, "ok") == 0 ? RT_OK
-		     : strstr(text, "error code=266") != NULL /* SQLITE_IOERR_READ */
+		     : failure == SQLITE_IOERR_READ
 			     ? rt_errinfo_set(info, RT_E_IO, "%s: disk I/O error", sqlite->path)
 			     : rt_errinfo_set(info, RT_E_CORRUPT,
 				       "%s: the database is damaged: %.255s", sqlite->path, text);

@@ -363,15 +363,15 @@ static void the_scrub_finds_damage_that_nobody_reads(void **state)
 	ps_view_close(view);
 }
 
-static void zeros_at_the_end_of_a_long_blob_are_not_served(void **state)
+/* Stores a row whose number 0x01234567 lies in an overflow page. */
+static void fill_with_a_long_blob(struct viewbed *bed)
 {
 	static const struct troupe_column columns[] = {
 		{"id", TROUPE_INTEGER, TROUPE_KEY}, {"body", TROUPE_BLOB, TROUPE_SET}, {0}};
 	static const struct troupe_table tables[] = {{.name = "note", .columns = columns}, {0}};
-	static char body[PAGE + 1000], zeros[PAGE];
-	struct viewbed *bed = *state;
-	struct troupe_projection notes = bed_projection;
-	char text[64];
+	static char body[PAGE + 1000];
+	static struct troupe_projection notes;
+	notes = bed_projection;
 	notes.tables = tables;
 	notes.queries = NULL;
 	bed->options.projection = &notes;
@@ -384,6 +384,14 @@ static void zeros_at_the_end_of_a_long_blob_are_not_served(void **state)
 			troupe_integer(1), troupe_bytes(TROUPE_BLOB, body, sizeof(body))}));
 	viewbed_commit(view);
 	ps_view_close(view);
+}
+
+static void zeros_at_the_end_of_a_long_blob_are_not_served(void **state)
+{
+	static const char zeros[PAGE];
+	struct viewbed *bed = *state;
+	char text[64];
+	fill_with_a_long_blob(bed);
 	const struct place place = place_of(bed);
 	write_at(place.file, find_number(place.file) / PAGE * PAGE, zeros, PAGE);
 	assert_err(viewbed_query(bed, "SELECT hex(substr(body, -2)) AS last FROM note", text,
@@ -487,16 +495,26 @@ static rt_err verify_with_failures(const char *path, int failures)
 	return err;
 }
 
-static void a_bad_sector_is_damage_only_if_the_disk_works(void **state)
+static void expect_a_bad_sector_to_need_a_working_disk(const struct viewbed *bed)
 {
-	struct viewbed *bed = *state;
 	const struct place place = place_of(bed);
-	fill(bed, 1, 0x01234567);
 	bad_at = find_number(place.file) / PAGE * PAGE;
 	assert_err(verify_with_failures(place.file, 1), RT_OK);
 	assert_err(verify_with_failures(place.file, 1000), RT_E_CORRUPT);
 	assert_err(ps_file_remove(place.dir, "CURRENT", NULL), RT_OK); /* No other read works. */
 	assert_err(verify_with_failures(place.file, 1000), RT_E_IO);
+}
+
+static void a_bad_sector_is_damage_only_if_the_disk_works(void **state)
+{
+	fill(*state, 1, 0x01234567);
+	expect_a_bad_sector_to_need_a_working_disk(*state);
+}
+
+static void a_failing_disk_under_a_long_value_is_no_damage(void **state)
+{
+	fill_with_a_long_blob(*state);
+	expect_a_bad_sector_to_need_a_working_disk(*state);
 }
 
 static void files_without_their_database_are_removed(void **state)
@@ -533,6 +551,8 @@ int main(void)
 		cmocka_unit_test_setup(the_index_of_the_wal_stays_in_memory, viewbed_setup),
 		cmocka_unit_test_setup(
 			a_bad_sector_is_damage_only_if_the_disk_works, viewbed_setup),
+		cmocka_unit_test_setup(
+			a_failing_disk_under_a_long_value_is_no_damage, viewbed_setup),
 		cmocka_unit_test_setup(files_without_their_database_are_removed, viewbed_setup),
 		cmocka_unit_test(what_other_programs_write_is_no_damage),
 		cmocka_unit_test_setup(the_scrub_finds_damage_that_nobody_reads, viewbed_setup),

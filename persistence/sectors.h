@@ -1,0 +1,20 @@
+/*
+ * sectors.h - reads from the disk itself, past the operating system's cache.
+ *
+ * A place that fails PS_SECTOR_TRIES times, while a probe of another file works in between, is a bad
+ * sector and counts as damage. Otherwise the whole disk fails, and may come back.
+ */
+#ifndef PERSISTENCE_SECTORS_H
+#define PERSISTENCE_SECTORS_H
+
+#include "runtime/base/err.h"
+
+#define PS_SECTOR_TRIES 12u
+
+/* Returns a descriptor for reads of aligned pages, or -1 with errno. */
+int ps_sectors_open(const char *path);
+/* Reads the first page of a file. Returns RT_E_IO if the disk fails, and RT_E_AGAIN if the read cannot
+ * be tried or the file is empty. */
+RT_NODISCARD rt_err ps_sectors_probe(const char *path, struct rt_errinfo *info);
+
+#endif
