@@ -438,7 +438,7 @@ static const char build_set_up[] =
 	"PRAGMA journal_mode=MEMORY; PRAGMA synchronous=OFF; PRAGMA locking_mode=EXCLUSIVE; "
 	"PRAGMA application_id=1414682192; PRAGMA user_version=1";
 static const char write_set_up[] =
-	"PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=500; "
+	"PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=1000; "
 	"PRAGMA journal_size_limit=16777216";
 static const char read_set_up[] =
 	"PRAGMA wal_autocheckpoint=0; PRAGMA query_only=1; PRAGMA case_sensitive_like=1";
