@@ -1,5 +1,6 @@
 /* Threads: one. */
 /* How long a store counts as sick. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "persistence/db.h"
@@ -59,11 +60,39 @@ static void only_a_failed_checksum_is_damage_and_stays_until_it_is_repaired(void
 	free(store);
 }
 
+/* The repair of a file can need that of the next one first, so a short list would never shrink. */
+static void each_of_hundreds_of_damaged_files_is_listed_with_its_shard(void **state)
+{
+	(void)state;
+	struct ps_store *store = calloc(1, sizeof(*store));
+	struct ps_damage damage;
+	char file[PS_FILE_NAME_BYTES];
+	for (uint32_t i = 0; i <= PS_DAMAGES_MAX; i++) {
+		snprintf(file, sizeof(file), "%u.sst", i);
+		ps_health_note_read(store, i, RT_E_CORRUPT, file);
+		ps_health_note_read(store, PS_NO_SHARD, RT_E_CORRUPT, file);
+	}
+	assert_int_equal(ps_health_count_damage(store), PS_DAMAGES_MAX);
+	assert_true(PS_DAMAGES_MAX >= 512);
+	for (uint32_t i = 0; i < PS_DAMAGES_MAX; i++) {
+		assert_true(ps_health_get_damage(store, i, &damage));
+		assert_int_equal(damage.shard, i);
+	}
+	assert_true(ps_health_is_damaged(store, 0));
+	assert_false(ps_health_is_damaged(store, PS_DAMAGES_MAX));
+	ps_health_forget_damage(store, 0);
+	ps_health_note_read(store, PS_DAMAGES_MAX, RT_E_CORRUPT, file);
+	assert_false(ps_health_is_damaged(store, 0));
+	assert_true(ps_health_is_damaged(store, PS_DAMAGES_MAX));
+	free(store);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_relapse_doubles_the_recovery_up_to_a_limit),
 		cmocka_unit_test(only_a_failed_checksum_is_damage_and_stays_until_it_is_repaired),
+		cmocka_unit_test(each_of_hundreds_of_damaged_files_is_listed_with_its_shard),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -146,6 +146,22 @@ static void only_deleted_rows_cost_a_second_iterator(void **state)
 	assert_int_equal(world->store->shards[SHARD].has_deletions, 0);
 }
 
+static void a_later_seek_does_not_clear_an_error(void **state)
+{
+	struct world *world = *state;
+	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
+	struct ps_iter iter;
+	damage(world, ROWS);
+	ps_iter_init(&iter, world->store, PS_SNAPSHOTS,
+		&(struct ps_range){
+			ps_key_log(low, SHARD, 0), ps_key_log(high, SHARD, UINT64_MAX), true, 0});
+	ps_iter_seek(&iter, ps_key_log(low, SHARD, ROWS));
+	ps_iter_rewind(&iter);
+	const bool is_valid = ps_iter_valid(&iter);
+	assert_err(ps_iter_done(&iter, NULL, "scan"), RT_E_CORRUPT);
+	assert_false(is_valid);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -156,6 +172,7 @@ int main(void)
 		TEST(a_compaction_does_not_drop_a_damaged_file),
 		TEST(deleted_rows_stay_hidden_after_a_restart),
 		TEST(only_deleted_rows_cost_a_second_iterator),
+		TEST(a_later_seek_does_not_clear_an_error),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -318,6 +318,16 @@ static void a_read_notices_damage_at_the_start_of_the_next_file(void **state)
 	assert_err(ps_store_hash(world->store, SHARD, UINT64_MAX, &hash, NULL), RT_E_CORRUPT);
 	assert_true(ps_health_get_damage(world->store, 0, &damage));
 	assert_string_equal(damage.file, second);
+	assert_int_equal(damage.shard, SHARD);
+
+	/* The next file may be another log's. The damage names the file's shard, not the reader's. */
+	char message[64];
+	snprintf(message, sizeof(message), "Corruption: a block of %s", second);
+	ps_health_forget_damage(world->store, 0);
+	assert_err(ps_db_read_error(world->store, SHARD - 1, strdup(message), NULL, "scan"),
+		RT_E_CORRUPT);
+	assert_true(ps_health_is_damaged(world->store, SHARD));
+	assert_false(ps_health_is_damaged(world->store, SHARD - 1));
 }
 
 static void an_open_completes_a_replacement_that_a_crash_has_interrupted(void **state)

@@ -1,5 +1,7 @@
 /* The steps of a scrub find any damage in live files, and blame no file that the store has dropped. */
+#include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "persistence/files.h"
@@ -13,6 +15,43 @@
 #define RECORDS 600u
 #define FLIPS   40u /* in each file */
 #define SEQNO   "global_seqno"
+
+#define ALL_FILES UINT64_MAX
+
+/* So many reads of this inode fail with EIO. Only the test's own thread is affected. */
+static _Thread_local uint64_t bad_inode, bad_reads;
+
+ssize_t __real_pread(int fd, void *out, size_t size, off_t at);
+ssize_t __wrap_pread(int fd, void *out, size_t size, off_t at);
+ssize_t __wrap___pread_chk(int fd, void *out, size_t size, off_t at, size_t capacity);
+
+ssize_t __wrap_pread(int fd, void *out, size_t size, off_t at)
+{
+	struct stat status;
+	if (bad_reads > 0 && fstat(fd, &status) == 0 &&
+		(bad_inode == ALL_FILES || bad_inode == status.st_ino)) {
+		bad_reads--;
+		errno = EIO;
+		return -1;
+	}
+	return __real_pread(fd, out, size, at);
+}
+
+/* _FORTIFY_SOURCE may turn a pread into this. */
+ssize_t __wrap___pread_chk(int fd, void *out, size_t size, off_t at, size_t capacity)
+{
+	assert_true(size <= capacity);
+	return __wrap_pread(fd, out, size, at);
+}
+
+/* `path` is NULL for the whole disk. */
+static void fail_reads(const char *path, uint64_t count)
+{
+	struct stat status;
+	assert_true(path == NULL || stat(path, &status) == 0);
+	bad_inode = path == NULL ? ALL_FILES : status.st_ino;
+	bad_reads = count;
+}
 
 static void reopen(struct world *world)
 {
@@ -58,6 +97,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
+	bad_reads = 0;
 	world_free(*state);
 	return 0;
 }
@@ -242,6 +282,55 @@ static void a_flipped_bit_is_found_in_a_large_snapshot(void **state)
 		ps_repair_find_remedy(world->store, damage.file), PS_REMEDY_DROP_SNAPSHOTS);
 }
 
+static void only_a_place_that_keeps_failing_on_a_working_disk_is_a_bad_sector(void **state)
+{
+	struct world *world = *state;
+	struct rt_errinfo info = {0};
+	struct ps_damage damage;
+	size_t count;
+	struct ps_scrub_file *files = ps_scrub_list(world->store, &count);
+	const struct ps_scrub_file table = files[count - 1];
+	const char *path = path_of(world, &table);
+	free(files);
+	fail_reads(path, 11);
+	assert_err(ps_scrub_read(world->store, &table, NULL, &info), RT_OK);
+	assert_int_equal(bad_reads, 0);
+	fail_reads(NULL, 1000);
+	assert_err(ps_scrub_read(world->store, &table, NULL, &info), RT_E_IO);
+	assert_int_equal(ps_health_count_damage(world->store), 0);
+
+	/* The file of that failed read is read again without a pass of the scrub. */
+	fail_reads(path, 1000);
+	assert_false(ps_scrub_check_sizes(world->store));
+	assert_true(ps_health_get_damage(world->store, 0, &damage));
+	assert_non_null(strstr(damage.text, path));
+	assert_non_null(strstr(damage.text, "cannot read this part"));
+}
+
+static void a_failed_open_is_blamed_on_a_bad_sector_only_if_its_file_has_one(void **state)
+{
+	(void)state;
+	struct world *world = world_new();
+	struct rt_errinfo info = {0};
+	char *db_dir = ps_path(world->dir, "db"), *path = ps_path(db_dir, "SYNCED");
+	assert_int_equal(mkdir(db_dir, 0700), 0);
+	const int fd = open(path, O_WRONLY | O_CREAT, 0600);
+	assert_int_equal(write(fd, "x", 1), 1);
+	close(fd);
+	(void)ps_file_failed(&info, "read", path, -EIO);
+	fail_reads(path, 11);
+	assert_err(ps_scrub_blame_sector(world->dir, &info), RT_E_IO);
+	fail_reads(NULL, 1000);
+	assert_err(ps_scrub_blame_sector(world->dir, &info), RT_E_IO);
+	fail_reads(path, 1000);
+	assert_err(ps_scrub_blame_sector(world->dir, &info), RT_E_CORRUPT);
+	assert_non_null(strstr(info.text, path));
+	bad_reads = 0;
+	free(path);
+	free(db_dir);
+	world_free(world);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -253,6 +342,8 @@ int main(void)
 		TEST(only_committed_records_outside_of_a_sweep_are_hashed),
 		TEST(a_differing_record_is_reported_with_its_file),
 		TEST(a_flipped_bit_is_found_in_a_large_snapshot),
+		TEST(only_a_place_that_keeps_failing_on_a_working_disk_is_a_bad_sector),
+		cmocka_unit_test(a_failed_open_is_blamed_on_a_bad_sector_only_if_its_file_has_one),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

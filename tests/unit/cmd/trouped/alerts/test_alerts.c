@@ -473,6 +473,33 @@ static void a_users_error_is_cut_between_characters_and_stays_on_one_line(void *
 	expect(TD_PROCESS_STOPPED, ": troupe process continue fulfil 3:17");
 }
 
+/* Returns the first of ten checks that finds this node's reads slow, or 0. */
+static uint32_t check_reads(uint64_t own_ms, int second_ms, int third_ms)
+{
+	begin(NULL);
+	neighbours.count = 2;
+	for (uint32_t i = 0; i < 2; i++) {
+		neighbours.all[i].linked = true;
+		neighbours.all[i].gossip =
+			json_pack("{si}", "readMs", i == 0 ? second_ms : third_ms);
+	}
+	for (uint32_t check = 1; check <= 10; check++) {
+		if (td_peer_rules_reads_are_slow(&neighbours, own_ms)) {
+			return check;
+		}
+	}
+	return 0;
+}
+
+static void reads_are_slow_if_most_peers_stay_far_quicker(void **state)
+{
+	(void)state;
+	assert_int_equal(check_reads(250, 1, 1), 3);
+	assert_int_equal(check_reads(100, 1, 1), 0);
+	assert_int_equal(check_reads(250, 1, 250), 0);
+	assert_int_equal(check_reads(900, 250, 250), 0);
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, begin)
@@ -497,6 +524,7 @@ int main(void)
 		CASE(calls_that_failed_without_any_worker_are_forgotten_when_one_comes),
 		CASE(an_outdated_projection_is_a_trouble_only_if_nobody_writes_its_database),
 		CASE(a_users_error_is_cut_between_characters_and_stays_on_one_line),
+		CASE(reads_are_slow_if_most_peers_stay_far_quicker),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
