@@ -6,8 +6,11 @@
 #include "persistence/files.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/cluster.pb-c.h"
+#include "sharding/node/copies.h"
+#include "sharding/node/node_core.h"
 #include "sharding/node/recover.h"
 #include "sharding/node/self.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/support/test.h"
 
 static struct ps_store *open_store(const char *dir, const struct ps_meta_row *first)
@@ -131,6 +134,89 @@ static void a_store_with_features_of_a_later_version_is_refused(void **state)
 	remove_dir(dir);
 }
 
+/* Takes the steps of a start that write the row "self". */
+static void open_node(struct sh_node *node)
+{
+	Troupe__Cluster__Joined *joined;
+	struct rt_errinfo info = {0};
+	node->refill = sh_refill_new(node);
+	assert_err(sh_refill_set_aside(node, &joined, &info), RT_OK);
+	node->store = open_store(node->options.dir, NULL);
+	assert_err(sh_self_open(node->store, &node->self, &info), RT_OK);
+	assert_err(sh_refill_open(node, &info), RT_OK);
+}
+
+static void close_node(struct sh_node *node)
+{
+	ps_store_close(node->store);
+	sh_refill_free(node->refill);
+}
+
+/* Releases before 0.18.0 accept only the version 1 of the row "self". */
+static bool is_open_to_older_releases(struct ps_store *store)
+{
+	struct rt_bytes row = {0};
+	assert_err(ps_store_meta_get(store, rt_bytes_str("self"), &row, NULL), RT_OK);
+	const uint8_t version = row.data[0];
+	rt_bytes_free(row);
+	return version == 1;
+}
+
+static void assert_amnesia(struct ps_store *store)
+{
+	for (uint32_t group = 0; group < ps_store_log_count(store); group++) {
+		uint8_t key[SH_KEY_BYTES];
+		struct rt_bytes row = {0};
+		struct sh_mark mark = {0};
+		assert_err(ps_store_meta_get(store, sh_mark_key(group, key), &row, NULL), RT_OK);
+		assert_err(sh_mark_decode(row, &mark), RT_OK);
+		assert_int_equal(mark.vote_floor.term, SH_TERM_UNKNOWN);
+		sh_mark_clear(&mark);
+		rt_bytes_free(row);
+	}
+}
+
+static void a_store_in_a_refill_has_no_vote_and_older_releases_refuse_it(void **state)
+{
+	(void)state;
+	static struct sh_node node;
+	static char dir[] = "/tmp/troupe-test-XXXXXX";
+	assert_non_null(mkdtemp(dir));
+	node.options.dir = dir;
+	assert_err(ps_file_write(dir, SH_REFILLING, "", NULL), RT_OK);
+	for (int start = 0; start < 2; start++) {
+		open_node(&node);
+		assert_false(is_open_to_older_releases(node.store));
+		assert_amnesia(node.store);
+		close_node(&node);
+	}
+	assert_err(ps_file_remove(dir, SH_REFILLING, NULL), RT_OK);
+	open_node(&node);
+	assert_true(is_open_to_older_releases(node.store));
+	close_node(&node);
+	remove_dir(dir);
+}
+
+/* The caller knows the node at another address, so it may belong to a cloned cluster. */
+static void a_caller_that_remembers_more_writes_is_refused_but_stops_nothing(void **state)
+{
+	(void)state;
+	static struct sh_node node;
+	static char dir[] = "/tmp/troupe-test-XXXXXX";
+	const struct sh_identity equal = {.node = 2, .stamp = "0,0,0,there"};
+	const struct sh_identity ahead = {.node = 2, .stamp = "0,7,64,there"};
+	struct rt_errinfo info = {0};
+	assert_non_null(mkdtemp(dir));
+	node.options.dir = dir;
+	open_node(&node);
+	assert_err(sh_copies_open(&node, 0, &info), RT_OK);
+	assert_false(sh_copies_check(node.copies, &ahead, "here"));
+	assert_true(sh_copies_check(node.copies, &equal, "here"));
+	sh_copies_free(node.copies);
+	close_node(&node);
+	remove_dir(dir);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -139,6 +225,8 @@ int main(void)
 		cmocka_unit_test(who_joins_keeps_its_key_until_it_has_a_store),
 		cmocka_unit_test(a_damaged_key_is_replaced),
 		cmocka_unit_test(a_store_with_features_of_a_later_version_is_refused),
+		cmocka_unit_test(a_store_in_a_refill_has_no_vote_and_older_releases_refuse_it),
+		cmocka_unit_test(a_caller_that_remembers_more_writes_is_refused_but_stops_nothing),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
