@@ -118,6 +118,9 @@ class Disks(Case):
         self.sicken()
         for _ in range(12):
             self.deposit()
+        # Shards may still move after the restarts, so hand-overs cannot be counted. But no node gives up all.
+        self.wait_status(lambda status: all(one["leaders"] and not one["sick"] for one in status["nodes"]),
+                         "each of the slow nodes led shards")
         self.assertEqual([node.name for node in self.nodes if "is sick" in node.log()], [])
         self.cure()
         self.prepare(self.nodes[::2], "sync:pass")
