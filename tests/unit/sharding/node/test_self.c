@@ -142,7 +142,8 @@ static void open_node(struct sh_node *node)
 	node->refill = sh_refill_new(node);
 	assert_err(sh_refill_set_aside(node, &joined, &info), RT_OK);
 	node->store = open_store(node->options.dir, NULL);
-	assert_err(sh_self_open(node->store, &node->self, &info), RT_OK);
+	assert_err(sh_self_open(node->store, sh_refill_reason(node)[0] != '\0', &node->self, &info),
+		RT_OK);
 	assert_err(sh_refill_open(node, &info), RT_OK);
 }
 
