@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
+#include "persistence/view/page_checksums.h"
 #include "persistence/view/sqlite.h"
 #include "tests/support/viewbed.h"
 
@@ -313,6 +314,32 @@ static void a_crash_loses_no_transaction_that_outgrew_the_cache(void **state)
 	expect_sound(bed, true);
 }
 
+/* The frames after the rollback take the place of others, and SQLite does not sum them again. */
+static void undo_spilled_pages(struct viewbed *bed, struct ps_view *view)
+{
+	sqlite3 *db = NULL;
+	add(view, 100, 1);
+	assert_int_equal(
+		sqlite3_open_v2(place_of(bed).file, &db, SQLITE_OPEN_READWRITE, ps_pages_vfs()),
+		SQLITE_OK);
+	assert_int_equal(
+		sqlite3_exec(db, "BEGIN; UPDATE item SET sum = 2", NULL, NULL, NULL), SQLITE_OK);
+	assert_int_equal(sqlite3_db_cacheflush(db), SQLITE_OK);
+	assert_int_equal(sqlite3_exec(db, "SAVEPOINT s; CREATE TABLE undone AS SELECT * FROM item",
+				 NULL, NULL, NULL),
+		SQLITE_OK);
+	assert_int_equal(sqlite3_db_cacheflush(db), SQLITE_OK);
+	assert_int_equal(sqlite3_exec(db, "ROLLBACK TO s; COMMIT", NULL, NULL, NULL), SQLITE_OK);
+}
+
+static void a_crash_loses_no_transaction_that_was_undone_in_part(void **state)
+{
+	struct viewbed *bed = *state;
+	crash_after(bed, undo_spilled_pages);
+	assert_string_equal(viewbed_ask(bed, TOTAL), "200");
+	expect_sound(bed, true);
+}
+
 static void add_around_an_index(struct viewbed *bed, struct ps_view *view)
 {
 	add(view, 100, 1);
@@ -546,6 +573,8 @@ int main(void)
 			a_crash_loses_no_commit_and_anybody_may_checkpoint, viewbed_setup),
 		cmocka_unit_test_setup(
 			a_crash_loses_no_transaction_that_outgrew_the_cache, viewbed_setup),
+		cmocka_unit_test_setup(
+			a_crash_loses_no_transaction_that_was_undone_in_part, viewbed_setup),
 		cmocka_unit_test_setup(a_crash_loses_nothing_after_another_writer, viewbed_setup),
 		cmocka_unit_test_setup(an_old_index_of_the_wal_is_damage, viewbed_setup),
 		cmocka_unit_test_setup(the_index_of_the_wal_stays_in_memory, viewbed_setup),

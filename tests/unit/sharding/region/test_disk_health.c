@@ -1,4 +1,4 @@
-/* When a leader's writes make its disk count as sick. The test plays the clock, the writer and the peers. */
+/* When a disk counts as sick. The test plays the clock, the writer and the peers. */
 /* Threads: one. */
 #include "persistence/db.h"
 #include "sharding/region/region_core.h"
@@ -188,6 +188,14 @@ static void a_paused_process_does_not_blame_its_disk(void **state)
 	assert_false(was_sick);
 }
 
+static void a_failed_read_makes_the_disk_sick(void **state)
+{
+	(void)state;
+	store.health.io_errors++;
+	advance(STEP_MS, NEVER_MS);
+	assert_int_equal(region.disk.ailment, PS_READS_FAIL);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup(name, set_up)
@@ -200,6 +208,7 @@ int main(void)
 		TEST(the_peers_get_time_to_say_that_their_disks_hang_too),
 		TEST(backpressure_counts_only_if_it_holds_a_write_for_long),
 		TEST(a_paused_process_does_not_blame_its_disk),
+		TEST(a_failed_read_makes_the_disk_sick),
 	};
 	return cmocka_run_group_tests_name("sharding/disk_health", tests, NULL, NULL);
 }
