@@ -5,7 +5,8 @@
     bench/repair.py [--gb 0.3] [--rounds 6] [--seconds 5] [--only repair|scrub]
 
 One node is filled with --gb of table files in BENCH_DIR, and two more join it.
-repair  A bit is flipped in the largest table file of a node, and its scrub finds it.
+repair  A bit is flipped in the largest log file of a node, and its scrub finds it. Then the same with the largest
+        derived file, which the node rebuilds.
 scrub   The load of `cluster.many` runs without a scrub and with one on every node, in changing order. The nodes restart
         before each stretch, because nothing else ends a pass early.
 """
@@ -65,30 +66,44 @@ def fill(cluster: Cluster, size: float) -> None:
 def await_store(node: Node, condition: Any) -> float:
     """Returns when the condition was first seen."""
     end = time.monotonic() + WITHIN
-    while not condition(ask(node)["store"]):
-        if time.monotonic() > end:
-            raise RuntimeError(f"the node has not repaired the file: {node.says()[-1000:]}")
+    while node.process.poll() is None and time.monotonic() < end:
+        with contextlib.suppress(OSError):  # A rebuild restarts the node in its process.
+            if condition(ask(node)["store"]):
+                return time.monotonic()
         time.sleep(.02)
-    return time.monotonic()
+    raise RuntimeError(f"the node has not repaired the file; its exit code is {node.process.poll()}")
 
 
-def repair(cluster: Cluster) -> None:
+def is_of(path: Path, of_a_log: bool) -> bool:
+    """Reads the properties at the end of a table file. Only files of logs are ingested."""
+    with open(path, "rb") as file:
+        file.seek(max(0, path.stat().st_size - 8192))
+        return re.search(rb"external_sst_file" if of_a_log else rb"name(index|dedupe)", file.read()) is not None
+
+
+def repair(cluster: Cluster, of_a_log: bool) -> None:
     node = cluster.nodes[0]
-    path, size = max(tables(node).items(), key=lambda table: table[1])
+    before = ask(node)["store"]
+    files = [(size, path) for path, size in tables(node).items() if is_of(path, of_a_log)]
+    if not files and not of_a_log:
+        print("the index is still in memory; raise --gb to measure its rebuild")
+        return
+    size, path = max(files)
     with open(path, "r+b") as file:
         byte, = os.pread(file.fileno(), 1, size // 2)
         os.pwrite(file.fileno(), bytes([byte ^ 1]), size // 2)
     began = time.monotonic()
     ask(node, "scrub")
-    found = await_store(node, lambda store: store["failedReads"])
-    repaired = await_store(node, lambda store: store["repairs"] and not store["damage"])
+    found = await_store(node, lambda store: store["damage"] or store["repairs"] != before["repairs"])
+    repaired = await_store(node, lambda store: store["repairs"] != before["repairs"] and not store["damage"])
     await_store(node, lambda store: not store["sick"])
-    cluster.settle()
-    if not re.search(f"repaired .*{path.name}", node.says()):
-        raise RuntimeError(f"{path} was not a file of a log")
-    print(f"a bit in a file of {size / 1e6:.1f} MB, found after {found - began:.1f} s: fetched"
-          f" {ask(node)['store']['repairBytes']:,} bytes; repaired {repaired - found:.2f} s after it was found, and"
-          f" leading again after {time.monotonic() - found:.2f} s", flush=True)
+    cluster.settle(WITHIN)
+    if path.name not in node.says():
+        raise RuntimeError(f"the node did not name {path}")
+    fetched = ask(node)["store"]["repairBytes"] - before["repairBytes"]
+    print(f"a bit in a {'log' if of_a_log else 'derived'} file of {size / 1e6:.1f} MB, found after"
+          f" {found - began:.1f} s: fetched {fetched:,} bytes; repaired {repaired - found:.2f} s after it was found,"
+          f" and leading again after {time.monotonic() - found:.2f} s", flush=True)
 
 
 def stretch(cluster: Cluster, seconds: float, scrubs: bool) -> Any:
@@ -146,10 +161,11 @@ def main() -> None:
         try:
             fill(cluster, args.gb * 1e9)
             if args.only != "scrub":
-                repair(cluster)
+                repair(cluster, of_a_log=True)
+                repair(cluster, of_a_log=False)
             if args.only != "repair":
                 scrub(cluster, args.rounds, args.seconds)
-        except (Absent, RuntimeError) as error:
+        except (Absent, OSError, RuntimeError) as error:
             sys.exit("\n".join([*(node.says()[-1500:] for node in cluster.nodes), f"repair: {error}"]))
 
 
