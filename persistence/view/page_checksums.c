@@ -59,7 +59,7 @@ struct checked_file {
 	sqlite3_io_methods methods; /* must be the first member */
 	const sqlite3_io_methods *base;
 	struct checked_file *database; /* itself, unless this is a WAL */
-	sqlite3_file *database_file;
+	sqlite3_file *database_file;   /* the same, as SQLite has it */
 	const char *name;
 	/* Of a database: */
 	enum file_state state;
@@ -141,6 +141,7 @@ static bool pages_is_first(const uint8_t *page)
 }
 
 /* ---- bad sectors ---- */
+/* Probes the view's file CURRENT, which lies on the same disk. */
 static bool pages_disk_works(const char *name)
 {
 	struct rt_errinfo ignored = {0};
@@ -443,6 +444,7 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_in
 		rc = wal->base->xWrite(file, page, PS_PAGE_SIZE, at);
 	}
 	wal->summed_to = rc == SQLITE_OK && is_next ? end : 0;
+	/* Only the frame that commits has the database's size in its header. */
 	if (rc != SQLITE_OK || !has_header || pages_word(wal->header + 4, true) == 0) {
 		return rc;
 	}
@@ -529,6 +531,7 @@ static int pages_map_index(
 	return rc;
 }
 
+/* Each transaction and checkpoint takes a lock, and so reads the floors again. */
 static int pages_lock_index(sqlite3_file *file, int first, int count, int flags)
 {
 	pages_file_of(file)->floors_at = -1;

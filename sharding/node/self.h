@@ -44,7 +44,8 @@ RT_NODISCARD rt_err sh_self_join_key(
  * later, the node could rejoin under its old id without the records that it had acknowledged. */
 RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
 /* Reads the row "self", or creates a founder's row if there is none, and increments the stored
- * incarnation. Returns RT_E_CORRUPT if the row is malformed. */
+ * incarnation. With `is_refilling`, the row gets SH_SELF_REFILLING. Returns RT_E_CORRUPT if the row
+ * is malformed. */
 RT_NODISCARD rt_err sh_self_open(
 	struct ps_store *store, bool is_refilling, struct sh_self *out, struct rt_errinfo *info);
 /* Reads the cluster's feature level from the newest table in the store. *out is SH_NO_TABLE if there
