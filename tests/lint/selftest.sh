@@ -103,7 +103,7 @@ sh "$root/tests/lint/purity.sh" > /dev/null 2>&1
 result 'purity: no object' 2 $?
 
 # run.py takes their word for it.
-found=$(cd "$root" && grep -rlF '/* Threads: one. */' tests/unit | xargs grep -lE '(pthread|uv_thread|thrd)_create')
+found=$(cd "$root" && grep -rlF '/* Threads: one. */' tests/unit | xargs grep -lE '\b(pthread|uv_thread|thrd)_create')
 result "tests that say 'Threads: one' start none${found:+: $found}" '' "$found"
 
 echo "$passed passed, $failed failed"
