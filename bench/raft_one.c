@@ -16,7 +16,7 @@
 #include <time.h>
 
 #include "bench/raft.h"
-#include "persistence/writer.h"
+#include "persistence/journal/writer.h"
 #include "runtime/base/clock.h"
 
 #define SPELL     8u /* rounds */

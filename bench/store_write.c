@@ -16,7 +16,7 @@
 #include "persistence/checkpoint.h"
 #include "persistence/db.h"
 #include "persistence/indexer.h"
-#include "persistence/writer.h"
+#include "persistence/journal/writer.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hist.h"
 

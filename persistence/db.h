@@ -17,13 +17,13 @@
 #include <uv.h>
 
 #include "persistence/health.h"
-#include "persistence/journal.h"
+#include "persistence/journal/journal.h"
+#include "persistence/journal/tail.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
 #include "persistence/pool.h"
 #include "persistence/store.h"
 #include "persistence/sweep_state.h"
-#include "persistence/tail.h"
 
 enum ps_family {
 	PS_TIMERS, /* RocksDB's "default", which every store has; its options are the database's */

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "persistence/files.h"
-#include "persistence/progress.h"
+#include "persistence/journal/progress.h"
 #include "persistence/repair_files.h"
 #include "persistence/scrub.h"
 #include "persistence/sweep_range.h"

@@ -15,9 +15,9 @@
 #define ACTORS_ENTITY_EVENT_VERSIONS_H
 
 #include "actors/contract/registry.h"
+#include "persistence/journal/writer.h"
 #include "persistence/record.h"
 #include "persistence/store.h"
-#include "persistence/writer.h"
 
 struct ac_version;
 

@@ -28,8 +28,8 @@
 #include "actors/entity/passivated.h"
 #include "actors/entity/unindexed.h"
 #include "persistence/indexer.h"
+#include "persistence/journal/writer.h"
 #include "persistence/reader.h"
-#include "persistence/writer.h"
 #include "runtime/base/queue.h"
 
 struct ac_entity;

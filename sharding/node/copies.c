@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/progress.h"
-#include "persistence/writer.h"
+#include "persistence/journal/progress.h"
+#include "persistence/journal/writer.h"
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"

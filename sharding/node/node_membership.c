@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/progress.h"
+#include "persistence/journal/progress.h"
 #include "persistence/repair.h"
 #include "persistence/scrub.h"
 #include "runtime/base/assert.h"

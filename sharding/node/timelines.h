@@ -2,7 +2,7 @@
  * timelines.h - the history of one data directory, by which a node finds out that it runs on an old copy.
  *
  * Each start that changes a log begins a *timeline* with a random id, and the next start ends it at the
- * store's progress (persistence/progress.h). A *stamp* is a timeline and a progress within it. A copy lacks
+ * store's progress (persistence/journal/progress.h). A *stamp* is a timeline and a progress within it. A copy lacks
  * the stamps that the original has reached since. Restarts do not change that, because they begin other
  * timelines. A refill makes up for all that was lost, so it begins an *era*, which voids older stamps.
  *

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "actors/entity/catalog_mark.h"
-#include "persistence/writer.h"
+#include "persistence/journal/writer.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 

@@ -2,7 +2,7 @@
  * reports. */
 #include <stdlib.h>
 
-#include "persistence/writer.h"
+#include "persistence/journal/writer.h"
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"

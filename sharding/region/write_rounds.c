@@ -3,7 +3,7 @@
  * which replicas the round makes durable. */
 #include <stdlib.h>
 
-#include "persistence/writer.h"
+#include "persistence/journal/writer.h"
 #include "runtime/base/array.h"
 #include "sharding/region/region_core.h"
 

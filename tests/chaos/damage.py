@@ -30,7 +30,7 @@ import powercut
 import rig
 import wire as w
 
-SEGMENT_HEAD, GROUP_HEAD = 4096, 40  # persistence/segment.h, group.h
+SEGMENT_HEAD, GROUP_HEAD = 4096, 40  # persistence/journal/segment.h, group.h
 
 
 # ---- a small store and the truth about it --------------------------------------------------------

@@ -13,8 +13,8 @@
 
 #include "persistence/catchup.h"
 #include "persistence/indexer.h"
+#include "persistence/journal/writer.h"
 #include "persistence/reader.h"
-#include "persistence/writer.h"
 #include "runtime/base/random.h"
 
 #define CONFORM_SHARDS       3u

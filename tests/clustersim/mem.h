@@ -17,9 +17,9 @@
 
 #include "persistence/db.h"
 #include "persistence/indexer.h"
+#include "persistence/journal/writer.h"
 #include "persistence/reader.h"
 #include "persistence/record.h"
-#include "persistence/writer.h"
 #include "runtime/base/random.h"
 
 #define MEM_NEVER UINT64_MAX

@@ -1,6 +1,6 @@
 /* Entries of a journal's group, from any bytes: nothing is read beyond them, and what is
  * written is whole until any bit of it is turned. */
-#include "persistence/group.h"
+#include "persistence/journal/group.h"
 #include "runtime/base/assert.h"
 
 #define LOGS 5u

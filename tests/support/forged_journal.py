@@ -1,4 +1,4 @@
-"""Changes records in the journal of a stopped node and corrects the checksums (persistence/group.h)."""
+"""Changes records in the journal of a stopped node and corrects the checksums (persistence/journal/group.h)."""
 import struct
 from pathlib import Path
 

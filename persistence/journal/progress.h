@@ -2,8 +2,8 @@
  * progress.h - says how far a store has come. The numbers of the journal's groups never fall, whichever
  * release writes them, so a copy of a store has a lower one than the original has reached since.
  */
-#ifndef PERSISTENCE_PROGRESS_H
-#define PERSISTENCE_PROGRESS_H
+#ifndef PERSISTENCE_JOURNAL_PROGRESS_H
+#define PERSISTENCE_JOURNAL_PROGRESS_H
 
 #include "persistence/store.h"
 

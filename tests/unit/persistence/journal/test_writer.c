@@ -4,8 +4,8 @@
 
 #include "persistence/db.h"
 #include "persistence/indexer.h"
+#include "persistence/journal/writer.h"
 #include "persistence/reader.h"
-#include "persistence/writer.h"
 #include "runtime/base/container.h"
 #include "tests/unit/persistence/world.h"
 

@@ -15,8 +15,8 @@
  *
  * Limits: bytes from a disk are never trusted. Bytes that fail a check are not a group.
  */
-#ifndef PERSISTENCE_GROUP_H
-#define PERSISTENCE_GROUP_H
+#ifndef PERSISTENCE_JOURNAL_GROUP_H
+#define PERSISTENCE_JOURNAL_GROUP_H
 
 #include "persistence/record.h"
 #include "persistence/store.h"

@@ -1,5 +1,5 @@
 /* segment.c - creates, recycles, reads and writes the journal's segment files. */
-#include "persistence/segment.h"
+#include "persistence/journal/segment.h"
 
 #include <errno.h>
 #include <fcntl.h>

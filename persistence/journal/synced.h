@@ -12,10 +12,10 @@
  * Failure: one bad slot is ignored. Two bad slots, or a missing file, give RT_E_CORRUPT with the
  *          file's name.
  */
-#ifndef PERSISTENCE_SYNCED_H
-#define PERSISTENCE_SYNCED_H
+#ifndef PERSISTENCE_JOURNAL_SYNCED_H
+#define PERSISTENCE_JOURNAL_SYNCED_H
 
-#include "persistence/segment.h"
+#include "persistence/journal/segment.h"
 
 #define PS_SYNCED_NAME "SYNCED"
 

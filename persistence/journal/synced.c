@@ -1,5 +1,5 @@
 /* synced.c - reads and writes the file SYNCED. */
-#include "persistence/synced.h"
+#include "persistence/journal/synced.h"
 
 #include <errno.h>
 #include <fcntl.h>

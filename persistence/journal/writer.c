@@ -1,7 +1,7 @@
 /*
  * writer.c - builds rounds on the shard threads, and commits them in groups on the writer thread.
  */
-#include "persistence/writer.h"
+#include "persistence/journal/writer.h"
 
 #include <stdlib.h>
 #include <sys/prctl.h>

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/journal.h"
+#include "persistence/journal/journal.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 

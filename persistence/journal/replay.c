@@ -1,5 +1,5 @@
 /* replay.c - replays the journal when a store is opened. */
-#include "persistence/replay.h"
+#include "persistence/journal/replay.h"
 
 #include "persistence/checkpoint.h"
 #include "persistence/log_rows.h"

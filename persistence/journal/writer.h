@@ -19,8 +19,8 @@
  *             the checkpointer (checkpoint.h) while the journal is full. It starts and stops the
  *             checkpointer's thread.
  */
-#ifndef PERSISTENCE_WRITER_H
-#define PERSISTENCE_WRITER_H
+#ifndef PERSISTENCE_JOURNAL_WRITER_H
+#define PERSISTENCE_JOURNAL_WRITER_H
 
 #include "persistence/store.h"
 #include "runtime/sched/thread.h"

@@ -13,13 +13,13 @@
  *          segments, and holds neither.
  * Failure: after a failed write or sync, nothing more may be written.
  */
-#ifndef PERSISTENCE_JOURNAL_H
-#define PERSISTENCE_JOURNAL_H
+#ifndef PERSISTENCE_JOURNAL_JOURNAL_H
+#define PERSISTENCE_JOURNAL_JOURNAL_H
 
 #include <uv.h>
 
-#include "persistence/group.h"
-#include "persistence/synced.h"
+#include "persistence/journal/group.h"
+#include "persistence/journal/synced.h"
 
 #define PS_FETCH_MAX 64u
 

@@ -1,5 +1,5 @@
 /* journal.c - appends groups to the journal, reads records from it, and manages its segments. */
-#include "persistence/journal.h"
+#include "persistence/journal/journal.h"
 
 #include <errno.h>
 #include <unistd.h>

@@ -1,5 +1,5 @@
 /* group.c - encodes, verifies and decodes the groups of the journal. */
-#include "persistence/group.h"
+#include "persistence/journal/group.h"
 
 #include "persistence/key.h"
 #include "proto/wire.h"

@@ -1,5 +1,5 @@
 /* progress.c - reads the store's progress. */
-#include "persistence/progress.h"
+#include "persistence/journal/progress.h"
 
 #include "persistence/db.h"
 

@@ -5,8 +5,8 @@
  * Memory:  eight bytes for each record, bounded by the journal's size (checkpoint.h).
  * Threads: use a tail under the store's lock `tails`.
  */
-#ifndef PERSISTENCE_TAIL_H
-#define PERSISTENCE_TAIL_H
+#ifndef PERSISTENCE_JOURNAL_TAIL_H
+#define PERSISTENCE_JOURNAL_TAIL_H
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,8 +10,8 @@
  * Threads: any thread may call these functions, which block.
  * Failure: RT_E_IO or RT_E_NOSPACE, with the path in `info`.
  */
-#ifndef PERSISTENCE_SEGMENT_H
-#define PERSISTENCE_SEGMENT_H
+#ifndef PERSISTENCE_JOURNAL_SEGMENT_H
+#define PERSISTENCE_JOURNAL_SEGMENT_H
 
 #include <stdatomic.h>
 

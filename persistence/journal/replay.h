@@ -6,8 +6,8 @@
  * may be ahead of that point, but never behind it. An erasure that is not known to be durable is
  * repeated, which is safe because all later records of the shard are still in the journal.
  */
-#ifndef PERSISTENCE_REPLAY_H
-#define PERSISTENCE_REPLAY_H
+#ifndef PERSISTENCE_JOURNAL_REPLAY_H
+#define PERSISTENCE_JOURNAL_REPLAY_H
 
 #include "persistence/db.h"
 
