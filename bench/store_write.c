@@ -13,10 +13,10 @@
 #include <unistd.h>
 
 #include "bench/store.h"
-#include "persistence/checkpoint.h"
 #include "persistence/db.h"
 #include "persistence/indexer.h"
 #include "persistence/journal/writer.h"
+#include "persistence/log/checkpoint.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hist.h"
 

@@ -1,7 +1,7 @@
 /* bulk_load.c - appends records to a new store in large batches. */
 #include "persistence/bulk_load.h"
 
-#include "persistence/checkpoint.h"
+#include "persistence/log/checkpoint.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/array.h"
 

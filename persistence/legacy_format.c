@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/log_rows.h"
+#include "persistence/log/log_rows.h"
 #include "runtime/base/log.h"
 
 #define HIGHWATER   "HIGHWATER"

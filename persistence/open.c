@@ -1,7 +1,6 @@
 /* open.c - creates, opens, upgrades and closes a store, and rebuilds missing index rows. */
 #include <stdlib.h>
 
-#include "persistence/checkpoint.h"
 #include "persistence/chunk.h"
 #include "persistence/db.h"
 #include "persistence/files.h"
@@ -9,6 +8,7 @@
 #include "persistence/indexer.h"
 #include "persistence/journal/replay.h"
 #include "persistence/legacy_format.h"
+#include "persistence/log/checkpoint.h"
 #include "persistence/repair_files.h"
 #include "persistence/timer_write.h"
 #include "persistence/torn_write.h"

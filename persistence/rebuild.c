@@ -3,7 +3,7 @@
  * looks as after a crash that has lost all of its index. Only the state of sweeps is carried over.
  */
 #include "persistence/files.h"
-#include "persistence/merge.h"
+#include "persistence/log/merge.h"
 #include "persistence/repair_files.h"
 #include "persistence/sweep_rows.h"
 #include "runtime/base/log.h"

@@ -1,8 +1,8 @@
 /* store.c - the store's accessors, free space tracking and metrics. */
 #include <sys/statvfs.h>
 
-#include "persistence/checkpoint.h"
 #include "persistence/db.h"
+#include "persistence/log/checkpoint.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "persistence/chunk.h"
-#include "persistence/merge.h"
+#include "persistence/log/merge.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep_apply.h"
 #include "persistence/sweep_entities.h"

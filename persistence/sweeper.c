@@ -5,8 +5,8 @@
 #include <sys/prctl.h>
 
 #include "persistence/background.h"
-#include "persistence/checkpoint.h"
-#include "persistence/merge.h"
+#include "persistence/log/checkpoint.h"
+#include "persistence/log/merge.h"
 #include "persistence/sweep_apply.h"
 #include "persistence/sweep_pace.h"
 #include "persistence/sweep_rows.h"

@@ -1,8 +1,8 @@
 /* replay.c - replays the journal when a store is opened. */
 #include "persistence/journal/replay.h"
 
-#include "persistence/checkpoint.h"
-#include "persistence/log_rows.h"
+#include "persistence/log/checkpoint.h"
+#include "persistence/log/log_rows.h"
 
 #define ERASE_NONE UINT64_MAX
 #define ERASE_ALL  0u

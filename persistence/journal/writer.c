@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <sys/prctl.h>
 
-#include "persistence/checkpoint.h"
 #include "persistence/db.h"
 #include "persistence/indexer.h"
+#include "persistence/log/checkpoint.h"
 #include "runtime/base/array.h"
 
 #define ROUNDS_KEPT   64u /* recycled per writer */

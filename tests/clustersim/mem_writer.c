@@ -1,7 +1,7 @@
 /* Group commit in virtual time: what queues during a sync is the next batch. */
 #include <stdlib.h>
 
-#include "persistence/checkpoint.h"
+#include "persistence/log/checkpoint.h"
 #include "tests/clustersim/mem_inside.h"
 
 struct ps_writer {

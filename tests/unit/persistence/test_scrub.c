@@ -6,7 +6,7 @@
 
 #include "persistence/files.h"
 #include "persistence/footer.h"
-#include "persistence/merge.h"
+#include "persistence/log/merge.h"
 #include "persistence/repair.h"
 #include "persistence/scrub.h"
 #include "runtime/base/hash.h"

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "persistence/checkpoint.h"
 #include "persistence/db.h"
+#include "persistence/log/checkpoint.h"
 #include "persistence/record.h"
 #include "persistence/store.h"
 #include "tests/support/test.h"

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/merge.h"
+#include "persistence/log/merge.h"
 #include "runtime/base/random.h"
 #include "tests/unit/persistence/world.h"
 

@@ -1,5 +1,5 @@
 /* merge.c - chooses runs of small table files, and has RocksDB compact them. */
-#include "persistence/merge.h"
+#include "persistence/log/merge.h"
 
 #include <sys/prctl.h>
 

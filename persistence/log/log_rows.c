@@ -1,5 +1,5 @@
 /* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
-#include "persistence/log_rows.h"
+#include "persistence/log/log_rows.h"
 
 #include "persistence/repair_files.h"
 #include "persistence/sweep_rows.h"

@@ -9,8 +9,8 @@
  * Failure: a run that has a damaged block is left as it is, and logged. Nothing is merged while
  *          disk space is low. RocksDB replaces the files atomically.
  */
-#ifndef PERSISTENCE_MERGE_H
-#define PERSISTENCE_MERGE_H
+#ifndef PERSISTENCE_LOG_MERGE_H
+#define PERSISTENCE_LOG_MERGE_H
 
 #include "persistence/db.h"
 

@@ -17,8 +17,8 @@
  * Failure: on a full disk the checkpoint is retried later. The writer does not wait meanwhile,
  *          since the node already rejects commands. Any other error fails the store.
  */
-#ifndef PERSISTENCE_CHECKPOINT_H
-#define PERSISTENCE_CHECKPOINT_H
+#ifndef PERSISTENCE_LOG_CHECKPOINT_H
+#define PERSISTENCE_LOG_CHECKPOINT_H
 
 #include "persistence/db.h"
 

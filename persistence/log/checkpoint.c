@@ -2,7 +2,7 @@
  * checkpoint.c - runs one checkpoint: writes committed tails into table files, ingests them, and
  * drops old journal segments.
  */
-#include "persistence/checkpoint.h"
+#include "persistence/log/checkpoint.h"
 
 #include <stdio.h>
 

@@ -6,8 +6,8 @@
  *             entry that caused it until ps_checkpoint_save, so the next open erases again.
  * Threads:    erase with the lock `indexing` held, or during open.
  */
-#ifndef PERSISTENCE_LOG_ROWS_H
-#define PERSISTENCE_LOG_ROWS_H
+#ifndef PERSISTENCE_LOG_LOG_ROWS_H
+#define PERSISTENCE_LOG_LOG_ROWS_H
 
 #include "persistence/db.h"
 

@@ -4,8 +4,8 @@
  * A batch is first reduced to its net result, one run for each shard, which becomes one group of
  * the journal.
  */
-#include "persistence/checkpoint.h"
-#include "persistence/log_rows.h"
+#include "persistence/log/checkpoint.h"
+#include "persistence/log/log_rows.h"
 #include "persistence/reader.h"
 #include "runtime/base/clock.h"
 
