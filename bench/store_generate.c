@@ -15,7 +15,7 @@
 #include "actors/apps/account/account.pb-c.h"
 #include "bench/store.h"
 #include "persistence/db.h"
-#include "persistence/snapshots.h"
+#include "persistence/index/snapshots.h"
 #include "persistence/table.h"
 #include "proto/wire.h"
 #include "runtime/base/clock.h"

@@ -14,7 +14,7 @@
 
 #include "bench/store.h"
 #include "persistence/db.h"
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
 #include "persistence/log/checkpoint.h"
 #include "runtime/base/clock.h"

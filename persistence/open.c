@@ -1,16 +1,16 @@
 /* open.c - creates, opens, upgrades and closes a store, and rebuilds missing index rows. */
 #include <stdlib.h>
 
-#include "persistence/chunk.h"
 #include "persistence/db.h"
 #include "persistence/files.h"
 #include "persistence/footer.h"
-#include "persistence/indexer.h"
+#include "persistence/index/chunk.h"
+#include "persistence/index/indexer.h"
+#include "persistence/index/timer_write.h"
 #include "persistence/journal/replay.h"
 #include "persistence/legacy_format.h"
 #include "persistence/log/checkpoint.h"
 #include "persistence/repair_files.h"
-#include "persistence/timer_write.h"
 #include "persistence/torn_write.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/assert.h"

@@ -8,13 +8,13 @@
 
 #include <stdio.h>
 
-#include "persistence/chunk.h"
+#include "persistence/index/chunk.h"
+#include "persistence/index/timer_key.h"
 #include "persistence/log/merge.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep_apply.h"
 #include "persistence/sweep_entities.h"
 #include "persistence/table.h"
-#include "persistence/timer_key.h"
 #include "runtime/base/hash.h"
 
 #define STATE_NUMBERS    8u

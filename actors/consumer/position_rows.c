@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "proto/validate.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"

@@ -1,7 +1,7 @@
 /* removal_log.c - reads the rows of the log of removals. */
 #include "actors/contract/removal_log.h"
 
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "proto/sweeps.pb-c.h"
 #include "proto/validate.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "persistence/ids.h"
+#include "persistence/index/ids.h"
 #include "runtime/base/assert.h"
 
 struct ac_read_patches {

@@ -27,7 +27,7 @@
 #include "actors/entity/event_versions.h"
 #include "actors/entity/passivated.h"
 #include "actors/entity/unindexed.h"
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
 #include "persistence/reader.h"
 #include "runtime/base/queue.h"

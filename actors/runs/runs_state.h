@@ -11,7 +11,7 @@
 #include "actors/process/request.h"
 #include "actors/runs/runs.h"
 #include "actors/runs/table.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"
 #include "proto/runs.pb-c.h"

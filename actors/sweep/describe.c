@@ -5,8 +5,8 @@
 #include "actors/contract/call.h"
 #include "actors/contract/owners.h"
 #include "actors/sweep/plan.h"
+#include "persistence/index/timer_rows.h"
 #include "persistence/patch.h"
-#include "persistence/timer_rows.h"
 
 #define PENDING_MAX 32768u /* tickets in one range, so that it fits into a record */
 

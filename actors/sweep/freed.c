@@ -4,7 +4,7 @@
 #include "actors/contract/removal_log.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/entity/reply.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
 

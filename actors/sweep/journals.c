@@ -3,7 +3,7 @@
 
 #include "actors/contract/stored_run.h"
 #include "actors/sweep/plan.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"

@@ -8,7 +8,7 @@
 #include "actors/contract/plans.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/sweep/plan.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "persistence/together.h"
 
 struct pending_walk {

@@ -18,7 +18,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/timer_calls.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "runtime/base/queue.h"
 
 #define AC_BACKOFF_MAX_MS 10000u /* longest backoff between two attempts to fire a timer */

@@ -3,7 +3,7 @@
  * docs/timers.md and docs/effects.md describe their guarantees. Effects are a transactional outbox
  * for HTTP requests.
  *
- * All three are rows in the store (persistence/timer_rows.h). Memory holds only those that are due
+ * All three are rows in the store (persistence/index/timer_rows.h). Memory holds only those that are due
  * within seconds, read a page at a time, and those whose records are not indexed yet. Every change
  * to a timer is a record in the log, so the next leader needs nothing from this one.
  *

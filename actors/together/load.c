@@ -5,8 +5,8 @@
  * well, so that a change of leader does not wait for the indexer.
  */
 #include "actors/together/together_core.h"
+#include "persistence/index/timer_rows.h"
 #include "persistence/pid_table.h"
-#include "persistence/timer_rows.h"
 #include "runtime/base/log.h"
 
 #define RETRY_MS 250u

@@ -7,7 +7,7 @@
 #include <sys/prctl.h>
 
 #include "persistence/db.h"
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/log/checkpoint.h"
 #include "runtime/base/array.h"
 

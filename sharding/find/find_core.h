@@ -10,7 +10,7 @@
 #define SHARDING_FIND_FIND_CORE_H
 
 #include "actors/access/permissions.h"
-#include "persistence/ids.h"
+#include "persistence/index/ids.h"
 #include "persistence/pid_table.h"
 #include "sharding/find/find.h"
 

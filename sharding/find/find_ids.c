@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "persistence/ids.h"
+#include "persistence/index/ids.h"
 #include "sharding/find/find_core.h"
 
 /* That of sh_find_compare. */

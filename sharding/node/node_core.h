@@ -24,7 +24,7 @@
 #include "actors/process/positional.h"
 #include "actors/process/processes.h"
 #include "actors/work/sessions.h"
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/feed/feed.h"
 #include "sharding/node/check_queue.h"

@@ -1,7 +1,7 @@
 /*
  * node_usage.c - serves the CLUSTER call "usage": what takes this node's disk.
  *
- * Each call advances the count of the records (persistence/usage.h) by one slice, and gets the
+ * Each call advances the count of the records (persistence/index/usage.h) by one slice, and gets the
  * counts so far. So a call is short however large the store is, and the count stops when nobody
  * asks. Calls that wait at the same time share a slice.
  *
@@ -10,7 +10,7 @@
  */
 #include <stdlib.h>
 
-#include "persistence/usage.h"
+#include "persistence/index/usage.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

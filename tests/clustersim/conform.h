@@ -11,8 +11,8 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "persistence/catchup.h"
-#include "persistence/indexer.h"
+#include "persistence/index/catchup.h"
+#include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
 #include "persistence/reader.h"
 #include "runtime/base/random.h"

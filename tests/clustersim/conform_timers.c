@@ -2,7 +2,7 @@
  * other, and times are often equal or differ in a high byte: so an order that is not the same shows. */
 #include <inttypes.h>
 
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/conform.h"
 

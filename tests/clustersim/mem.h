@@ -16,7 +16,7 @@
 #define TESTS_CLUSTERSIM_MEM_H
 
 #include "persistence/db.h"
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
 #include "persistence/reader.h"
 #include "persistence/record.h"

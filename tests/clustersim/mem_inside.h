@@ -2,8 +2,8 @@
 #ifndef TESTS_CLUSTERSIM_MEM_INSIDE_H
 #define TESTS_CLUSTERSIM_MEM_INSIDE_H
 
+#include "persistence/index/timer_rows.h"
 #include "persistence/sweep_apply.h"
-#include "persistence/timer_rows.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/mem.h"
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "persistence/ids.h"
+#include "persistence/index/ids.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/mem_inside.h"
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "actors/contract/removal_log.h"
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/mem_inside.h"
 

@@ -4,8 +4,8 @@
 
 #include "actors/contract/owners.h"
 #include "actors/contract/removal_log.h"
+#include "persistence/index/timer_rows.h"
 #include "persistence/pid_table.h"
-#include "persistence/timer_rows.h"
 #include "tests/clustersim/sweeps.h"
 
 static struct ps_record removal_record(const struct cs_truth *truth, uint64_t offset)

@@ -10,7 +10,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/reader.h"
 #include "proto/wire.h"
 #include "tests/unit/persistence/world.h"

@@ -3,8 +3,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "persistence/chunk.h"
 #include "persistence/files.h"
+#include "persistence/index/chunk.h"
 #include "persistence/repair_files.h"
 #include "persistence/scrub.h"
 #include "persistence/sweep.h"

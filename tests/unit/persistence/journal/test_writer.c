@@ -3,7 +3,7 @@
 #include <uv.h>
 
 #include "persistence/db.h"
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
 #include "persistence/reader.h"
 #include "runtime/base/container.h"

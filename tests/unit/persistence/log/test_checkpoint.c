@@ -2,7 +2,7 @@
 #include <dlfcn.h>
 #include <sched.h>
 
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/reader.h"
 #include "tests/unit/persistence/world.h"
 

@@ -7,8 +7,8 @@
  * Threads: use an iterator on one thread that may block (reader.h).
  * Memory:  a returned id is valid until the next call.
  */
-#ifndef PERSISTENCE_IDS_H
-#define PERSISTENCE_IDS_H
+#ifndef PERSISTENCE_INDEX_IDS_H
+#define PERSISTENCE_INDEX_IDS_H
 
 #include "persistence/store.h"
 

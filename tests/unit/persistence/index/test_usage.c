@@ -1,5 +1,5 @@
 /* Counting the records of a store by type. */
-#include "persistence/usage.h"
+#include "persistence/index/usage.h"
 #include "runtime/base/random.h"
 #include "tests/unit/persistence/world.h"
 

@@ -7,8 +7,8 @@
  * Threads: call these functions on a thread that may block (reader.h).
  * Memory:  a row is borrowed for the call of the visitor, which returns false to stop.
  */
-#ifndef PERSISTENCE_TIMER_ROWS_H
-#define PERSISTENCE_TIMER_ROWS_H
+#ifndef PERSISTENCE_INDEX_TIMER_ROWS_H
+#define PERSISTENCE_INDEX_TIMER_ROWS_H
 
 #include "persistence/store.h"
 #include "persistence/timer.h"

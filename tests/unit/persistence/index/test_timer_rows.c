@@ -1,5 +1,5 @@
 /* The rows of timers against a table, through crashes, a wipe, and the way from format 3. */
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 #include "runtime/base/random.h"
 #include "tests/unit/persistence/world.h"
 

@@ -1,5 +1,5 @@
 /* id_list.c - encodes and scans the lists of command ids. */
-#include "persistence/id_list.h"
+#include "persistence/index/id_list.h"
 
 #include <stdlib.h>
 

@@ -14,10 +14,10 @@
  * Failure: `done` gets an error if the log cannot be read. If the store fails, or the reader or
  *          indexer stops, `done` may never run.
  */
-#ifndef PERSISTENCE_CATCHUP_H
-#define PERSISTENCE_CATCHUP_H
+#ifndef PERSISTENCE_INDEX_CATCHUP_H
+#define PERSISTENCE_INDEX_CATCHUP_H
 
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 #include "persistence/reader.h"
 
 struct ps_catchup {

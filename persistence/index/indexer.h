@@ -11,8 +11,8 @@
  * Failure: on a full disk the indexer retries until there is space. If it is stopped meanwhile, the
  *          next open builds the missing rows. Any other error fails the store.
  */
-#ifndef PERSISTENCE_INDEXER_H
-#define PERSISTENCE_INDEXER_H
+#ifndef PERSISTENCE_INDEX_INDEXER_H
+#define PERSISTENCE_INDEX_INDEXER_H
 
 #include "persistence/record.h"
 #include "persistence/store.h"

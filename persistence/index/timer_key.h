@@ -8,11 +8,11 @@
  *
  * Both rows are written and deleted in one batch of one family, so a crash never separates them.
  */
-#ifndef PERSISTENCE_TIMER_KEY_H
-#define PERSISTENCE_TIMER_KEY_H
+#ifndef PERSISTENCE_INDEX_TIMER_KEY_H
+#define PERSISTENCE_INDEX_TIMER_KEY_H
 
+#include "persistence/index/timer_rows.h"
 #include "persistence/key.h"
-#include "persistence/timer_rows.h"
 
 #define PS_TIMER_DUE   'd'
 #define PS_TIMER_NAMED 'n'

@@ -4,7 +4,7 @@
  * Versions before 0.11.0 wrote a numbered row for each snapshot. Such rows are still read, for an
  * entity that has no current row yet.
  */
-#include "persistence/snapshots.h"
+#include "persistence/index/snapshots.h"
 
 #include <stdlib.h>
 

@@ -5,10 +5,10 @@
  *          record, as after a crash, gives the same rows.
  * Threads: one thread at a time for each store.
  */
-#ifndef PERSISTENCE_TIMER_WRITE_H
-#define PERSISTENCE_TIMER_WRITE_H
+#ifndef PERSISTENCE_INDEX_TIMER_WRITE_H
+#define PERSISTENCE_INDEX_TIMER_WRITE_H
 
-#include "persistence/chunk.h"
+#include "persistence/index/chunk.h"
 
 /* Writes the timer rows of those records that have timers. An error fails the store. */
 RT_NODISCARD rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *records,

@@ -5,8 +5,8 @@
  *
  * Threads: any thread that may block. A batch belongs to one thread.
  */
-#ifndef PERSISTENCE_SNAPSHOTS_H
-#define PERSISTENCE_SNAPSHOTS_H
+#ifndef PERSISTENCE_INDEX_SNAPSHOTS_H
+#define PERSISTENCE_INDEX_SNAPSHOTS_H
 
 #include "persistence/db.h"
 

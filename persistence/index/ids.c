@@ -1,5 +1,5 @@
 /* ids.c - iterates over the persistence ids in a shard's index. */
-#include "persistence/ids.h"
+#include "persistence/index/ids.h"
 
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /* timer_write.c - applies the timers of committed records to the timer rows. */
-#include "persistence/timer_write.h"
+#include "persistence/index/timer_write.h"
 
+#include "persistence/index/timer_key.h"
 #include "persistence/table.h"
-#include "persistence/timer_key.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 

@@ -1,8 +1,8 @@
 /* timer_rows.c - iterates over a shard's timer rows, by due time or by name. */
-#include "persistence/timer_rows.h"
+#include "persistence/index/timer_rows.h"
 
 #include "persistence/db.h"
-#include "persistence/timer_key.h"
+#include "persistence/index/timer_key.h"
 
 #define DUE_KEY_LEAST 20u
 

@@ -11,8 +11,8 @@
  * Memory:  a staged record is a header and its bytes in one piece. A chunk borrows staged records.
  * Threads: one thread at a time. ps_chunk_write shares its work with the store's index_pool.
  */
-#ifndef PERSISTENCE_CHUNK_H
-#define PERSISTENCE_CHUNK_H
+#ifndef PERSISTENCE_INDEX_CHUNK_H
+#define PERSISTENCE_INDEX_CHUNK_H
 
 #include "persistence/db.h"
 #include "persistence/record.h"

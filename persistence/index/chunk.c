@@ -2,15 +2,15 @@
  * chunk.c - sorts a chunk of staged records, writes their derived rows, and advances the index
  * watermarks.
  */
-#include "persistence/chunk.h"
+#include "persistence/index/chunk.h"
 
 #include <stdlib.h>
 
-#include "persistence/id_list.h"
+#include "persistence/index/id_list.h"
+#include "persistence/index/timer_write.h"
 #include "persistence/sweep.h"
 #include "persistence/sweep_rows.h"
 #include "persistence/table.h"
-#include "persistence/timer_write.h"
 #include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"

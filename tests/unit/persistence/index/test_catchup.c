@@ -2,8 +2,8 @@
 #include <dlfcn.h>
 #include <uv.h>
 
-#include "persistence/catchup.h"
-#include "persistence/chunk.h"
+#include "persistence/index/catchup.h"
+#include "persistence/index/chunk.h"
 #include "tests/unit/persistence/world.h"
 
 /* Stands before the library's: a crash in the middle of a chunk is a write that fails. */

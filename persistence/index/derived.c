@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
-#include "persistence/id_list.h"
+#include "persistence/index/id_list.h"
 #include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"

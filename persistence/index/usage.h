@@ -9,8 +9,8 @@
  * Blocking: ps_usage_count reads the store.
  * Memory:   about 100 bytes for each type in each log.
  */
-#ifndef PERSISTENCE_USAGE_H
-#define PERSISTENCE_USAGE_H
+#ifndef PERSISTENCE_INDEX_USAGE_H
+#define PERSISTENCE_INDEX_USAGE_H
 
 #include "persistence/store.h"
 

@@ -1,5 +1,5 @@
 /* catchup.c - reads committed records that are not indexed yet, page by page, and stages them. */
-#include "persistence/catchup.h"
+#include "persistence/index/catchup.h"
 
 #include "persistence/db.h"
 #include "runtime/base/assert.h"

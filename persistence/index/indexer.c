@@ -2,13 +2,13 @@
  * indexer.c - the indexer thread, and the queues through which shard threads pass it records,
  * snapshots and barriers.
  */
-#include "persistence/indexer.h"
+#include "persistence/index/indexer.h"
 
 #include <stdlib.h>
 #include <sys/prctl.h>
 
-#include "persistence/chunk.h"
-#include "persistence/snapshots.h"
+#include "persistence/index/chunk.h"
+#include "persistence/index/snapshots.h"
 #include "persistence/tuning.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"

@@ -1,5 +1,5 @@
 /* usage.c - the counts of each log by type, and the passes that update them. */
-#include "persistence/usage.h"
+#include "persistence/index/usage.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

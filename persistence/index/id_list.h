@@ -11,10 +11,10 @@
  *
  * Threads: any thread that may block.
  */
-#ifndef PERSISTENCE_ID_LIST_H
-#define PERSISTENCE_ID_LIST_H
+#ifndef PERSISTENCE_INDEX_ID_LIST_H
+#define PERSISTENCE_INDEX_ID_LIST_H
 
-#include "persistence/chunk.h"
+#include "persistence/index/chunk.h"
 
 /* Returns a malloc'd list for the `count` records of a chunk that follows the offset `after`. The
  * records must be in the order of their offsets. */
