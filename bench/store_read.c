@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "bench/store.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hist.h"
 

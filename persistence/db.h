@@ -21,7 +21,7 @@
 #include "persistence/journal/tail.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
-#include "persistence/pool.h"
+#include "persistence/read/pool.h"
 #include "persistence/store.h"
 #include "persistence/sweep_state.h"
 

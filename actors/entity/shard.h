@@ -29,7 +29,7 @@
 #include "actors/entity/unindexed.h"
 #include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/queue.h"
 
 struct ac_entity;

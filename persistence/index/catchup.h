@@ -18,7 +18,7 @@
 #define PERSISTENCE_INDEX_CATCHUP_H
 
 #include "persistence/index/indexer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 
 struct ps_catchup {
 	/* The caller sets these fields before ps_catchup_start. */

@@ -6,7 +6,7 @@
  */
 #include "persistence/log/checkpoint.h"
 #include "persistence/log/log_rows.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/clock.h"
 
 struct ps_change {

@@ -2,7 +2,7 @@
  * start, on a reader thread. Until that is done, every new command id is looked up on disk. */
 #include <stdlib.h>
 
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"

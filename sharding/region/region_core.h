@@ -18,7 +18,7 @@
 #include "actors/together/together.h"
 #include "persistence/health.h"
 #include "persistence/index/catchup.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "persistence/sweep.h"
 #include "proto/call_kinds.h"
 #include "sharding/cluster/cluster.pb-c.h"

@@ -1,7 +1,7 @@
 /* replica_reset.c - erases the log of a replica that was removed from its group, which frees its
  * disk space and lets it be added again. A reader thread erases the log, so the writer continues to
  * serve other shards. */
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"

@@ -18,7 +18,7 @@
 
 #include <stdatomic.h>
 
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 
 #define SH_HISTORY_KNOWN 4u
 

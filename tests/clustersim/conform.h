@@ -14,7 +14,7 @@
 #include "persistence/index/catchup.h"
 #include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/random.h"
 
 #define CONFORM_SHARDS       3u

@@ -18,7 +18,7 @@
 #include "persistence/db.h"
 #include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "persistence/record.h"
 #include "runtime/base/random.h"
 

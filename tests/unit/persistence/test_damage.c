@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "persistence/db.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "tests/unit/persistence/world.h"
 
 #define RECORDS         40u

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "persistence/index/indexer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "proto/wire.h"
 #include "tests/unit/persistence/world.h"
 

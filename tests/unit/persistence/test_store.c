@@ -1,6 +1,6 @@
 /* Threads: one. */
 #include "persistence/db.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "persistence/sweep.h"
 #include "runtime/base/hash.h"
 #include "tests/unit/persistence/world.h"

@@ -1,6 +1,6 @@
 /* The size of RocksDB's block cache follows the number of entities, and whether they are being loaded. */
 #include "persistence/index/snapshots.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "persistence/tuning.h"
 #include "runtime/base/budget.h"
 #include "tests/unit/persistence/world.h"

@@ -5,7 +5,7 @@
 #include "persistence/db.h"
 #include "persistence/index/indexer.h"
 #include "persistence/journal/writer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "runtime/base/container.h"
 #include "tests/unit/persistence/world.h"
 

@@ -3,7 +3,7 @@
 #include <sched.h>
 
 #include "persistence/index/indexer.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "tests/unit/persistence/world.h"
 
 #define PASS_BYTES (128u * 1024u)

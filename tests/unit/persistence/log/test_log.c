@@ -1,6 +1,6 @@
 /* Cuts and wipes of a shard's log, in one batch with what is written before and after them. */
 #include "persistence/db.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "tests/unit/persistence/world.h"
 
 #define BATCH_MAX 2048u

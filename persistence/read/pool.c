@@ -1,5 +1,5 @@
 /* pool.c - a thread pool that runs the parts of a job in parallel. */
-#include "persistence/pool.h"
+#include "persistence/read/pool.h"
 
 #include <rocksdb/c.h>
 #include <sys/prctl.h>

@@ -11,8 +11,8 @@
  *          low-priority jobs, which keep a quarter of the time (read_share.h).
  * Limits:  when PS_READS_MAX jobs are waiting, submit returns RT_E_FULL.
  */
-#ifndef PERSISTENCE_READER_H
-#define PERSISTENCE_READER_H
+#ifndef PERSISTENCE_READ_READER_H
+#define PERSISTENCE_READ_READER_H
 
 #include <sys/queue.h>
 

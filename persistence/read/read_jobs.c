@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 #include "persistence/sweep.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"

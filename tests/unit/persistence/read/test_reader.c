@@ -1,6 +1,6 @@
 /* Which job comes next. */
-#include "persistence/read_share.h"
-#include "persistence/reader.h"
+#include "persistence/read/read_share.h"
+#include "persistence/read/reader.h"
 #include "runtime/sched/thread.h"
 #include "tests/support/test.h"
 

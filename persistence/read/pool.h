@@ -5,8 +5,8 @@
  *          start on first use, and inherit the priority of that caller.
  * Failure: if no thread can be started, the caller runs all parts itself.
  */
-#ifndef PERSISTENCE_POOL_H
-#define PERSISTENCE_POOL_H
+#ifndef PERSISTENCE_READ_POOL_H
+#define PERSISTENCE_READ_POOL_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,12 +1,12 @@
 /* reader.c - the reader threads and their two job queues. */
-#include "persistence/reader.h"
+#include "persistence/read/reader.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 
 #include "persistence/db.h"
-#include "persistence/read_share.h"
+#include "persistence/read/read_share.h"
 #include "persistence/scrub.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"

@@ -8,8 +8,8 @@
  *
  * Threads: the caller serializes all calls.
  */
-#ifndef PERSISTENCE_READ_SHARE_H
-#define PERSISTENCE_READ_SHARE_H
+#ifndef PERSISTENCE_READ_READ_SHARE_H
+#define PERSISTENCE_READ_READ_SHARE_H
 
 #include <stdbool.h>
 #include <stdint.h>
