@@ -23,7 +23,7 @@
 #include "persistence/meta.h"
 #include "persistence/read/pool.h"
 #include "persistence/store.h"
-#include "persistence/sweep_state.h"
+#include "persistence/sweep/sweep_state.h"
 
 enum ps_family {
 	PS_TIMERS, /* RocksDB's "default", which every store has; its options are the database's */

@@ -11,7 +11,7 @@
 #include "persistence/journal/progress.h"
 #include "persistence/repair_files.h"
 #include "persistence/scrub.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "persistence/table.h"
 #include "runtime/base/hash.h"
 

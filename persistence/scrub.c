@@ -9,7 +9,7 @@
 #include "persistence/db.h"
 #include "persistence/files.h"
 #include "persistence/scrub_file.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"

@@ -4,7 +4,7 @@
 
 #include "persistence/db.h"
 #include "persistence/scratch.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "proto/wire.h"
 #include "runtime/base/hash.h"
 

@@ -6,7 +6,7 @@
 
 #include "actors/contract/copy_command.h"
 #include "actors/contract/sweep_calls.h"
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 #include "persistence/together.h"
 #include "proto/event_page.h"
 #include "runtime/base/array.h"

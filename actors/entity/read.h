@@ -12,7 +12,7 @@
 #define ACTORS_ENTITY_READ_H
 
 #include "actors/entity/entity.h"
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 
 struct ac_read {
 	struct ps_load load; /* must be first, so that its job can be cast to this struct */

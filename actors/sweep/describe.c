@@ -6,7 +6,7 @@
 #include "actors/contract/owners.h"
 #include "actors/sweep/plan.h"
 #include "persistence/index/timer_rows.h"
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 
 #define PENDING_MAX 32768u /* tickets in one range, so that it fits into a record */
 

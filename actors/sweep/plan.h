@@ -20,7 +20,7 @@
 #include "actors/sweep/replaced.h"
 #include "actors/sweep/subjects.h"
 #include "persistence/pid_table.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "proto/sweeps.pb-c.h"
 
 #define AC_PLAN_BYTES  (32u << 20)

@@ -7,7 +7,7 @@
 #include "actors/contract/call.h"
 #include "actors/contract/owners.h"
 #include "actors/sweep/plan.h"
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 #include "proto/buffer_fields.h"
 
 #define ENTRY_BYTES   (256u << 10) /* after which the next row begins */

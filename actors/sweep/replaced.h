@@ -10,7 +10,7 @@
 #ifndef ACTORS_SWEEP_REPLACED_H
 #define ACTORS_SWEEP_REPLACED_H
 
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 
 /* Offsets, as ascending and separate intervals. */
 struct ac_intervals {

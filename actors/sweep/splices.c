@@ -4,7 +4,7 @@
 #include <ctype.h>
 
 #include "actors/contract/codec.h"
-#include "persistence/sweep.pb-c.h"
+#include "persistence/sweep/sweep.pb-c.h"
 #include "proto/field.h"
 #include "proto/metadata.h"
 #include "proto/pack.h"

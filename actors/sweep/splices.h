@@ -1,6 +1,6 @@
 /*
  * splices.h - collects replacements within the events of one record, and turns them into a RecordPatch
- * (persistence/sweep.proto).
+ * (persistence/sweep/sweep.proto).
  *
  * Threads: one thread at a time.
  */

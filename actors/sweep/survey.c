@@ -10,7 +10,7 @@
 #include "actors/contract/sweep_calls.h"
 #include "actors/sweep/pending.h"
 #include "actors/sweep/plan.h"
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"

@@ -15,7 +15,7 @@
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
 #include "actors/timers/timers.h"
-#include "persistence/sweep_pace.h"
+#include "persistence/sweep/sweep_pace.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -1,7 +1,7 @@
 /* scans.c - runs reads of a shard's timer rows, one at a time. Each scan waits until the index has
  * everything that was committed when the scan was requested, and makes the indexer hurry. */
 #include "actors/timers/timers_core.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"

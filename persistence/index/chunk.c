@@ -8,8 +8,8 @@
 
 #include "persistence/index/id_list.h"
 #include "persistence/index/timer_write.h"
-#include "persistence/sweep.h"
-#include "persistence/sweep_rows.h"
+#include "persistence/sweep/sweep.h"
+#include "persistence/sweep/sweep_rows.h"
 #include "persistence/table.h"
 #include "proto/wire.h"
 #include "runtime/base/array.h"

@@ -7,7 +7,7 @@
 
 #include "persistence/db.h"
 #include "persistence/record.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "runtime/base/array.h"
 
 struct log_usage {

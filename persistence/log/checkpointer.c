@@ -7,7 +7,7 @@
 #include "persistence/background.h"
 #include "persistence/log/checkpoint.h"
 #include "persistence/log/merge.h"
-#include "persistence/sweeper.h"
+#include "persistence/sweep/sweeper.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 

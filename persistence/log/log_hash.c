@@ -1,5 +1,5 @@
 /* log_hash.c - hashes a shard's log, so that its replicas can be compared. */
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "runtime/base/hash.h"
 
 /* Placeholders are left out, because a gap has one or several, depending on how it is stored. */

@@ -2,7 +2,7 @@
 #include "persistence/log/log_rows.h"
 
 #include "persistence/repair_files.h"
-#include "persistence/sweep_rows.h"
+#include "persistence/sweep/sweep_rows.h"
 
 /* Finds the offset of the last row before `end`, or 0 if there is none. */
 static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,

@@ -6,7 +6,7 @@
 
 #include "persistence/db.h"
 #include "persistence/read/reader.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 

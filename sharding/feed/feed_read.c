@@ -1,6 +1,6 @@
 /* feed_read.c - reads records from memory (the tails) and from the logs into a page. */
 #include "actors/contract/removal_log.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "sharding/feed/feed_core.h"
 
 #define SCAN_MAX 32768u /* records that one piece looks at, wanted or not */

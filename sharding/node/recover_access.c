@@ -6,7 +6,7 @@
 #include "actors/contract/stored_state.h"
 #include "persistence/pid_table.h"
 #include "persistence/record.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
 
 struct kept_entity {

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "actors/contract/copy_command.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 
 struct ages_window {
 	uint64_t time_ms, damaged; /* of its last command; the offset of a damaged record, or 0 */

@@ -11,7 +11,7 @@
 #include "actors/contract/stored_run.h"
 #include "actors/process/job.h"
 #include "persistence/pid_table.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "sharding/node/recover_positions.h"
 
 struct sh_census_wait {

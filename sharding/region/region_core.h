@@ -19,7 +19,7 @@
 #include "persistence/health.h"
 #include "persistence/index/catchup.h"
 #include "persistence/read/reader.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "proto/call_kinds.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/region/region.h"

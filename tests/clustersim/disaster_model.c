@@ -1,7 +1,7 @@
 /* disaster_model.c - takes the truth back to what a recovery or a restore has left, and checks that. */
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/sweep_calls.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "tests/clustersim/disasters.h"
 
 #define REMOVALS_PID AC_CONSUMER_TABLE_TYPE "|" AC_REMOVALS_ID

@@ -3,7 +3,7 @@
 #define TESTS_CLUSTERSIM_MEM_INSIDE_H
 
 #include "persistence/index/timer_rows.h"
-#include "persistence/sweep_apply.h"
+#include "persistence/sweep/sweep_apply.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/mem.h"
 

@@ -2,7 +2,7 @@
  * windows. Each step is durable at once. */
 #include <stdlib.h>
 
-#include "persistence/sweep_apply.h"
+#include "persistence/sweep/sweep_apply.h"
 #include "tests/clustersim/mem_inside.h"
 
 #define WINDOW_MAX 200u /* offsets */

@@ -1,6 +1,6 @@
 /* patch_model.c - replays the tallies of the truth with its patches, and checks what those change. */
 #include "actors/apps/account/account.pb-c.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/sweeps.h"
 

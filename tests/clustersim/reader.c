@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "actors/contract/removal_log.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "tests/clustersim/clustersim.h"

@@ -5,7 +5,7 @@
 #include "actors/contract/features.h"
 #include "actors/contract/personal.h"
 #include "actors/contract/sweep_calls.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 

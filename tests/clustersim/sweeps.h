@@ -8,7 +8,7 @@
 #ifndef TESTS_CLUSTERSIM_SWEEPS_H
 #define TESTS_CLUSTERSIM_SWEEPS_H
 
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 #include "tests/clustersim/timed.h"
 
 #define CS_TALLY        "tally"

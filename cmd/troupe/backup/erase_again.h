@@ -12,7 +12,7 @@
 #include "actors/sweep/plan.h"
 #include "cmd/troupe/backup/restore_point.h"
 #include "persistence/backup/backup.h"
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 
 struct tr_erase_again {
 	uint64_t after_ms; /* only later erasures count */

@@ -9,7 +9,7 @@
 #include "actors/contract/sweep_calls.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 

@@ -10,8 +10,8 @@
 #include "cmd/troupe/backup/erase_again.h"
 #include "cmd/troupe/backup/restore_point.h"
 #include "cmd/troupe/options.h"
-#include "persistence/patch.h"
 #include "persistence/pid_table.h"
+#include "persistence/sweep/patch.h"
 #include "proto/json.h"
 
 struct tr_erasures {

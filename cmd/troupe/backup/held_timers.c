@@ -6,7 +6,7 @@
 #include "actors/contract/plans.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/sweep/pending.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 #include "runtime/base/clock.h"
 
 #define WHY "held by a restore, because it may have values that were erased"

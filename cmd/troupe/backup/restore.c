@@ -16,7 +16,7 @@
 #include "cmd/troupe/terminal.h"
 #include "persistence/backup/retention.h"
 #include "persistence/files.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "runtime/base/file.h"
 #include "runtime/base/instant.h"
 #include "sharding/node/node.h"

@@ -6,7 +6,7 @@
 #include "actors/contract/copy_command.h"
 #include "cmd/text.h"
 #include "cmd/troupe/options.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "proto/position.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"

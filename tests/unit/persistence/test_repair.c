@@ -7,8 +7,8 @@
 #include "persistence/index/chunk.h"
 #include "persistence/repair_files.h"
 #include "persistence/scrub.h"
-#include "persistence/sweep.h"
-#include "persistence/sweep_rows.h"
+#include "persistence/sweep/sweep.h"
+#include "persistence/sweep/sweep_rows.h"
 #include "persistence/table.h"
 #include "tests/unit/persistence/world.h"
 

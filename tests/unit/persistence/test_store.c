@@ -1,7 +1,7 @@
 /* Threads: one. */
 #include "persistence/db.h"
 #include "persistence/read/reader.h"
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "runtime/base/hash.h"
 #include "tests/unit/persistence/world.h"
 

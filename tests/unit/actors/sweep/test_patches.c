@@ -11,8 +11,8 @@
 
 #include "actors/sweep/fields.h"
 #include "actors/sweep/splices.h"
-#include "persistence/patch.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/patch.h"
+#include "persistence/sweep/sweep_range.h"
 #include "proto/buffer_fields.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/random.h"

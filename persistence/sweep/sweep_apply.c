@@ -1,5 +1,5 @@
 /* sweep_apply.c - finds a shard's next sweep, and passes the records that it affects to the store. */
-#include "persistence/sweep_apply.h"
+#include "persistence/sweep/sweep_apply.h"
 
 #include <inttypes.h>
 #include <stdio.h>

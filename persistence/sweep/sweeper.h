@@ -11,8 +11,8 @@
  * Failure: on a full disk or at a damaged block the work is retried later. ps_store_stats has the
  *          reason.
  */
-#ifndef PERSISTENCE_SWEEPER_H
-#define PERSISTENCE_SWEEPER_H
+#ifndef PERSISTENCE_SWEEP_SWEEPER_H
+#define PERSISTENCE_SWEEP_SWEEPER_H
 
 #include "persistence/db.h"
 

@@ -1,10 +1,10 @@
 /* sweep_range.c - packs and unpacks the records of a sweep, and rewrites the records that it changes. */
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/sweep_range.h"
 
 #include <inttypes.h>
 
 #include "persistence/record_fields.h"
-#include "persistence/sweep.pb-c.h"
+#include "persistence/sweep/sweep.pb-c.h"
 #include "persistence/timer.h"
 #include "proto/pack.h"
 #include "proto/validate.h"

@@ -12,8 +12,8 @@
  *
  * Threads: any thread.
  */
-#ifndef PERSISTENCE_SWEEP_H
-#define PERSISTENCE_SWEEP_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_H
+#define PERSISTENCE_SWEEP_SWEEP_H
 
 #include "persistence/record.h"
 #include "persistence/store.h"

@@ -1,5 +1,5 @@
 /* sweep_entities.c - edits the index rows and deletes the snapshots of one swept entity. */
-#include "persistence/sweep_entities.h"
+#include "persistence/sweep/sweep_entities.h"
 
 #include "persistence/index/snapshots.h"
 #include "proto/wire.h"

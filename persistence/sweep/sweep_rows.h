@@ -2,8 +2,8 @@
  * sweep_rows.h - the row in which RocksDB keeps a shard's struct ps_sweep_state. Private to this
  * module. The same source file implements the store's side of sweep_apply.h.
  */
-#ifndef PERSISTENCE_SWEEP_ROWS_H
-#define PERSISTENCE_SWEEP_ROWS_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_ROWS_H
+#define PERSISTENCE_SWEEP_SWEEP_ROWS_H
 
 #include "persistence/db.h"
 

@@ -8,11 +8,11 @@
  *
  * Threads: a struct belongs to one thread at a time.
  */
-#ifndef PERSISTENCE_PATCH_H
-#define PERSISTENCE_PATCH_H
+#ifndef PERSISTENCE_SWEEP_PATCH_H
+#define PERSISTENCE_SWEEP_PATCH_H
 
-#include "persistence/sweep.h"
-#include "persistence/sweep.pb-c.h"
+#include "persistence/sweep/sweep.h"
+#include "persistence/sweep/sweep.pb-c.h"
 
 /* Patches, of any entities of one shard. Zeroed, it is empty. */
 struct ps_patches {

@@ -1,5 +1,5 @@
 /* The pauses of a sweep under load. */
-#include "persistence/sweep_pace.h"
+#include "persistence/sweep/sweep_pace.h"
 #include "tests/support/test.h"
 
 static void a_sweep_pauses_for_nine_tenths_of_the_time_above_1000_commands_a_second(void **state)

@@ -7,8 +7,8 @@
  * Threads: the shard's thread raises `newest`, `needed` and `patched` as it stages records. The other fields
  *          change under the lock `indexing`. Any thread may read.
  */
-#ifndef PERSISTENCE_SWEEP_STATE_H
-#define PERSISTENCE_SWEEP_STATE_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_STATE_H
+#define PERSISTENCE_SWEEP_SWEEP_STATE_H
 
 #include <stdatomic.h>
 

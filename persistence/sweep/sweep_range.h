@@ -4,10 +4,10 @@
  *
  * Threads: a struct belongs to one thread at a time.
  */
-#ifndef PERSISTENCE_SWEEP_RANGE_H
-#define PERSISTENCE_SWEEP_RANGE_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_RANGE_H
+#define PERSISTENCE_SWEEP_SWEEP_RANGE_H
 
-#include "persistence/sweep.h"
+#include "persistence/sweep/sweep.h"
 #include "proto/json.h"
 
 struct ps_numbers {

@@ -1,5 +1,5 @@
 /* patch.c - keeps patches in the order of the records that they change, and applies their splices. */
-#include "persistence/patch.h"
+#include "persistence/sweep/patch.h"
 
 #include <inttypes.h>
 

@@ -4,7 +4,7 @@
  * Only a record itself tells which rows were derived from it. So a window first deletes the derived
  * rows and flushes that, and then changes the log with one ingested file.
  */
-#include "persistence/sweep_rows.h"
+#include "persistence/sweep/sweep_rows.h"
 
 #include <stdio.h>
 
@@ -12,8 +12,8 @@
 #include "persistence/index/timer_key.h"
 #include "persistence/log/merge.h"
 #include "persistence/pid_table.h"
-#include "persistence/sweep_apply.h"
-#include "persistence/sweep_entities.h"
+#include "persistence/sweep/sweep_apply.h"
+#include "persistence/sweep/sweep_entities.h"
 #include "persistence/table.h"
 #include "runtime/base/hash.h"
 

@@ -8,12 +8,12 @@
  * Threads: one thread that may block.
  * Failure: applying a sweep twice does no harm, so after an error or a crash it starts again.
  */
-#ifndef PERSISTENCE_SWEEP_APPLY_H
-#define PERSISTENCE_SWEEP_APPLY_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_APPLY_H
+#define PERSISTENCE_SWEEP_SWEEP_APPLY_H
 
 #include "persistence/db.h"
-#include "persistence/patch.h"
-#include "persistence/sweep_range.h"
+#include "persistence/sweep/patch.h"
+#include "persistence/sweep/sweep_range.h"
 
 /* One sweep that is being applied. Zeroed with `store` and `shard` set, it has not begun. */
 struct ps_sweep_run {

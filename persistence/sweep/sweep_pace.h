@@ -1,6 +1,6 @@
 /* sweep_pace.h - how long the reading and the rewriting of a sweep pause, so that commands go first. */
-#ifndef PERSISTENCE_SWEEP_PACE_H
-#define PERSISTENCE_SWEEP_PACE_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_PACE_H
+#define PERSISTENCE_SWEEP_SWEEP_PACE_H
 
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /* sweeper.c - chooses the next shard to sweep, paces the work, and purges the store's files. */
-#include "persistence/sweeper.h"
+#include "persistence/sweep/sweeper.h"
 
 #include <stdio.h>
 #include <sys/prctl.h>
@@ -7,9 +7,9 @@
 #include "persistence/background.h"
 #include "persistence/log/checkpoint.h"
 #include "persistence/log/merge.h"
-#include "persistence/sweep_apply.h"
-#include "persistence/sweep_pace.h"
-#include "persistence/sweep_rows.h"
+#include "persistence/sweep/sweep_apply.h"
+#include "persistence/sweep/sweep_pace.h"
+#include "persistence/sweep/sweep_rows.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 

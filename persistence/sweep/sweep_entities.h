@@ -4,8 +4,8 @@
  *
  * Threads: call it with the lock `indexing`.
  */
-#ifndef PERSISTENCE_SWEEP_ENTITIES_H
-#define PERSISTENCE_SWEEP_ENTITIES_H
+#ifndef PERSISTENCE_SWEEP_SWEEP_ENTITIES_H
+#define PERSISTENCE_SWEEP_SWEEP_ENTITIES_H
 
 #include "persistence/db.h"
 
