@@ -7,7 +7,7 @@
 #include "persistence/background.h"
 #include "persistence/legacy_format.h"
 #include "persistence/log/merge.h"
-#include "persistence/repair_files.h"
+#include "persistence/repair/repair_files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 

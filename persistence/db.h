@@ -16,12 +16,12 @@
 #include <stdatomic.h>
 #include <uv.h>
 
-#include "persistence/health.h"
 #include "persistence/journal/journal.h"
 #include "persistence/journal/tail.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
 #include "persistence/read/pool.h"
+#include "persistence/repair/health.h"
 #include "persistence/store.h"
 #include "persistence/sweep/sweep_state.h"
 

@@ -4,7 +4,7 @@
  */
 #include "persistence/files.h"
 #include "persistence/log/merge.h"
-#include "persistence/repair_files.h"
+#include "persistence/repair/repair_files.h"
 #include "persistence/sweep/sweep_rows.h"
 #include "runtime/base/log.h"
 

@@ -1,7 +1,7 @@
 /* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
 #include "persistence/log/log_rows.h"
 
-#include "persistence/repair_files.h"
+#include "persistence/repair/repair_files.h"
 #include "persistence/sweep/sweep_rows.h"
 
 /* Finds the offset of the last row before `end`, or 0 if there is none. */

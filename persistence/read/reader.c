@@ -7,7 +7,7 @@
 
 #include "persistence/db.h"
 #include "persistence/read/read_share.h"
-#include "persistence/scrub.h"
+#include "persistence/repair/scrub.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/sectors.h"
+#include "persistence/repair/sectors.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"

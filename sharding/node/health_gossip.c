@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "persistence/health.h"
+#include "persistence/repair/health.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"

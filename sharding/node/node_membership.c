@@ -8,8 +8,8 @@
 
 #include "persistence/files.h"
 #include "persistence/journal/progress.h"
-#include "persistence/repair.h"
-#include "persistence/scrub.h"
+#include "persistence/repair/repair.h"
+#include "persistence/repair/scrub.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

@@ -5,7 +5,7 @@
 
 #include "actors/contract/crashes.h"
 #include "actors/contract/features.h"
-#include "persistence/health.h"
+#include "persistence/repair/health.h"
 #include "persistence/sweep/sweep.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"

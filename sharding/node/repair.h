@@ -1,5 +1,5 @@
 /*
- * repair.h - chooses and runs the repair of each damage that the store has noted (persistence/health.h),
+ * repair.h - chooses and runs the repair of each damage that the store has noted (persistence/repair/health.h),
  * and sends pieces of the logs to the nodes that repair theirs.
  *
  * Pieces travel beside Raft, so nodes can repair each other before any of them is able to start.

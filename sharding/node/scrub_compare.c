@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "persistence/health.h"
+#include "persistence/repair/health.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/scrub_core.h"

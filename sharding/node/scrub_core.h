@@ -2,7 +2,7 @@
 #ifndef SHARDING_NODE_SCRUB_CORE_H
 #define SHARDING_NODE_SCRUB_CORE_H
 
-#include "persistence/scrub.h"
+#include "persistence/repair/scrub.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/scrub.h"
 

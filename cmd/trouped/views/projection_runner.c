@@ -15,7 +15,7 @@
 #include "actors/contract/catalog.h"
 #include "actors/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
-#include "persistence/scrub.h"
+#include "persistence/repair/scrub.h"
 #include "proto/client/monotonic.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/repair_files.h"
+#include "persistence/repair/repair_files.h"
 #include "persistence/table.h"
 #include "tests/unit/persistence/world.h"
 

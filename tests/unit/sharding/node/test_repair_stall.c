@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "persistence/db.h"
-#include "persistence/repair.h"
+#include "persistence/repair/repair.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/repair.h"

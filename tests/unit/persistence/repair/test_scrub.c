@@ -5,10 +5,10 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/footer.h"
 #include "persistence/log/merge.h"
-#include "persistence/repair.h"
-#include "persistence/scrub.h"
+#include "persistence/repair/footer.h"
+#include "persistence/repair/repair.h"
+#include "persistence/repair/scrub.h"
 #include "runtime/base/hash.h"
 #include "tests/unit/persistence/world.h"
 

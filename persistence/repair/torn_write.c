@@ -1,7 +1,7 @@
 /*
  * torn_write.c - finds and truncates a torn last record in RocksDB's manifest or write-ahead log.
  */
-#include "persistence/torn_write.h"
+#include "persistence/repair/torn_write.h"
 
 #include <fcntl.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* scrub.c - lists the live files, confirms and reports their damage, and hashes ranges of a log. */
-#include "persistence/scrub.h"
+#include "persistence/repair/scrub.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "persistence/background.h"
 #include "persistence/db.h"
 #include "persistence/files.h"
-#include "persistence/scrub_file.h"
+#include "persistence/repair/scrub_file.h"
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"

@@ -4,8 +4,8 @@
  *
  * Threads: any.
  */
-#ifndef PERSISTENCE_HEALTH_H
-#define PERSISTENCE_HEALTH_H
+#ifndef PERSISTENCE_REPAIR_HEALTH_H
+#define PERSISTENCE_REPAIR_HEALTH_H
 
 #include <uv.h>
 

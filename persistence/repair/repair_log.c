@@ -9,8 +9,8 @@
 
 #include "persistence/files.h"
 #include "persistence/journal/progress.h"
-#include "persistence/repair_files.h"
-#include "persistence/scrub.h"
+#include "persistence/repair/repair_files.h"
+#include "persistence/repair/scrub.h"
 #include "persistence/sweep/sweep_range.h"
 #include "persistence/table.h"
 #include "runtime/base/hash.h"

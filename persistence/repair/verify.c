@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
-#include "persistence/scratch.h"
+#include "persistence/repair/scratch.h"
 #include "persistence/sweep/sweep.h"
 #include "proto/wire.h"
 #include "runtime/base/hash.h"

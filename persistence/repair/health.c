@@ -1,5 +1,5 @@
 /* health.c - keeps the failed reads and the current ailment of a store. */
-#include "persistence/health.h"
+#include "persistence/repair/health.h"
 
 #include <ctype.h>
 #include <stdio.h>

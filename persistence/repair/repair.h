@@ -9,10 +9,10 @@
  * Blocking: all functions block on the disk.
  * Failure:  a repair that fails changes nothing. The next open completes one that a crash interrupts.
  */
-#ifndef PERSISTENCE_REPAIR_H
-#define PERSISTENCE_REPAIR_H
+#ifndef PERSISTENCE_REPAIR_REPAIR_H
+#define PERSISTENCE_REPAIR_REPAIR_H
 
-#include "persistence/health.h"
+#include "persistence/repair/health.h"
 #include "proto/json.h"
 
 enum ps_remedy {

@@ -5,8 +5,8 @@
 
 #include "persistence/files.h"
 #include "persistence/index/chunk.h"
-#include "persistence/repair_files.h"
-#include "persistence/scrub.h"
+#include "persistence/repair/repair_files.h"
+#include "persistence/repair/scrub.h"
 #include "persistence/sweep/sweep.h"
 #include "persistence/sweep/sweep_rows.h"
 #include "persistence/table.h"

@@ -8,8 +8,8 @@
  *
  * Blocking: reads the end of each table file.
  */
-#ifndef PERSISTENCE_FOOTER_H
-#define PERSISTENCE_FOOTER_H
+#ifndef PERSISTENCE_REPAIR_FOOTER_H
+#define PERSISTENCE_REPAIR_FOOTER_H
 
 #include <rocksdb/c.h>
 

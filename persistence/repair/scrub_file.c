@@ -1,7 +1,7 @@
 /* scrub_file.c - reads the blocks of a table file, or the groups of a segment, directly from the disk.
  * The tables have format 5 of RocksDB's table/block_based/, and no key of their indexes shares a
  * prefix with the previous one. */
-#include "persistence/scrub_file.h"
+#include "persistence/repair/scrub_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,8 +13,8 @@
 
 #include "persistence/db.h"
 #include "persistence/files.h"
-#include "persistence/footer.h"
-#include "persistence/sectors.h"
+#include "persistence/repair/footer.h"
+#include "persistence/repair/sectors.h"
 #include "proto/wire.h"
 
 #define PROBE           "db/PROBE"

@@ -1,5 +1,5 @@
 /* sectors.c - opens and probes files with O_DIRECT. */
-#include "persistence/sectors.h"
+#include "persistence/repair/sectors.h"
 
 #include <errno.h>
 #include <fcntl.h>

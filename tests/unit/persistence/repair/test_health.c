@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
-#include "persistence/health.h"
+#include "persistence/repair/health.h"
 #include "tests/support/test.h"
 
 #define SECOND_MS UINT64_C(1000)

@@ -6,8 +6,8 @@
  *
  * Limits: the copy needs as much space as the journal, a few hundred megabytes.
  */
-#ifndef PERSISTENCE_SCRATCH_H
-#define PERSISTENCE_SCRATCH_H
+#ifndef PERSISTENCE_REPAIR_SCRATCH_H
+#define PERSISTENCE_REPAIR_SCRATCH_H
 
 #include <stdbool.h>
 

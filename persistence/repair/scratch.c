@@ -1,5 +1,5 @@
 /* scratch.c - makes and removes the temporary copy of a store that is on a read-only disk. */
-#include "persistence/scratch.h"
+#include "persistence/repair/scratch.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* footer.c - checks the footer and the properties of RocksDB table files. */
-#include "persistence/footer.h"
+#include "persistence/repair/footer.h"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -7,8 +7,8 @@
  *
  * Threads: any thread that may block.
  */
-#ifndef PERSISTENCE_SCRUB_H
-#define PERSISTENCE_SCRUB_H
+#ifndef PERSISTENCE_REPAIR_SCRUB_H
+#define PERSISTENCE_REPAIR_SCRUB_H
 
 #include "persistence/store.h"
 

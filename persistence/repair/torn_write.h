@@ -9,8 +9,8 @@
  *
  * Blocking: reads the files. It is used only after an open has failed.
  */
-#ifndef PERSISTENCE_TORN_WRITE_H
-#define PERSISTENCE_TORN_WRITE_H
+#ifndef PERSISTENCE_REPAIR_TORN_WRITE_H
+#define PERSISTENCE_REPAIR_TORN_WRITE_H
 
 #include <stdbool.h>
 

@@ -8,11 +8,11 @@
  *   REBUILD                asks the next open to drop derived families
  *   000012.sst.replacement takes the place of that table file, once that is gone
  */
-#ifndef PERSISTENCE_REPAIR_FILES_H
-#define PERSISTENCE_REPAIR_FILES_H
+#ifndef PERSISTENCE_REPAIR_REPAIR_FILES_H
+#define PERSISTENCE_REPAIR_REPAIR_FILES_H
 
 #include "persistence/db.h"
-#include "persistence/repair.h"
+#include "persistence/repair/repair.h"
 
 /* A live table file. The keys are only known for the log, and are padded with zeroes. */
 struct ps_live_file {

@@ -4,8 +4,8 @@
  * A place that fails PS_SECTOR_TRIES times, while a probe of another file works in between, is a bad
  * sector and counts as damage. Otherwise the whole disk fails, and may come back.
  */
-#ifndef PERSISTENCE_SECTORS_H
-#define PERSISTENCE_SECTORS_H
+#ifndef PERSISTENCE_REPAIR_SECTORS_H
+#define PERSISTENCE_REPAIR_SECTORS_H
 
 #include "runtime/base/err.h"
 

@@ -2,7 +2,7 @@
  * lock that cannot be had. */
 #include <sys/stat.h>
 
-#include "persistence/scratch.h"
+#include "persistence/repair/scratch.h"
 #include "tests/unit/persistence/world.h"
 
 static int setup(void **state)

@@ -1,11 +1,11 @@
 /* repair_files.c - finds out what a table file holds, and counts and limits repairs. */
-#include "persistence/repair_files.h"
+#include "persistence/repair/repair_files.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "persistence/files.h"
-#include "persistence/footer.h"
+#include "persistence/repair/footer.h"
 #include "runtime/base/clock.h"
 
 #define TALLY        "REPAIRS"
