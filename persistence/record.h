@@ -104,7 +104,7 @@ struct ps_record {
 	struct rt_bytes metadata;    /* the caller's own metadata as JSON; empty if none */
 	struct rt_bytes timers;      /* the encoded timers; see timer.h */
 	struct rt_bytes together;    /* see together.h; empty unless it is of a transaction */
-	struct rt_bytes owners;      /* see actors/contract/owners.h; empty in nearly all records */
+	struct rt_bytes owners;      /* see actors/call/owners.h; empty in nearly all records */
 	/* Fingerprint of what the command asked for; 0 if the record has none. */
 	uint32_t content;
 	uint32_t permissions; /* hash of the sender's permissions; 0 if not recorded */

@@ -52,7 +52,7 @@ struct pr_call {
 	 * payload. */
 	uint32_t content;
 	/* Hashes of the sender's permissions and of the command, which nodes pass to each other
-	 * (actors/contract/command_sender.h). The auth layer overwrites a client's values. */
+	 * (actors/call/command_sender.h). The auth layer overwrites a client's values. */
 	uint32_t permissions;
 	uint64_t fingerprint;
 	struct pr_trace trace;

@@ -3,8 +3,8 @@
  * after an edit. */
 #include <stdio.h>
 
+#include "actors/call/fair_share.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/fair_share.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 

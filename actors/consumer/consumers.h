@@ -20,7 +20,7 @@
 
 #include <stdatomic.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/registry.h"
 

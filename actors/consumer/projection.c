@@ -7,8 +7,8 @@
  * undoing. Subscriptions and outlets get the same deliveries, and subscription.c keeps their
  * position.
  */
+#include "actors/call/sweep_calls.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/sweep_calls.h"
 #include "proto/buffer_fields.h"
 #include "proto/position.h"
 #include "runtime/base/array.h"

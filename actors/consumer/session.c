@@ -1,8 +1,8 @@
 /* session.c - the sessions of consumers' workers: their calls, the leases, and
  * which worker gets the events of which shard. */
+#include "actors/call/fair_share.h"
 #include "actors/consumer/front.h"
 #include "actors/consumer/relay.h"
-#include "actors/contract/fair_share.h"
 #include "actors/entity/reply.h"
 #include "persistence/record.h"
 #include "proto/buffer_fields.h"

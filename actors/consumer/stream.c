@@ -6,8 +6,8 @@
  */
 #include <stdio.h>
 
+#include "actors/call/copy_command.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/copy_command.h"
 #include "actors/contract/removal_log.h"
 #include "proto/field.h"
 #include "proto/position.h"

@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/call/fair_share.h"
 #include "actors/contract/catalog_core.h"
-#include "actors/contract/fair_share.h"
 #include "actors/contract/features.h"
 #include "actors/contract/releases.h"
 #include "proto/status_fields.h"

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/build_id.h"
 #include "runtime/base/clock.h"

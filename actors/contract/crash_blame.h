@@ -15,7 +15,7 @@
 
 #include <troupe/application.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/crashes.h"
 #include "persistence/record.h"
 

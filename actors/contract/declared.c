@@ -3,8 +3,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "actors/call/fair_share.h"
 #include "actors/contract/declared_core.h"
-#include "actors/contract/fair_share.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 

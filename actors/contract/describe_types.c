@@ -1,7 +1,7 @@
 /* describe_types.c - responds to calls of kind TYPES with the commands, queries and events of
  * aggregate types. */
+#include "actors/call/call.h"
 #include "actors/contract/alone.h"
-#include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/module_declaration.h"
 #include "actors/contract/personal.h"

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
 

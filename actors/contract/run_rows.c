@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "runtime/base/assert.h"
 
 #define OFFSET_DIGITS 12u

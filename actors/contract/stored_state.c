@@ -2,14 +2,14 @@
 #include "actors/contract/stored_state.h"
 
 #include "actors/access/access.h"
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/removal_log.h"
 #include "actors/contract/run_rows.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
 #include "persistence/together.h"
 
 #define KIND(place, name, recovery, sweep, erasure)                               \

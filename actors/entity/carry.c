@@ -4,8 +4,8 @@
 #include <ctype.h>
 #include <math.h>
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/stored_state.h"
-#include "actors/contract/sweep_calls.h"
 #include "proto/json.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"

@@ -1,6 +1,6 @@
 /* copy_command.c - the built-in command "$Copy", which appends events copied from another entity
- * (actors/contract/copy_command.h). */
-#include "actors/contract/copy_command.h"
+ * (actors/call/copy_command.h). */
+#include "actors/call/copy_command.h"
 
 #include <stdio.h>
 

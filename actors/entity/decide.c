@@ -2,14 +2,14 @@
  * aggregate's decide and evolve functions, and appends the record to the shard's log. */
 #include <inttypes.h>
 
+#include "actors/call/content_hash.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
+#include "actors/call/together_calls.h"
 #include "actors/contract/alone.h"
-#include "actors/contract/content_hash.h"
-#include "actors/contract/copy_command.h"
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/plans.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
-#include "actors/contract/together_calls.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"

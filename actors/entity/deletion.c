@@ -1,8 +1,8 @@
 /* deletion.c - the built-in command "$Delete", and the responses of a deleted entity. */
 #include <stdio.h>
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/features.h"
-#include "actors/contract/sweep_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/sweeps.pb-c.h"

@@ -1,5 +1,5 @@
 /* effect_command.c - the built-in command "$Effect", with which a process manager adds an effect to
- * an entity (actors/contract/timer_calls.h). */
+ * an entity (actors/call/timer_calls.h). */
 #include "actors/contract/plans.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"

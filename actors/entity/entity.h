@@ -143,7 +143,7 @@ struct ac_decision {
 	const ProtobufCMessageDescriptor *reply_type;
 	size_t size;            /* bytes of the events and the reply */
 	struct rt_bytes timers; /* the timers and effects, encoded for the record */
-	struct rt_bytes owners; /* of a copied record (actors/contract/owners.h) */
+	struct rt_bytes owners; /* of a copied record (actors/call/owners.h) */
 	uint64_t time_ms;
 	uint32_t content;
 };

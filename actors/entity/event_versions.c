@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/declared.h"
-#include "actors/contract/sweep_calls.h"
 #include "persistence/key.h"
 #include "persistence/together.h"
 #include "runtime/base/assert.h"

@@ -9,7 +9,7 @@
 #ifndef ACTORS_ENTITY_HOLD_H
 #define ACTORS_ENTITY_HOLD_H
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/entity/shard.h"
 #include "proto/troupe.pb-c.h"
 

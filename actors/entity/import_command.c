@@ -1,13 +1,13 @@
 /* import_command.c - the built-in command "$Import", which appends many records of a history that
- * happened elsewhere (actors/contract/copy_command.h). */
+ * happened elsewhere (actors/call/copy_command.h). */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/copy_command.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/declared.h"
 #include "actors/contract/features.h"
-#include "actors/contract/sweep_calls.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
 #include "proto/event_page.h"

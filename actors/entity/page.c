@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/copy_command.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
 #include "persistence/sweep/patch.h"
 #include "persistence/together.h"
 #include "proto/event_page.h"

@@ -13,7 +13,7 @@
 #ifndef ACTORS_ENTITY_PAGE_H
 #define ACTORS_ENTITY_PAGE_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/codec.h"
 
 #define AC_PAGE_BYTES  (384u * 1024u)

@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-#include "actors/contract/copy_command.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"

@@ -1,9 +1,9 @@
 /* proxy_result.c - validates a worker's Result message (work.proto), and turns it into records and
  * responses. Nothing in a Result is trusted. */
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/shapes.h"
-#include "actors/contract/sweep_calls.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/proxy.h"

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/command_sender.h"
-#include "actors/contract/content_hash.h"
+#include "actors/call/command_sender.h"
+#include "actors/call/content_hash.h"
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
+#include "actors/call/together_calls.h"
 #include "actors/contract/declared.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
-#include "actors/contract/together_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"

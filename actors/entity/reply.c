@@ -1,7 +1,7 @@
 /* reply.c - unpacks payloads, runs queries, and sets the responses of calls. */
 #include "actors/entity/reply.h"
 
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 #include "actors/contract/crash_blame.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"

@@ -18,7 +18,7 @@
 
 #include <stdatomic.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/codec.h"
 #include "actors/entity/clocks.h"

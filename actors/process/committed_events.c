@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/call.h"
+#include "actors/call/sweep_calls.h"
 #include "persistence/together.h"
 #include "runtime/base/assert.h"
 

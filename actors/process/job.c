@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/content_hash.h"
-#include "actors/contract/copy_command.h"
+#include "actors/call/content_hash.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/parts.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/progress.h"
-#include "actors/contract/timer_calls.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -18,7 +18,7 @@
 #include <sys/queue.h>
 #include <troupe/process.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/stored_run.h"
 #include "actors/process/processes.h"

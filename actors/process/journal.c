@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 #include "actors/contract/journal_type.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"

@@ -19,7 +19,7 @@
 #ifndef ACTORS_PROCESS_POSITIONAL_H
 #define ACTORS_PROCESS_POSITIONAL_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/json.h"
 
 struct ac_positional;

@@ -8,7 +8,7 @@
 #ifndef ACTORS_PROCESS_PROCESSES_H
 #define ACTORS_PROCESS_PROCESSES_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/registry.h"
 #include "persistence/record.h"
 #include "proto/json.h"

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "proto/json.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -12,7 +12,7 @@
 #ifndef ACTORS_PROCESS_READERS_H
 #define ACTORS_PROCESS_READERS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/releases.h"
 #include "proto/consumers.pb-c.h"

@@ -8,7 +8,7 @@
 #ifndef ACTORS_PROCESS_REQUEST_H
 #define ACTORS_PROCESS_REQUEST_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/projection/feed_request.h"
 
 struct ac_request;

@@ -14,7 +14,7 @@
 #ifndef ACTORS_PROCESS_STEPS_H
 #define ACTORS_PROCESS_STEPS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/consumers.pb-c.h"
 
 struct ac_steps;

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 
 static bool event_has_tag(const struct ac_projection_event *event, const char *tag)
 {

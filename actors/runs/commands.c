@@ -1,6 +1,6 @@
 /* commands.c - sends the commands of runs until they are accepted or refused. It needs no worker for
  * that, since the journal has the whole command. */
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 #include "actors/process/job.h"
 #include "actors/process/positional.h"
 #include "actors/runs/runs_core.h"

@@ -10,7 +10,7 @@
  * A replay waits for it before it delivers the outcomes that came later. So a race against such a timer
  * has the same winner again.
  */
-#include "actors/contract/together_calls.h"
+#include "actors/call/together_calls.h"
 #include "actors/runs/runs_core.h"
 #include "runtime/base/array.h"
 

@@ -1,7 +1,7 @@
 /* sessions.c - the sessions of workers with one thread: the calls Open, Poll and Send, and the leases. */
 #include <stdio.h>
 
-#include "actors/contract/fair_share.h"
+#include "actors/call/fair_share.h"
 #include "actors/entity/reply.h"
 #include "actors/runs/runs_core.h"
 #include "proto/buffer_fields.h"

@@ -1,6 +1,6 @@
 /* triggers.c - makes a run of each event that a partition follows: from a record that has just been
  * committed or, if the partition is behind, from a read of the log. */
-#include "actors/contract/copy_command.h"
+#include "actors/call/copy_command.h"
 #include "actors/entity/page.h"
 #include "actors/runs/runs_core.h"
 #include "proto/field.h"

@@ -8,7 +8,7 @@
  *
  * Only the run's journal decides, so a wait has one outcome. An event counts by its own time.
  */
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/runs/runs_core.h"
 #include "proto/field.h"
 #include "runtime/base/text.h"

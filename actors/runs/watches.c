@@ -8,7 +8,7 @@
  */
 #include <stdio.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/runs/runs_core.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/text.h"

@@ -2,8 +2,8 @@
  * and which of its timers stay. */
 #include <stdio.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/owners.h"
+#include "actors/call/call.h"
+#include "actors/call/owners.h"
 #include "actors/sweep/plan.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/sweep/patch.h"

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/copy_command.h"
-#include "actors/contract/owners.h"
+#include "actors/call/call.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/owners.h"
 #include "actors/sweep/splices.h"
 #include "proto/buffer_fields.h"
 #include "proto/metadata.h"

@@ -1,8 +1,8 @@
 /* freed.c - pages through the deleted entities in a shard's log of removals. */
 #include "actors/sweep/freed.h"
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/removal_log.h"
-#include "actors/contract/sweep_calls.h"
 #include "actors/entity/reply.h"
 #include "persistence/index/timer_rows.h"
 #include "proto/buffer_fields.h"

@@ -1,6 +1,6 @@
 /* holders.c - finds the records that process managers, outlets, subscriptions and projections still need. */
-#include "actors/contract/call.h"
-#include "actors/contract/copy_command.h"
+#include "actors/call/call.h"
+#include "actors/call/copy_command.h"
 #include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/sweep/plan.h"

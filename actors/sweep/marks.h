@@ -9,8 +9,8 @@
 #ifndef ACTORS_SWEEP_MARKS_H
 #define ACTORS_SWEEP_MARKS_H
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/personal.h"
-#include "actors/contract/sweep_calls.h"
 #include "persistence/pid_table.h"
 
 struct ac_marks {

@@ -3,10 +3,10 @@
 
 #include <stdio.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/copy_command.h"
+#include "actors/call/call.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/plans.h"
-#include "actors/contract/timer_calls.h"
 #include "actors/sweep/plan.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/together.h"

@@ -5,7 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 
 #define STEP_RECORDS 8192u
 #define STEP_BYTES   (16u << 20)

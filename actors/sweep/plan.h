@@ -14,7 +14,7 @@
 #ifndef ACTORS_SWEEP_PLAN_H
 #define ACTORS_SWEEP_PLAN_H
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/sweep/journals.h"
 #include "actors/sweep/removals.h"
 #include "actors/sweep/replaced.h"

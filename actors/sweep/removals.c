@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/owners.h"
+#include "actors/call/call.h"
+#include "actors/call/owners.h"
 #include "actors/sweep/plan.h"
 #include "persistence/sweep/patch.h"
 #include "proto/buffer_fields.h"

@@ -8,9 +8,9 @@
 #ifndef ACTORS_SWEEP_REQUESTS_H
 #define ACTORS_SWEEP_REQUESTS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/registry.h"
-#include "actors/contract/sweep_calls.h"
 
 bool ac_rule_check(
 	const struct ac_registry *registry, const Troupe__Sweeps__Rule *rule, struct ac_call *call);

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

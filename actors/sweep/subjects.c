@@ -1,9 +1,9 @@
 /* subjects.c - looks up the ids in events among the subjects of an erasure. */
 #include "actors/sweep/subjects.h"
 
-#include "actors/contract/call.h"
-#include "actors/contract/copy_command.h"
-#include "actors/contract/owners.h"
+#include "actors/call/call.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/owners.h"
 
 /* The kind alone is a key too, of an entry that is no subject. */
 static struct rt_bytes subjects_key(struct ac_subjects *subjects, struct rt_bytes kind, uint64_t id)

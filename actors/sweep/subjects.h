@@ -49,7 +49,7 @@ bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record 
  * of that subject. Otherwise the result is empty. */
 struct rt_bytes ac_subjects_find_original(
 	struct ac_subjects *subjects, const struct ps_record *record);
-/* Updates a malloc'd list of owners (actors/contract/owners.h) by the ids in the record's events. */
+/* Updates a malloc'd list of owners (actors/call/owners.h) by the ids in the record's events. */
 void ac_subjects_note_owners(
 	struct ac_subjects *subjects, const struct ps_record *record, struct rt_bytes *owners);
 

@@ -3,11 +3,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/copy_command.h"
+#include "actors/call/call.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/owners.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/features.h"
-#include "actors/contract/owners.h"
-#include "actors/contract/sweep_calls.h"
 #include "actors/sweep/pending.h"
 #include "actors/sweep/plan.h"
 #include "persistence/sweep/patch.h"

@@ -11,7 +11,7 @@
 #ifndef ACTORS_SWEEP_SWEEPS_H
 #define ACTORS_SWEEP_SWEEPS_H
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/entity/shard.h"
 
 struct ac_sweeps;

@@ -16,8 +16,8 @@
 #ifndef ACTORS_TIMERS_CACHE_H
 #define ACTORS_TIMERS_CACHE_H
 
-#include "actors/contract/call.h"
-#include "actors/contract/timer_calls.h"
+#include "actors/call/call.h"
+#include "actors/call/timer_calls.h"
 #include "persistence/index/timer_rows.h"
 #include "runtime/base/queue.h"
 

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"

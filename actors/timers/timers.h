@@ -15,7 +15,7 @@
 #ifndef ACTORS_TIMERS_TIMERS_H
 #define ACTORS_TIMERS_TIMERS_H
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "actors/entity/shard.h"
 #include "proto/timers.pb-c.h"
 

@@ -17,7 +17,7 @@
 #ifndef ACTORS_TOGETHER_TOGETHER_H
 #define ACTORS_TOGETHER_TOGETHER_H
 
-#include "actors/contract/together_calls.h"
+#include "actors/call/together_calls.h"
 #include "actors/entity/shard.h"
 
 struct ac_together;

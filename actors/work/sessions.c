@@ -1,7 +1,7 @@
 /* sessions.c - opens sessions of workers, ends them on a timeout or disconnect, and prints their
  * status. */
 
-#include "actors/contract/fair_share.h"
+#include "actors/call/fair_share.h"
 #include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
 #include "proto/status_fields.h"

@@ -16,7 +16,7 @@
 #ifndef ACTORS_WORK_SESSIONS_H
 #define ACTORS_WORK_SESSIONS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/declared.h"
 #include "runtime/base/queue.h"
 

@@ -1,8 +1,8 @@
 /* entity.c - the entities of a test: applies their events, and runs their commands and queries. */
 #include <inttypes.h>
 
+#include "actors/call/together_calls.h"
 #include "actors/contract/alone.h"
-#include "actors/contract/together_calls.h"
 #include "cmd/testkit/test.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"

@@ -1,8 +1,8 @@
 /* processes.c - process managers in a test. Each event is handled twice, as after a crash, and both
  * runs must send the same commands. */
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/plans.h"
-#include "actors/contract/timer_calls.h"
 #include "actors/process/job.h"
 #include "cmd/testkit/test.h"
 #include "proto/field.h"

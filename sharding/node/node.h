@@ -11,7 +11,7 @@
 #ifndef SHARDING_NODE_NODE_H
 #define SHARDING_NODE_NODE_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/registry.h"
 #include "runtime/base/err.h"
 #include "runtime/tls/identity.h"

@@ -3,9 +3,9 @@
 
 #include <string.h>
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/stored_state.h"
-#include "actors/contract/sweep_calls.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 
 struct torn_search {
 	const uint64_t *last;

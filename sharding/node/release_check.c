@@ -4,8 +4,8 @@
 
 #include <inttypes.h>
 
+#include "actors/call/timer_calls.h"
 #include "actors/contract/codec.h"
-#include "actors/contract/timer_calls.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"
 #include "proto/timers.pb-c.h"

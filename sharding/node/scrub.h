@@ -11,7 +11,7 @@
 #ifndef SHARDING_NODE_SCRUB_H
 #define SHARDING_NODE_SCRUB_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"
 

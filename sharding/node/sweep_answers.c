@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/run_rows.h"
-#include "actors/contract/sweep_calls.h"
 #include "proto/pack.h"
 #include "proto/runs.pb-c.h"
 #include "proto/troupe.pb-c.h"

@@ -1,7 +1,7 @@
 /* sweep_erasures.c - prepares an erasure or a redaction. It reads the catalog, so that the leaders know the
  * newest marks, and logs the erasure before anything changes. */
+#include "actors/call/owners.h"
 #include "actors/contract/module_declaration.h"
-#include "actors/contract/owners.h"
 #include "actors/contract/personal.h"
 #include "actors/contract/removal_log.h"
 #include "actors/entity/reply.h"

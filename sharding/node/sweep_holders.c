@@ -2,10 +2,10 @@
  * positions. A position only advances, so an old one does no harm. */
 #include <stdio.h>
 
-#include "actors/contract/owners.h"
+#include "actors/call/owners.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/run_rows.h"
-#include "actors/contract/timer_calls.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/position.h"
 #include "proto/timers.pb-c.h"

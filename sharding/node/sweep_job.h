@@ -13,10 +13,10 @@
 #ifndef SHARDING_NODE_SWEEP_JOB_H
 #define SHARDING_NODE_SWEEP_JOB_H
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/features.h"
-#include "actors/contract/sweep_calls.h"
 #include "actors/process/request.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"

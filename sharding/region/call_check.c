@@ -1,7 +1,7 @@
 /* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
 #include "actors/access/access.h"
+#include "actors/call/content_hash.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/content_hash.h"
 #include "actors/contract/features.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/removal_log.h"

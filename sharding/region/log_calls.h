@@ -8,7 +8,7 @@
 #ifndef SHARDING_REGION_LOG_CALLS_H
 #define SHARDING_REGION_LOG_CALLS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 
 #define SH_LOG_TYPE "$log"
 #define SH_LOG_META "meta" /* the id that selects the log of the meta group */

@@ -18,7 +18,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/registry.h"
 #include "proto/position.h"
 #include "runtime/base/random.h"

@@ -2,7 +2,7 @@
  * is lost, and no reader that asks passes over a removed event. */
 #include <inttypes.h>
 
-#include "actors/contract/owners.h"
+#include "actors/call/owners.h"
 #include "actors/contract/removal_log.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/pid_table.h"

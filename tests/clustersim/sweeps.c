@@ -2,9 +2,9 @@
 #include "tests/clustersim/sweeps.h"
 
 #include "actors/apps/account/account.pb-c.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/features.h"
 #include "actors/contract/personal.h"
-#include "actors/contract/sweep_calls.h"
 #include "persistence/sweep/sweep.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"

@@ -3,8 +3,8 @@
 #include "tests/clustersim/together.h"
 
 #include "actors/apps/account/account.pb-c.h"
+#include "actors/call/together_calls.h"
 #include "actors/contract/features.h"
-#include "actors/contract/together_calls.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 

@@ -38,9 +38,9 @@ purity() { # name, wanted status, C text
 	result "purity: $1" "$2" $?
 }
 
-layers 'downwards is fine' 0 sharding/region/a.c '#include "actors/contract/call.h"'
-layers 'upwards is not' 1 persistence/a.c '#include "actors/contract/call.h"'
-layers 'upwards with blanks is not' 1 persistence/a.c ' # include "actors/contract/call.h"'
+layers 'downwards is fine' 0 sharding/region/a.c '#include "actors/call/call.h"'
+layers 'upwards is not' 1 persistence/a.c '#include "actors/call/call.h"'
+layers 'upwards with blanks is not' 1 persistence/a.c ' # include "actors/call/call.h"'
 layers 'relative path' 1 runtime/sched/a.c '#include "lane.h"'
 layers 'the contract as a path' 1 sharding/region/a.c '#include "proto/include/troupe/route.h"'
 layers 'application reads the contract' 0 actors/apps/account/a.c '#include <troupe/aggregate.h>'

@@ -3,9 +3,9 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/copy_command.h"
-#include "actors/contract/owners.h"
+#include "actors/call/call.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/owners.h"
 #include "cmd/troupe/backup/call_group.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"

@@ -1,7 +1,7 @@
 /* erase_again.c - reads the logged erasures, finds their entities in a backup, and drafts patches. */
 #include "cmd/troupe/backup/erase_again.h"
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/removal_log.h"

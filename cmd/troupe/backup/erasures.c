@@ -3,10 +3,10 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
+#include "actors/call/owners.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/owners.h"
-#include "actors/contract/sweep_calls.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
 #include "persistence/sweep/sweep_range.h"

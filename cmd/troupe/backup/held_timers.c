@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
+#include "actors/call/timer_calls.h"
 #include "actors/contract/plans.h"
-#include "actors/contract/timer_calls.h"
 #include "actors/sweep/pending.h"
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/clock.h"

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/copy_command.h"
+#include "actors/call/copy_command.h"
 #include "cmd/text.h"
 #include "cmd/troupe/options.h"
 #include "persistence/sweep/sweep.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "actors/contract/call.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/call.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
 #include "cmd/troupe/import/deleted.h"

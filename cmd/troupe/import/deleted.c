@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "actors/contract/owners.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/owners.h"
+#include "actors/call/sweep_calls.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 

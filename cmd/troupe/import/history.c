@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/troupe/import/sorter.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "actors/contract/copy_command.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/troupe/backup/call_group.h"
 #include "proto/field.h"
 #include "proto/troupe.pb-c.h"

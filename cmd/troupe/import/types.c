@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/copy_command.h"
 #include "actors/contract/releases.h"
-#include "actors/contract/sweep_calls.h"
 #include "cmd/suggest.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/json_load.h"

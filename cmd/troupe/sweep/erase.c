@@ -1,7 +1,7 @@
 /* erase.c - troupe erase and troupe redact: read their arguments, and run a sweep that rewrites. */
 #include <stdio.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/text.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/sweep/sweep.h"

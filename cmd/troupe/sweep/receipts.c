@@ -1,9 +1,9 @@
 /* receipts.c - stores the outcome of an erasure or redaction, and lists those of some people. */
 #include <inttypes.h>
 
-#include "actors/contract/owners.h"
+#include "actors/call/owners.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/removal_log.h"
-#include "actors/contract/sweep_calls.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/sweep/sweep.h"
 #include "cmd/troupe/terminal.h"

@@ -2,7 +2,7 @@
 #include <strings.h>
 
 #include "actors/access/access.h"
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/text.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/sweep/sweep.h"

@@ -4,7 +4,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/troupe/client.h"
 #include "persistence/pid_table.h"
 #include "proto/sweeps.pb-c.h"

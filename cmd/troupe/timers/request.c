@@ -1,7 +1,7 @@
 /* request.c - makes the calls about timers, schedules and effects, and prints their errors. */
 #include "cmd/troupe/timers/request.h"
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "cmd/text.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/pack.h"

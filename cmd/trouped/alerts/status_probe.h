@@ -12,7 +12,7 @@
 #include <jansson.h>
 #include <uv.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 
 struct td_status_probe {
 	struct ac_call call; /* the node owns it while it is in flight */

@@ -8,12 +8,12 @@
  */
 #include <stdio.h>
 
-#include "actors/contract/command_sender.h"
+#include "actors/call/command_sender.h"
+#include "actors/call/content_hash.h"
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
+#include "actors/call/together_calls.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/content_hash.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
-#include "actors/contract/together_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/call_kinds.h"

@@ -7,10 +7,10 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/runs.pb-c.h"

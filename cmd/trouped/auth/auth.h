@@ -15,7 +15,7 @@
 #ifndef CMD_TROUPED_AUTH_AUTH_H
 #define CMD_TROUPED_AUTH_AUTH_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/json.h"
 #include "proto/token.h"
 

@@ -4,15 +4,15 @@
 #include <jansson.h>
 #include <stdio.h>
 
+#include "actors/call/copy_command.h"
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
+#include "actors/call/together_calls.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/copy_command.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/registry.h"
 #include "actors/contract/removal_log.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
-#include "actors/contract/together_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "persistence/key.h"

@@ -15,7 +15,7 @@
 #ifndef CMD_TROUPED_EFFECTS_EFFECTS_H
 #define CMD_TROUPED_EFFECTS_EFFECTS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/json.h"
 
 #define TD_EFFECTS_BYTES (UINT64_C(64) << 20) /* memory limit for all leased effects */

@@ -13,7 +13,7 @@
 
 #include <uv.h>
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 
 struct td_leader_call {
 	uint32_t shard;

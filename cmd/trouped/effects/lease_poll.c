@@ -6,7 +6,7 @@
 #include <string.h>
 #include <troupe/client.h>
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/effects/memory_shares.h"
 #include "proto/pack.h"

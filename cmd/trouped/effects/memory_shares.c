@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
 #include "proto/validate.h"
 #include "proto/wire.h"

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/timer_calls.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/run_rows.h"
-#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
 #include "cmd/trouped/http/route_parts.h"

@@ -10,7 +10,7 @@
 #ifndef CMD_TROUPED_HTTP_READ_FORWARDING_H
 #define CMD_TROUPED_HTTP_READ_FORWARDING_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "runtime/base/err.h"
 
 struct troupe_client;

@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/content_hash.h"
+#include "actors/call/sweep_calls.h"
+#include "actors/call/timer_calls.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/content_hash.h"
 #include "actors/contract/declared.h"
 #include "actors/contract/features.h"
 #include "actors/contract/run_rows.h"
-#include "actors/contract/sweep_calls.h"
-#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"

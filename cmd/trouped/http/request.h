@@ -15,7 +15,7 @@
 #ifndef CMD_TROUPED_HTTP_REQUEST_H
 #define CMD_TROUPED_HTTP_REQUEST_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/exchange.h"
 #include "cmd/trouped/auth/fair_share.h"
 #include "cmd/trouped/http/authentication.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"

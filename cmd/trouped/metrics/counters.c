@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/timer_calls.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/declared.h"
-#include "actors/contract/timer_calls.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/annot.h"

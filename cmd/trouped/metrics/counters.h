@@ -13,7 +13,7 @@
 #ifndef CMD_TROUPED_METRICS_COUNTERS_H
 #define CMD_TROUPED_METRICS_COUNTERS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/registry.h"
 
 /* The HTTP status that is counted if the client disconnects before the response, as in nginx. */

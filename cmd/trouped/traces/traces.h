@@ -12,7 +12,7 @@
 #ifndef CMD_TROUPED_TRACES_TRACES_H
 #define CMD_TROUPED_TRACES_TRACES_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "proto/json.h"
 
 /* The size of the span queue; a second buffer of this size holds the spans that are being sent. */

@@ -15,7 +15,7 @@
 #ifndef CMD_TROUPED_VIEWS_BLOCKING_CALL_POOL_H
 #define CMD_TROUPED_VIEWS_BLOCKING_CALL_POOL_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "runtime/base/err.h"
 
 #define TD_CALL_POOL_RETRY_MS 20u

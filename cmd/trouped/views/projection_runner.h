@@ -15,7 +15,7 @@
 #ifndef CMD_TROUPED_VIEWS_PROJECTION_RUNNER_H
 #define CMD_TROUPED_VIEWS_PROJECTION_RUNNER_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/registry.h"
 #include "proto/json.h"
 

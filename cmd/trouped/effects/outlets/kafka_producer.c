@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/sweep_calls.h"
+#include "actors/call/sweep_calls.h"
 #include "cmd/text.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"

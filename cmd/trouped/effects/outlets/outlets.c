@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/sweep_calls.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/sweep_calls.h"
 #include "cmd/text.h"
 #include "cmd/trouped/effects/outlets/sink.h"
 #include "proto/pack.h"

@@ -3,7 +3,7 @@
  * address an entity of a type called "schedules". */
 #include <strings.h>
 
-#include "actors/contract/timer_calls.h"
+#include "actors/call/timer_calls.h"
 #include "cmd/text.h"
 #include "cmd/timer_json.h"
 #include "cmd/trouped/http/api/builtin_routes.h"

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "actors/apps/account/account.h"
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/codec.h"
 #include "proto/event_page.h"

@@ -7,7 +7,7 @@
 
 #include "actors/apps/account/account.h"
 #include "actors/apps/calculator/calculator.h"
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "actors/contract/codec.h"
 #include "actors/contract/registry.h"
 #include "proto/troupe.pb-c.h"

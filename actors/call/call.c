@@ -1,5 +1,5 @@
 /* call.c - stores the response of a call, and builds and splits persistence ids. */
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 
 #include <stdarg.h>
 #include <stdio.h>

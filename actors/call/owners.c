@@ -1,5 +1,5 @@
 /* owners.c - reads and changes the list of owners in a record. */
-#include "actors/contract/owners.h"
+#include "actors/call/owners.h"
 
 #include "proto/token.h"
 #include "runtime/base/assert.h"

@@ -7,8 +7,8 @@
  * version knows the fields. The rest of a call (deadline, expected version, depends_on) is not
  * hashed.
  */
-#ifndef ACTORS_CONTRACT_CONTENT_HASH_H
-#define ACTORS_CONTRACT_CONTENT_HASH_H
+#ifndef ACTORS_CALL_CONTENT_HASH_H
+#define ACTORS_CALL_CONTENT_HASH_H
 
 #include <protobuf-c/protobuf-c.h>
 

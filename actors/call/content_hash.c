@@ -1,5 +1,5 @@
 /* content_hash.c - hashes a command's payload independently of how it was encoded. */
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 
 #include "proto/field.h"
 #include "runtime/base/assert.h"

@@ -1,7 +1,7 @@
 /* Records without a sender: those of earlier releases, of the node, and of callers without a token.
  * tests/integration/command_ids.py has the rest. */
 /* Threads: one. */
-#include "actors/contract/command_sender.h"
+#include "actors/call/command_sender.h"
 #include "tests/support/test.h"
 
 #define PROCESS_ID "0123456789abcdef"

@@ -1,6 +1,6 @@
 /* sweep_calls.h - the names used in calls that remove data (proto/sweeps.proto). */
-#ifndef ACTORS_CONTRACT_SWEEP_CALLS_H
-#define ACTORS_CONTRACT_SWEEP_CALLS_H
+#ifndef ACTORS_CALL_SWEEP_CALLS_H
+#define ACTORS_CALL_SWEEP_CALLS_H
 
 #include "persistence/record.h"
 #include "proto/sweeps.pb-c.h"

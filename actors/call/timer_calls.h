@@ -1,7 +1,7 @@
 /* timer_calls.h - the names used in calls about timers, schedules and effects
  * (proto/timers.proto). */
-#ifndef ACTORS_CONTRACT_TIMER_CALLS_H
-#define ACTORS_CONTRACT_TIMER_CALLS_H
+#ifndef ACTORS_CALL_TIMER_CALLS_H
+#define ACTORS_CALL_TIMER_CALLS_H
 
 #include "proto/wire.h"
 

@@ -7,8 +7,8 @@
  *
  * Threads: any thread.
  */
-#ifndef ACTORS_CONTRACT_OWNERS_H
-#define ACTORS_CONTRACT_OWNERS_H
+#ifndef ACTORS_CALL_OWNERS_H
+#define ACTORS_CALL_OWNERS_H
 
 #include "runtime/base/bytes.h"
 

@@ -7,8 +7,8 @@
  * Memory:  the byte views in `in` (type ... command_id) are borrowed until `done`. The call owns
  *          the bytes of its response: read them in `done` or later, then call ac_call_clear.
  */
-#ifndef ACTORS_CONTRACT_CALL_H
-#define ACTORS_CONTRACT_CALL_H
+#ifndef ACTORS_CALL_CALL_H
+#define ACTORS_CALL_CALL_H
 
 #include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>

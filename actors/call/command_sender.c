@@ -1,7 +1,7 @@
 /* command_sender.c - the rules that tell a retry from another sender's command with the same id. */
-#include "actors/contract/command_sender.h"
+#include "actors/call/command_sender.h"
 
-#include "actors/contract/content_hash.h"
+#include "actors/call/content_hash.h"
 #include "runtime/base/hash.h"
 
 #define PROCESS_ID_BYTES 16u

@@ -6,8 +6,8 @@
  * gets at most three quarters, the next one three quarters of the rest, and so on. Many tokens that
  * each use little can still fill nearly the whole capacity.
  */
-#ifndef ACTORS_CONTRACT_FAIR_SHARE_H
-#define ACTORS_CONTRACT_FAIR_SHARE_H
+#ifndef ACTORS_CALL_FAIR_SHARE_H
+#define ACTORS_CALL_FAIR_SHARE_H
 
 #include <stdint.h>
 

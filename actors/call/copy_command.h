@@ -15,8 +15,8 @@
  * the prefix of `by`, which no token name can have. The response stored in a copied record is the
  * time of the copy.
  */
-#ifndef ACTORS_CONTRACT_COPY_COMMAND_H
-#define ACTORS_CONTRACT_COPY_COMMAND_H
+#ifndef ACTORS_CALL_COPY_COMMAND_H
+#define ACTORS_CALL_COPY_COMMAND_H
 
 #include "persistence/record.h"
 

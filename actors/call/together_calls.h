@@ -1,9 +1,9 @@
 /* together_calls.h - the calls that shards make to each other for a transaction, and what marks a
  * command as one of its parts (actors/together/together.h). */
-#ifndef ACTORS_CONTRACT_TOGETHER_CALLS_H
-#define ACTORS_CONTRACT_TOGETHER_CALLS_H
+#ifndef ACTORS_CALL_TOGETHER_CALLS_H
+#define ACTORS_CALL_TOGETHER_CALLS_H
 
-#include "actors/contract/call.h"
+#include "actors/call/call.h"
 #include "persistence/together.h"
 
 /* A built-in command of every entity that only nodes may send. Its payload is a struct ac_step. */

@@ -10,8 +10,8 @@
  *
  * Threads: any thread.
  */
-#ifndef ACTORS_CONTRACT_COMMAND_SENDER_H
-#define ACTORS_CONTRACT_COMMAND_SENDER_H
+#ifndef ACTORS_CALL_COMMAND_SENDER_H
+#define ACTORS_CALL_COMMAND_SENDER_H
 
 #include "persistence/record.h"
 #include "proto/wire.h"
