@@ -5,7 +5,7 @@ actors_DOMAIN_SRCS := $(filter-out actors/apps/browser/%,$(call sources_in,actor
 actors_SRCS := $(call sources_in,actors)
 actors_PROTOS := \
 	actors/access/access.proto \
-	actors/contract/consumer_table.proto \
+	actors/system/consumer_table.proto \
 	actors/apps/flight/flight.proto \
 	actors/apps/flight/http.proto \
 	actors/apps/account/account.proto \
@@ -17,7 +17,7 @@ actors_PROTOS := \
 	actors/apps/notes/http.proto \
 	actors/apps/notes/notes.proto \
 	actors/apps/notes/sharded.proto \
-	actors/contract/journal.proto \
-	actors/contract/progress.proto \
-	actors/contract/removal_log.proto \
-	actors/contract/run_rows.proto
+	actors/system/journal.proto \
+	actors/system/progress.proto \
+	actors/system/removal_log.proto \
+	actors/system/run_rows.proto

@@ -21,8 +21,8 @@
 #include <stdatomic.h>
 
 #include "actors/call/call.h"
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/registry.h"
+#include "actors/system/consumer_table.h"
 
 struct ac_consumers;
 struct ac_shard;

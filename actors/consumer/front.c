@@ -3,7 +3,7 @@
 
 #include "actors/consumer/relay.h"
 #include "actors/contract/features.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "runtime/base/hash.h"
 
 #define SURVEY_MS 1000u

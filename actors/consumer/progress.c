@@ -1,6 +1,6 @@
 /*
  * progress.c - keeps a process manager's checkpoint in the entity process/NAME
- * (actors/contract/progress.h).
+ * (actors/system/progress.h).
  *
  * Workers that read the feed themselves write that entity too, and operators store skips there, so
  * it is read again every second. Such a worker stands by when it sees offsets that it did not

@@ -2,7 +2,7 @@
  * runs.proto. */
 #include "actors/consumer/relay.h"
 
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "proto/buffer_fields.h"
 #include "proto/validate.h"
 

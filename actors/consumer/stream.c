@@ -8,7 +8,7 @@
 
 #include "actors/call/copy_command.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "proto/field.h"
 #include "proto/position.h"
 #include "runtime/base/clock.h"

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "proto/validate.h"
 
 #define ASK_MS   1000u /* after which a shard without a leader counts as failing */

@@ -11,7 +11,7 @@
 #include "actors/contract/declared_core.h"
 #include "actors/contract/module_code.h"
 #include "actors/contract/personal.h"
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 
 #define NAME_MAX_BYTES 64u
 

@@ -5,7 +5,7 @@
 #include <math.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/stored_state.h"
+#include "actors/system/stored_state.h"
 #include "proto/json.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"

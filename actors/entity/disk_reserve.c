@@ -6,8 +6,8 @@
 
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/progress.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
 #include "proto/work.pb-c.h"

@@ -10,7 +10,7 @@
 #ifndef ACTORS_PROCESS_ENTRY_H
 #define ACTORS_PROCESS_ENTRY_H
 
-#include "actors/contract/journal.pb-c.h"
+#include "actors/system/journal.pb-c.h"
 #include "proto/wire.h"
 
 #define AC_ENTRY_TEXT 128u

@@ -12,7 +12,7 @@
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/parts.h"
 #include "actors/contract/plans.h"
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -19,10 +19,10 @@
 #include <troupe/process.h>
 
 #include "actors/call/call.h"
-#include "actors/contract/progress.h"
-#include "actors/contract/stored_run.h"
 #include "actors/process/processes.h"
 #include "actors/projection/event.h"
+#include "actors/system/progress.h"
+#include "actors/system/stored_run.h"
 
 /* Most commands for one event; equal to the limit on the events of one command. */
 #define AC_JOB_COMMANDS_MAX     1000u

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "actors/call/content_hash.h"
-#include "actors/contract/journal_type.h"
+#include "actors/system/journal_type.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "actors/call/content_hash.h"
-#include "actors/contract/journal_type.h"
 #include "actors/process/journal.h"
 #include "actors/process/runner_core.h"
+#include "actors/system/journal_type.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

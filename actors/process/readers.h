@@ -13,8 +13,8 @@
 #define ACTORS_PROCESS_READERS_H
 
 #include "actors/call/call.h"
-#include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/releases.h"
+#include "actors/system/consumer_table.pb-c.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"
 

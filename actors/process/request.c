@@ -1,8 +1,8 @@
 /* request.c - submits a call to the node, and posts its response back to the caller's thread. */
 #include "actors/process/request.h"
 
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/progress.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

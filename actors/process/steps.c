@@ -13,10 +13,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/progress.h"
 #include "actors/entity/reply.h"
 #include "actors/process/job.h"
 #include "actors/process/journal.h"
+#include "actors/system/progress.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"

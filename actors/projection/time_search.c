@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "proto/event_page.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"

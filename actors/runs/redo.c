@@ -7,9 +7,9 @@
  * one. Another outcome replaces that, unless a later operation may rest on it. The run is then held
  * until an operator decides. Its function gets a worker only after all this.
  */
-#include "actors/contract/stored_run.h"
 #include "actors/process/job.h"
 #include "actors/runs/runs_core.h"
+#include "actors/system/stored_run.h"
 
 #define TURN_MS 50u /* how often a run looks whether its entity's earlier runs are done */
 

@@ -3,7 +3,7 @@
  * that one thread leads. docs/processes.md has the guarantees, proto/runs.proto the protocol, and tests/spin/ its models.
  *
  * A run is one process manager handling one event. Its journal is a row in the log of the event's shard
- * (actors/contract/run_rows.h). The journal lists the run's operations, and fixes the order of their
+ * (actors/system/run_rows.h). The journal lists the run's operations, and fixes the order of their
  * outcomes. No operation starts until its entry, and every outcome before it, is committed. So the next
  * leader needs nothing from this one, and a replay takes the same path wherever that had an effect.
  *
@@ -17,8 +17,8 @@
 #ifndef ACTORS_RUNS_RUNS_H
 #define ACTORS_RUNS_RUNS_H
 
-#include "actors/contract/run_rows.h"
 #include "actors/entity/shard.h"
+#include "actors/system/run_rows.h"
 
 struct ac_runs;
 

@@ -3,14 +3,14 @@
 #define ACTORS_RUNS_RUNS_STATE_H
 
 #include "actors/access/permissions.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/progress.h"
 #include "actors/process/entry.h"
 #include "actors/process/job.h"
 #include "actors/process/readers.h"
 #include "actors/process/request.h"
 #include "actors/runs/runs.h"
 #include "actors/runs/table.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
 #include "persistence/index/timer_rows.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"

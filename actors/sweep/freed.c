@@ -2,8 +2,8 @@
 #include "actors/sweep/freed.h"
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/removal_log.h"
 #include "actors/entity/reply.h"
+#include "actors/system/removal_log.h"
 #include "persistence/index/timer_rows.h"
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"

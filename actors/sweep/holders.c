@@ -1,9 +1,9 @@
 /* holders.c - finds the records that process managers, outlets, subscriptions and projections still need. */
 #include "actors/call/call.h"
 #include "actors/call/copy_command.h"
-#include "actors/contract/journal_type.h"
-#include "actors/contract/progress.h"
 #include "actors/sweep/plan.h"
+#include "actors/system/journal_type.h"
+#include "actors/system/progress.h"
 #include "persistence/key.h"
 #include "proto/shard_offsets.h"
 

@@ -1,8 +1,8 @@
 /* journals.c - finds the runs that pin an entity, and those that may hold what an erasure has changed. */
 #include "actors/sweep/journals.h"
 
-#include "actors/contract/stored_run.h"
 #include "actors/sweep/plan.h"
+#include "actors/system/stored_run.h"
 #include "persistence/index/timer_rows.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

@@ -1,5 +1,5 @@
 /*
- * journals.h - what a plan learns from the rows of runs (actors/contract/run_rows.h).
+ * journals.h - what a plan learns from the rows of runs (actors/system/run_rows.h).
  *
  * A run that has not ended reads its trigger again at each replay, so it pins its entity's records
  * from the trigger on. A watch pins the events that it may still have to report.
@@ -14,7 +14,7 @@
 #ifndef ACTORS_SWEEP_JOURNALS_H
 #define ACTORS_SWEEP_JOURNALS_H
 
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "persistence/pid_table.h"
 #include "proto/json.h"
 #include "proto/sweeps.pb-c.h"

@@ -1,6 +1,6 @@
 /*
  * removals.h - collects what a plan removes, as rows of the log of removals
- * (actors/contract/removal_log.h) and of the meta group's tables. The leader stores them before it
+ * (actors/system/removal_log.h) and of the meta group's tables. The leader stores them before it
  * completes the sweep, so nothing is removed without its entry.
  *
  * Threads: one thread at a time.
@@ -8,7 +8,7 @@
 #ifndef ACTORS_SWEEP_REMOVALS_H
 #define ACTORS_SWEEP_REMOVALS_H
 
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "persistence/pid_table.h"
 #include "persistence/record.h"
 #include "proto/json.h"

@@ -3,8 +3,8 @@
 
 #include "actors/access/access.h"
 #include "actors/contract/features.h"
-#include "actors/contract/progress.h"
 #include "actors/sweep/marks.h"
+#include "actors/system/progress.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/text.h"

@@ -9,11 +9,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/features.h"
 #include "actors/sweep/freed.h"
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"
+#include "actors/system/consumer_table.pb-c.h"
 #include "actors/timers/timers.h"
 #include "persistence/sweep/sweep_pace.h"
 #include "proto/pack.h"

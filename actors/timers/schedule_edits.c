@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "actors/contract/declared.h"
-#include "actors/contract/progress.h"
 #include "actors/entity/reply.h"
+#include "actors/system/progress.h"
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"

@@ -1,7 +1,7 @@
 /* timers.c - the loop that fires a shard's due timers and reads ahead. Also writes timer records,
  * dispatches calls, and handles changes of leadership. */
-#include "actors/contract/run_rows.h"
 #include "actors/entity/reply.h"
+#include "actors/system/run_rows.h"
 #include "actors/timers/timers_core.h"
 #include "persistence/together.h"
 #include "proto/utf8.h"

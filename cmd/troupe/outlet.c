@@ -4,7 +4,7 @@
 #include <string.h>
 #include <uv.h>
 
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/json_names.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <uv.h>
 
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"

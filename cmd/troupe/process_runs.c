@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/run_rows.h"
 #include "cmd/run_json.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"

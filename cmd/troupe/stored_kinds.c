@@ -3,7 +3,7 @@
 
 #include <dirent.h>
 
-#include "actors/contract/stored_state.h"
+#include "actors/system/stored_state.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"

@@ -1,5 +1,5 @@
 /* stored_kinds.h - troupe verify --kinds: counts a stopped node's data by the rows of the table of stored
- * state (actors/contract/stored_state.h). */
+ * state (actors/system/stored_state.h). */
 #ifndef CMD_TROUPE_STORED_KINDS_H
 #define CMD_TROUPE_STORED_KINDS_H
 

@@ -7,7 +7,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 #include "cmd/applications.h"
 #include "cmd/flight/loads.h"
 #include "cmd/path.h"

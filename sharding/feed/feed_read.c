@@ -1,5 +1,5 @@
 /* feed_read.c - reads records from memory (the tails) and from the logs into a page. */
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "persistence/sweep/sweep.h"
 #include "sharding/feed/feed_core.h"
 

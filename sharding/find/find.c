@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

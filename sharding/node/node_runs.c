@@ -10,10 +10,10 @@
  */
 #include <stdio.h>
 
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/features.h"
-#include "actors/contract/run_rows.h"
 #include "actors/entity/reply.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/run_rows.h"
 #include "proto/pack.h"
 #include "proto/runs.pb-c.h"
 #include "proto/troupe.pb-c.h"

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "actors/contract/features.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "persistence/record.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

@@ -3,7 +3,7 @@
 #include "sharding/node/recover_access.h"
 
 #include "actors/access/access.h"
-#include "actors/contract/stored_state.h"
+#include "actors/system/stored_state.h"
 #include "persistence/pid_table.h"
 #include "persistence/record.h"
 #include "persistence/sweep/sweep_range.h"

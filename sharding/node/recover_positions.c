@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/progress.h"
-#include "actors/contract/progress.pb-c.h"
+#include "actors/system/progress.h"
+#include "actors/system/progress.pb-c.h"
 #include "persistence/record.h"
 #include "proto/pack.h"
 #include "proto/validate.h"

@@ -1,5 +1,5 @@
 /*
- * recover_positions.h - carries the positions of process managers (actors/contract/progress.h) over
+ * recover_positions.h - carries the positions of process managers (actors/system/progress.h) over
  * a recovery. They are stored in the meta group's log, which a recovery starts afresh.
  *
  * A position asserts that the commands for all earlier events were executed, in other shards. A
@@ -22,8 +22,8 @@
 #ifndef SHARDING_NODE_RECOVER_POSITIONS_H
 #define SHARDING_NODE_RECOVER_POSITIONS_H
 
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/progress.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
 #include "persistence/store.h"
 #include "sharding/node/meta_log.h"
 

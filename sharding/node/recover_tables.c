@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/stored_state.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/stored_state.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"

@@ -1,5 +1,5 @@
 /*
- * recover_tables.h - carries the tables of the meta group (actors/contract/consumer_table.h) over into a
+ * recover_tables.h - carries the tables of the meta group (actors/system/consumer_table.h) over into a
  * recovered or restored cluster, whose meta log starts afresh. stored_state.h says which.
  *
  * Consumers stay registered, so that sweeps and erasures know of them before their workers are back.

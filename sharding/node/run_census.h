@@ -1,6 +1,6 @@
 /*
  * run_census.h - reads all shards' logs for a recovery, and notes which rows of runs they end with
- * (actors/contract/run_rows.h). The index is of no use here: it lacks the logs' tails.
+ * (actors/system/run_rows.h). The index is of no use here: it lacks the logs' tails.
  *
  * Memory: about 150 bytes for each run that has rows, for each watch, and for each run that was cleared
  *         after its shard first named a lost record. The rows themselves are read again when needed.
@@ -8,8 +8,8 @@
 #ifndef SHARDING_NODE_RUN_CENSUS_H
 #define SHARDING_NODE_RUN_CENSUS_H
 
-#include "actors/contract/stored_run.h"
 #include "actors/process/job.h"
+#include "actors/system/stored_run.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep/sweep_range.h"
 #include "sharding/node/recover_positions.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "proto/pack.h"
 #include "proto/runs.pb-c.h"
 #include "proto/troupe.pb-c.h"

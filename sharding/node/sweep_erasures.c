@@ -3,9 +3,9 @@
 #include "actors/call/owners.h"
 #include "actors/contract/module_declaration.h"
 #include "actors/contract/personal.h"
-#include "actors/contract/removal_log.h"
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
+#include "actors/system/removal_log.h"
 #include "sharding/node/sweep_job.h"
 
 /* ---- the log ---- */

@@ -4,8 +4,8 @@
 
 #include "actors/call/owners.h"
 #include "actors/call/timer_calls.h"
-#include "actors/contract/progress.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/progress.h"
+#include "actors/system/run_rows.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/position.h"
 #include "proto/timers.pb-c.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "actors/access/access.h"
-#include "actors/contract/stored_state.h"
 #include "actors/entity/reply.h"
+#include "actors/system/stored_state.h"
 #include "proto/validate.h"
 #include "sharding/region/log_calls.h"
 

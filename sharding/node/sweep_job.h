@@ -15,9 +15,9 @@
 
 #include "actors/call/sweep_calls.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/features.h"
 #include "actors/process/request.h"
+#include "actors/system/consumer_table.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/node_core.h"

@@ -1,6 +1,6 @@
 /* disaster_model.c - takes the truth back to what a recovery or a restore has left, and checks that. */
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "persistence/sweep/sweep_range.h"
 #include "tests/clustersim/disasters.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "persistence/record.h"
 #include "runtime/base/assert.h"
 #include "tests/clustersim/clustersim.h"

@@ -6,7 +6,7 @@
  * run twice, or change its response.
  */
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/clustersim/sweeps.h"

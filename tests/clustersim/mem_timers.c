@@ -1,7 +1,7 @@
 /* The rows of timers, computed from the log up to the watermark when they are read. */
 #include <stdlib.h>
 
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "persistence/index/timer_rows.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/mem_inside.h"

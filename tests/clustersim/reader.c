@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "persistence/sweep/sweep_range.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "actors/call/owners.h"
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/pid_table.h"
 #include "tests/clustersim/sweeps.h"

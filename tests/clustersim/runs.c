@@ -2,9 +2,9 @@
 #include "tests/clustersim/runs.h"
 
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/features.h"
-#include "actors/contract/progress.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
 #include "proto/troupe.pb-c.h"
 
 #define RELEASES_MAX 4u

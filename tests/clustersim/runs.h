@@ -17,7 +17,7 @@
 #ifndef TESTS_CLUSTERSIM_RUNS_H
 #define TESTS_CLUSTERSIM_RUNS_H
 
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "persistence/pid_table.h"
 #include "proto/runs.pb-c.h"
 #include "tests/clustersim/timed.h"

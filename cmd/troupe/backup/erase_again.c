@@ -3,9 +3,9 @@
 
 #include "actors/call/call.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/removal_log.h"
 #include "actors/sweep/draft.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/removal_log.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/pack.h"
 #include "proto/validate.h"

@@ -6,7 +6,7 @@
 #include "actors/call/call.h"
 #include "actors/call/owners.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
 #include "persistence/sweep/sweep_range.h"

@@ -1,12 +1,12 @@
 /* process_rewind.c - rewinds process managers to the events whose commands a restore leaves out. */
 #include "cmd/troupe/backup/process_rewind.h"
 
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/journal_type.h"
-#include "actors/contract/progress.h"
-#include "actors/contract/progress.pb-c.h"
-#include "actors/contract/stored_run.h"
 #include "actors/process/job.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/journal_type.h"
+#include "actors/system/progress.h"
+#include "actors/system/progress.pb-c.h"
+#include "actors/system/stored_run.h"
 #include "persistence/events.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"

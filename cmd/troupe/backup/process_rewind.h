@@ -3,9 +3,9 @@
  *
  * An *order* is a command that a process manager has sent for an event. A restore may include an
  * event but leave out its orders, which then have to be sent again. So the progress stored in the
- * meta log (actors/contract/progress.proto) is rewound: in each shard to before the first such
+ * meta log (actors/system/progress.proto) is rewound: in each shard to before the first such
  * event, and never beyond the end of the cut. Such an event also ceases to count as finished beyond
- * the checkpoint (Finished in actors/contract/consumer_table.proto).
+ * the checkpoint (Finished in actors/system/consumer_table.proto).
  */
 #ifndef CMD_TROUPE_BACKUP_PROCESS_REWIND_H
 #define CMD_TROUPE_BACKUP_PROCESS_REWIND_H

@@ -1,8 +1,8 @@
 /* run_entries.c - pairs the commands of runs with the rows that announce them. */
 #include "cmd/troupe/backup/run_entries.h"
 
-#include "actors/contract/stored_run.h"
 #include "actors/process/job.h"
+#include "actors/system/stored_run.h"
 
 struct entry {
 	struct rt_bytes id; /* of its command, as if the log had never forked */

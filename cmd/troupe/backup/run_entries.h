@@ -1,7 +1,7 @@
 /*
  * run_entries.h - finds the journal entries that a cut lacks although it has their commands.
  *
- * A run stores an entry in the rows of its trigger's shard (actors/contract/run_rows.h) before it sends
+ * A run stores an entry in the rows of its trigger's shard (actors/system/run_rows.h) before it sends
  * the command to another. Without that entry and the outcomes before it, a replay could take another
  * branch. An entry and its command are paired by the command's id. Later versions of a row repeat the
  * entry, and only the first one counts. So there are three passes, each over all shards.

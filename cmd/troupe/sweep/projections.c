@@ -6,7 +6,7 @@
  */
 #include <uv.h>
 
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/sweep/sweep.h"

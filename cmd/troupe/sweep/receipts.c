@@ -3,7 +3,7 @@
 
 #include "actors/call/owners.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/sweep/sweep.h"
 #include "cmd/troupe/terminal.h"

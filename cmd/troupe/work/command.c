@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "actors/contract/module_code.h"
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 #include "cmd/applications.h"
 #include "cmd/settings/values.h"
 #include "cmd/troupe/commands.h"

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/consumer_table.h"
 #include "actors/projection/event.h"
+#include "actors/system/consumer_table.h"
 #include "proto/client/relay.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"

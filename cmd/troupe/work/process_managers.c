@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/module_code.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/troupe/options.h"
 #include "cmd/troupe/work/deliveries.h"
 #include "cmd/troupe/work/hello.h"

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/removal_log.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/removal_log.h"
+#include "actors/system/run_rows.h"
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "proto/status_fields.h"

@@ -9,8 +9,8 @@
 
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/progress.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/runs.pb-c.h"

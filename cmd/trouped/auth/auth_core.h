@@ -25,7 +25,7 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/permissions.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/auth/fair_share.h"
 #include "proto/troupe.pb-c.h"
@@ -200,7 +200,7 @@ bool td_authorize_is_audited(const struct pr_call *in);
  * names. `missing` is as above. */
 bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
 	char missing[AC_PERMISSION_TEXT]);
-/* Returns the runner of a Join (actors/contract/consumer_table.h). */
+/* Returns the runner of a Join (actors/system/consumer_table.h). */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in);
 /* Returns true if the principal has a permission with this verb that covers the first `count` of
  * `parts`. */

@@ -10,7 +10,7 @@
 #include <jansson.h>
 
 #include "actors/contract/catalog.h"
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"

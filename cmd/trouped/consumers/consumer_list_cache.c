@@ -4,7 +4,7 @@
 #include <string.h>
 #include <troupe/client.h>
 
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
 #include "proto/client/monotonic.h"

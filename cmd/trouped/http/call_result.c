@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "actors/call/timer_calls.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/run_rows.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
 #include "cmd/trouped/http/route_parts.h"

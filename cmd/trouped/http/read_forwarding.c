@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <troupe/client.h>
 
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/run_rows.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "actors/call/timer_calls.h"
-#include "actors/contract/consumer_table.h"
 #include "actors/contract/declared.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/annot.h"

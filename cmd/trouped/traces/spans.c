@@ -5,7 +5,7 @@
 #include <time.h>
 #include <troupe/client.h>
 
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 #include "cmd/trouped/traces/export.h"
 #include "cmd/trouped/traces/otlp_encode.h"
 #include "proto/troupe.pb-c.h"

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/trouped/effects/outlets/sink.h"
 #include "proto/pack.h"

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "actors/contract/catalog.h"
-#include "actors/contract/progress.h"
 #include "actors/contract/releases.h"
+#include "actors/system/progress.h"
 #include "cmd/applications.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/api/openapi_schemas.h"

@@ -3,7 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "proto/troupe.pb-c.h"

@@ -2,7 +2,7 @@
  * them. */
 #include <inttypes.h>
 
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "cmd/run_json.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "actors/apps/account/account.h"
-#include "actors/contract/progress.h"
-#include "actors/contract/progress.pb-c.h"
+#include "actors/system/progress.h"
+#include "actors/system/progress.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/recover.h"
 #include "sharding/node/recover_access.h"

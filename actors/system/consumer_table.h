@@ -7,12 +7,12 @@
  *
  * Purity: like all aggregates, it uses no clock, randomness or I/O.
  */
-#ifndef ACTORS_CONTRACT_CONSUMER_TABLE_H
-#define ACTORS_CONTRACT_CONSUMER_TABLE_H
+#ifndef ACTORS_SYSTEM_CONSUMER_TABLE_H
+#define ACTORS_SYSTEM_CONSUMER_TABLE_H
 
 #include <troupe/aggregate.h>
 
-#include "actors/contract/consumer_table.pb-c.h"
+#include "actors/system/consumer_table.pb-c.h"
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"

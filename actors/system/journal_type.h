@@ -8,8 +8,8 @@
  * unless its id is that of an earlier Put. An entry lasts as long as the shard remembers its
  * command id.
  */
-#ifndef ACTORS_CONTRACT_JOURNAL_TYPE_H
-#define ACTORS_CONTRACT_JOURNAL_TYPE_H
+#ifndef ACTORS_SYSTEM_JOURNAL_TYPE_H
+#define ACTORS_SYSTEM_JOURNAL_TYPE_H
 
 #include <troupe/aggregate.h>
 

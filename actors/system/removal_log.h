@@ -10,12 +10,12 @@
  *
  * Threads: any thread. The functions that take a store block on the disk.
  */
-#ifndef ACTORS_CONTRACT_REMOVAL_LOG_H
-#define ACTORS_CONTRACT_REMOVAL_LOG_H
+#ifndef ACTORS_SYSTEM_REMOVAL_LOG_H
+#define ACTORS_SYSTEM_REMOVAL_LOG_H
 
 #include <troupe/aggregate.h>
 
-#include "actors/contract/removal_log.pb-c.h"
+#include "actors/system/removal_log.pb-c.h"
 #include "persistence/store.h"
 #include "persistence/timer.h"
 

@@ -1,5 +1,5 @@
 /* stored_run.c - decodes Head and Op rows, and finds the entities that an operation addresses. */
-#include "actors/contract/stored_run.h"
+#include "actors/system/stored_run.h"
 
 #include "proto/validate.h"
 

@@ -1,15 +1,15 @@
 /* stored_state.c - the table of stored state. */
-#include "actors/contract/stored_state.h"
+#include "actors/system/stored_state.h"
 
 #include "actors/access/access.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/consumer_table.h"
-#include "actors/contract/journal_type.h"
-#include "actors/contract/progress.h"
-#include "actors/contract/removal_log.h"
-#include "actors/contract/run_rows.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/journal_type.h"
+#include "actors/system/progress.h"
+#include "actors/system/removal_log.h"
+#include "actors/system/run_rows.h"
 #include "persistence/together.h"
 
 #define KIND(place, name, recovery, sweep, erasure)                               \

@@ -19,10 +19,10 @@
  *
  * Threads: any thread.
  */
-#ifndef ACTORS_CONTRACT_RUN_ROWS_H
-#define ACTORS_CONTRACT_RUN_ROWS_H
+#ifndef ACTORS_SYSTEM_RUN_ROWS_H
+#define ACTORS_SYSTEM_RUN_ROWS_H
 
-#include "actors/contract/run_rows.pb-c.h"
+#include "actors/system/run_rows.pb-c.h"
 #include "persistence/record.h"
 #include "persistence/timer.h"
 #include "proto/wire.h"

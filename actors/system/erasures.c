@@ -2,7 +2,7 @@
  * there is no state. */
 #include <string.h>
 
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 #include "proto/sweeps.pb-c.h"
 
 static bool erasures_decide(

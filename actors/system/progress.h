@@ -7,12 +7,12 @@
  * has told the process manager to skip. The process manager looks at those only when it halts at an
  * event.
  */
-#ifndef ACTORS_CONTRACT_PROGRESS_H
-#define ACTORS_CONTRACT_PROGRESS_H
+#ifndef ACTORS_SYSTEM_PROGRESS_H
+#define ACTORS_SYSTEM_PROGRESS_H
 
 #include <troupe/aggregate.h>
 
-#include "actors/contract/progress.pb-c.h"
+#include "actors/system/progress.pb-c.h"
 #include "runtime/base/bytes.h"
 
 #define AC_PROGRESS_TYPE   "process"

@@ -7,8 +7,8 @@
  *
  * Threads: any thread.
  */
-#ifndef ACTORS_CONTRACT_STORED_STATE_H
-#define ACTORS_CONTRACT_STORED_STATE_H
+#ifndef ACTORS_SYSTEM_STORED_STATE_H
+#define ACTORS_SYSTEM_STORED_STATE_H
 
 #include "runtime/base/bytes.h"
 

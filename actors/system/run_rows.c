@@ -1,5 +1,5 @@
 /* run_rows.c - prints and parses the keys and queues of the rows of runs. */
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 
 #include <string.h>
 

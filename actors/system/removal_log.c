@@ -1,5 +1,5 @@
 /* removal_log.c - reads the rows of the log of removals. */
-#include "actors/contract/removal_log.h"
+#include "actors/system/removal_log.h"
 
 #include "persistence/index/timer_rows.h"
 #include "proto/sweeps.pb-c.h"

@@ -1,7 +1,7 @@
 /* journal_type.c - the built-in aggregate "$journal", with its commands Put and Get. */
-#include "actors/contract/journal_type.h"
+#include "actors/system/journal_type.h"
 
-#include "actors/contract/journal.pb-c.h"
+#include "actors/system/journal.pb-c.h"
 
 enum {
 	JOURNAL_PUT,

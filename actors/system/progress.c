@@ -1,6 +1,6 @@
 /* progress.c - the built-in aggregate "process": checkpoints, skips and fork points of process
  * managers. */
-#include "actors/contract/progress.h"
+#include "actors/system/progress.h"
 
 #include <string.h>
 

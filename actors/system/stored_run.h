@@ -5,10 +5,10 @@
  * Threads: any thread.
  * Memory:  a decoded row borrows the timer's bytes, and owns its messages.
  */
-#ifndef ACTORS_CONTRACT_STORED_RUN_H
-#define ACTORS_CONTRACT_STORED_RUN_H
+#ifndef ACTORS_SYSTEM_STORED_RUN_H
+#define ACTORS_SYSTEM_STORED_RUN_H
 
-#include "actors/contract/run_rows.h"
+#include "actors/system/run_rows.h"
 #include "proto/runs.pb-c.h"
 #include "proto/together.h"
 #include "runtime/base/hash.h"

@@ -1,10 +1,10 @@
 /* consumer_table.c - the built-in aggregate "troupe.consumers": a small key-value table. */
-#include "actors/contract/consumer_table.h"
+#include "actors/system/consumer_table.h"
 
 #include <string.h>
 
-#include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/out.h"
+#include "actors/system/consumer_table.pb-c.h"
 
 struct consumer_table {
 	Troupe__Consumer__Row **rows; /* each is one allocation, with its key and value */

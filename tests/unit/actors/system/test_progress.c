@@ -1,6 +1,6 @@
 /* Threads: one. */
-#include "actors/contract/progress.h"
-#include "actors/contract/progress.pb-c.h"
+#include "actors/system/progress.h"
+#include "actors/system/progress.pb-c.h"
 #include "tests/support/given.h"
 
 static struct troupe_test *t;
