@@ -1,7 +1,7 @@
 /* outlet.c - adds outlets to the registry, and completes the Join of a node that runs one. To the
  * rest of the service, an outlet is a subscription that has one owner at a time. */
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/outlet_url.h"
+#include "actors/module/outlet_url.h"
 #include "proto/position.h"
 #include "runtime/base/instant.h"
 

@@ -10,7 +10,7 @@
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/declared_core.h"
-#include "actors/contract/rules.h"
+#include "actors/module/rules.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/journal_type.h"
 #include "actors/system/progress.h"

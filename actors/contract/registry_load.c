@@ -9,8 +9,8 @@
 
 #include "actors/contract/alone.h"
 #include "actors/contract/declared_core.h"
-#include "actors/contract/module_code.h"
 #include "actors/contract/personal.h"
+#include "actors/module/module_code.h"
 #include "actors/system/progress.h"
 
 #define NAME_MAX_BYTES 64u

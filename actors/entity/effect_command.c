@@ -1,8 +1,8 @@
 /* effect_command.c - the built-in command "$Effect", with which a process manager adds an effect to
  * an entity (actors/call/timer_calls.h). */
-#include "actors/contract/plans.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
+#include "actors/module/plans.h"
 #include "proto/field.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/work.pb-c.h"

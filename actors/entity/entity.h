@@ -147,7 +147,7 @@ struct ac_decision {
 	uint64_t time_ms;
 	uint32_t content;
 };
-/* Validates the timers and effects that an accepted command asks for (actors/contract/plans.h), and
+/* Validates the timers and effects that an accepted command asks for (actors/module/plans.h), and
  * stores them in decision->timers. */
 RT_NODISCARD rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call,
 	struct rt_bytes plans, struct ac_decision *decision, struct rt_errinfo *info);

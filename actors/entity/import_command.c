@@ -5,11 +5,11 @@
 
 #include "actors/call/copy_command.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/crash_blame.h"
 #include "actors/contract/declared.h"
 #include "actors/contract/features.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
+#include "actors/module/crash_blame.h"
 #include "proto/event_page.h"
 #include "proto/json_value.h"
 #include "proto/metadata.h"

@@ -14,7 +14,7 @@
 #define ACTORS_ENTITY_PAGE_H
 
 #include "actors/call/call.h"
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 
 #define AC_PAGE_BYTES  (384u * 1024u)
 #define AC_PAGE_EVENTS 2000u

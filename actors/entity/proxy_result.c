@@ -2,12 +2,12 @@
  * responses. Nothing in a Result is trusted. */
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/plans.h"
 #include "actors/contract/shapes.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
+#include "actors/module/plans.h"
 #include "proto/field.h"
 #include "proto/json_load.h"
 #include "proto/json_value.h"

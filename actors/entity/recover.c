@@ -2,10 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/crash_blame.h"
-#include "actors/contract/module_code.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/read.h"
+#include "actors/module/crash_blame.h"
+#include "actors/module/module_code.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

@@ -2,7 +2,7 @@
 #include "actors/entity/reply.h"
 
 #include "actors/call/content_hash.h"
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

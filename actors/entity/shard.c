@@ -4,11 +4,11 @@
 
 #include <stdlib.h>
 
-#include "actors/contract/crash_blame.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/lock.h"
 #include "actors/entity/proxy.h"
+#include "actors/module/crash_blame.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"

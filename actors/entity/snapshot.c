@@ -2,9 +2,9 @@
  * are committed. */
 #include <stdlib.h>
 
-#include "actors/contract/crash_blame.h"
-#include "actors/contract/module_code.h"
 #include "actors/entity/entity.h"
+#include "actors/module/crash_blame.h"
+#include "actors/module/module_code.h"
 #include "runtime/base/log.h"
 
 /* When a shard is handed to another node: entities used in this time are likely to be used

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/crash_blame.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/page.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
+#include "actors/module/crash_blame.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

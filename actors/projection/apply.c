@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "actors/projection/event.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"

@@ -21,7 +21,7 @@
 #define ACTORS_PROJECTION_APPLY_H
 
 #include "actors/contract/catalog.h"
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "actors/projection/offset_tracker.h"
 #include "actors/projection/page.h"
 #include "actors/projection/poison.h"

@@ -11,7 +11,7 @@
 
 #include <troupe/projection.h>
 
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "actors/projection/page.h"
 
 /* Returns true if the event's aggregate type is in `types` (a NULL-terminated list) and the event

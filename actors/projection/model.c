@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "actors/projection/event.h"
 #include "actors/projection/model_core.h"
 #include "runtime/base/assert.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "actors/contract/catalog.h"
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "proto/json_load.h"
 #include "proto/json_value.h"
 #include "runtime/base/text.h"

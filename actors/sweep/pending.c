@@ -6,7 +6,7 @@
 #include "actors/call/call.h"
 #include "actors/call/copy_command.h"
 #include "actors/call/timer_calls.h"
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "actors/sweep/plan.h"
 #include "persistence/index/timer_rows.h"
 #include "persistence/together.h"

@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "persistence/sweep/sweep.pb-c.h"
 #include "proto/field.h"
 #include "proto/metadata.h"

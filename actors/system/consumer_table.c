@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "actors/contract/out.h"
+#include "actors/module/out.h"
 #include "actors/system/consumer_table.pb-c.h"
 
 struct consumer_table {

@@ -13,7 +13,7 @@
 #ifndef ACTORS_TIMERS_TIMERS_CORE_H
 #define ACTORS_TIMERS_TIMERS_CORE_H
 
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "actors/timers/cache.h"
 #include "actors/timers/timers.h"
 #include "proto/troupe.pb-c.h"

@@ -1,5 +1,5 @@
 /* effects.c - effects in a test. No HTTP request is made; the test decides how each effect ends. */
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "cmd/testkit/test.h"
 #include "proto/utf8.h"
 #include "proto/work.pb-c.h"

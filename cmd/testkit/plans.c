@@ -1,6 +1,6 @@
 /* plans.c - validates the timers and effects of a decision with the node's own code, and keeps them
  * pending. */
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 
 #include <inttypes.h>
 

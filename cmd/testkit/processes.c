@@ -2,7 +2,7 @@
  * runs must send the same commands. */
 #include "actors/call/call.h"
 #include "actors/call/timer_calls.h"
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "actors/process/job.h"
 #include "cmd/testkit/test.h"
 #include "proto/field.h"

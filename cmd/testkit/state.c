@@ -3,7 +3,7 @@
 #include <malloc.h>
 #include <search.h>
 
-#include "actors/contract/rules.h"
+#include "actors/module/rules.h"
 #include "cmd/testkit/test.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

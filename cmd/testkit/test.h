@@ -14,8 +14,8 @@
 #include <sys/queue.h>
 #include <troupe/given.h>
 
-#include "actors/contract/exchange.h"
-#include "actors/contract/parts.h"
+#include "actors/module/parts.h"
+#include "actors/module/route_exchange.h"
 #include "actors/projection/event.h"
 #include "persistence/timer.h"
 

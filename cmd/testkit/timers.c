@@ -1,7 +1,7 @@
 /* timers.c - timers in a test, and advancing the test's clock. */
 #include <inttypes.h>
 
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "cmd/testkit/test.h"
 #include "runtime/base/assert.h"
 

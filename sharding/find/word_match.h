@@ -14,7 +14,7 @@
 #ifndef SHARDING_FIND_WORD_MATCH_H
 #define SHARDING_FIND_WORD_MATCH_H
 
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 
 #define SH_WORDS_MAX   8u
 #define SH_WORDS_BYTES 200u

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "runtime/base/build_id.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

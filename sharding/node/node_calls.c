@@ -2,7 +2,7 @@
  * to the threads of their shards, in one list per thread. */
 #include <string.h>
 
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "proto/call_kinds.h"
 #include "proto/validate.h"
 #include "runtime/base/container.h"

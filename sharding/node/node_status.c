@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "actors/contract/crashes.h"
 #include "actors/contract/features.h"
+#include "actors/module/crashes.h"
 #include "persistence/repair/health.h"
 #include "persistence/sweep/sweep.h"
 #include "proto/status_fields.h"

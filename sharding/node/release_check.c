@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 #include "actors/call/timer_calls.h"
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"
 #include "proto/timers.pb-c.h"

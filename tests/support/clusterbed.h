@@ -14,7 +14,7 @@
 #ifndef TESTS_SUPPORT_CLUSTERBED_H
 #define TESTS_SUPPORT_CLUSTERBED_H
 
-#include "actors/contract/out.h"
+#include "actors/module/out.h"
 #include "sharding/cluster/allocate.h"
 #include "sharding/cluster/coordinator.h"
 #include "tests/support/test.h"

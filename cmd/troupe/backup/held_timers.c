@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "actors/call/timer_calls.h"
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "actors/sweep/pending.h"
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/clock.h"

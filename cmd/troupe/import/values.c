@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "actors/contract/out.h"
+#include "actors/module/out.h"
 #include "cmd/cells.h"
 #include "cmd/troupe/import/diagnostics.h"
 #include "cmd/troupe/options.h"

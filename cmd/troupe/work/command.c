@@ -5,7 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "actors/contract/module_code.h"
+#include "actors/module/module_code.h"
 #include "actors/system/progress.h"
 #include "cmd/applications.h"
 #include "cmd/settings/values.h"

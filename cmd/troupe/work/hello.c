@@ -6,9 +6,9 @@
 
 #include "actors/contract/alone.h"
 #include "actors/contract/declared.h"
-#include "actors/contract/module_code.h"
 #include "actors/contract/module_declaration.h"
 #include "actors/contract/personal.h"
+#include "actors/module/module_code.h"
 #include "cmd/text.h"
 #include "proto/json.h"
 #include "proto/work.pb-c.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "actors/contract/module_code.h"
+#include "actors/module/module_code.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/troupe/options.h"
 #include "cmd/troupe/work/deliveries.h"

@@ -1,7 +1,7 @@
 /* states.c - a hash table of entity states with LRU eviction. */
 #include "cmd/troupe/work/states.h"
 
-#include "actors/contract/out.h"
+#include "actors/module/out.h"
 #include "cmd/troupe/work/fault.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/crash.h"

@@ -9,7 +9,7 @@
 #ifndef CMD_TROUPE_WORK_TURNS_H
 #define CMD_TROUPE_WORK_TURNS_H
 
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "cmd/troupe/work/buffer.h"
 #include "cmd/troupe/work/states.h"
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "cmd/trouped/effects/charset.h"
 #include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/url.h"

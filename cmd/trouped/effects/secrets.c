@@ -8,7 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/secret_value_check.h"
 #include "runtime/base/array.h"

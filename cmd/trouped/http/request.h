@@ -16,7 +16,7 @@
 #define CMD_TROUPED_HTTP_REQUEST_H
 
 #include "actors/call/call.h"
-#include "actors/contract/exchange.h"
+#include "actors/module/route_exchange.h"
 #include "cmd/trouped/auth/fair_share.h"
 #include "cmd/trouped/http/authentication.h"
 #include "cmd/trouped/http/cors.h"

@@ -1,7 +1,7 @@
 /* route_parts.c - the commands that an application's route sends together. */
 #include "cmd/trouped/http/route_parts.h"
 
-#include "actors/contract/parts.h"
+#include "actors/module/parts.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
 #include "runtime/base/assert.h"

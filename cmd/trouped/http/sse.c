@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/http_core.h"

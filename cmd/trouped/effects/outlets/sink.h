@@ -6,7 +6,7 @@
 #ifndef CMD_TROUPED_EFFECTS_OUTLETS_SINK_H
 #define CMD_TROUPED_EFFECTS_OUTLETS_SINK_H
 
-#include "actors/contract/outlet_url.h"
+#include "actors/module/outlet_url.h"
 #include "cmd/trouped/effects/outlets/outlets.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"

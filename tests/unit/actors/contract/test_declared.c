@@ -4,7 +4,7 @@
 #include "actors/apps/account/account.h"
 #include "actors/call/call.h"
 #include "actors/contract/catalog.h"
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "proto/event_page.h"
 #include "proto/validate.h"
 #include "runtime/base/random.h"

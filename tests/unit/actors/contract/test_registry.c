@@ -8,8 +8,8 @@
 #include "actors/apps/account/account.h"
 #include "actors/apps/calculator/calculator.h"
 #include "actors/call/call.h"
-#include "actors/contract/codec.h"
 #include "actors/contract/registry.h"
+#include "actors/module/codec.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
 

@@ -1,8 +1,8 @@
 /* out_plans.c - implements troupe_timer_at, troupe_effect and their relatives. plans.c validates
  * the result, as it does a worker's; this file checks only what the packed bytes no longer show. */
 
-#include "actors/contract/out.h"
-#include "actors/contract/plans.h"
+#include "actors/module/out.h"
+#include "actors/module/plans.h"
 #include "proto/field.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/array.h"

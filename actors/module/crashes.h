@@ -10,8 +10,8 @@
  * Limits:  AC_CRASHES_MAX notes. Bytes from a file or a peer are validated, and a damaged note is
  *          ignored.
  */
-#ifndef ACTORS_CONTRACT_CRASHES_H
-#define ACTORS_CONTRACT_CRASHES_H
+#ifndef ACTORS_MODULE_CRASHES_H
+#define ACTORS_MODULE_CRASHES_H
 
 #include <stdatomic.h>
 

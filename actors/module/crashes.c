@@ -1,5 +1,5 @@
 /* crashes.c - keeps, encodes and merges the list of crash notes, and looks up quarantined keys. */
-#include "actors/contract/crashes.h"
+#include "actors/module/crashes.h"
 
 #include <pthread.h>
 #include <string.h>

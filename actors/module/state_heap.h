@@ -7,8 +7,8 @@
  * Memory:  blocks come from troupe_alloc, so they count toward the entity's memory. A zeroed struct
  *          is an empty heap.
  */
-#ifndef ACTORS_CONTRACT_STATE_HEAP_H
-#define ACTORS_CONTRACT_STATE_HEAP_H
+#ifndef ACTORS_MODULE_STATE_HEAP_H
+#define ACTORS_MODULE_STATE_HEAP_H
 
 #include <troupe/aggregate.h>
 

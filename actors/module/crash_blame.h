@@ -10,13 +10,13 @@
  * Threads: any thread; each thread has its own record of what it is running.
  * Memory:  the arguments are borrowed until rt_crash_done.
  */
-#ifndef ACTORS_CONTRACT_CRASH_BLAME_H
-#define ACTORS_CONTRACT_CRASH_BLAME_H
+#ifndef ACTORS_MODULE_CRASH_BLAME_H
+#define ACTORS_MODULE_CRASH_BLAME_H
 
 #include <troupe/application.h>
 
 #include "actors/call/call.h"
-#include "actors/contract/crashes.h"
+#include "actors/module/crashes.h"
 #include "persistence/record.h"
 
 /* Attributes a crash to a command or query: the same name and payload sent to the same entity,

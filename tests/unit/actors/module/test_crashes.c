@@ -1,6 +1,6 @@
 #include <string.h>
 
-#include "actors/contract/crashes.h"
+#include "actors/module/crashes.h"
 #include "runtime/base/build_id.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"

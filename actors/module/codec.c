@@ -1,8 +1,8 @@
 /* codec.c - decodes and upcasts stored events, and prints them as JSON. */
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 
 #include "actors/contract/catalog.h"
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 #include "proto/validate.h"
 
 #define ARENA_BLOCK (64u * 1024u)

@@ -1,6 +1,6 @@
 /* crash_blame.c - describes a crash in application code from the signal handler, and computes the
  * keys by which the cause is quarantined. */
-#include "actors/contract/crash_blame.h"
+#include "actors/module/crash_blame.h"
 
 #include <string.h>
 

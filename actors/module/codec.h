@@ -4,11 +4,11 @@
  * Threads: not thread-safe; each thread that decodes has its own codec.
  * Memory:  decoded messages live in the codec's arena until the caller resets the arena.
  */
-#ifndef ACTORS_CONTRACT_CODEC_H
-#define ACTORS_CONTRACT_CODEC_H
+#ifndef ACTORS_MODULE_CODEC_H
+#define ACTORS_MODULE_CODEC_H
 
-#include "actors/contract/out.h"
 #include "actors/contract/registry.h"
+#include "actors/module/out.h"
 #include "persistence/record.h"
 #include "runtime/base/arena.h"
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "actors/contract/declared.h"
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "runtime/base/random.h"

@@ -1,5 +1,5 @@
 /* parts.c - packs and checks the parts that C applications send together. */
-#include "actors/contract/parts.h"
+#include "actors/module/parts.h"
 
 #include <stdlib.h>
 

@@ -1,13 +1,13 @@
 /* rules.c - wraps the functions of a struct troupe_rules, and derives the aggregate's tables from
  * its protobuf descriptors. */
-#include "actors/contract/rules.h"
+#include "actors/module/rules.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/state_heap.h"
+#include "actors/module/state_heap.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 

@@ -1,12 +1,12 @@
 /* plans.c - validates the timers and effects of a decision, derives the idempotency keys of
  * effects, and encodes both for the record. */
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "actors/contract/alone.h"
-#include "actors/contract/codec.h"
+#include "actors/module/codec.h"
 #include "proto/field.h"
 #include "proto/json_value.h"
 #include "proto/validate.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/contract/exchange.h"
+#include "actors/module/route_exchange.h"
 #include "tests/support/test.h"
 
 static struct troupe_http http;

@@ -4,8 +4,8 @@
  *
  * Threads: any.
  */
-#ifndef ACTORS_CONTRACT_PARTS_H
-#define ACTORS_CONTRACT_PARTS_H
+#ifndef ACTORS_MODULE_PARTS_H
+#define ACTORS_MODULE_PARTS_H
 
 #include "actors/contract/registry.h"
 #include "proto/together.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "proto/work.pb-c.h"

@@ -5,8 +5,8 @@
  *
  * Threads: any.
  */
-#ifndef ACTORS_CONTRACT_OUTLET_URL_H
-#define ACTORS_CONTRACT_OUTLET_URL_H
+#ifndef ACTORS_MODULE_OUTLET_URL_H
+#define ACTORS_MODULE_OUTLET_URL_H
 
 #include "persistence/timer.h"
 #include "runtime/base/err.h"

@@ -1,6 +1,6 @@
 /* out.c - implements the output functions of aggregates, and troupe_alloc with its accounting of
  * memory. */
-#include "actors/contract/out.h"
+#include "actors/module/out.h"
 
 #include <malloc.h>
 #include <stdarg.h>

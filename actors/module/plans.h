@@ -9,8 +9,8 @@
  * Threads: any thread.
  * Memory:  results are allocated in the caller's arena.
  */
-#ifndef ACTORS_CONTRACT_PLANS_H
-#define ACTORS_CONTRACT_PLANS_H
+#ifndef ACTORS_MODULE_PLANS_H
+#define ACTORS_MODULE_PLANS_H
 
 #include "actors/contract/registry.h"
 #include "persistence/timer.h"

@@ -8,8 +8,8 @@
  * Failure: an aggregate that emits a message that is not in its tables has a bug, which `defect`
  *          describes.
  */
-#ifndef ACTORS_CONTRACT_OUT_H
-#define ACTORS_CONTRACT_OUT_H
+#ifndef ACTORS_MODULE_OUT_H
+#define ACTORS_MODULE_OUT_H
 
 #include <troupe/aggregate.h>
 

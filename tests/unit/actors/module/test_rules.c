@@ -2,9 +2,9 @@
 #include <malloc.h>
 #include <stdio.h>
 
-#include "actors/contract/out.h"
-#include "actors/contract/rules.h"
 #include "actors/entity/entity.h"
+#include "actors/module/out.h"
+#include "actors/module/rules.h"
 #include "proto/validate.h"
 #include "runtime/base/hash.h"
 #include "tests/support/given.h"

@@ -1,5 +1,5 @@
 /*
- * exchange.h - collects what a route's handler asks for in one step: a call, a response or a
+ * route_exchange.h - collects what a route's handler asks for in one step: a call, a response or a
  * stream. It implements the troupe_http_* functions of <troupe/route.h>, as out.h implements the
  * output functions of aggregates.
  *
@@ -10,8 +10,8 @@
  * Failure: a handler that asks for two things in one step, or for nothing, has a bug, which
  *          `defect` describes.
  */
-#ifndef ACTORS_CONTRACT_EXCHANGE_H
-#define ACTORS_CONTRACT_EXCHANGE_H
+#ifndef ACTORS_MODULE_ROUTE_EXCHANGE_H
+#define ACTORS_MODULE_ROUTE_EXCHANGE_H
 
 #include <troupe/route.h>
 

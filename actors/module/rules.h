@@ -1,7 +1,7 @@
 /* rules.h - adapts an aggregate written as a struct troupe_rules to an ordinary struct
  * troupe_aggregate, so that the rest of the node handles only one form. */
-#ifndef ACTORS_CONTRACT_RULES_H
-#define ACTORS_CONTRACT_RULES_H
+#ifndef ACTORS_MODULE_RULES_H
+#define ACTORS_MODULE_RULES_H
 
 #include <troupe/rules.h>
 

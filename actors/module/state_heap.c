@@ -1,6 +1,6 @@
 /* state_heap.c - the allocator and copying garbage collector for states that are protobuf
  * messages. */
-#include "actors/contract/state_heap.h"
+#include "actors/module/state_heap.h"
 
 #include <string.h>
 

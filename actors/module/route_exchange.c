@@ -1,5 +1,5 @@
-/* exchange.c - implements the troupe_http_* functions that the handlers of routes call. */
-#include "actors/contract/exchange.h"
+/* route_exchange.c - implements the troupe_http_* functions that the handlers of routes call. */
+#include "actors/module/route_exchange.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/parts.h"
+#include "actors/module/parts.h"
 #include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/crash.h"

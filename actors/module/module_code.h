@@ -8,8 +8,8 @@
  *
  * Threads: any thread.
  */
-#ifndef ACTORS_CONTRACT_MODULE_CODE_H
-#define ACTORS_CONTRACT_MODULE_CODE_H
+#ifndef ACTORS_MODULE_MODULE_CODE_H
+#define ACTORS_MODULE_MODULE_CODE_H
 
 #include <troupe/process.h>
 

@@ -1,10 +1,10 @@
 /* outlet_url.c - splits an outlet's URL into its hosts and its topic. */
-#include "actors/contract/outlet_url.h"
+#include "actors/module/outlet_url.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/plans.h"
+#include "actors/module/plans.h"
 #include "runtime/base/text.h"
 
 #define KAFKA       "kafka://"

@@ -1,5 +1,5 @@
 /* module_code.c - hashes the loaded sections of a module's ELF file, or the layout of its machine code. */
-#include "actors/contract/module_code.h"
+#include "actors/module/module_code.h"
 
 #include <dlfcn.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/outlet_url.h"
+#include "actors/module/outlet_url.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 
