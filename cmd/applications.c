@@ -10,7 +10,7 @@
 #include "actors/apps/flight/application.h"
 #include "actors/apps/household/application.h"
 #include "actors/apps/notes/application.h"
-#include "actors/contract/personal.h"
+#include "actors/catalog/personal.h"
 
 static const struct troupe_application *const examples_all[] = {
 	&account_application,

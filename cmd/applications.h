@@ -5,7 +5,7 @@
 #ifndef CMD_APPLICATIONS_H
 #define CMD_APPLICATIONS_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 
 /* Adds the built-in applications to the registry. If `examples` is false, account, calculator,
  * household, flight and notes are left out, so that users can take these names. */

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/releases.h"
+#include "actors/catalog/releases.h"
 #include "actors/entity/proxy.h"
 #include "actors/process/request.h"
 #include "proto/json_load.h"

@@ -3,8 +3,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "actors/catalog/features.h"
 #include "actors/consumer/survey.h"
-#include "actors/contract/features.h"
 #include "actors/entity/reply.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"

@@ -21,7 +21,7 @@
 #include <stdatomic.h>
 
 #include "actors/call/call.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "actors/system/consumer_table.h"
 
 struct ac_consumers;

@@ -4,9 +4,9 @@
 #define ACTORS_CONSUMER_CONSUMERS_STATE_H
 
 #include "actors/access/permissions.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/releases.h"
 #include "actors/consumer/consumers.h"
-#include "actors/contract/catalog.h"
-#include "actors/contract/releases.h"
 #include "actors/entity/shard.h"
 #include "actors/process/readers.h"
 #include "actors/process/request.h"

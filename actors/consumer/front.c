@@ -1,8 +1,8 @@
 /* front.c - the kind of consumer for process managers that the engines drive. */
 #include "actors/consumer/front.h"
 
+#include "actors/catalog/features.h"
 #include "actors/consumer/relay.h"
-#include "actors/contract/features.h"
 #include "actors/system/run_rows.h"
 #include "runtime/base/hash.h"
 

@@ -2,8 +2,8 @@
  * from their checkpoints. */
 #include <stdio.h>
 
+#include "actors/catalog/features.h"
 #include "actors/consumer/front.h"
-#include "actors/contract/features.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 

@@ -13,8 +13,8 @@
  * Failure: both waits are bounded. After them the home starts from the last saved position, as after
  *          a crash.
  */
+#include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/features.h"
 
 #define DRAIN_MS 2000u
 #define AWAIT_MS 3000u

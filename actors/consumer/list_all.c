@@ -5,8 +5,8 @@
  * each once. The registry decides what is listed: a consumer whose home does not respond in time has
  * the state "unknown", and does not look removed.
  */
+#include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/features.h"
 #include "actors/entity/reply.h"
 #include "proto/validate.h"
 #include "runtime/base/container.h"

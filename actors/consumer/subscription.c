@@ -6,8 +6,8 @@
  * (position_rows.c), and the meta group's instance saves the whole entry. Either is a record, so saves
  * are spaced out, and a new leader repeats the deliveries since the last one.
  */
+#include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/features.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 #include "runtime/base/text.h"

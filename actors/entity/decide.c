@@ -7,7 +7,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/call/together_calls.h"
-#include "actors/contract/alone.h"
+#include "actors/catalog/never_alone.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"

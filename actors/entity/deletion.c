@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/sweeps.pb-c.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "actors/access/access.h"
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"
 #include "proto/validate.h"

@@ -6,7 +6,7 @@
 
 #include "actors/call/call.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "persistence/key.h"
 #include "persistence/together.h"
 #include "runtime/base/assert.h"

@@ -14,7 +14,7 @@
 #ifndef ACTORS_ENTITY_EVENT_VERSIONS_H
 #define ACTORS_ENTITY_EVENT_VERSIONS_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "persistence/journal/writer.h"
 #include "persistence/record.h"
 #include "persistence/store.h"

@@ -5,8 +5,8 @@
 
 #include "actors/call/copy_command.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/declared.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/declared.h"
+#include "actors/catalog/features.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
 #include "actors/module/crash_blame.h"

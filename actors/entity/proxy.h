@@ -28,7 +28,7 @@
 #ifndef ACTORS_ENTITY_PROXY_H
 #define ACTORS_ENTITY_PROXY_H
 
-#include "actors/contract/releases.h"
+#include "actors/catalog/releases.h"
 #include "actors/entity/read.h"
 #include "actors/work/sessions.h"
 

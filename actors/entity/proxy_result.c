@@ -2,7 +2,7 @@
  * responses. Nothing in a Result is trusted. */
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/shapes.h"
+#include "actors/catalog/shapes.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/proxy.h"

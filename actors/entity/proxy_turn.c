@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "actors/call/together_calls.h"
-#include "actors/contract/shapes.h"
+#include "actors/catalog/shapes.h"
 #include "actors/entity/carry.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"

@@ -10,7 +10,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/call/together_calls.h"
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"

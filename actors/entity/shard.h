@@ -19,7 +19,7 @@
 #include <stdatomic.h>
 
 #include "actors/call/call.h"
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/entity/clocks.h"
 #include "actors/entity/dedupe.h"
 #include "actors/entity/disk_reserve.h"

@@ -1,7 +1,7 @@
 /* codec.c - decodes and upcasts stored events, and prints them as JSON. */
 #include "actors/module/codec.h"
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/module/crash_blame.h"
 #include "proto/validate.h"
 

@@ -7,7 +7,7 @@
 #ifndef ACTORS_MODULE_CODEC_H
 #define ACTORS_MODULE_CODEC_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "actors/module/out.h"
 #include "persistence/record.h"
 #include "runtime/base/arena.h"

@@ -1,7 +1,7 @@
 /* effect_outcome.c - builds the command that tells an entity the outcome of its effect. The outcome
  * goes into those fields of the command that have the expected names and types. */
-#include "actors/contract/declared.h"
-#include "actors/contract/schema_core.h"
+#include "actors/catalog/declared.h"
+#include "actors/catalog/schema_core.h"
 #include "actors/module/plans.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"

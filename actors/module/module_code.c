@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "actors/contract/declared_core.h"
+#include "actors/catalog/declared_core.h"
 #include "runtime/base/hash.h"
 
 static bool image_has(struct rt_bytes image, uint64_t offset, uint64_t size)

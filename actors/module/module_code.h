@@ -13,7 +13,7 @@
 
 #include <troupe/process.h>
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 
 /* Computes the digest of a module's file. The digest is never 0. Returns RT_E_IO if the file cannot
  * be read. */

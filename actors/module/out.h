@@ -13,7 +13,7 @@
 
 #include <troupe/aggregate.h>
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "runtime/base/bytes.h"
 
 #define AC_EMIT_MAX     1000u          /* most events that one command may emit */

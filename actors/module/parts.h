@@ -7,7 +7,7 @@
 #ifndef ACTORS_MODULE_PARTS_H
 #define ACTORS_MODULE_PARTS_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "proto/together.h"
 
 /* Returns what is wrong with the arguments of an application's call, as the end of a sentence that

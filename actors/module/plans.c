@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/alone.h"
+#include "actors/catalog/never_alone.h"
 #include "actors/module/codec.h"
 #include "proto/field.h"
 #include "proto/json_value.h"

@@ -12,7 +12,7 @@
 #ifndef ACTORS_MODULE_PLANS_H
 #define ACTORS_MODULE_PLANS_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "persistence/timer.h"
 #include "runtime/base/arena.h"
 

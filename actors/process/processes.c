@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/process/runner.h"
 #include "runtime/base/array.h"
 

@@ -9,7 +9,7 @@
 #define ACTORS_PROCESS_PROCESSES_H
 
 #include "actors/call/call.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "persistence/record.h"
 #include "proto/json.h"
 

@@ -13,7 +13,7 @@
 #define ACTORS_PROCESS_READERS_H
 
 #include "actors/call/call.h"
-#include "actors/contract/releases.h"
+#include "actors/catalog/releases.h"
 #include "actors/system/consumer_table.pb-c.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/process/runner_core.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"

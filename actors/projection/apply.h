@@ -20,7 +20,7 @@
 #ifndef ACTORS_PROJECTION_APPLY_H
 #define ACTORS_PROJECTION_APPLY_H
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/module/codec.h"
 #include "actors/projection/offset_tracker.h"
 #include "actors/projection/page.h"

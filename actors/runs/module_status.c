@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/runs/runs_core.h"
 #include "proto/status_fields.h"
 

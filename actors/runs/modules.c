@@ -4,7 +4,7 @@
  *
  * Such a process manager is in no registry, so it cannot be paused, and its release is always 1.
  */
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/module/module_code.h"
 #include "actors/process/job.h"
 #include "actors/runs/runs_core.h"

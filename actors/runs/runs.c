@@ -1,7 +1,7 @@
 /* runs.c - the life cycle of a thread's engine, the dispatch of its calls, and its loop. */
 #include <stdio.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/entity/reply.h"
 #include "actors/runs/runs_core.h"
 #include "proto/utf8.h"

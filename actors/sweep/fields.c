@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/module/codec.h"
 #include "proto/json_load.h"
 #include "proto/json_value.h"

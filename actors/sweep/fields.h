@@ -10,7 +10,7 @@
 #ifndef ACTORS_SWEEP_FIELDS_H
 #define ACTORS_SWEEP_FIELDS_H
 
-#include "actors/contract/personal.h"
+#include "actors/catalog/personal.h"
 #include "persistence/record.h"
 #include "proto/field.h"
 

@@ -1,8 +1,8 @@
 /* marks.c - merges the marks of a type's releases when a sweep first needs them. */
 #include "actors/sweep/marks.h"
 
-#include "actors/contract/declared.h"
-#include "actors/contract/releases.h"
+#include "actors/catalog/declared.h"
+#include "actors/catalog/releases.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 

@@ -10,7 +10,7 @@
 #define ACTORS_SWEEP_MARKS_H
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/personal.h"
+#include "actors/catalog/personal.h"
 #include "persistence/pid_table.h"
 
 struct ac_marks {

@@ -2,7 +2,7 @@
 #include "actors/sweep/requests.h"
 
 #include "actors/access/access.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/sweep/marks.h"
 #include "actors/system/progress.h"
 #include "proto/json_value.h"

@@ -10,7 +10,7 @@
 
 #include "actors/call/call.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 
 bool ac_rule_check(
 	const struct ac_registry *registry, const Troupe__Sweeps__Rule *rule, struct ac_call *call);

@@ -7,7 +7,7 @@
 #include "actors/call/copy_command.h"
 #include "actors/call/owners.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/sweep/pending.h"
 #include "actors/sweep/plan.h"
 #include "persistence/sweep/patch.h"

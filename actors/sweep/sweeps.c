@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/sweep/freed.h"
 #include "actors/sweep/retention.h"
 #include "actors/sweep/rewrites.h"

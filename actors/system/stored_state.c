@@ -4,7 +4,7 @@
 #include "actors/access/access.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/journal_type.h"
 #include "actors/system/progress.h"

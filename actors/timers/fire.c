@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/timers/timers_core.h"
 #include "actors/work/sessions.h"
 #include "runtime/base/assert.h"

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/entity/reply.h"
 #include "actors/system/progress.h"
 #include "actors/timers/timers_core.h"

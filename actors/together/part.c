@@ -1,6 +1,6 @@
 /* part.c - gives a part to its entity, and writes what comes of it: a lock if the part is accepted and
  * others follow, and otherwise the verdict. */
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/entity/reply.h"
 #include "actors/together/together_core.h"
 #include "proto/json_value.h"

@@ -1,7 +1,7 @@
 /* assignment.c - chooses the worker for an entity. The newest release is preferred, but in a
  * rolling deploy its first worker must neither get the load of all the others nor replay every
  * history at once. */
-#include "actors/contract/releases.h"
+#include "actors/catalog/releases.h"
 #include "actors/work/sessions_core.h"
 #include "proto/buffer_fields.h"
 #include "runtime/base/clock.h"

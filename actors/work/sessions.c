@@ -2,7 +2,7 @@
  * status. */
 
 #include "actors/call/fair_share.h"
-#include "actors/contract/releases.h"
+#include "actors/catalog/releases.h"
 #include "actors/work/sessions_core.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"

@@ -17,7 +17,7 @@
 #define ACTORS_WORK_SESSIONS_H
 
 #include "actors/call/call.h"
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "runtime/base/queue.h"
 
 #define AC_SESSIONS_MAX       256u
@@ -121,7 +121,7 @@ struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignmen
 /* Tells the worker to forget the entity's state, and empties the assignment. */
 void ac_assignment_release(struct ac_assignment *assignment);
 bool ac_session_has_ended(const struct ac_session *session);
-/* Returns the mismatches in calls that are left to this worker (actors/contract/shapes.h). */
+/* Returns the mismatches in calls that are left to this worker (actors/catalog/shapes.h). */
 uint32_t ac_session_leniency(const struct ac_session *session);
 /* Returns the largest batch, as a sum of turn weights, that this worker finishes well within its
  * timeout. */

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "actors/call/together_calls.h"
-#include "actors/contract/alone.h"
+#include "actors/catalog/never_alone.h"
 #include "cmd/testkit/test.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"

@@ -2,7 +2,7 @@
  * entities as on a node, and take effect only if none refuses. */
 #include <inttypes.h>
 
-#include "actors/contract/alone.h"
+#include "actors/catalog/never_alone.h"
 #include "cmd/testkit/test.h"
 
 /* It is NULL unless the test is linked with a module's source that defines it. */

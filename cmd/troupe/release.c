@@ -3,7 +3,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"

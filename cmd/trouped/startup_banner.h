@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "cmd/trouped/certs/certs.h"
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/rpc/rpc_server.h"

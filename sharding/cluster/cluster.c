@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "runtime/base/printable.h"
 #include "sharding/cluster/cluster_state.h"
 #include "sharding/cluster/version.h"

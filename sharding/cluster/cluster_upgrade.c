@@ -1,7 +1,7 @@
 /* cluster_upgrade.c - enforces the feature gate (version.h) in the aggregate "cluster". */
 #include <inttypes.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "sharding/cluster/cluster_state.h"
 #include "sharding/cluster/version.h"
 

@@ -2,7 +2,7 @@
  * cluster status". */
 #include <inttypes.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "sharding/cluster/coordinator_core.h"
 
 static const char *const states[] = {"up", "draining", "dead", "left"};

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "persistence/store.h"
 #include "proto/status_fields.h"
 #include "runtime/base/version.h"

@@ -2,7 +2,7 @@
  * version.h - the version of this program, and which versions a cluster admits.
  *
  * The entity "cluster" records the Build of each member, and the cluster's feature level
- * (actors/contract/features.h). It raises the level only if every member that has not left supports
+ * (actors/catalog/features.h). It raises the level only if every member that has not left supports
  * the new one. A node that supports less is then refused in three places: when it joins
  * (cluster.c), when it connects (node/peers.c) and when it opens a store (node/node_features.c).
  *

@@ -9,7 +9,7 @@
 #include <uv.h>
 #include <wctype.h>
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/entity/page.h"
 #include "proto/wire.h"
 #include "runtime/base/array.h"

@@ -1,5 +1,5 @@
 /*
- * catalog_rows.h - stores a node's copy of the catalog (actors/contract/catalog.h) as one metadata
+ * catalog_rows.h - stores a node's copy of the catalog (actors/catalog/catalog.h) as one metadata
  * row per entry. With this copy a node knows the workers' types as soon as it starts, even without
  * a replica of the meta group.
  *
@@ -9,7 +9,7 @@
 #ifndef SHARDING_NODE_CATALOG_ROWS_H
 #define SHARDING_NODE_CATALOG_ROWS_H
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "sharding/node/meta_log.h"
 #include "sharding/region/region.h"
 

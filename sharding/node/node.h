@@ -12,7 +12,7 @@
 #define SHARDING_NODE_NODE_H
 
 #include "actors/call/call.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "runtime/base/err.h"
 #include "runtime/tls/identity.h"
 #include "runtime/tls/tls.h"

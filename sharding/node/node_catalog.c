@@ -1,5 +1,5 @@
 /*
- * node_catalog.c - reads and writes the catalog of workers' types (actors/contract/catalog.h).
+ * node_catalog.c - reads and writes the catalog of workers' types (actors/catalog/catalog.h).
  *
  * The work is done by jobs. A job makes one call at a time, and continues on the thread where the
  * response arrives. Many jobs may run at once, so each write uses optimistic concurrency: it

@@ -20,7 +20,7 @@
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/process/positional.h"
 #include "actors/process/processes.h"
 #include "actors/work/sessions.h"

@@ -1,7 +1,7 @@
 /* node_features.c - the node's side of the feature gate (cluster/version.h). The node learns the
  * cluster's feature level from the tables, records it in its store, and refuses to run if its build
  * supports less. */
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/entity/event_versions.h"
 #include "runtime/base/log.h"
 #include "runtime/base/version.h"

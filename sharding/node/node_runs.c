@@ -10,7 +10,7 @@
  */
 #include <stdio.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/entity/reply.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"

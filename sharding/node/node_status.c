@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/module/crashes.h"
 #include "persistence/repair/health.h"
 #include "persistence/sweep/sweep.h"

@@ -1,6 +1,6 @@
 /* node_work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
  * other calls go to their session. */
-#include "actors/contract/shapes.h"
+#include "actors/catalog/shapes.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/system/run_rows.h"
 #include "persistence/record.h"
 #include "proto/validate.h"

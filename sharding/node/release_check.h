@@ -14,7 +14,7 @@
 #ifndef SHARDING_NODE_RELEASE_CHECK_H
 #define SHARDING_NODE_RELEASE_CHECK_H
 
-#include "actors/contract/releases.h"
+#include "actors/catalog/releases.h"
 #include "sharding/node/node.h"
 
 enum sh_check_goal {

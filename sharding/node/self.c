@@ -5,7 +5,7 @@
 #include <string.h>
 #include <uv.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/version.h"

@@ -1,8 +1,8 @@
 /* sweep_erasures.c - prepares an erasure or a redaction. It reads the catalog, so that the leaders know the
  * newest marks, and logs the erasure before anything changes. */
 #include "actors/call/owners.h"
-#include "actors/contract/module_declaration.h"
-#include "actors/contract/personal.h"
+#include "actors/catalog/module_declaration.h"
+#include "actors/catalog/personal.h"
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
 #include "actors/system/removal_log.h"

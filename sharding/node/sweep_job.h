@@ -14,8 +14,8 @@
 #define SHARDING_NODE_SWEEP_JOB_H
 
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/catalog.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/features.h"
 #include "actors/process/request.h"
 #include "actors/system/consumer_table.h"
 #include "proto/pack.h"

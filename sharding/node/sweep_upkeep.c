@@ -1,7 +1,7 @@
 /* sweep_upkeep.c - what the coordinator starts by itself: the daily sweep, the erasure of the fields that
  * belong to deleted owners, and the note of its modules' marks. */
-#include "actors/contract/declared.h"
-#include "actors/contract/personal.h"
+#include "actors/catalog/declared.h"
+#include "actors/catalog/personal.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"

@@ -1,8 +1,8 @@
 /* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
 #include "actors/access/access.h"
 #include "actors/call/content_hash.h"
-#include "actors/contract/catalog.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/features.h"
 #include "actors/system/progress.h"
 #include "actors/system/removal_log.h"
 #include "actors/system/stored_state.h"

@@ -13,7 +13,7 @@
  * A call from another node is served, held while this node is about to serve, or else gets the
  * response "moved".
  */
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"

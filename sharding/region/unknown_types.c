@@ -1,7 +1,7 @@
 /* unknown_types.c - holds calls for an aggregate type that this node does not know. A worker may
  * just have declared the type at another node, so such a call gets NOT_FOUND only after a read of
  * the catalog that began after the call arrived. */
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"

@@ -19,7 +19,7 @@
 #include <stdio.h>
 
 #include "actors/call/call.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "proto/position.h"
 #include "runtime/base/random.h"
 #include "sharding/feed/feed.h"

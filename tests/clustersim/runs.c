@@ -2,7 +2,7 @@
 #include "tests/clustersim/runs.h"
 
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"
 #include "proto/troupe.pb-c.h"

@@ -3,8 +3,8 @@
 
 #include "actors/apps/account/account.pb-c.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/features.h"
-#include "actors/contract/personal.h"
+#include "actors/catalog/features.h"
+#include "actors/catalog/personal.h"
 #include "persistence/sweep/sweep.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"

@@ -4,7 +4,7 @@
 
 #include "actors/apps/account/account.pb-c.h"
 #include "actors/call/together_calls.h"
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 

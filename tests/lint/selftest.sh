@@ -45,7 +45,7 @@ layers 'relative path' 1 runtime/sched/a.c '#include "lane.h"'
 layers 'the contract as a path' 1 sharding/region/a.c '#include "proto/include/troupe/route.h"'
 layers 'application reads the contract' 0 actors/apps/account/a.c '#include <troupe/aggregate.h>'
 layers 'application reads runtime/base' 0 actors/apps/account/a.c '#include "runtime/base/bytes.h"'
-layers 'application reads the registry' 1 actors/apps/account/a.c '#include "actors/contract/registry.h"'
+layers 'application reads the registry' 1 actors/apps/account/a.c '#include "actors/catalog/registry.h"'
 layers 'application reads another' 1 actors/apps/account/a.c '#include "actors/apps/calculator/calculator.h"'
 layers 'application reads the clock' 1 actors/apps/account/a.c '#include <time.h>'
 layers 'application prints' 1 actors/apps/account/a.c '#include <stdio.h>'
@@ -57,7 +57,7 @@ border() { # lower room, its public header, a private one, upper room, its publi
 	layers "$1 reads $4" 1 "$1/a.c" "#include \"$4/$5\""
 	[ -z "$3" ] || layers "$4 reads a private header of $1" 1 "$4/a.c" "#include \"$1/$3\""
 }
-border actors/contract out.h '' actors/entity entity.h
+border actors/catalog out.h '' actors/entity entity.h
 border actors/entity entity.h '' actors/projection runner.h
 border actors/projection runner.h '' actors/process processes.h
 border sharding/raft raft.h raft_core.h sharding/replica replica.h

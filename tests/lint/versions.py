@@ -38,8 +38,8 @@ def problems() -> list[str]:
                          % (path, ", ".join(sorted(named)) or "no version", versions[0]))
     if find("docs/upgrade.md", r"^\| " + NUMBER + r" \|") != versions[::-1]:
         found.append("docs/upgrade.md: the table of versions must have a row for each version of CHANGELOG.md")
-    for version in set(find("actors/contract/features.c", '"' + NUMBER + '"')) - set(versions):
-        found.append("actors/contract/features.c: CHANGELOG.md has no version " + version)
+    for version in set(find("actors/catalog/features.c", '"' + NUMBER + '"')) - set(versions):
+        found.append("actors/catalog/features.c: CHANGELOG.md has no version " + version)
     return found
 
 

@@ -2,7 +2,7 @@
 #include "cmd/troupe/backup/erase_again.h"
 
 #include "actors/call/call.h"
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/sweep/draft.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/removal_log.h"

@@ -5,8 +5,8 @@
 
 #include "actors/call/copy_command.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/contract/catalog.h"
-#include "actors/contract/releases.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/releases.h"
 #include "cmd/suggest.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/json_load.h"

@@ -13,7 +13,7 @@
 
 #include <sys/queue.h>
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "cmd/troupe/rehearse/ipc_server.h"
 #include "cmd/troupe/rehearse/subprocess.h"
 

@@ -2,7 +2,7 @@
  * or differs (replay_core.h). */
 #include <inttypes.h>
 
-#include "actors/contract/schema.h"
+#include "actors/catalog/schema.h"
 #include "cmd/troupe/rehearse/replay_core.h"
 #include "cmd/troupe/work/fields.h"
 

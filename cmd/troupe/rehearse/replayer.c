@@ -2,7 +2,7 @@
  * the load on the cluster. */
 #include <stddef.h>
 
-#include "actors/contract/schema.h"
+#include "actors/catalog/schema.h"
 #include "cmd/troupe/rehearse/replay_core.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"

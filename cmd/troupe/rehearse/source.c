@@ -4,7 +4,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "cmd/text.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/client/relay.h"

@@ -16,7 +16,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/work/buffer.h"
 #include "proto/troupe.pb-c.h"

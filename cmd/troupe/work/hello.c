@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/alone.h"
-#include "actors/contract/declared.h"
-#include "actors/contract/module_declaration.h"
-#include "actors/contract/personal.h"
+#include "actors/catalog/declared.h"
+#include "actors/catalog/module_declaration.h"
+#include "actors/catalog/never_alone.h"
+#include "actors/catalog/personal.h"
 #include "actors/module/module_code.h"
 #include "cmd/text.h"
 #include "proto/json.h"

@@ -5,7 +5,7 @@
 #ifndef CMD_TROUPE_WORK_HELLO_H
 #define CMD_TROUPE_WORK_HELLO_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "cmd/troupe/work/buffer.h"
 
 /* These append the fields of a Hello (proto/work.proto): tr_hello_begin those of the worker, and

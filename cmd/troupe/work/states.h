@@ -11,7 +11,7 @@
 
 #include <sys/queue.h>
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 
 struct tr_key {
 	uint64_t number;

@@ -4,7 +4,7 @@
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -9,7 +9,7 @@
 #ifndef CMD_TROUPED_ALERTS_WORKER_RULES_H
 #define CMD_TROUPED_ALERTS_WORKER_RULES_H
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "cmd/trouped/alerts/alert_list.h"
 
 /* The state of the rules for each type that workers run. A zeroed struct is the initial state. */

@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <troupe/client.h>
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"

@@ -11,7 +11,7 @@
 #ifndef CMD_TROUPED_HTTP_HTTP_SERVER_H
 #define CMD_TROUPED_HTTP_HTTP_SERVER_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "runtime/base/err.h"
 #include "sharding/node/node.h"

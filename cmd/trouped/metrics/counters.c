@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "actors/call/timer_calls.h"
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/call_kinds.h"

@@ -14,7 +14,7 @@
 #define CMD_TROUPED_METRICS_COUNTERS_H
 
 #include "actors/call/call.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 
 /* The HTTP status that is counted if the client disconnects before the response, as in nginx. */
 #define TD_STATUS_CLIENT_CLOSED 499

@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "actors/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
 #include "persistence/repair/scrub.h"

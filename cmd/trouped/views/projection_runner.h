@@ -16,7 +16,7 @@
 #define CMD_TROUPED_VIEWS_PROJECTION_RUNNER_H
 
 #include "actors/call/call.h"
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "proto/json.h"
 
 struct td_views;

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/contract/catalog.h"
-#include "actors/contract/releases.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/releases.h"
 #include "actors/system/progress.h"
 #include "cmd/applications.h"
 #include "cmd/trouped/http/api/builtin_routes.h"

@@ -12,7 +12,7 @@
 #ifndef CMD_TROUPED_HTTP_API_OPENAPI_AGGREGATES_H
 #define CMD_TROUPED_HTTP_API_OPENAPI_AGGREGATES_H
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "cmd/trouped/http/router.h"
 
 /* The extra HTTP statuses of a node that requires tokens, as a NULL-terminated list. They are also

@@ -4,7 +4,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "actors/contract/catalog.h"
+#include "actors/catalog/catalog.h"
 #include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"

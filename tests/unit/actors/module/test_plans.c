@@ -2,7 +2,7 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "actors/contract/declared.h"
+#include "actors/catalog/declared.h"
 #include "actors/module/plans.h"
 #include "proto/field.h"
 #include "proto/validate.h"

@@ -8,7 +8,7 @@
 #include "proto/validate.h"
 #include "runtime/base/hash.h"
 #include "tests/support/given.h"
-#include "tests/unit/actors/contract/basket.pb-c.h"
+#include "tests/unit/actors/catalog/basket.pb-c.h"
 
 enum how {
 	PUSH,

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "tests/support/test.h"
 
 static const char source[] =

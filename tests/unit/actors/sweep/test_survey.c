@@ -1,5 +1,5 @@
 /* Which deleted entities a sweep takes if they do not all fit into its memory. */
-#include "actors/contract/registry.h"
+#include "actors/catalog/registry.h"
 #include "actors/sweep/plan.h"
 #include "tests/unit/persistence/world.h"
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "tests/support/given.h"
-#include "tests/unit/actors/contract/basket.pb-c.h"
+#include "tests/unit/actors/catalog/basket.pb-c.h"
 #include "tests/unit/cmd/testkit/fails.h"
 
 #define CHANGE(n)  TROUPE_MESSAGE(basket__change, .number = (n))

@@ -2,7 +2,7 @@
 /* Threads: one. */
 #include <stdio.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 #include "tests/support/given.h"

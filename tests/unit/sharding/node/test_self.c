@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "actors/contract/features.h"
+#include "actors/catalog/features.h"
 #include "persistence/files.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/cluster.pb-c.h"

@@ -1,0 +1,103 @@
+/*
+ * declared_core.h - private declarations that the registry shares with the files that implement
+ * declared.h and catalog.h.
+ *
+ *   declared.c           keeps each declaration once, and publishes types
+ *   declared_check.c     validates a declaration
+ *   declared_protobuf.c  builds descriptors for protobuf-c
+ *   releases.c           the releases of each type name
+ */
+#ifndef ACTORS_CATALOG_DECLARED_CORE_H
+#define ACTORS_CATALOG_DECLARED_CORE_H
+
+#include "actors/catalog/declared.h"
+#include "proto/json.h"
+#include "runtime/base/arena.h"
+
+#define AC_SHAPE_FIELDS_MAX 512u
+
+struct ac_release;
+struct ac_shapes;
+
+struct ac_type {
+	const struct troupe_aggregate *aggregate;
+	const char *from; /* name of the application or module that added the type, for messages */
+	size_t name_size;
+	uint64_t code;                         /* digest of the module's code; see module_code.h */
+	const Troupe__Work__Type *declaration; /* NULL if the aggregate runs in the node */
+	const struct ac_shapes *shapes;        /* NULL unless a worker declares JSON payloads */
+	/* Points to the type's release; NULL if the aggregate runs in the node. */
+	_Atomic(const struct ac_release *) *release;
+	/* The personal fields of an aggregate in the node (personal.c); owned. */
+	Troupe__Work__Personal **personal;
+	size_t personal_count;
+	const struct troupe_personal *personal_from;
+	char **never_alone; /* likewise (never_alone.c); the names are borrowed */
+	size_t never_alone_count, never_alone_cap;
+};
+
+struct ac_registry {
+	_Atomic uint32_t feature_level; /* see features.h */
+	/* The names of stored types that have no aggregate here, each followed by a NUL. They
+	 * change only before the shard threads start. */
+	struct pr_buffer *stored;
+	struct ac_declared *declared;
+	struct ac_catalog *catalog;
+	/* The memory budget of the catalog's releases. Types that are only held have a second
+	 * budget of the same size. */
+	uint64_t budget_bytes;
+	struct ac_type types[AC_TYPES_MAX];
+	uint32_t count;
+	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
+	uint32_t projection_count;
+	const struct troupe_application *applications[AC_APPLICATIONS_MAX];
+	uint32_t application_count;
+	void *modules[AC_TYPES_MAX]; /* handles from dlopen */
+	uint32_t module_count;
+	struct troupe_aggregate *adapted[AC_TYPES_MAX]; /* built by ac_rules_adapt; owned */
+	uint32_t adapted_count;
+	const char *adding; /* the application or module whose types are being added, or NULL */
+};
+
+/* ---- registry.c ---- */
+_Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry);
+bool ac_message_name_is_good(const char *name);
+
+/* ---- catalog.c ---- */
+extern const struct troupe_aggregate ac_catalog_aggregate;
+struct ac_catalog *ac_catalog_new(void);
+void ac_catalog_free(struct ac_catalog *catalog);
+struct ac_releases *ac_catalog_releases(const struct ac_registry *registry);
+
+/* ---- releases.c: under the catalog's lock ---- */
+struct ac_releases *ac_releases_new(void);
+void ac_releases_free(struct ac_releases *releases);
+void ac_releases_forget(struct ac_releases *releases);
+/* Records a catalog entry in the list of releases. If the type is to be published, publish it
+ * first. `entry` is NULL if a node entered the declaration without a compatibility check. */
+void ac_releases_enter(const struct ac_registry *registry, const struct ac_type *type,
+	const Troupe__Work__CatalogEntry *entry, uint64_t seq);
+
+/* ---- declared.c ---- */
+struct ac_declared *ac_declared_new(void);
+void ac_declared_free(struct ac_declared *declared);
+uint64_t ac_declared_bytes(const struct ac_type *type);
+/* Allocates a zeroed array of count + 1 items. The extra item terminates a table. */
+void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);
+
+/* ---- declared_check.c ---- */
+/* Validates a declaration. Also sorts its messages and enums by name, and fills in event versions
+ * that were left at 0. */
+RT_NODISCARD rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info);
+
+/* ---- shapes.c ---- */
+/* Prepares the checks of shapes.h for a valid declaration. Returns NULL if it uses protobuf. */
+const struct ac_shapes *ac_shapes_prepare(struct rt_arena *arena, const struct ac_type *declared);
+
+/* ---- declared_protobuf.c ---- */
+/* Returns an array with a descriptor for each of type->messages. The descriptors borrow the names
+ * from `type`. */
+const ProtobufCMessageDescriptor *ac_declared_descriptors(
+	struct rt_arena *arena, const Troupe__Work__Type *type);
+
+#endif

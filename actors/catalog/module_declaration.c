@@ -1,0 +1,207 @@
+/* module_declaration.c - converts a C aggregate and its protobuf descriptors into a declaration. */
+#include "actors/catalog/module_declaration.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/catalog/declared.h"
+#include "runtime/base/array.h"
+#include "runtime/base/assert.h"
+
+/* Descriptors, each once. */
+struct named {
+	const void **at;
+	size_t count, cap;
+};
+
+struct declaring {
+	struct rt_arena *arena;
+	struct named messages, enums;
+};
+
+/* protobuf-c's fields are not const, but nothing writes to them. */
+static char *declare_text(const char *text)
+{
+	return (char *)(uintptr_t)text;
+}
+
+static void *declare_list(struct declaring *all, size_t count)
+{
+	return RT_MUST(rt_arena_alloc(all->arena, count * sizeof(void *)));
+}
+
+static void *declare_new(struct declaring *all, const ProtobufCMessageDescriptor *descriptor)
+{
+	void *message = RT_MUST(rt_arena_alloc(all->arena, descriptor->sizeof_message));
+	protobuf_c_message_init(descriptor, message);
+	return message;
+}
+
+static void declare_note(struct named *named, const void *descriptor)
+{
+	for (size_t i = 0; i < named->count; i++) {
+		if (named->at[i] == descriptor) {
+			return;
+		}
+	}
+	RT_ARRAY_GROW(named->at, named->cap, named->count + 1);
+	named->at[named->count++] = descriptor;
+}
+
+/* Returns the name of a message, and notes that its shape must be declared. */
+static char *declare_mention(struct declaring *all, const ProtobufCMessageDescriptor *message)
+{
+	if (message == NULL) {
+		return declare_text("");
+	}
+	declare_note(&all->messages, message);
+	return declare_text(message->name);
+}
+
+/* Returns the id of the field's oneof, which is the position of its first member counted from 1, or
+ * 0 if the field is in none. */
+static uint32_t declare_oneof(
+	const ProtobufCMessageDescriptor *message, const ProtobufCFieldDescriptor *field)
+{
+	uint32_t first = 0;
+	if ((field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
+		return 0;
+	}
+	while (message->fields[first].quantifier_offset != field->quantifier_offset) {
+		first++;
+	}
+	return first + 1;
+}
+
+static Troupe__Work__Shape *declare_shape(
+	struct declaring *all, const ProtobufCMessageDescriptor *message)
+{
+	Troupe__Work__Shape *shape = declare_new(all, &troupe__work__shape__descriptor);
+	shape->name = declare_text(message->name);
+	shape->fields = declare_list(all, message->n_fields);
+	for (unsigned i = 0; i < message->n_fields; i++) {
+		const ProtobufCFieldDescriptor *from = &message->fields[i];
+		Troupe__Work__Field *field = declare_new(all, &troupe__work__field__descriptor);
+		field->name = declare_text(from->name);
+		field->number = from->id;
+		field->repeated = from->label == PROTOBUF_C_LABEL_REPEATED;
+		/* A required field is written even if it is zero, like an optional one. */
+		field->optional = !field->repeated && from->label != PROTOBUF_C_LABEL_NONE;
+		field->oneof = declare_oneof(message, from);
+		if (from->type == PROTOBUF_C_TYPE_MESSAGE) {
+			field->type = declare_mention(all, from->descriptor);
+		} else if (from->type == PROTOBUF_C_TYPE_ENUM) {
+			const ProtobufCEnumDescriptor *values = from->descriptor;
+			declare_note(&all->enums, values);
+			field->type = declare_text(values->name);
+		} else {
+			field->type = declare_text(ac_declared_scalars[from->type]);
+		}
+		shape->fields[shape->n_fields++] = field;
+	}
+	return shape;
+}
+
+static Troupe__Work__Enum *declare_enum(struct declaring *all, const ProtobufCEnumDescriptor *from)
+{
+	Troupe__Work__Enum *values = declare_new(all, &troupe__work__enum__descriptor);
+	values->name = declare_text(from->name);
+	values->values = declare_list(all, from->n_value_names);
+	values->numbers = declare_list(all, from->n_value_names);
+	for (unsigned i = 0; i < from->n_values; i++) {
+		values->values[values->n_values++] = declare_text(from->values[i].name);
+		values->numbers[values->n_numbers++] = from->values[i].value;
+	}
+	for (unsigned i = 0; i < from->n_value_names; i++) {
+		const ProtobufCEnumValueIndex *alias = &from->values_by_name[i];
+		if (strcmp(alias->name, from->values[alias->index].name) != 0) {
+			values->values[values->n_values++] = declare_text(alias->name);
+			values->numbers[values->n_numbers++] = from->values[alias->index].value;
+		}
+	}
+	return values;
+}
+
+static Troupe__Work__Signature *declare_signature(struct declaring *all, const char *name,
+	const ProtobufCMessageDescriptor *message, const ProtobufCMessageDescriptor *reply)
+{
+	Troupe__Work__Signature *signature = declare_new(all, &troupe__work__signature__descriptor);
+	signature->name = declare_text(name);
+	signature->message = declare_mention(all, message);
+	signature->reply = declare_mention(all, reply);
+	return signature;
+}
+
+static Troupe__Work__EventType *declare_event(
+	struct declaring *all, const struct troupe_event_type *from)
+{
+	Troupe__Work__EventType *event = declare_new(all, &troupe__work__event_type__descriptor);
+	const struct troupe_upcast *step = from->upcasts;
+	event->name = declare_text(from->name);
+	event->version = from->version;
+	event->message = declare_mention(all, from->message);
+	if (step != NULL && step->from != NULL) {
+		event->oldest = step->from_version;
+		event->older = declare_list(all, from->version - step->from_version);
+		for (; step->from != NULL; step++) {
+			event->older[event->n_older++] = declare_mention(all, step->from);
+		}
+	}
+	return event;
+}
+
+/* The lists of the type are malloc'd. */
+static void declare_fill(
+	struct declaring *all, const struct troupe_aggregate *from, Troupe__Work__Type *type)
+{
+	size_t commands = 0, queries = 0, events = 0, messages = 0, enums = 0;
+	for (const struct troupe_command_type *at = from->commands; at->name != NULL; at++) {
+		RT_ARRAY_GROW(type->commands, commands, type->n_commands + 1);
+		type->commands[type->n_commands++] =
+			declare_signature(all, at->name, at->message, at->reply);
+	}
+	for (const struct troupe_query_type *at = from->queries; at->name != NULL; at++) {
+		RT_ARRAY_GROW(type->queries, queries, type->n_queries + 1);
+		type->queries[type->n_queries++] =
+			declare_signature(all, at->name, at->message, at->reply);
+	}
+	for (const struct troupe_event_type *at = from->events; at->name != NULL; at++) {
+		RT_ARRAY_GROW(type->events, events, type->n_events + 1);
+		type->events[type->n_events++] = declare_event(all, at);
+	}
+	for (size_t i = 0; i < all->messages.count; i++) { /* Their fields mention more. */
+		RT_ARRAY_GROW(type->messages, messages, i + 1);
+		type->messages[type->n_messages++] = declare_shape(all, all->messages.at[i]);
+	}
+	for (size_t i = 0; i < all->enums.count; i++) {
+		RT_ARRAY_GROW(type->enums, enums, i + 1);
+		type->enums[type->n_enums++] = declare_enum(all, all->enums.at[i]);
+	}
+}
+
+/* Moves a malloc'd list of pointers into the arena. */
+static void *declare_keep(struct declaring *all, void *list, size_t count)
+{
+	void *kept =
+		count == 0 ? NULL : memcpy(declare_list(all, count), list, count * sizeof(void *));
+	free(list);
+	return kept;
+}
+
+Troupe__Work__Type *ac_module_declaration(
+	const struct troupe_aggregate *aggregate, struct rt_arena *arena)
+{
+	struct declaring all = {.arena = arena};
+	Troupe__Work__Type *type = declare_new(&all, &troupe__work__type__descriptor);
+	type->name = declare_text(aggregate->name);
+	type->protobuf = true;
+	declare_fill(&all, aggregate, type);
+	type->commands = declare_keep(&all, type->commands, type->n_commands);
+	type->queries = declare_keep(&all, type->queries, type->n_queries);
+	type->events = declare_keep(&all, type->events, type->n_events);
+	type->messages = declare_keep(&all, type->messages, type->n_messages);
+	type->enums = declare_keep(&all, type->enums, type->n_enums);
+	free(all.messages.at);
+	free(all.enums.at);
+	return type;
+}

@@ -1,0 +1,101 @@
+/* personal.c - converts a C module's table of personal fields into the form that workers declare. */
+#include "actors/catalog/personal.h"
+
+#include "actors/catalog/declared_core.h"
+#include "actors/catalog/module_declaration.h"
+#include "runtime/base/assert.h"
+
+struct ac_personal ac_type_personal(const struct ac_type *type)
+{
+	return type->declaration != NULL
+		       ? (struct ac_personal){type->declaration->personal,
+				 type->declaration->n_personal}
+		       : (struct ac_personal){type->personal, type->personal_count};
+}
+
+void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end)
+{
+	const size_t newer = all->count;
+	all->marks = RT_MUST(realloc(all->marks, (newer + older.count + 1) * sizeof(void *)));
+	for (size_t i = 0; i < older.count; i++) {
+		const Troupe__Work__Personal *mark = older.marks[i];
+		bool has = false;
+		for (size_t k = 0; !has && k < newer; k++) {
+			has = (can_end || !ac_mark_is_ended(all->marks[k])) &&
+			      all->marks[k]->version == mark->version &&
+			      strcmp(all->marks[k]->field, mark->field) == 0 &&
+			      strcmp(all->marks[k]->event, mark->event) == 0;
+		}
+		all->marks[all->count] = older.marks[i];
+		all->count += !has;
+	}
+}
+
+static char *personal_text(const char *text)
+{
+	return (char *)(uintptr_t)(text != NULL ? text : "");
+}
+
+/* The list and its items are one allocation, which borrows the module's texts. */
+static void personal_convert(struct ac_type *type, const struct troupe_personal *table, size_t most)
+{
+	Troupe__Work__Personal **list =
+		RT_MUST(malloc(most * (sizeof(void *) + sizeof(Troupe__Work__Personal))));
+	Troupe__Work__Personal *mark = (void *)(list + most);
+	type->personal = list;
+	for (; table->type != NULL; table++) {
+		if (strcmp(table->type, type->aggregate->name) == 0) {
+			troupe__work__personal__init(mark);
+			mark->event = personal_text(table->event);
+			mark->version = table->version;
+			mark->field = personal_text(table->field);
+			mark->subject = personal_text(table->subject);
+			mark->by = personal_text(table->by);
+			mark->stand_in = personal_text(table->stand_in);
+			list[type->personal_count++] = mark++;
+		}
+	}
+}
+
+static rt_err personal_check_type(const struct ac_type *type, struct rt_errinfo *info)
+{
+	struct rt_arena arena;
+	rt_arena_init(&arena, 0, 0);
+	Troupe__Work__Type *declared = ac_module_declaration(type->aggregate, &arena);
+	declared->personal = type->personal;
+	declared->n_personal = type->personal_count;
+	const rt_err err = ac_declared_check(declared, info);
+	rt_arena_done(&arena);
+	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "type %s", type->aggregate->name);
+}
+
+rt_err ac_registry_add_personal(
+	struct ac_registry *registry, const struct troupe_personal *table, struct rt_errinfo *info)
+{
+	size_t count = 0;
+	while (table[count].type != NULL) {
+		count++;
+	}
+	for (size_t i = 0; i < count; i++) {
+		struct ac_type *type = registry->types;
+		while (type < registry->types + registry->count &&
+			strcmp(type->aggregate->name, table[i].type) != 0) {
+			type++;
+		}
+		if (type == registry->types + registry->count) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"troupe_personal: there is no aggregate type \"%.40s\"",
+				table[i].type);
+		}
+		if (type->personal == NULL) {
+			type->personal_from = table;
+			personal_convert(type, table, count);
+			RT_TRY(personal_check_type(type, info));
+		} else if (type->personal_from != table) {
+			return rt_errinfo_set(info, RT_E_EXISTS,
+				"troupe_personal: another module marks the fields of %s",
+				table[i].type);
+		}
+	}
+	return RT_OK;
+}

@@ -1,0 +1,53 @@
+/*
+ * personal.h - the personal fields of a type's events (Personal in work.proto), which `troupe erase`
+ * replaces.
+ *
+ * Threads: any thread may read them. ac_registry_add_personal runs before the shard threads start.
+ */
+#ifndef ACTORS_CATALOG_PERSONAL_H
+#define ACTORS_CATALOG_PERSONAL_H
+
+#include "actors/catalog/declared.h"
+
+#define AC_PERSONAL_MAX 512u /* of one type */
+
+struct ac_personal {
+	Troupe__Work__Personal **marks; /* no `version` is 0 */
+	size_t count;
+};
+struct ac_personal ac_type_personal(const struct ac_type *type);
+/* Adds those of the older marks whose field `all` does not have yet. all->marks is malloc'd, and borrows
+ * the marks. A mark for nobody keeps older ones out only if `can_end`. */
+void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end);
+
+static inline bool ac_mark_is_ended(const Troupe__Work__Personal *mark)
+{
+	return strcmp(mark->subject, TROUPE_PERSONAL_NOBODY) == 0;
+}
+
+/* Returns true if the mark's field is a key of the metadata. */
+static inline bool ac_mark_is_of_metadata(const Troupe__Work__Personal *mark)
+{
+	return strcmp(mark->event, TROUPE_PERSONAL_METADATA) == 0;
+}
+
+/* Validates the table that a module exports, and adds it to the module's aggregates. */
+RT_NODISCARD rt_err ac_registry_add_personal(
+	struct ac_registry *registry, const struct troupe_personal *table, struct rt_errinfo *info);
+
+/* Checks type->personal against the type's events, whose messages must be sorted, and fills in
+ * versions that were left at 0 (schema_personal.c). */
+RT_NODISCARD rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_errinfo *info);
+
+/* Splits the first part off a path such as "lines.note". */
+static inline struct rt_bytes ac_path_take(struct rt_bytes *path)
+{
+	const uint8_t *dot = path->size > 0 ? memchr(path->data, '.', path->size) : NULL;
+	const struct rt_bytes part =
+		rt_bytes_of(path->data, dot != NULL ? (size_t)(dot - path->data) : path->size);
+	*path = dot != NULL ? rt_bytes_of(dot + 1, path->size - part.size - 1)
+			    : (struct rt_bytes){0};
+	return part;
+}
+
+#endif

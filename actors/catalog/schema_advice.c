@@ -1,0 +1,184 @@
+/* schema_advice.c - describes a schema incompatibility, and suggests the Python, TypeScript or C
+ * code that fixes it. */
+#include <stdio.h>
+
+#include "actors/catalog/schema_core.h"
+#include "proto/wire.h"
+
+static const char *const kinds[AC_MESSAGE_KINDS] = {"command", "query", "event"};
+
+void ac_schema_describe(
+	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out)
+{
+	static const char *const verbs[] = {[AC_MISREAD_UNKNOWN] = "lacks",
+		[AC_MISREAD_MISSING] = "requires",
+		[AC_MISREAD_TYPE] = "has another type for",
+		[AC_MISREAD_VALUE] = "lacks a value of",
+		[AC_MISREAD_DEFAULT] = "has another default for"};
+	if (why->cause == AC_MISREAD_NAME) {
+		pr_buffer_str(out, "has no ");
+	} else if (why->cause == AC_MISREAD_VERSION) {
+		pr_buffer_printf(out, "does not read version %u of ", message->version);
+	} else if (why->cause == AC_MISREAD_UPCASTER) {
+		pr_buffer_str(out, "has changed its fields, but has an unchanged upcaster, for ");
+	} else if (why->path[0] == '\0' || strchr(why->path, '?') != NULL) {
+		pr_buffer_str(out, "has other fields for ");
+	} else if (why->value != NULL) {
+		pr_buffer_printf(
+			out, "lacks the value %.64s of field %s of ", why->value, why->path);
+	} else {
+		pr_buffer_printf(out, "%s field %s of ", verbs[why->cause], why->path);
+	}
+	pr_buffer_printf(out, "%s %.*s", kinds[message->kind], (int)message->name.size,
+		(const char *)message->name.data);
+	if (why->cause == AC_MISREAD_UNKNOWN && why->renamed != NULL) {
+		pr_buffer_printf(out, " (renamed to %s?)", why->renamed);
+	}
+}
+
+/* What a line is made of. */
+struct advice {
+	const struct ac_misread *why;
+	char event[PR_NAME_MAX + 1];
+	char field[AC_MISREAD_PATH]; /* the outermost one of the path */
+	const char *renamed;         /* its new name; NULL: none */
+	bool removed;
+	uint32_t from, to; /* versions of the new upcaster */
+	bool more;         /* the event has other upcasters */
+};
+
+static void advice_python(const struct advice *advice, struct pr_buffer *out)
+{
+	const char *field = advice->field;
+	if (advice->why->cause == AC_MISREAD_NAME) {
+		pr_buffer_printf(out,
+			"@event(name=\"%s\") above the class, if it was renamed; else keep the "
+			"class "
+			"and name it in the hint of evolve",
+			advice->event);
+		return;
+	}
+	pr_buffer_printf(out, "@event(version=%u, upcast={%s%u: lambda old: ", advice->to,
+		advice->more ? "..., " : "", advice->from);
+	if (advice->renamed != NULL) {
+		pr_buffer_printf(out, "{\"%s\" if k == \"%s\" else k: v for k, v in old.items()}",
+			advice->renamed, field);
+	} else if (advice->removed) {
+		pr_buffer_printf(out, "{k: v for k, v in old.items() if k != \"%s\"}", field);
+	} else if (advice->why->cause == AC_MISREAD_DEFAULT &&
+		   strchr(advice->why->path, '.') == NULL) {
+		pr_buffer_printf(out, "{\"%s\": THE_OLD_DEFAULT, **old}", field);
+	} else if (field[0] != '\0') {
+		pr_buffer_printf(out, "{**old, \"%s\": THE_NEW_VALUE}", field);
+	} else {
+		pr_buffer_str(out, "THE_NEW_FIELDS");
+	}
+	pr_buffer_printf(out, "}) above class %s", advice->event);
+}
+
+static void advice_typescript(const struct advice *advice, struct pr_buffer *out)
+{
+	const char *field = advice->field;
+	if (advice->why->cause == AC_MISREAD_NAME) {
+		pr_buffer_printf(out, "%s: { THE_OLD_FIELDS } in `events`, and keep it in `evolve`",
+			advice->event);
+		return;
+	}
+	pr_buffer_printf(out, "%s: versions({ THE_OLD_FIELDS })%s.next({ THE_NEW_FIELDS }, ",
+		advice->event, advice->more ? ".next(...)" : "");
+	if (advice->renamed != NULL) {
+		pr_buffer_printf(out, "({ %s, ...rest }) => ({ ...rest, %s: %s }))", field,
+			advice->renamed, field);
+	} else if (advice->removed) {
+		pr_buffer_printf(out, "({ %s, ...rest }) => rest)", field);
+	} else if (field[0] != '\0' && advice->why->cause != AC_MISREAD_DEFAULT) {
+		pr_buffer_printf(out, "(old) => ({ ...old, %s: THE_NEW_VALUE }))", field);
+	} else {
+		pr_buffer_str(out, "(old) => ({ ...old }))");
+	}
+}
+
+static void advice_c(const struct advice *advice, struct pr_buffer *out)
+{
+	if (advice->why->cause == AC_MISREAD_NAME) {
+		pr_buffer_printf(out, "{\"%s\", %u, &ITS_DESCRIPTOR, NULL} in the table of events",
+			advice->event, advice->from);
+		return;
+	}
+	pr_buffer_printf(out,
+		"{\"%s\", %u, &NEW_DESCRIPTOR, upcasts} in the table of events, and keep the old "
+		"message for {%u, &OLD_DESCRIPTOR, STEP} in upcasts",
+		advice->event, advice->to, advice->from);
+}
+
+static void advice_event(const struct ac_type *reader, const struct ac_message *message,
+	const struct ac_misread *why, struct advice *advice)
+{
+	int index = ac_type_event(reader, message->name);
+	const Troupe__Work__EventType *event =
+		index < 0 ? NULL : ac_type_declaration(reader)->events[index];
+	bool outermost = why->cause == AC_MISREAD_UNKNOWN && strchr(why->path, '.') == NULL;
+	*advice = (struct advice){.why = why,
+		.renamed = outermost ? why->renamed : NULL,
+		.removed = outermost,
+		.from = message->version,
+		.to = message->version + 1};
+	snprintf(advice->event, sizeof(advice->event), "%.*s", (int)message->name.size,
+		(const char *)message->name.data);
+	snprintf(advice->field, sizeof(advice->field), "%.*s", (int)strcspn(why->path, "."),
+		why->path);
+	if (event != NULL && why->cause == AC_MISREAD_VERSION) {
+		advice->to = event->version > advice->from ? event->version : advice->to;
+		advice->more = advice->to > advice->from + 1;
+	} else if (event != NULL) {
+		advice->from = event->version;
+		advice->to = event->version + 1;
+		advice->more = event->oldest < event->version;
+	}
+}
+
+static void advice_call(
+	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out)
+{
+	int size = (int)message->name.size;
+	const char *name = (const char *)message->name.data;
+	if (why->cause == AC_MISREAD_NAME) {
+		pr_buffer_printf(out, "Keep the command %.*s", size, name);
+	} else if (why->cause == AC_MISREAD_MISSING) {
+		pr_buffer_printf(out, "Give %s a default", why->path);
+	} else if (why->cause == AC_MISREAD_UNKNOWN) {
+		pr_buffer_printf(
+			out, "Keep %s as a field of %.*s, with a default,", why->path, size, name);
+	} else {
+		pr_buffer_printf(out, "Keep %.*s as it was, beside a new command,", size, name);
+	}
+}
+
+void ac_schema_advise(const struct ac_type *reader, const struct ac_message *message,
+	const struct ac_misread *why, const char *language, struct pr_buffer *out)
+{
+	struct advice advice;
+	if (message->kind != AC_MESSAGE_EVENT) {
+		advice_call(message, why, out);
+		return;
+	}
+	int index = ac_type_event(reader, message->name);
+	if (why->cause == AC_MISREAD_VERSION &&
+		ac_type_aggregate(reader)->events[index].version < message->version) {
+		pr_buffer_printf(
+			out, "Keep version %u of the event and its upcasters", message->version);
+		return;
+	}
+	advice_event(reader, message, why, &advice);
+	pr_buffer_str(out, "Write ");
+	if (ac_type_declaration(reader)->protobuf) {
+		advice_c(&advice, out);
+	} else if (strcmp(language, "python") == 0 || strcmp(language, "typescript") == 0) {
+		(language[0] == 'p' ? advice_python : advice_typescript)(&advice, out);
+	} else {
+		pr_buffer_str(out, "in Python ");
+		advice_python(&advice, out);
+		pr_buffer_str(out, "; in TypeScript ");
+		advice_typescript(&advice, out);
+	}
+}
