@@ -5,8 +5,8 @@
 #include <stdio.h>
 
 #include "actors/catalog/releases.h"
+#include "actors/consumer/feed/request.h"
 #include "actors/entity/proxy.h"
-#include "actors/process/request.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"

@@ -22,7 +22,7 @@ struct ac_state_checks;
 /* Asks the catalog to raise the release's number of retirements to `count`. */
 typedef void ac_retire_snapshots(void *arg, const struct ac_type *type, uint32_t count);
 
-/* Takes the samples of the host's proxies from now on. `submit` is as in actors/process/request.h. */
+/* Takes the samples of the host's proxies from now on. `submit` is as in actors/consumer/feed/request.h. */
 struct ac_state_checks *ac_state_checks_new(struct ac_host *host,
 	void (*submit)(void *arg, struct ac_call *chain), ac_retire_snapshots *retire, void *arg);
 /* Ends the check in flight, and takes no further samples. */

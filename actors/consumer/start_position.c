@@ -1,7 +1,7 @@
 /* start_position.c - finds the end of the feed, or the position of a given time, by making the reads
- * that actors/projection/time_search.h asks for. */
+ * that actors/consumer/feed/time_search.h asks for. */
 #include "actors/consumer/consumers_core.h"
-#include "actors/projection/time_search.h"
+#include "actors/consumer/feed/time_search.h"
 
 #define RETRY_MS 100u
 

@@ -1,4 +1,4 @@
-/* waiting_events.c - applies the rules of actors/projection/causes.h to a consumer's queues. An
+/* waiting_events.c - applies the rules of actors/consumer/feed/causes.h to a consumer's queues. An
  * event's causes must come earlier in the same transaction, or in one that has committed at any
  * worker. */
 #include "actors/consumer/consumers_core.h"

@@ -14,7 +14,7 @@
 
 #include <troupe/process.h>
 
-#include "actors/projection/page.h"
+#include "actors/consumer/feed/page.h"
 #include "persistence/record.h"
 #include "runtime/base/arena.h"
 

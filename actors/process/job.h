@@ -19,8 +19,8 @@
 #include <troupe/process.h>
 
 #include "actors/call/call.h"
+#include "actors/consumer/feed/event.h"
 #include "actors/process/processes.h"
-#include "actors/projection/event.h"
 #include "actors/system/progress.h"
 #include "actors/system/stored_run.h"
 

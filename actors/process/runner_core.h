@@ -9,9 +9,9 @@
 #ifndef ACTORS_PROCESS_RUNNER_CORE_H
 #define ACTORS_PROCESS_RUNNER_CORE_H
 
+#include "actors/consumer/feed/request.h"
 #include "actors/process/committed_events.h"
 #include "actors/process/job_queue.h"
-#include "actors/process/request.h"
 #include "actors/process/runner.h"
 
 enum ac_cursor_state {

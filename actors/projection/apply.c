@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "actors/call/sweep_calls.h"
+#include "actors/consumer/feed/event.h"
 #include "actors/module/crash_blame.h"
-#include "actors/projection/event.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 

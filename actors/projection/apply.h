@@ -21,9 +21,9 @@
 #define ACTORS_PROJECTION_APPLY_H
 
 #include "actors/catalog/catalog.h"
+#include "actors/consumer/feed/page.h"
 #include "actors/module/codec.h"
 #include "actors/projection/offset_tracker.h"
-#include "actors/projection/page.h"
 #include "actors/projection/poison.h"
 #include "persistence/view/view.h"
 

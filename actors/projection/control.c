@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/consumer/feed/event.h"
+#include "actors/consumer/feed/time_search.h"
 #include "actors/projection/control_core.h"
-#include "actors/projection/event.h"
-#include "actors/projection/time_search.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -21,8 +21,8 @@
 #include <troupe/client.h>
 #include <uv.h>
 
-#include "actors/projection/feed_request.h"
-#include "actors/projection/page.h"
+#include "actors/consumer/feed/feed_request.h"
+#include "actors/consumer/feed/page.h"
 #include "runtime/base/err.h"
 
 #define AC_PROJECTION_ID_MAX 40u

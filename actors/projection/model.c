@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/consumer/feed/event.h"
 #include "actors/module/crash_blame.h"
-#include "actors/projection/event.h"
 #include "actors/projection/model_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -19,8 +19,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "actors/projection/causes.h"
-#include "actors/projection/page.h"
+#include "actors/consumer/feed/causes.h"
+#include "actors/consumer/feed/page.h"
 #include "proto/json.h"
 
 struct ac_projection_hold {

@@ -7,7 +7,7 @@
  */
 #include <stdio.h>
 
-#include "actors/projection/event.h"
+#include "actors/consumer/feed/event.h"
 #include "actors/projection/runner.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

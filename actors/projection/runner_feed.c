@@ -2,7 +2,7 @@
  * to commit. */
 #include <string.h>
 
-#include "actors/projection/event.h"
+#include "actors/consumer/feed/event.h"
 #include "actors/projection/runner.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"

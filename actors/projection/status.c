@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/consumer/feed/event.h"
 #include "actors/projection/control.h"
-#include "actors/projection/event.h"
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

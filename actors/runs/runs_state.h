@@ -3,10 +3,10 @@
 #define ACTORS_RUNS_RUNS_STATE_H
 
 #include "actors/access/permissions.h"
+#include "actors/consumer/feed/request.h"
 #include "actors/process/entry.h"
 #include "actors/process/job.h"
 #include "actors/process/readers.h"
-#include "actors/process/request.h"
 #include "actors/runs/runs.h"
 #include "actors/runs/table.h"
 #include "actors/system/consumer_table.h"

@@ -11,7 +11,7 @@
 #ifndef ACTORS_SWEEP_RETENTION_H
 #define ACTORS_SWEEP_RETENTION_H
 
-#include "actors/process/request.h"
+#include "actors/consumer/feed/request.h"
 #include "actors/sweep/plan.h"
 
 struct ac_retention;

@@ -9,8 +9,8 @@
 #ifndef ACTORS_SWEEP_REWRITES_H
 #define ACTORS_SWEEP_REWRITES_H
 
+#include "actors/consumer/feed/request.h"
 #include "actors/entity/shard.h"
-#include "actors/process/request.h"
 #include "actors/sweep/plan.h"
 
 struct ac_rewrites;

@@ -13,8 +13,8 @@
 #ifndef ACTORS_TOGETHER_TOGETHER_CORE_H
 #define ACTORS_TOGETHER_TOGETHER_CORE_H
 
+#include "actors/consumer/feed/request.h"
 #include "actors/entity/lock.h"
-#include "actors/process/request.h"
 #include "actors/together/together.h"
 #include "persistence/timer.h"
 #include "proto/troupe.pb-c.h"

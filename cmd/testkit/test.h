@@ -14,9 +14,9 @@
 #include <sys/queue.h>
 #include <troupe/given.h>
 
+#include "actors/consumer/feed/event.h"
 #include "actors/module/parts.h"
 #include "actors/module/route_exchange.h"
-#include "actors/projection/event.h"
 #include "persistence/timer.h"
 
 /* A pending timer or effect. */

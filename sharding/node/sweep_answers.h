@@ -11,7 +11,7 @@
 #ifndef SHARDING_NODE_SWEEP_ANSWERS_H
 #define SHARDING_NODE_SWEEP_ANSWERS_H
 
-#include "actors/process/request.h"
+#include "actors/consumer/feed/request.h"
 #include "proto/sweeps.pb-c.h"
 
 struct sh_sweep_answers;

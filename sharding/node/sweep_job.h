@@ -16,7 +16,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/catalog.h"
 #include "actors/catalog/features.h"
-#include "actors/process/request.h"
+#include "actors/consumer/feed/request.h"
 #include "actors/system/consumer_table.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"

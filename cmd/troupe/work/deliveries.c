@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/projection/event.h"
+#include "actors/consumer/feed/event.h"
 #include "actors/system/consumer_table.h"
 #include "proto/client/relay.h"
 #include "proto/pack.h"

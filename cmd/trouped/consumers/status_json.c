@@ -3,7 +3,7 @@
 #include <string.h>
 #include <troupe/application.h>
 
-#include "actors/projection/event.h"
+#include "actors/consumer/feed/event.h"
 #include "cmd/json_names.h"
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"

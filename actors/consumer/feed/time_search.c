@@ -2,7 +2,7 @@
  * unless a clock was set back, so a binary search could miss the first event. Instead the search
  * probes the ends of equal parts of a range, and descends into each part that ends late enough or in
  * which the clock was set back. A small range is scanned. */
-#include "actors/projection/time_search.h"
+#include "actors/consumer/feed/time_search.h"
 
 #include <stdlib.h>
 #include <string.h>

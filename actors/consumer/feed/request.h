@@ -5,11 +5,11 @@
  * Memory:  a request copies all that the call points to. It is freed after `done`, or when the
  *          response to a cancelled request arrives.
  */
-#ifndef ACTORS_PROCESS_REQUEST_H
-#define ACTORS_PROCESS_REQUEST_H
+#ifndef ACTORS_CONSUMER_FEED_REQUEST_H
+#define ACTORS_CONSUMER_FEED_REQUEST_H
 
 #include "actors/call/call.h"
-#include "actors/projection/feed_request.h"
+#include "actors/consumer/feed/feed_request.h"
 
 struct ac_request;
 

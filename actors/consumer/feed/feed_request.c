@@ -1,5 +1,5 @@
 /* feed_request.c - packs a read of the feed as a ReadFeed message. */
-#include "actors/projection/feed_request.h"
+#include "actors/consumer/feed/feed_request.h"
 
 #include "proto/pack.h"
 #include "proto/position.h"

@@ -8,8 +8,8 @@
  * Memory: the page owns its bytes and arrays. The arrays grow as needed and are reused for the next
  *         page.
  */
-#ifndef ACTORS_PROJECTION_PAGE_H
-#define ACTORS_PROJECTION_PAGE_H
+#ifndef ACTORS_CONSUMER_FEED_PAGE_H
+#define ACTORS_CONSUMER_FEED_PAGE_H
 
 #include "proto/event_page.h"
 

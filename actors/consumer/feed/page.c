@@ -1,5 +1,5 @@
 /* page.c - parses an EventPage in place into an array of events. */
-#include "actors/projection/page.h"
+#include "actors/consumer/feed/page.h"
 
 #include <stdlib.h>
 

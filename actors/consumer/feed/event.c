@@ -1,6 +1,6 @@
 /* event.c - filters the events of a feed page by type and tag, and decodes them for application
  * code. */
-#include "actors/projection/event.h"
+#include "actors/consumer/feed/event.h"
 
 #include <string.h>
 

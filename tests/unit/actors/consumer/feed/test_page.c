@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/projection/page.h"
+#include "actors/consumer/feed/page.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
 

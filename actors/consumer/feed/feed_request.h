@@ -4,8 +4,8 @@
  *
  * Threads: any.
  */
-#ifndef ACTORS_PROJECTION_FEED_REQUEST_H
-#define ACTORS_PROJECTION_FEED_REQUEST_H
+#ifndef ACTORS_CONSUMER_FEED_FEED_REQUEST_H
+#define ACTORS_CONSUMER_FEED_FEED_REQUEST_H
 
 #include "proto/shard_offsets.h"
 

@@ -6,13 +6,13 @@
  * Memory:  the decoded message lives in the codec's arena until that is reset; all else points into
  *          the page.
  */
-#ifndef ACTORS_PROJECTION_EVENT_H
-#define ACTORS_PROJECTION_EVENT_H
+#ifndef ACTORS_CONSUMER_FEED_EVENT_H
+#define ACTORS_CONSUMER_FEED_EVENT_H
 
 #include <troupe/projection.h>
 
+#include "actors/consumer/feed/page.h"
 #include "actors/module/codec.h"
-#include "actors/projection/page.h"
 
 /* Returns true if the event's aggregate type is in `types` (a NULL-terminated list) and the event
  * has `tag`. NULL for either matches every event. */

@@ -1,5 +1,5 @@
 /* request.c - submits a call to the node, and posts its response back to the caller's thread. */
-#include "actors/process/request.h"
+#include "actors/consumer/feed/request.h"
 
 #include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"

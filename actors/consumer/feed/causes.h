@@ -11,8 +11,8 @@
  *
  * Threads: one. No function does I/O, except for logging.
  */
-#ifndef ACTORS_PROJECTION_CAUSES_H
-#define ACTORS_PROJECTION_CAUSES_H
+#ifndef ACTORS_CONSUMER_FEED_CAUSES_H
+#define ACTORS_CONSUMER_FEED_CAUSES_H
 
 #include <stdbool.h>
 

@@ -9,10 +9,10 @@
  *
  * Threads: one.
  */
-#ifndef ACTORS_PROJECTION_TIME_SEARCH_H
-#define ACTORS_PROJECTION_TIME_SEARCH_H
+#ifndef ACTORS_CONSUMER_FEED_TIME_SEARCH_H
+#define ACTORS_CONSUMER_FEED_TIME_SEARCH_H
 
-#include "actors/projection/feed_request.h"
+#include "actors/consumer/feed/feed_request.h"
 
 #define AC_TIME_SEARCH_END UINT64_MAX /* as the time, finds the end of the feed */
 

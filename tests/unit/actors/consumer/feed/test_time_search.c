@@ -1,7 +1,7 @@
 /* Threads: one. */
 #include <stdlib.h>
 
-#include "actors/projection/time_search.h"
+#include "actors/consumer/feed/time_search.h"
 #include "proto/event_page.h"
 #include "proto/position.h"
 #include "tests/support/test.h"

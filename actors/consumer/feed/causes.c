@@ -1,5 +1,5 @@
 /* causes.c - the rules by which a record waits for the events that its `depends_on` names. */
-#include "actors/projection/causes.h"
+#include "actors/consumer/feed/causes.h"
 
 #include <stdlib.h>
 
