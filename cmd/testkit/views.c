@@ -2,9 +2,9 @@
  * failing test leaves no files behind. */
 #include <inttypes.h>
 
-#include "actors/projection/model.h"
-#include "actors/projection/query_parameters.h"
-#include "actors/projection/rows.h"
+#include "actors/consumer/projection/model.h"
+#include "actors/consumer/projection/query_parameters.h"
+#include "actors/consumer/projection/rows.h"
 #include "cmd/testkit/test.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"

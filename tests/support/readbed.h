@@ -5,7 +5,7 @@
 #ifndef TESTS_SUPPORT_READBED_H
 #define TESTS_SUPPORT_READBED_H
 
-#include "actors/projection/projections.h"
+#include "actors/consumer/projection/projections.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "tests/support/nodecall.h"
 #include "tests/support/test.h"

@@ -1,4 +1,4 @@
-/* projection_runner.c - connects calls to actors/projection through two thread pools, one for
+/* projection_runner.c - connects calls to actors/consumer/projection through two thread pools, one for
  * queries and one for operator actions. A further thread polls the feed's end, so that a status can
  * show the lag without blocking. */
 #include "cmd/trouped/views/projection_runner.h"
@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "actors/catalog/catalog.h"
-#include "actors/projection/projections.h"
+#include "actors/consumer/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
 #include "persistence/repair/scrub.h"
 #include "proto/client/monotonic.h"

@@ -77,7 +77,7 @@ void td_projections_consumers(struct td_request *request);
 /* Pauses, resumes or rebuilds a projection, and responds with a summary of its state. */
 void td_projections_control(struct td_request *request);
 void td_projections_rebuild_all(struct td_request *request);
-/* The remaining handlers respond with the JSON of the verbs in actors/projection/projections.h. An
+/* The remaining handlers respond with the JSON of the verbs in actors/consumer/projection/projections.h. An
  * action's verb is the last segment of its path. */
 void td_projections_status(struct td_request *request);
 void td_projections_parked(struct td_request *request);

@@ -1,0 +1,80 @@
+/*
+ * owner.h - decides which cluster a generation of a view belongs to.
+ *
+ * A generation is one build of a view's tables, and a slot is one of the places for a view in its
+ * database (runner_slot.c). The cluster id alone cannot identify the owner, because a copy of a
+ * data directory has the id of its original. So the owner is a cluster id together with the end of
+ * that cluster's feed, including the marks of its Raft terms (proto/position.h). The feed of any
+ * other history rejects that position. Each start of a cluster begins new terms, so an owner with
+ * the same marks as this feed's end is this running cluster.
+ *
+ * Threads:  any.
+ * Blocking: the functions that take a source read the feed.
+ */
+#ifndef ACTORS_CONSUMER_PROJECTION_OWNER_H
+#define ACTORS_CONSUMER_PROJECTION_OWNER_H
+
+#include "actors/consumer/projection/feed_source.h"
+#include "persistence/view/view.h"
+
+struct ac_projection_owner {
+	char cluster[AC_PROJECTION_ID_MAX]; /* The cluster id; "" if not known. */
+	/* A hash of the host name and data directory of the node that stored this owner. */
+	uint64_t home;
+	uint32_t shard_count;
+	/* The position of the feed's end, one offset for each shard. */
+	uint64_t *offsets;
+	uint32_t *marks;
+};
+
+void ac_projection_owner_init(struct ac_projection_owner *owner, uint32_t shard_count);
+/* Frees the owner's arrays. A zeroed struct is allowed. */
+void ac_projection_owner_done(struct ac_projection_owner *owner);
+/* Sets the owner's offsets and marks to the feed's current end. A timeout_ms of 0 selects the
+ * source's default. */
+RT_NODISCARD rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
+	struct ac_projection_source *source, uint32_t timeout_ms, struct rt_errinfo *info);
+/* Returns the owner as the malloc'd text "CLUSTER HOME POSITION", in which the view stores it. */
+char *ac_projection_owner_print(const struct ac_projection_owner *owner);
+/* Parses the text of ac_projection_owner_print. Returns false if it is empty or malformed, or if
+ * its position has another number of shards; cluster and home are still set as far as they could be
+ * read. */
+bool ac_projection_owner_parse(struct ac_projection_owner *owner, const char *text);
+/* Returns true if `marks` equal the owner's marks, which means that every shard is in the same Raft
+ * term. */
+bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, const uint32_t *marks);
+
+/* Whose view a slot of the database holds, from this node's point of view. */
+enum ac_projection_verdict {
+	AC_SLOT_EMPTY,
+	AC_SLOT_OURS,
+	/* The slot would be OURS or ABANDONED, but it has an active writer that has not proved to
+	 * belong to this cluster. */
+	AC_SLOT_UNPROVEN,
+	/* The slot holds a view of another history that nobody uses: this node's store has replaced
+	 * the store that the view was built from. */
+	AC_SLOT_ABANDONED,
+	AC_SLOT_FOREIGN
+};
+
+struct ac_projection_slot_check {
+	enum ac_projection_verdict verdict;
+	/* This running cluster has claimed the slot or writes to it. */
+	bool proven;
+	bool claimed; /* The slot has an owner. Older releases stored none. */
+	/* The offsets of the slot's view are not in this cluster's history. */
+	bool rows_foreign;
+	/* The sum of the owner's offsets. It grows with each claim, so it orders claims by time. */
+	uint64_t recency;
+	/* The cluster id of the slot's owner; "" if not known. */
+	char cluster[AC_PROJECTION_ID_MAX];
+};
+
+/* Decides whose view the probed slot holds, asking the feed as necessary, and fills *out. `self`
+ * describes this cluster and has a recent end of its feed. is_private is true if the view is stored
+ * in the node's data directory. */
+RT_NODISCARD rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self,
+	bool is_private, struct ac_projection_source *source, const struct ps_view_probe *probe,
+	struct ac_projection_slot_check *out, struct rt_errinfo *info);
+
+#endif

@@ -1,0 +1,300 @@
+/*
+ * rebuild.c - rebuilds a view beside the live one, and swaps it in.
+ *
+ * The builder replays the feed at full speed and seals its generation. Near the feed's end it holds
+ * the live runner, catches up with the live view's offsets, and swaps the generations. The live
+ * runner then reopens the view on the new generation and continues.
+ *
+ * A failure before the swap leaves the live view as it was.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/consumer/projection/runner.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projection_task *task)
+{
+	const struct ac_projection_runner *builder = task->builder;
+	if (live->state == AC_PROJECTION_DAMAGED) {
+		/* The view's offsets are unknown, but not past the feed's end. */
+		memset(builder->takeover.marks, 0, live->shard_count * sizeof(uint32_t));
+		return ac_projection_source_end(live->options.control, live->shard_count,
+			builder->takeover.target, &task->info);
+	}
+	RT_TRY(ac_projection_runner_exclude(live, &task->info));
+	if (!live->outdated) {
+		/* Else the rebuild would begin again if this generation were swapped back. */
+		RT_TRY(ps_view_setting_put(live->view, "rebuild", "", &task->info));
+	}
+	RT_TRY(ps_view_offsets(live->view, builder->takeover.target, &task->info));
+	RT_TRY(ps_view_marks(live->view, builder->takeover.marks, &task->info));
+	if (!live->outdated) {
+		ac_projection_runner_drop_page(live);
+		ac_projection_runner_set_state(live, AC_PROJECTION_HELD, "");
+	}
+	return RT_OK;
+}
+
+/* Makes the live runner continue, on the generation that is live now. */
+static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projection_task *task)
+{
+	(void)task;
+	ac_projection_runner_include(live); /* Other instances read that from the old generation. */
+	ac_projection_runner_reopen(live);
+	live->outdated = false;
+	ac_projection_runner_set_state(live, AC_PROJECTION_STARTING, "");
+	return RT_OK;
+}
+
+/* Runs on the live runner's thread, as everything that writes settings does, so that none is lost
+ * between the generations. The builder waits meanwhile. */
+static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_task *task)
+{
+	struct ac_projection_runner *builder = task->builder;
+	bool takes_over = builder->options.takes_over;
+	const bool is_apart =
+		builder->takeover.gone || takes_over || live->state == AC_PROJECTION_DAMAGED;
+	if (takes_over) {
+		RT_TRY(ac_projection_runner_may_take_over(live, &task->info));
+	} else if (builder->options.slot != live->slot_state.slot) {
+		return rt_errinfo_set(
+			&task->info, RT_E_FENCED, "another cluster has taken the view over");
+	}
+	RT_TRY(ac_projection_runner_claim_built(live, builder->view, &task->info));
+	RT_TRY(is_apart ? ps_view_replace(builder->view, &task->info)
+			: ps_view_swap(builder->view, &task->info));
+	if (takes_over && live->view != NULL && !live->outdated) {
+		rt_err err = ps_view_leave(live->view, NULL);
+		RT_MAYBE(err != RT_OK); /* Then its share of the other slot expires. */
+	}
+	const uint64_t generation = ps_view_generation(builder->view);
+	ps_view_close(builder->view); /* Only one runner writes a generation. */
+	builder->view = builder->apply.view = NULL;
+	const rt_err err = rebuild_let_go(live, task);
+	uv_mutex_lock(&live->lock);
+	live->status.is_damaged = false;
+	live->status.generation = generation;
+	uv_mutex_unlock(&live->lock);
+	return err;
+}
+
+/* The build has ended without a swap, so a damaged view stays closed. */
+static rt_err rebuild_release(struct ac_projection_runner *live, struct ac_projection_task *task)
+{
+	return live->state == AC_PROJECTION_DAMAGED ? RT_OK : rebuild_let_go(live, task);
+}
+
+void ac_projection_runner_build_end(struct ac_projection_runner *runner)
+{
+	struct ac_projection_task task = {.run = rebuild_release};
+	if (runner->takeover.live_held) {
+		runner->takeover.live_held = false;
+		rt_err err = ac_projection_runner_run_task(runner->live, &task);
+		RT_MAYBE(err != RT_OK); /* The live runner is closing. */
+	}
+}
+
+static void rebuild_give_up(struct ac_projection_runner *runner, const char *why)
+{
+	rt_log(RT_LOG_ERROR, "projection", "%s: rebuild failed: %s",
+		runner->options.projection->name, why);
+	ac_projection_runner_reopen(runner);
+	ac_projection_runner_build_end(runner);
+	ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, why);
+}
+
+/* Makes the live runner stop writing. False: it has not yet. */
+static bool hold_live(struct ac_projection_runner *runner)
+{
+	struct ac_projection_task task = {.run = rebuild_hold, .builder = runner};
+	if (runner->takeover.target == NULL) {
+		runner->takeover.target = RT_MUST(calloc(runner->shard_count, sizeof(uint64_t)));
+		runner->takeover.marks = RT_MUST(calloc(runner->shard_count, sizeof(uint32_t)));
+	}
+	rt_err err = ac_projection_runner_run_task(runner->live, &task);
+	if (err == RT_E_CLOSED) {
+		ac_projection_runner_set_state(
+			runner, AC_PROJECTION_ENDED, "the projection is closing");
+	}
+	runner->takeover.live_held = err == RT_OK;
+	runner->takeover.known = false;
+	return runner->takeover.live_held;
+}
+
+/* Checks that the feed's history has the live view's offsets. If it has not, the builder need not
+ * reach them, but its own offsets must then be in that history, because the store may have been
+ * replaced during the build. Returns false until the feed has told. */
+static bool check_target(struct ac_projection_runner *runner)
+{
+	struct ac_projection_takeover *takeover = &runner->takeover;
+	struct ac_projection_feed_request ask = {.position = takeover->target,
+		.marks = takeover->marks,
+		.shard_count = runner->shard_count};
+	struct rt_errinfo info = {0};
+	if (takeover->known) {
+		return true;
+	}
+	rt_err err = ac_projection_source_has(runner->feed.source, &ask, &takeover->known, &info);
+	takeover->gone = err == RT_OK && !takeover->known;
+	if (takeover->gone) {
+		ask.position = runner->apply.tracker.applied;
+		ask.marks = runner->apply.tracker.marks;
+		err = ac_projection_source_has(runner->feed.source, &ask, &takeover->known, &info);
+	}
+	if (err != RT_OK) {
+		ac_projection_runner_feed_failed(runner, info.text);
+	} else if (!takeover->known) {
+		ac_projection_runner_gone(runner);
+	}
+	return takeover->known;
+}
+
+static bool reached_target(const struct ac_projection_runner *runner)
+{
+	for (uint32_t i = 0; i < runner->shard_count && !runner->takeover.gone; i++) {
+		if (runner->apply.tracker.applied[i] < runner->takeover.target[i]) {
+			return false;
+		}
+	}
+	return true;
+}
+
+static void rebuild_take_over(struct ac_projection_runner *runner)
+{
+	struct ac_projection_task task = {.run = rebuild_take_place, .builder = runner};
+	if (!ac_projection_runner_commit(runner)) {
+		return;
+	}
+	uint64_t generation = ps_view_generation(runner->view);
+	rt_err err = ac_projection_runner_run_task(runner->live, &task);
+	if (err == RT_E_TIMEOUT && runner->view != NULL) {
+		return; /* The task did not run, and the next step retries it. */
+	}
+	if (err != RT_OK) {
+		rebuild_give_up(runner, task.info.text);
+		return;
+	}
+	runner->takeover.live_held = false;
+	rt_log(RT_LOG_INFO, "projection", "%s: generation %llu is live, with %llu events",
+		runner->options.projection->name, (unsigned long long)generation,
+		(unsigned long long)runner->apply.applied);
+	ac_projection_runner_reopen(runner);
+	ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, "");
+}
+
+void ac_projection_runner_build_step(struct ac_projection_runner *runner)
+{
+	struct rt_errinfo info = {0};
+	if (!runner->takeover.sealed) {
+		if (!ac_projection_runner_commit(runner)) {
+			return;
+		}
+		rt_err err = ps_view_seal(runner->view, &info);
+		if (err != RT_OK) {
+			rebuild_give_up(runner, info.text);
+			return;
+		}
+		/* Sealing took a while: it catches up once more before the live runner is held. */
+		runner->takeover.sealed = true;
+		return;
+	}
+	if (!runner->takeover.live_held && !hold_live(runner)) {
+		return;
+	}
+	if (check_target(runner) && reached_target(runner)) {
+		rebuild_take_over(runner);
+	}
+}
+
+rt_err ac_projection_runner_build(
+	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info)
+{
+	struct ac_projection_runner *builder = NULL;
+	ac_projection_runner_reap(runner);
+	if (runner->rebuild.builder != NULL) {
+		return rt_errinfo_set(info, RT_E_EXISTS, "projection %s: is being rebuilt already",
+			runner->options.projection->name);
+	}
+	struct ac_projection_options options = runner->options;
+	options.shard_count = runner->shard_count;
+	options.slot = slot;
+	options.takes_over = slot != runner->slot_state.slot;
+	options.repairs = runner->state == AC_PROJECTION_DAMAGED;
+	options.instead_of =
+		runner->view != NULL && !options.takes_over ? ps_view_generation(runner->view) : 0;
+	RT_TRY(ac_projection_runner_open(&options, runner, &builder, info));
+	uv_mutex_lock(&runner->lock);
+	runner->rebuild.builder = builder;
+	runner->status.rebuild[0] = '\0';
+	uv_mutex_unlock(&runner->lock);
+	return RT_OK;
+}
+
+void ac_projection_runner_build_over(struct ac_projection_runner *runner)
+{
+	struct ac_projection_runner *live = runner->live;
+	uv_mutex_lock(&live->lock);
+	live->rebuild.ended = true;
+	uv_cond_signal(&live->wakeup);
+	uv_mutex_unlock(&live->lock);
+}
+
+/* Frees the builder only when its thread has said that it has ended: until then it may hold the
+ * live runner, and has to release it. */
+void ac_projection_runner_reap(struct ac_projection_runner *runner)
+{
+	uv_mutex_lock(&runner->lock);
+	struct ac_projection_runner *builder =
+		runner->rebuild.ended ? runner->rebuild.builder : NULL;
+	if (builder != NULL) {
+		const char *error = builder->status.error;
+		snprintf(runner->status.rebuild, sizeof(runner->status.rebuild), "%s%.200s",
+			error[0] != '\0' ? "failed: " : "done", error);
+		runner->rebuild.builder = NULL;
+		runner->rebuild.ended = false;
+	}
+	uv_mutex_unlock(&runner->lock);
+	ac_projection_runner_close(builder);
+}
+
+/* ---- the only instance that writes ---- */
+rt_err ac_projection_runner_exclude(struct ac_projection_runner *runner, struct rt_errinfo *info)
+{
+	if (runner->view == NULL) {
+		return rt_errinfo_set(
+			info, RT_E_UNAVAILABLE, "the view is not open: %s", runner->status.error);
+	}
+	if (runner->outdated) {
+		return RT_OK; /* No instance of this version writes the view. */
+	}
+	if (runner->status.instances > 1 || runner->share.leaving) {
+		char text[160];
+		snprintf(text, sizeof(text), "%llu %s",
+			(unsigned long long)rt_clock_wall_ms() + 60000u, runner->options.instance);
+		RT_TRY(ps_view_setting_put(runner->view, "hold", text, info));
+		runner->share.excludes = true;
+	}
+	RT_TRY(ac_projection_runner_restart(runner, info));
+	if (runner->status.mine < runner->shard_count) {
+		return rt_errinfo_set(
+			info, RT_E_AGAIN, "other instances have not given up their shards yet");
+	}
+	return RT_OK;
+}
+
+void ac_projection_runner_include(struct ac_projection_runner *runner)
+{
+	struct rt_errinfo info = {0};
+	bool tell = runner->share.excludes && runner->view != NULL && !runner->outdated;
+	runner->share.excludes = false;
+	if (tell && ps_view_setting_put(runner->view, "hold", "", &info) != RT_OK) {
+		rt_log(RT_LOG_WARN, "projection",
+			"%s: cannot tell other instances to resume, so they wait up to a minute: "
+			"%s",
+			runner->options.projection->name, info.text);
+	}
+}

@@ -1,0 +1,471 @@
+/*
+ * runner.h - one instance of a projection: a thread that long-polls the feed from the view's
+ * position, applies the pages, and commits.
+ *
+ * The live runner writes the generation of the view that serves queries. A builder is a second
+ * runner that fills a new generation from the first event and then swaps it in.
+ *
+ * The batch size adapts to the load. While the next page has already arrived, the transaction stays
+ * open, up to a number of events and an age. When nothing is waiting it is committed, so a single
+ * event is committed at once.
+ *
+ *   starting -> running <-> paused
+ *                 |  ^
+ *                 v  |
+ *               stopped     (at an event, or because the view is of another version)
+ *
+ * Waiting for the feed or the database is not a separate state.
+ *
+ * Each of these states changes to gone if the feed reports that the view's position is not in its
+ * history: the store was restored from a backup, recovered or recreated. A builder then replaces
+ * the view, as it does a view of another version, and no query is served from the old view.
+ *
+ * Each state also changes to damaged if the view's file is (runner_damage.c).
+ *
+ * A view that another cluster owns is left alone: the runner keeps its own view in another slot of
+ * the database (runner_slot.c).
+ *
+ * Threads:  any thread may call open, stop, close, run_task, shards and nudge. The other functions
+ *           belong to the runner's thread, on which run_task runs a function between transactions.
+ * Blocking: any function may block; never call one on a shard thread.
+ */
+#ifndef ACTORS_CONSUMER_PROJECTION_RUNNER_H
+#define ACTORS_CONSUMER_PROJECTION_RUNNER_H
+
+#include <stdatomic.h>
+#include <sys/queue.h>
+#include <uv.h>
+
+#include "actors/consumer/projection/apply.h"
+#include "actors/consumer/projection/feed_source.h"
+#include "actors/consumer/projection/owner.h"
+#include "runtime/base/backoff.h"
+
+#define AC_PROJECTION_GONE_TEXT                                                                   \
+	"the view does not match the store's event history, because the store was restored from " \
+	"a backup, recovered or recreated, or has removed events that the view "                  \
+	"had not got; it is being rebuilt"
+
+/* The number of types that a read of the feed can name beside the two notices. */
+#define AC_PROJECTION_TYPES_MAX 14u
+
+enum ac_projection_state {
+	AC_PROJECTION_STARTING,
+	AC_PROJECTION_RUNNING,
+	AC_PROJECTION_PAUSED,
+	/* The live runner briefly stops writing while a new generation takes over. */
+	AC_PROJECTION_HELD,
+	AC_PROJECTION_STOPPED,
+	/* The view is of an older version of the projection and must be rebuilt. */
+	AC_PROJECTION_OUTDATED,
+	/* The view was built from another history than the store's, and is being rebuilt. */
+	AC_PROJECTION_GONE,
+	/* The view's file is damaged and closed. The error, if any, says why it is not rebuilt. */
+	AC_PROJECTION_DAMAGED,
+	/* The thread has ended: a builder has finished or failed, or the runner was stopped. */
+	AC_PROJECTION_ENDED
+};
+
+struct ac_projection_options {
+	const struct ac_registry *registry;
+	const struct troupe_projection *projection;
+	/* The database's URL, the URLs of the nodes with the feed, and this process's name. All
+	 * must outlive the runner. */
+	const char *view_url, *feed_url, *instance;
+	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
+	uint32_t shard_count;
+	uint64_t instead_of; /* For a builder: the generation that it replaces. */
+	/* For a builder: the slot of the database that it builds in. */
+	uint32_t slot;
+	/* A second source for blocking reads from any thread, because the runner's own client may
+	 * be busy with long polls. */
+	struct ac_projection_source *control;
+	/* The reserve of free space on the view's disk. A backlog of events is not applied while
+	 * less than half of it is free. */
+	uint64_t reserve_bytes;
+	/* For a builder: its slot currently belongs to another cluster. */
+	bool takes_over;
+	bool repairs; /* For a builder: the live view is damaged. */
+	/* A hash of this node's host name and data directory. */
+	uint64_t home;
+	/* True if the view is stored inside the node's data directory. */
+	bool is_private;
+	/* A view that was created before this Unix time may reflect a wrong record of the log. */
+	uint64_t outvoted_ms;
+	/* Called on the runner's thread, with no lock held, whenever the view has advanced. May be
+	 * NULL. */
+	void (*moved)(void *arg);
+	void *arg;
+};
+
+/* The part of a runner's state that other threads read. The runner writes it with its lock held. */
+struct ac_projection_status {
+	enum ac_projection_state state;
+	/* True while the feed, or the database, is failing and the runner retries. */
+	bool feed_waits, database_waits;
+	char error[512]; /* The last error; "" once the runner has recovered. */
+	/* Describes a shard that has waited too long for events that its next record depends on;
+	 * else "". */
+	char held[256];
+	/* The error in one of the view's declared queries; "" if all are valid. */
+	char query[256];
+	/* The outcome of the last rebuild: "done", "failed: ...", or "". */
+	char rebuild[224];
+	uint32_t shard_count, mine, instances, held_shards;
+	uint64_t generation, created_ms;
+	/* Events applied, transactions committed and duplicates skipped since the process
+	 * started. */
+	uint64_t applied, batches, duplicates;
+	uint64_t parked;  /* the number of events currently parked */
+	bool has_skipped; /* the view has gone on without the notice of a removal */
+	/* The wall-clock time of the oldest event known to be unapplied; 0 if there is none. */
+	uint64_t oldest_ms;
+	uint64_t started_ns;
+	/* The last two samples of `applied`, for computing events per second. */
+	uint64_t sample_ns, sample_applied, before_ns, before_applied;
+	/* The view has reached the position where the feed ended when the runner started or last
+	 * resumed. */
+	bool caught_up;
+	/* The live generation was built from another history than the store's. */
+	bool gone;
+	/* The feed has confirmed that the view's position is in its history. */
+	bool confirmed;
+	/* The runner has chosen its slot of the database and opened the view there. */
+	bool placed;
+	uint32_t slot;
+	/* The id of the cluster that owns slot 0; "" if not known. */
+	char neighbor[AC_PROJECTION_ID_MAX];
+	struct ps_view_sizes sizes;
+	/* Queries write these four too. `damage` and `damaged_ns` describe the last of `damages`. */
+	bool is_damaged;
+	uint64_t damages, damaged_ns;
+	char damage[RT_ERRINFO_TEXT];
+};
+
+struct ac_projection_action;
+struct ac_projection_runner;
+struct ac_projection_task {
+	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
+	/* The argument of `run`: an operator's verb (control.h), or the builder that hands over. */
+	const struct ac_projection_action *action;
+	struct ac_projection_runner *builder;
+	rt_err err;
+	struct rt_errinfo info;
+	bool begun, done;
+	TAILQ_ENTRY(ac_projection_task) place;
+};
+
+/* ---- guarded by the runner's lock ---- */
+struct ac_projection_task_queue {
+	TAILQ_HEAD(, ac_projection_task) queue;
+	/* True if a task is queued or the runner is closing. The runner reads it between records
+	 * without the lock. */
+	_Atomic bool attention;
+};
+
+/* The runner's progress as published to queries, which see at least this much. The arrays are NULL
+ * until the number of shards is known. */
+struct ac_projection_published {
+	/* The committed offsets; valid for the shards that this instance writes. */
+	uint64_t *offsets;
+	bool *mine;
+	/* The marks (Raft terms) of the feed's end. An offset with such a mark is in this
+	 * history. */
+	uint32_t *terms;
+	/* Offsets and marks that the feed has sent or confirmed, which queries need not verify
+	 * again. */
+	struct ac_projection_owner verified;
+};
+
+/* A live runner's link to its builder. The live runner's thread creates and frees the builder. */
+struct ac_projection_rebuild {
+	struct ac_projection_runner *builder;
+	/* The builder will send no more tasks to the live runner, and its thread can be joined. */
+	bool ended;
+	/* Only the runner's thread uses the next two fields, without the lock. */
+	/* The view was swapped back, or an automatic rebuild has been started once. An outdated
+	 * view is then not rebuilt automatically. */
+	bool swapped_back;
+	/* The earliest time for the next automatic rebuild of a view of another history. */
+	uint64_t after_ns;
+};
+
+/* ---- used only by the runner's thread ---- */
+/* The state of reading pages from the feed (runner_feed.c). */
+struct ac_projection_feed_state {
+	struct ac_projection_source *source;
+	struct ac_projection_page page;
+	bool has_page; /* `page` is not fully applied yet */
+	bool more;     /* the feed had more events after the last page */
+	/* The last page came from the PEEK lane, so the long poll may deliver its events again. */
+	bool peeked;
+	uint64_t *asked_from[AC_PROJECTION_LANES];
+	/* The feed's end when the runner started or last resumed. */
+	uint64_t *head;
+	bool head_known;
+	/* When the view was created, and when it was last being filled (ReadFeed.since_ms). */
+	uint64_t since_ms, restarted_ms;
+	bool is_filling; /* it has begun with the first event, and has not caught up since */
+	uint32_t backoff_ms;
+	uint64_t retry_ns;
+	/* The earliest time to read the offsets of other instances again. */
+	uint64_t others_ns;
+	uint32_t others_wait_ms;
+	uint64_t cycles_ns; /* the earliest time to look for missing causes and cycles again */
+};
+
+/* How this instance shares the shards with other instances of the projection (runner_view.c). */
+struct ac_projection_sharing {
+	bool *mine;
+	/* This instance has told the others to give up their shards. */
+	bool excludes;
+	/* Another instance has told this one to give up its shards. */
+	bool leaving;
+	uint64_t renew_ns;
+};
+
+/* Which slot of the database holds this cluster's view (runner_slot.c). */
+struct ac_projection_slot_state {
+	struct ac_projection_owner self;
+	/* The owner stored in the open generation, as last verified. */
+	char *stored;
+	/* The chosen slot lacks the rows of this history, so the view must be built first. */
+	bool must_build;
+	/* When the runner began to wait for a slot's writer to prove its cluster; 0 if it is not
+	 * waiting. */
+	uint64_t unproven_ns;
+	uint64_t renew_ns, measure_ns;
+	_Atomic uint32_t slot; /* The chosen slot. Any thread may read it. */
+	/* Set by a query that found rows of another history, so that the runner chooses its slot
+	 * again. */
+	_Atomic bool suspect;
+};
+
+/* A builder's progress in replacing the live view (rebuild.c). */
+struct ac_projection_takeover {
+	bool sealed, live_held;
+	/* The live view's offsets, which the builder must reach. NULL until the builder first tries
+	 * to hold the live runner. */
+	uint64_t *target;
+	uint32_t *marks; /* the history marks of `target` */
+	/* The feed has been asked whether `target` is in its history. */
+	bool known;
+	/* `target` is not in the feed's history, so the builder need not reach it. */
+	bool gone;
+};
+
+/* The scrub, and the automatic rebuilds of a damaged view (runner_damage.c). */
+struct ac_projection_repair {
+	uint64_t scrub_ns, day_ends_ns;
+	uint32_t rebuilds;    /* in the day that ends then */
+	const char *obstacle; /* static; why rebuild.after_ns is UINT64_MAX, or NULL for an abort */
+};
+
+struct ac_projection_runner {
+	struct ac_projection_options options; /* set at creation */
+	/* For a builder, the live runner whose view it replaces. NULL for a live runner. */
+	struct ac_projection_runner *live;
+	uv_thread_t thread;
+
+	uv_mutex_t lock;
+	uv_cond_t wakeup; /* wakes the runner's thread */
+	/* Signalled when the runner has published progress or finished a task. */
+	uv_cond_t changed;
+	bool closing, nudged;
+	struct ac_projection_task_queue task;
+	struct ac_projection_status status;
+	struct ac_projection_published published;
+	struct ac_projection_rebuild rebuild;
+
+	/* Only the runner's thread uses the remaining fields. */
+	enum ac_projection_state state;
+	uint32_t shard_count;
+	struct ac_projection_feed_state feed;
+	struct ac_projection_apply apply;
+	struct ac_projection_sharing share;
+	struct ac_projection_slot_state slot_state;
+	struct ac_projection_takeover takeover;
+	struct ac_projection_repair repair;
+	struct ps_view *view;
+	/* The view is of another version of the projection, and is not written. */
+	bool outdated;
+	/* The offsets and this instance's shards must be read from the database again. */
+	bool restart;
+	uint64_t *offsets; /* the offsets stored in the view */
+	/* The history marks of `offsets`; also used for the position of a feed request. */
+	uint32_t *marks;
+	uint32_t backoff_ms;
+	uint64_t retry_ns, stored_ns;
+	/* The earliest time at which an idle runner checks the view's history again. */
+	uint64_t watch_ns;
+};
+
+RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projection_options *options,
+	struct ac_projection_runner *live, struct ac_projection_runner **out,
+	struct rt_errinfo *info);
+/* Asks the runner's thread to end, without waiting for it. */
+void ac_projection_runner_stop(struct ac_projection_runner *runner);
+/* Stops the runner, joins its thread and frees it. NULL is a no-op. */
+void ac_projection_runner_close(struct ac_projection_runner *runner);
+
+/* Runs task->run on the runner's thread between transactions, and waits for it. Returns its result,
+ * with the details in task->info. Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if
+ * the task did not start in time; the task has not run then. */
+RT_NODISCARD rt_err ac_projection_runner_run_task(
+	struct ac_projection_runner *runner, struct ac_projection_task *task);
+/* Waits, at most until until_ns, for the runner to learn the cluster's number of shards, and stores
+ * it in *out. Returns RT_E_AGAIN if the number is still unknown. */
+RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *runner,
+	uint64_t until_ns, uint32_t *out, struct rt_errinfo *info);
+/* Makes an idle runner read the feed now, for a caller that waits for a position. The caller holds
+ * the runner's lock. */
+void ac_projection_runner_nudge(struct ac_projection_runner *runner);
+
+/* ---- on the runner's thread ---- */
+/* Commits the open transaction and publishes the progress. Returns false if the commit failed; the
+ * failure has been handled then. */
+bool ac_projection_runner_commit(struct ac_projection_runner *runner);
+void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
+/* Reads the view's offsets and settings, and this instance's share of the shards, from the database
+ * again. */
+RT_NODISCARD rt_err ac_projection_runner_restart(
+	struct ac_projection_runner *runner, struct rt_errinfo *info);
+/* Closes the view, so that the runner's next iteration opens it again. */
+void ac_projection_runner_reopen(struct ac_projection_runner *runner);
+void ac_projection_runner_set_state(
+	struct ac_projection_runner *runner, enum ac_projection_state state, const char *error);
+void ac_projection_runner_publish(struct ac_projection_runner *runner);
+/* Acts on the result of applying a page or committing: stops, reopens or backs off as necessary.
+ * Returns true if the transaction was committed or can continue. */
+bool ac_projection_runner_handle_result(
+	struct ac_projection_runner *runner, enum ac_projection_result end);
+/* Handles a database error: drops the open transaction and the page, and schedules a retry with
+ * backoff, at which the offsets are read again. */
+void ac_projection_runner_database_failed(struct ac_projection_runner *runner, const char *error);
+/* Handles a failed read of the feed: records the error and schedules a retry with backoff. */
+void ac_projection_runner_feed_failed(struct ac_projection_runner *runner, const char *error);
+/* Records that the database (if `database` is true) or the feed (if false) works again. */
+void ac_projection_runner_recovered(struct ac_projection_runner *runner, bool database);
+/* Handles being fenced: another instance has taken shards of this one, or another generation has
+ * become live. The view is reopened after a backoff. */
+void ac_projection_runner_fenced(struct ac_projection_runner *runner);
+/* Clears caught_up after a pause or an outage. It is set again when the runner reaches the feed's
+ * current end. */
+void ac_projection_runner_fell_behind(struct ac_projection_runner *runner);
+/* Sleeps until until_ns, or until a task arrives, the builder ends or the runner closes. If
+ * for_answer is true, a response of the feed or a nudge ends the sleep too. */
+void ac_projection_runner_wait(
+	struct ac_projection_runner *runner, uint64_t until_ns, bool for_answer);
+
+/* ---- runner_view.c ---- */
+/* Returns the options for opening the runner's view. Other threads may call it once
+ * ac_projection_runner_shards has succeeded for them. */
+struct ps_view_options ac_projection_runner_view_options(const struct ac_projection_runner *runner);
+/* Opens the view and loads its offsets, if necessary. Returns true if the view is open and the
+ * runner has the database's offsets. */
+bool ac_projection_runner_prepare(struct ac_projection_runner *runner);
+/* When due, renews this instance's lease on its shards in the database, and reads the settings
+ * (such as pause) that other instances may have changed. */
+void ac_projection_runner_heartbeat(struct ac_projection_runner *runner);
+/* Returns true if the transaction must be committed now although more events are waiting: it is too
+ * large or too old, or a task or heartbeat is due. */
+bool ac_projection_runner_is_full(void *runner);
+
+/* ---- runner_slot.c; for a live runner ---- */
+/* Chooses the slot of the database in which to open the view. Returns false if none can be chosen
+ * now; a retry is then scheduled, or the runner has stopped. */
+bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner);
+/* Stores this cluster as the owner of the generation that was just opened. Returns false if that
+ * failed; the view is then closed and a retry is scheduled. */
+bool ac_projection_runner_claim(struct ac_projection_runner *runner);
+/* When due, renews this cluster's claim on the view, checks for another owner, and measures the
+ * view's size. Returns false if the view was closed or its transaction failed. */
+bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner);
+/* Renews this cluster's claim on the view now. Returns false, having closed the view, if the owner
+ * has changed or the database failed. */
+bool ac_projection_runner_reclaim(struct ac_projection_runner *runner);
+void ac_projection_runner_measure(struct ac_projection_runner *runner);
+/* Checks that this cluster may take over slot 0. Returns RT_E_EXISTS if another cluster is still
+ * writing there. */
+RT_NODISCARD rt_err ac_projection_runner_may_take_over(
+	struct ac_projection_runner *runner, struct rt_errinfo *info);
+/* Stores this cluster as the owner of the newly built generation, just before it becomes live. */
+RT_NODISCARD rt_err ac_projection_runner_claim_built(
+	struct ac_projection_runner *runner, struct ps_view *built, struct rt_errinfo *info);
+/* Drops the views in the slots above 0 that no instance is using. */
+RT_NODISCARD rt_err ac_projection_runner_drop_slots(
+	struct ac_projection_runner *runner, struct rt_errinfo *info);
+
+/* ---- runner_feed.c ---- */
+/* Applies the next page of the feed, or waits for one to arrive. */
+void ac_projection_runner_work(struct ac_projection_runner *runner);
+
+/* ---- runner_holds.c ---- */
+#define AC_PROJECTION_HOLDS_MS 10u /* between looks of an idle runner at its held shards */
+/* Releases the held shards that need not wait any longer. Call it between pages. Returns false if the
+ * database failed; the failure has been handled then. */
+bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner);
+
+/* ---- runner_history.c ---- */
+/* Handles the feed's report that the view's position is not in its history. A live view is marked
+ * as gone, so that it is rebuilt; a builder starts over. */
+void ac_projection_runner_gone(struct ac_projection_runner *runner);
+/* Records that the feed has confirmed the view's position as part of its history, and wakes the
+ * queries that wait for that. */
+void ac_projection_runner_confirm(struct ac_projection_runner *runner);
+/* Enters or leaves the state GONE according to the view's setting "gone", which any instance may
+ * have written. */
+void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gone);
+/* Sleeps, at most until until_ns, while the runner applies nothing. Periodically asks the feed
+ * whether the view's position is still in its history. */
+void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t until_ns);
+/* Starts a builder if the view is of another history or of an older version of the projection. */
+void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner);
+
+/* ---- runner_damage.c ---- */
+/* Stops all queries of the view, because of the damage `what`. Any thread may call it, and holds the
+ * runner's lock. */
+void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const char *what);
+/* Notes the damage, and returns true, if `err` means that the view's file is damaged. */
+bool ac_projection_runner_damaged(
+	struct ac_projection_runner *runner, rt_err err, const char *what);
+/* For a live view that was just opened, and may reflect a wrong record of the log: returns true if it
+ * now counts as damaged. A view in PostgreSQL counts as one of another history instead. */
+bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner);
+/* Has the runner's thread scrub the next pages of the view; any other thread may call it. `step` counts
+ * the calls of a pass. Returns RT_E_NOTFOUND when the pass has covered the view, RT_E_CORRUPT for
+ * damage, and any other error if the view cannot be read now. */
+RT_NODISCARD rt_err ac_projection_runner_scrub(
+	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info);
+/* Scrubs some pages when due, and acts on noted damage: a live runner enters the state DAMAGED, and a
+ * builder ends. */
+void ac_projection_runner_watch_damage(struct ac_projection_runner *runner);
+/* One iteration of a live runner in the state DAMAGED: starts a builder if it may, and sleeps. */
+void ac_projection_runner_repair(struct ac_projection_runner *runner);
+
+/* ---- rebuild.c; for a builder ---- */
+/* Takes the builder's next step towards replacing the live view: seal, hold the live runner, swap.
+ * Call it when the builder is at or near the feed's end. */
+void ac_projection_runner_build_step(struct ac_projection_runner *runner);
+/* Releases the live runner if this builder holds it. Call it when the build or the builder's thread
+ * ends. */
+void ac_projection_runner_build_end(struct ac_projection_runner *runner);
+/* Tells the live runner that it may free this builder. It is the last action of the builder's
+ * thread. */
+void ac_projection_runner_build_over(struct ac_projection_runner *runner);
+
+/* ---- rebuild.c; for a live runner ---- */
+/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from
+ * another cluster. Returns RT_E_EXISTS if a builder is already running. */
+RT_NODISCARD rt_err ac_projection_runner_build(
+	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
+/* Frees the builder if it has ended, and records the outcome of the rebuild in the status. */
+void ac_projection_runner_reap(struct ac_projection_runner *runner);
+/* Makes this instance the view's only writer, by a setting that tells the other instances to give
+ * up their shards. Returns RT_E_AGAIN if they have not done so yet; call it again then.
+ * ac_projection_runner_include undoes it. */
+RT_NODISCARD rt_err ac_projection_runner_exclude(
+	struct ac_projection_runner *runner, struct rt_errinfo *info);
+void ac_projection_runner_include(struct ac_projection_runner *runner);
+
+#endif
