@@ -1,5 +1,5 @@
 /* event_readers.c - reads the catalog, so that the node knows the releases that have written the events
- * for its consumers (actors/process/readers.h). */
+ * for its consumers (actors/consumer/process/readers.h). */
 #include "actors/consumer/consumers_core.h"
 
 #define RETRY_MS 100u

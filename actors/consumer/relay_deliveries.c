@@ -8,10 +8,10 @@
  * steps keep running meanwhile. If the run halts, its retry waits until the worker has reported the
  * delivery, so that the worker never has one event twice at once.
  */
+#include "actors/consumer/process/job.h"
+#include "actors/consumer/process/positional.h"
 #include "actors/consumer/relay.h"
 #include "actors/entity/reply.h"
-#include "actors/process/job.h"
-#include "actors/process/positional.h"
 #include "proto/buffer_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"

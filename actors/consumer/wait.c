@@ -9,7 +9,7 @@
 #include <troupe/process.h>
 
 #include "actors/consumer/front.h"
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u

@@ -2,11 +2,11 @@
  * adoption.c - takes over the events that were begun before the feature `runs`, or by a worker that reads
  * the feed itself.
  *
- * Their journals are in "$journal" (actors/process/journal.h). The commands keep their numbers, and so
+ * Their journals are in "$journal" (actors/consumer/process/journal.h). The commands keep their numbers, and so
  * their ids. That journal has no payloads, so a command is sent only when the function repeats it. The
  * commands of such a run also go on passing that journal, in case the old sender is still alive.
  */
-#include "actors/process/journal.h"
+#include "actors/consumer/process/journal.h"
 #include "actors/runs/runs_core.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"

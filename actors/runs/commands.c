@@ -1,8 +1,8 @@
 /* commands.c - sends the commands of runs until they are accepted or refused. It needs no worker for
  * that, since the journal has the whole command. */
 #include "actors/call/content_hash.h"
-#include "actors/process/job.h"
-#include "actors/process/positional.h"
+#include "actors/consumer/process/job.h"
+#include "actors/consumer/process/positional.h"
 #include "actors/runs/runs_core.h"
 #include "proto/together.h"
 #include "runtime/base/text.h"

@@ -1,5 +1,5 @@
 /* module_status.c - prints the status and the alerts of the modules' process managers, in the form that
- * the built-in ones have (actors/process/runner.h). */
+ * the built-in ones have (actors/consumer/process/runner.h). */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,12 +1,12 @@
 /*
  * modules.c - runs the process managers of the node's C modules. Each has one session, which no call
- * reaches: this file takes the session's messages as a worker would, and runs actors/process/job.h.
+ * reaches: this file takes the session's messages as a worker would, and runs actors/consumer/process/job.h.
  *
  * Such a process manager is in no registry, so it cannot be paused, and its release is always 1.
  */
 #include "actors/catalog/features.h"
+#include "actors/consumer/process/job.h"
 #include "actors/module/module_code.h"
-#include "actors/process/job.h"
 #include "actors/runs/runs_core.h"
 #include "proto/field.h"
 #include "proto/utf8.h"

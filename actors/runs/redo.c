@@ -7,7 +7,7 @@
  * one. Another outcome replaces that, unless a later operation may rest on it. The run is then held
  * until an operator decides. Its function gets a worker only after all this.
  */
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "actors/runs/runs_core.h"
 #include "actors/system/stored_run.h"
 

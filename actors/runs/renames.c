@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <troupe/process.h>
 
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 #include "actors/runs/runs_core.h"
 
 struct search {

@@ -4,9 +4,9 @@
 
 #include "actors/access/permissions.h"
 #include "actors/consumer/feed/request.h"
-#include "actors/process/entry.h"
-#include "actors/process/job.h"
-#include "actors/process/readers.h"
+#include "actors/consumer/process/entry.h"
+#include "actors/consumer/process/job.h"
+#include "actors/consumer/process/readers.h"
 #include "actors/runs/runs.h"
 #include "actors/runs/table.h"
 #include "actors/system/consumer_table.h"

@@ -2,8 +2,8 @@
  * runs must send the same commands. */
 #include "actors/call/call.h"
 #include "actors/call/timer_calls.h"
+#include "actors/consumer/process/job.h"
 #include "actors/module/plans.h"
-#include "actors/process/job.h"
 #include "cmd/testkit/test.h"
 #include "proto/field.h"
 #include "proto/troupe.pb-c.h"

@@ -21,8 +21,8 @@
 #define SHARDING_NODE_NODE_CORE_H
 
 #include "actors/catalog/catalog.h"
-#include "actors/process/positional.h"
-#include "actors/process/processes.h"
+#include "actors/consumer/process/positional.h"
+#include "actors/consumer/process/processes.h"
 #include "actors/work/sessions.h"
 #include "persistence/index/indexer.h"
 #include "sharding/cluster/cluster.h"

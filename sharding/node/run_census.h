@@ -8,7 +8,7 @@
 #ifndef SHARDING_NODE_RUN_CENSUS_H
 #define SHARDING_NODE_RUN_CENSUS_H
 
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "actors/system/stored_run.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep/sweep_range.h"

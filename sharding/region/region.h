@@ -24,8 +24,8 @@
 #include <stdatomic.h>
 
 #include "actors/consumer/consumers.h"
+#include "actors/consumer/process/processes.h"
 #include "actors/entity/shard.h"
-#include "actors/process/processes.h"
 #include "actors/runs/runs.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/cluster/coordinator.h"

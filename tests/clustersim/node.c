@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/process/positional.h"
+#include "actors/consumer/process/positional.h"
 #include "actors/runs/runs.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -59,7 +59,7 @@ border() { # lower room, its public header, a private one, upper room, its publi
 }
 border actors/catalog out.h '' actors/entity entity.h
 border actors/entity entity.h '' actors/consumer/projection runner.h
-border actors/consumer/projection runner.h '' actors/process processes.h
+border actors/consumer/projection runner.h '' actors/consumer/process processes.h
 border sharding/raft raft.h raft_core.h sharding/replica replica.h
 border sharding/replica replica.h replica_core.h sharding/transport transport.h
 border sharding/transport transport.h transport_core.h sharding/cluster cluster.h

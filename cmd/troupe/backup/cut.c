@@ -1,7 +1,7 @@
 /* cut.c - extends a restore point until it includes the causes of all its records. */
 #include "cmd/troupe/backup/cut.h"
 
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "cmd/troupe/backup/run_entries.h"
 #include "persistence/together.h"
 #include "proto/shard_offsets.h"

@@ -1,7 +1,7 @@
 /* process_rewind.c - rewinds process managers to the events whose commands a restore leaves out. */
 #include "cmd/troupe/backup/process_rewind.h"
 
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/journal_type.h"
 #include "actors/system/progress.h"

@@ -10,7 +10,7 @@
 #ifndef CMD_TROUPE_BACKUP_PROCESS_REWIND_H
 #define CMD_TROUPE_BACKUP_PROCESS_REWIND_H
 
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 #include "cmd/troupe/backup/restore_point.h"
 #include "runtime/base/arena.h"
 

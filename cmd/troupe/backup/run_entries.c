@@ -1,7 +1,7 @@
 /* run_entries.c - pairs the commands of runs with the rows that announce them. */
 #include "cmd/troupe/backup/run_entries.h"
 
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "actors/system/stored_run.h"
 
 struct entry {

@@ -14,7 +14,7 @@
 #include <stdatomic.h>
 #include <troupe/client.h>
 
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "proto/consumers.pb-c.h"
 
 struct tr_deliveries {

@@ -12,7 +12,7 @@
 
 #include <signal.h>
 
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 #include "cmd/troupe/work/addresses.h"
 #include "cmd/troupe/work/buffer.h"
 #include "cmd/troupe/work/fault.h"

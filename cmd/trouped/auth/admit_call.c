@@ -13,7 +13,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/call/together_calls.h"
-#include "actors/process/positional.h"
+#include "actors/consumer/process/positional.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/call_kinds.h"

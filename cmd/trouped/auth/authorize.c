@@ -10,7 +10,7 @@
 #include "actors/call/together_calls.h"
 #include "actors/catalog/catalog.h"
 #include "actors/catalog/registry.h"
-#include "actors/process/positional.h"
+#include "actors/consumer/process/positional.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"
 #include "actors/system/removal_log.h"

@@ -6,13 +6,13 @@
  *   runner_halt.c      halts at an event that fails, and skips events
  *   runner_status.c    prints the status and the alerts
  */
-#ifndef ACTORS_PROCESS_RUNNER_CORE_H
-#define ACTORS_PROCESS_RUNNER_CORE_H
+#ifndef ACTORS_CONSUMER_PROCESS_RUNNER_CORE_H
+#define ACTORS_CONSUMER_PROCESS_RUNNER_CORE_H
 
 #include "actors/consumer/feed/request.h"
-#include "actors/process/committed_events.h"
-#include "actors/process/job_queue.h"
-#include "actors/process/runner.h"
+#include "actors/consumer/process/committed_events.h"
+#include "actors/consumer/process/job_queue.h"
+#include "actors/consumer/process/runner.h"
 
 enum ac_cursor_state {
 	AC_CURSOR_NOT_LEADING,

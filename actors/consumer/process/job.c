@@ -1,5 +1,5 @@
 /* job.c - runs a process manager's react and outcome functions, and implements troupe_order. */
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,10 +7,10 @@
  * Threads: not thread-safe.
  * Memory:  the queue does not own the jobs.
  */
-#ifndef ACTORS_PROCESS_JOB_QUEUE_H
-#define ACTORS_PROCESS_JOB_QUEUE_H
+#ifndef ACTORS_CONSUMER_PROCESS_JOB_QUEUE_H
+#define ACTORS_CONSUMER_PROCESS_JOB_QUEUE_H
 
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 
 #define AC_JOB_QUEUE_BUCKETS 1024u
 

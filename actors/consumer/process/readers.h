@@ -9,8 +9,8 @@
  *
  * Threads: that of the worker's session.
  */
-#ifndef ACTORS_PROCESS_READERS_H
-#define ACTORS_PROCESS_READERS_H
+#ifndef ACTORS_CONSUMER_PROCESS_READERS_H
+#define ACTORS_CONSUMER_PROCESS_READERS_H
 
 #include "actors/call/call.h"
 #include "actors/catalog/releases.h"

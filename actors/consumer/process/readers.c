@@ -1,5 +1,5 @@
 /* readers.c - compares the events for a worker with the declarations in its Join. */
-#include "actors/process/readers.h"
+#include "actors/consumer/process/readers.h"
 
 #include <stdio.h>
 

@@ -12,15 +12,15 @@
  * Memory:  a job owns a copy of its event, and its commands. An event that causes no command needs
  *          no job.
  */
-#ifndef ACTORS_PROCESS_JOB_H
-#define ACTORS_PROCESS_JOB_H
+#ifndef ACTORS_CONSUMER_PROCESS_JOB_H
+#define ACTORS_CONSUMER_PROCESS_JOB_H
 
 #include <sys/queue.h>
 #include <troupe/process.h>
 
 #include "actors/call/call.h"
 #include "actors/consumer/feed/event.h"
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 #include "actors/system/progress.h"
 #include "actors/system/stored_run.h"
 

@@ -1,6 +1,6 @@
 /* entry.c - hashes the values of a command's payload, and compares and describes journal
  * entries. */
-#include "actors/process/entry.h"
+#include "actors/consumer/process/entry.h"
 
 #include <inttypes.h>
 #include <jansson.h>

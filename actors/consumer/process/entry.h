@@ -7,8 +7,8 @@
  *
  * Threads: any thread.
  */
-#ifndef ACTORS_PROCESS_ENTRY_H
-#define ACTORS_PROCESS_ENTRY_H
+#ifndef ACTORS_CONSUMER_PROCESS_ENTRY_H
+#define ACTORS_CONSUMER_PROCESS_ENTRY_H
 
 #include "actors/system/journal.pb-c.h"
 #include "proto/wire.h"

@@ -1,11 +1,11 @@
 /* processes.c - creates a runner for each process manager in the registry, and passes every
  * notification on to all runners. */
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 
 #include <stdlib.h>
 
 #include "actors/catalog/features.h"
-#include "actors/process/runner.h"
+#include "actors/consumer/process/runner.h"
 #include "runtime/base/array.h"
 
 struct ac_processes {

@@ -22,10 +22,10 @@
  *          and the status report this until an operator skips the event (progress.h).
  * Threads: the shard thread. Responses arrive on any thread, and are posted to the shard thread.
  */
-#ifndef ACTORS_PROCESS_RUNNER_H
-#define ACTORS_PROCESS_RUNNER_H
+#ifndef ACTORS_CONSUMER_PROCESS_RUNNER_H
+#define ACTORS_CONSUMER_PROCESS_RUNNER_H
 
-#include "actors/process/processes.h"
+#include "actors/consumer/process/processes.h"
 
 #define AC_PROCESS_WINDOW   256u
 #define AC_PROCESS_ALL      8192u

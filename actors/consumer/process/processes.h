@@ -5,8 +5,8 @@
  * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
  *          everything else on that thread.
  */
-#ifndef ACTORS_PROCESS_PROCESSES_H
-#define ACTORS_PROCESS_PROCESSES_H
+#ifndef ACTORS_CONSUMER_PROCESS_PROCESSES_H
+#define ACTORS_CONSUMER_PROCESS_PROCESSES_H
 
 #include "actors/call/call.h"
 #include "actors/catalog/registry.h"

@@ -11,8 +11,8 @@
  * Memory:  arguments are copied. A call is borrowed until it is passed to `answered`.
  * Failure: a call fails with UNAVAILABLE if the journal cannot be reached, and may be retried.
  */
-#ifndef ACTORS_PROCESS_STEPS_H
-#define ACTORS_PROCESS_STEPS_H
+#ifndef ACTORS_CONSUMER_PROCESS_STEPS_H
+#define ACTORS_CONSUMER_PROCESS_STEPS_H
 
 #include "actors/call/call.h"
 #include "proto/consumers.pb-c.h"

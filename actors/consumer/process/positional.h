@@ -16,8 +16,8 @@
  *          unchecked.
  * Threads: any thread. All commands for one event are checked on the same shard thread.
  */
-#ifndef ACTORS_PROCESS_POSITIONAL_H
-#define ACTORS_PROCESS_POSITIONAL_H
+#ifndef ACTORS_CONSUMER_PROCESS_POSITIONAL_H
+#define ACTORS_CONSUMER_PROCESS_POSITIONAL_H
 
 #include "actors/call/call.h"
 #include "proto/json.h"

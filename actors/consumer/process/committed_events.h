@@ -9,8 +9,8 @@
  * Memory:  an event is valid until the next one is requested. Its strings are copies, and its
  *          payload points into the record.
  */
-#ifndef ACTORS_PROCESS_COMMITTED_EVENTS_H
-#define ACTORS_PROCESS_COMMITTED_EVENTS_H
+#ifndef ACTORS_CONSUMER_PROCESS_COMMITTED_EVENTS_H
+#define ACTORS_CONSUMER_PROCESS_COMMITTED_EVENTS_H
 
 #include <troupe/process.h>
 

@@ -1,14 +1,14 @@
 /* positional.c - batches the commands of one event, compares them with its journal, and holds back
  * those that differ. */
-#include "actors/process/positional.h"
+#include "actors/consumer/process/positional.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/call/content_hash.h"
-#include "actors/process/journal.h"
-#include "actors/process/runner_core.h"
+#include "actors/consumer/process/journal.h"
+#include "actors/consumer/process/runner_core.h"
 #include "actors/system/journal_type.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -6,16 +6,16 @@
  * the call gets BUSY for a while, because a concurrent branch may yet claim that entry. After that,
  * the run counts as differing.
  */
-#include "actors/process/steps.h"
+#include "actors/consumer/process/steps.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/consumer/process/job.h"
+#include "actors/consumer/process/journal.h"
 #include "actors/entity/reply.h"
-#include "actors/process/job.h"
-#include "actors/process/journal.h"
 #include "actors/system/progress.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"

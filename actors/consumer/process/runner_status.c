@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/process/runner_core.h"
+#include "actors/consumer/process/runner_core.h"
 #include "proto/status_fields.h"
 #include "runtime/base/clock.h"
 

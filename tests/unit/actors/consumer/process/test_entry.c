@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/process/entry.h"
+#include "actors/consumer/process/entry.h"
 #include "tests/support/test.h"
 
 static Troupe__Journal__Entry *pay(const char *payload, bool json)

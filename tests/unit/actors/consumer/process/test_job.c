@@ -5,7 +5,7 @@
 
 #include "actors/apps/account/account.h"
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/process/job.h"
+#include "actors/consumer/process/job.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
 

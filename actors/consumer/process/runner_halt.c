@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "actors/process/runner_core.h"
+#include "actors/consumer/process/runner_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 

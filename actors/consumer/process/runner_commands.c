@@ -1,6 +1,6 @@
 /* runner_commands.c - runs the jobs of each entity one after the other, sends their commands, and
  * retries commands with backoff. */
-#include "actors/process/runner_core.h"
+#include "actors/consumer/process/runner_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/container.h"

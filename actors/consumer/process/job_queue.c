@@ -1,5 +1,5 @@
 /* job_queue.c - the lists of jobs by shard, and the hash table of each entity's newest job. */
-#include "actors/process/job_queue.h"
+#include "actors/consumer/process/job_queue.h"
 
 #include <stdlib.h>
 #include <string.h>

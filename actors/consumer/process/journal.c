@@ -1,5 +1,5 @@
 /* journal.c - reads and writes the slots of an event's journal through calls to "$journal". */
-#include "actors/process/journal.h"
+#include "actors/consumer/process/journal.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,11 +13,11 @@
  *
  * Threads: the thread of the journal's port.
  */
-#ifndef ACTORS_PROCESS_JOURNAL_H
-#define ACTORS_PROCESS_JOURNAL_H
+#ifndef ACTORS_CONSUMER_PROCESS_JOURNAL_H
+#define ACTORS_CONSUMER_PROCESS_JOURNAL_H
 
-#include "actors/process/entry.h"
-#include "actors/process/steps.h"
+#include "actors/consumer/process/entry.h"
+#include "actors/consumer/process/steps.h"
 
 #define AC_JOURNAL_SLOTS 1024u /* a command id has ten bits for the slot number */
 #define AC_JOURNAL_ID    16u

@@ -1,12 +1,12 @@
 /* runner.c - feeds events to a process manager, from commits or from the feed, and loads and saves
  * its checkpoint. */
-#include "actors/process/runner.h"
+#include "actors/consumer/process/runner.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/catalog/features.h"
-#include "actors/process/runner_core.h"
+#include "actors/consumer/process/runner_core.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -1,6 +1,6 @@
 /* committed_events.c - filters the events of a committed record by a process manager's types and
  * tag. */
-#include "actors/process/committed_events.h"
+#include "actors/consumer/process/committed_events.h"
 
 #include <string.h>
 
