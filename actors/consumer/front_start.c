@@ -8,7 +8,7 @@
  * may serve several process managers, and all those of a C module have the same code.
  *
  * A module in the nodes is in no registry. Each shard holds its copies by itself
- * (actors/runs/renames.c), and Start is passed on to the shards.
+ * (actors/consumer/runs/renames.c), and Start is passed on to the shards.
  */
 #include <stdio.h>
 

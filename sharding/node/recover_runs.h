@@ -1,6 +1,6 @@
 /*
  * recover_runs.h - makes the rows of runs agree with what a recovery or a restore has kept of the other
- * shards. It only appends rows; actors/runs/redo.c acts on them.
+ * shards. It only appends rows; actors/consumer/runs/redo.c acts on them.
  *
  *   what the logs show                              what is written
  *   a command or an awaited event is lost           Op.lost, and the run is open again, even if it was cleared

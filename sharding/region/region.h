@@ -25,8 +25,8 @@
 
 #include "actors/consumer/consumers.h"
 #include "actors/consumer/process/processes.h"
+#include "actors/consumer/runs/runs.h"
 #include "actors/entity/shard.h"
-#include "actors/runs/runs.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/cluster/coordinator.h"
 #include "sharding/region/pace.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "actors/consumer/process/positional.h"
-#include "actors/runs/runs.h"
+#include "actors/consumer/runs/runs.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"

@@ -1,5 +1,5 @@
 /*
- * runs.h - worlds in which workers run a process manager on the engine of actors/runs/.
+ * runs.h - worlds in which workers run a process manager on the engine of actors/consumer/runs/.
  *
  * Each event of an order is a trigger, and has a random program. The program moves money between
  * wallets, runs steps, sleeps, and waits for the events of orders, in branches that race or are gathered.

@@ -1,5 +1,5 @@
 /*
- * adoption.pml - the engine of actors/runs/ takes over an event that the old engine has begun.
+ * adoption.pml - the engine of actors/consumer/runs/ takes over an event that the old engine has begun.
  *
  * A command's id contains the number of its slot. The old engine writes a slot of "$journal", where the
  * first writer wins, and then lets its worker send the command. It may go on for any time after the new

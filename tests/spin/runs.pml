@@ -1,5 +1,5 @@
 /*
- * runs.pml - one run of a process manager, from its trigger to the removal of its rows (actors/runs/).
+ * runs.pml - one run of a process manager, from its trigger to the removal of its rows (actors/consumer/runs/).
  *
  * The function starts a step and a command, which race. It then sends a second command whose content
  * names the winner, and ends when all three have outcomes. A new leader starts from the committed rows. The

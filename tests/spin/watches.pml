@@ -1,5 +1,5 @@
 /*
- * watches.pml - a run waits for an event of an entity in another shard (actors/runs/).
+ * watches.pml - a run waits for an event of an entity in another shard (actors/consumer/runs/).
  *
  * The run's leader reads the entity's history, stores a watch in the entity's shard, reads again, and only
  * then notes `watching`. The entity's leader matches the committed events after Watched.offset against its

@@ -216,7 +216,7 @@ void td_readers_end(struct td_auth *auth);
 bool td_runs_is_query(const struct pr_call *in, const char *name);
 /* Returns true for the calls with which clients and operators read and change runs. */
 bool td_runs_is_ask(const struct pr_call *in);
-/* Sets `by` and `position` as actors/runs/runs.h describes. `principal` may be NULL. */
+/* Sets `by` and `position` as actors/consumer/runs/runs.h describes. `principal` may be NULL. */
 void td_runs_name_caller(const struct td_principal *principal, struct pr_call *in);
 /* Checks the commands in a Send, and counts them against the token's rate. Adds a line to `denials`
  * for each that the token may not send. */

@@ -1,0 +1,105 @@
+/*
+ * renames.c - keeps a module's process manager from handling all events again under a new name.
+ *
+ * Each checkpoint of a module has the likeness of its code. A name without progress in a shard is held
+ * there if the checkpoint of a name that is gone has the same likeness, until the call Start gives it a
+ * checkpoint of its own. Workers are checked in the registry instead (actors/consumer/front_start.c).
+ */
+#include <stdio.h>
+#include <troupe/process.h>
+
+#include "actors/consumer/process/processes.h"
+#include "actors/consumer/runs/runs_core.h"
+
+struct search {
+	struct ac_run_load *load;
+	const struct ac_registry *registry;
+	uint64_t likeness;
+	char *found;
+};
+
+static bool renames_is_loaded(const struct ac_registry *registry, struct rt_bytes name)
+{
+	const struct troupe_process *process = ac_process_at(registry, 0);
+	for (uint32_t i = 1; process != NULL && !rt_bytes_is(name, process->name); i++) {
+		process = ac_process_at(registry, i);
+	}
+	return process != NULL;
+}
+
+static bool renames_visit(void *arg, const struct ps_timer_row *row)
+{
+	const struct search *search = arg;
+	const struct rt_bytes name = row->timer.name;
+	if (!ac_run_process_is_good(name) || renames_is_loaded(search->registry, name)) {
+		return true;
+	}
+	const Troupe__Rows__Checkpoint *other = ac_load_unpack(
+		search->load, &troupe__rows__checkpoint__descriptor, row->timer.what);
+	if (other != NULL && other->likeness == search->likeness &&
+		(other->handled || other->offset > 0)) {
+		snprintf(search->found, AC_PROCESS_NAME_MAX + 1, "%.*s", RT_BYTES_ARG(name));
+	}
+	return other != NULL && search->found[0] == '\0';
+}
+
+rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
+	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1])
+{
+	struct search search = {load, registry, likeness, out};
+	const struct ps_timer_walk rows = {
+		load->store, load->index, renames_visit, &search, &load->info};
+	out[0] = '\0';
+	return ps_timers_named(&rows, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0});
+}
+
+static void renames_place(struct ac_partition *partition)
+{
+	partition->copy_of[0] = '\0';
+	partition->is_placed = partition->is_changed = true;
+	ac_partition_flush_in(partition, 0);
+}
+
+void ac_renames_check(struct ac_partition *partition)
+{
+	const struct ac_module *module = partition->manager->module;
+	if (module != NULL && module->likeness != partition->checkpoint.likeness) {
+		partition->checkpoint.likeness = module->likeness;
+		if (partition->has_checkpoint || partition->followed > 0) {
+			renames_place(partition);
+		}
+	}
+}
+
+void ac_renames_explain(const struct ac_partition *partition, char *out, size_t size)
+{
+	const char *name = partition->manager->name;
+	snprintf(out, size,
+		"%.64s gets no events, since it has the code of %.64s and would handle the same "
+		"events again; if it is meant to be another one, start it with troupe process "
+		"start "
+		"%.64s now (or beginning); if it was renamed, go on where the old name stopped: "
+		"troupe process start %.64s --after %.64s",
+		name, partition->copy_of, name, name, partition->copy_of);
+}
+
+bool ac_ask_start(struct ac_ask *ask)
+{
+	struct ac_partition *partition = ac_ask_partition(ask);
+	if (partition == NULL) {
+		return ask->is_done;
+	}
+	if (partition->copy_of[0] != '\0') {
+		const uint64_t committed = ask->shard->shard->committed;
+		const uint64_t offset = ask->offset < committed ? ask->offset : committed;
+		partition->read = offset > partition->read ? offset : partition->read;
+		partition->checkpoint.offset = partition->read;
+		renames_place(partition);
+	}
+	if (!ac_partition_flush(partition)) {
+		return false;
+	}
+	ac_run_shard_wake(ask->shard);
+	ac_ask_answer_later(ask);
+	return true;
+}

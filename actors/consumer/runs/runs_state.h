@@ -1,0 +1,503 @@
+/* runs_state.h - the private constants and types of actors/consumer/runs/. Include runs_core.h instead. */
+#ifndef ACTORS_CONSUMER_RUNS_RUNS_STATE_H
+#define ACTORS_CONSUMER_RUNS_RUNS_STATE_H
+
+#include "actors/access/permissions.h"
+#include "actors/consumer/feed/request.h"
+#include "actors/consumer/process/entry.h"
+#include "actors/consumer/process/job.h"
+#include "actors/consumer/process/readers.h"
+#include "actors/consumer/runs/runs.h"
+#include "actors/consumer/runs/table.h"
+#include "actors/system/consumer_table.h"
+#include "actors/system/progress.h"
+#include "persistence/index/timer_rows.h"
+#include "proto/event_page.h"
+#include "proto/pack.h"
+#include "proto/runs.pb-c.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/container.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/random.h"
+
+#define AC_RUN_STALL_MS    5000u  /* an operation that has failed for so long is reported */
+#define AC_RUN_EVICT_MS    10000u /* a run that waits for longer leaves its worker */
+#define AC_RUN_HOLDER_MS   10000u /* the least time for which an unheard worker keeps its attempts */
+#define AC_RUN_KEEP_MS     (UINT64_C(24) * 60 * 60 * 1000)
+#define AC_SESSION_RUNS    2048u
+#define AC_SESSIONS_MAX    128u /* of one process manager */
+#define AC_PERMIT_LEASE_MS 5000u
+#define AC_WINDOW_RUNS     1024u          /* after the checkpoint of one shard */
+#define AC_PAGE_RUNS       256u           /* that one load reads */
+#define AC_OUTCOME_MAX     (512u * 1024u) /* so that the row of an operation fits into a record */
+#define AC_RUN_TEXT        1000u
+#define AC_RUN_PASSED_MAX  10000u /* offsets of other events after which a checkpoint is written */
+#define AC_RUN_LOSSES_MAX  3u     /* a run halts when so many workers in a row have died with it */
+#define AC_WATCH_FILTER    64u    /* bytes */
+
+#define AC_OP(name)      TROUPE__RUNS__TO_NODE_KIND__TO_NODE_##name
+#define AC_TELL(name)    TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_##name
+#define AC_OUTCOME(name) TROUPE__RUNS__OUTCOME__OUTCOME_##name
+#define AC_ENDING(name)  TROUPE__RUNS__ENDING__ENDING_##name
+#define AC_STATE(name)   TROUPE__ROWS__STATE__STATE_##name
+
+enum ac_op_flag { /* ToNode.flags */
+	AC_FLAG_JSON = 1,
+	AC_FLAG_FOREIGN = 2,
+	AC_FLAG_STRICT = 4,
+	AC_FLAG_SHIELDED = 8,
+	AC_FLAG_FINAL = 16,
+	AC_FLAG_METADATA = 32,
+	AC_FLAG_AFTER = 64
+};
+
+enum ac_cancel { /* Head.cancel */
+	AC_CANCEL_NONE,
+	AC_CANCEL_ASKED,
+	AC_CANCEL_TOLD
+};
+
+struct ac_adoption;
+struct ac_ask;
+struct ac_manager;
+struct ac_partition;
+struct ac_permits;
+struct ac_run;
+struct ac_run_session;
+struct ac_run_shard;
+TAILQ_HEAD(ac_run_list, ac_run);
+
+struct ac_op {
+	Troupe__Rows__Op row; /* type, id, name and entry are in `bytes`; it owns the rest */
+	struct ac_run *run;
+	struct rt_bytes packed; /* the row as it is in the head; empty if it has changed since */
+	bool is_changed;
+	/* The operation may start, or its outcome be reported as final, once this offset is committed.
+	 * UINT64_MAX until its row is written. */
+	uint64_t gate;
+	struct ac_request *request;
+	uint32_t failures; /* of `request`, in a row */
+	uint64_t sent_ms, retry_ms, failing_ms;
+	bool has_warned;
+	/* Of a command: the cluster's time since which it may have taken effect unnoticed, or 0. */
+	uint64_t doubt_ms;
+	bool is_remembered; /* its target has just confirmed that it would recognize a repeat */
+
+	/* These belong to the execution in the worker. */
+	bool claimed, delivered, attempted;
+	bool overdue; /* the replay has stopped waiting for this foreign operation */
+	uint32_t number;
+	Troupe__Journal__Entry *entry; /* of a command, once it has been compared */
+	Troupe__Journal__Entry
+		*similar; /* of the command that has claimed it without being equal */
+	char *note;       /* what it waits for, or why its request has failed; not stored */
+
+	/* Of a step. */
+	Troupe__Runs__StepOptions *options; /* NULL if it has none */
+	uint64_t forgets;           /* the worker that has yet to forget the attempt, or 0 */
+	struct ac_permits *permits; /* set while it has or wants a permit */
+	TAILQ_ENTRY(ac_op) in_permits;
+	bool has_permit;
+
+	/* Of a wait. */
+	bool wants_watch; /* the history has no such event */
+	bool has_watch;   /* the watch of this round is stored */
+	bool reread;      /* the entity has changed during the read in flight */
+	bool is_last;     /* the read in flight began after the deadline */
+	uint8_t bytes[];
+};
+
+/* An entity with runs in memory, or with a backlog row. */
+struct ac_run_entity {
+	struct ac_link link;
+	struct ac_partition *partition;
+	TAILQ_ENTRY(ac_run_entity) in_partition, in_changed, in_hungry;
+	struct ac_run_list
+		holders;      /* the runs that hold back later ones, in the order of the log */
+	uint32_t runs;        /* in memory */
+	uint32_t queued_rows; /* those of them whose row is in the queue of queued runs */
+	/* With `backlog`, queued runs after the place `loaded` may be only on disk. */
+	bool backlog;
+	uint64_t loaded;
+	uint64_t begun; /* the last place of a holder that had begun before it came into memory */
+	bool has_row, is_changed, is_hungry;
+	bool has_redo; /* one of its runs came into memory with Head.redo */
+	struct rt_bytes pid;
+	uint8_t bytes[];
+};
+
+/* An operation of the execution in the worker, by its number. */
+struct ac_claim {
+	struct ac_op *op;
+	bool is_held; /* `op` is not in the journal yet, and belongs to the claim */
+	bool is_cancelled;
+	uint64_t held_ms; /* since when it has been in conflict with the journal; or 0 */
+};
+
+struct ac_run {
+	struct ac_link link, by_ticket;
+	struct ac_partition *partition; /* NULL if the run was read only to be listed */
+	struct ac_run_entity *entity;
+	uint64_t offset;
+	uint32_t index;
+	Troupe__Rows__Head head; /* owns event, error and result; has no `ops` */
+	struct ac_op **ops;
+	uint32_t op_count, op_cap;
+	uint32_t commands, steps, next_slot;
+	bool is_damaged; /* the row of an operation is missing */
+	struct rt_bytes
+		page; /* the trigger as an EventPage; empty if it is not needed or is gone */
+	struct pr_event trigger; /* points into `page` */
+	size_t bytes;
+
+	TAILQ_ENTRY(ac_run)
+	in_partition, in_window, in_entity, in_due, in_dirty, in_ready, in_committing, in_retiring,
+		in_session;
+	bool is_in_window, is_holder, is_due, is_dirty, is_ready, is_committing, is_retiring;
+	struct rt_timer timer;
+	uint64_t next_ms; /* while the run advances: when it has to do so again */
+	uint64_t read_ms; /* when it came into memory, or first to a worker */
+
+	enum ac_run_queue stored; /* where its row is */
+	uint64_t stored_due_ms;
+	uint64_t write_ms; /* while it is dirty: until when its row may wait for the function */
+	uint64_t written,
+		awaited; /* offsets of its last record, and of the one that it waits for */
+	uint32_t apart;  /* the operations below this index have rows of their own */
+	uint32_t last_order;
+	bool is_spilled; /* it was queued, and may leave the memory */
+
+	bool needs_function; /* the function has something to do */
+	bool is_finishing;   /* the function has returned, and commands are undecided */
+	bool newest_only;    /* an older release has ignored the event */
+	bool has_no_handler; /* it has ended without a worker */
+	bool goes_to_owner;  /* the next replay is not for an older release */
+	bool is_unserved;    /* it was read only to be listed, is due, and has no worker */
+	bool is_adopted;     /* "$journal" has been read */
+	uint32_t halts;
+	uint64_t keep_ms;   /* as the worker's END asks */
+	uint64_t retry_ms;  /* after a halt */
+	uint64_t holder_ms; /* until when a worker without a session keeps the attempts; or 0 */
+	struct ac_adoption *adoption;
+
+	/* The execution in a worker. */
+	struct ac_run_session *session;
+	uint64_t ticket;
+	struct ac_job *job; /* of a module's function, once that has sent a command */
+	struct ac_claim *claims;
+	uint32_t claim_count, claim_cap;
+	uint32_t unclaimed, held, sent;
+	bool is_idle, is_strict; /* the function has seen all `sent` outcomes, and waits */
+	uint64_t grace_ms;    /* since when the replay has waited for a foreign operation; or 0 */
+	uint64_t moved_ms;    /* when the function last got an outcome, or sent a message */
+	char *retrying;       /* what a relayed worker says that it retries, or NULL */
+	uint64_t retrying_ms; /* since when */
+};
+
+/* Orders the runs of a shard. */
+static inline uint64_t ac_run_place(const struct ac_run *run)
+{
+	return ps_ticket(run->offset, run->index);
+}
+
+enum ac_partition_state {
+	AC_PARTITION_NEW,
+	AC_PARTITION_LOADING, /* it has its checkpoint, and reads the open runs */
+	AC_PARTITION_RUNNING
+};
+
+/* One process manager in one shard that the thread leads. */
+struct ac_partition {
+	struct ac_manager *manager;
+	struct ac_run_shard *shard;
+	TAILQ_ENTRY(ac_partition) in_shard;
+	enum ac_partition_state state;
+	Troupe__Rows__Checkpoint checkpoint;
+	bool has_checkpoint, is_changed;
+	bool is_placed; /* the checkpoint is to be written even if it has not moved */
+	/* For a module: the name under which its code has handled events. It then gets none. */
+	char copy_of[AC_PROCESS_NAME_MAX + 1];
+	uint64_t durable;  /* the last checkpoint that is known to be committed */
+	uint64_t followed; /* the offset in process/NAME, if that was ahead of the checkpoint */
+	uint64_t written;  /* offset of the last record */
+	uint64_t settled;  /* offset of the last record that a Status has asked for */
+	uint64_t read;     /* each trigger up to this offset has a run, or has ended */
+	uint64_t flush_ms; /* when the dirty runs are written; UINT64_MAX if there are none */
+	/* No row of a queue lies before its front, unless its run is in memory. */
+	struct ps_due fronts[AC_RUN_QUEUE_ENDED + 1];
+
+	struct ac_run_list runs;   /* all that are in memory */
+	struct ac_run_list window; /* those after the checkpoint, in the order of the log */
+	struct ac_run_list dirty, ready, committing, retiring;
+	uint32_t window_count, ready_count, backlogs;
+	TAILQ_HEAD(, ac_run_entity) entities, changed, hungry;
+	struct pr_shard_offset *causes; /* of the outcomes that are not written yet */
+	uint32_t cause_count, cause_cap;
+};
+
+/* Which events a worker follows and may read, and in which encoding. */
+struct ac_run_selection {
+	Troupe__Consumers__Join *join; /* has only types, tag and json; NULL selects nothing */
+	struct rt_bytes permissions;
+};
+
+/* A process manager of one of the node's C modules, on this thread. */
+struct ac_module {
+	struct ac_jobs jobs;
+	struct ac_manager *manager;   /* NULL until the feature `runs` is on */
+	Troupe__Consumers__Join join; /* points into the module */
+	struct ac_projection_page page;
+	uint64_t refused;
+	uint64_t likeness; /* see ac_module_likeness */
+};
+
+/* One process manager on this thread. */
+struct ac_manager {
+	struct ac_runs *runs;
+	struct ac_module *module; /* NULL if it runs in workers */
+	TAILQ_ENTRY(ac_manager) in_runs;
+	char name[AC_PROCESS_NAME_MAX + 1];
+	uint32_t key;
+	struct ac_partition **partitions; /* by shard; NULL where the thread does not lead */
+
+	Troupe__Consumer__Registration *registration; /* NULL if the registry has none */
+	Troupe__Process__Progress *progress;          /* NULL until all three have been read */
+	Troupe__Consumer__Finished **finished;        /* by shard; NULL until it has been read */
+	struct ac_request *request;
+	/* A refresh reads the registration, and then the progress. These count the refreshes. */
+	uint64_t begun, refreshed, wanted;
+	uint64_t registry_ms, progress_ms; /* when each is read again */
+	struct ac_run_selection selection;
+
+	TAILQ_HEAD(, ac_run_session) sessions;
+	uint32_t session_count;
+	struct ac_run_session *owners[AC_SESSIONS_MAX]; /* they divide the shards */
+	uint32_t owner_count;
+	bool is_stale; /* the owners have to be chosen again */
+	bool was_read_only;
+
+	uint64_t created_ms, used_ms;
+	uint64_t logged_ms; /* limits the lines about halts */
+	uint32_t run_count, window_count, adoptions;
+	size_t bytes;
+	uint64_t done, commands;
+	char *error, *problem;
+};
+
+struct ac_run_session {
+	struct ac_manager *manager;
+	TAILQ_ENTRY(ac_run_session) in_manager;
+	uint64_t id, worker;
+	Troupe__Consumers__Join *join;
+	struct rt_bytes by, permissions;
+	uint32_t release;
+	bool is_relayed, is_leaving, has_new_shards;
+	struct ac_readers readers;
+	char *warning;
+
+	struct ac_run_list runs;
+	uint32_t run_count;
+	uint32_t starts;      /* in the next Work */
+	struct pr_buffer out; /* messages for the next Work */
+	struct rt_bytes work; /* the last Work, kept until a Poll confirms it */
+	uint64_t number, received;
+	struct ac_call *poll;
+	uint64_t poll_until_ms, heard_ms;
+};
+
+/* ---- loads.c ---- */
+
+/* The rows of a run, or a backlog row, as they were read. */
+struct ac_found {
+	struct ac_found *next;
+	struct rt_bytes entity;
+	struct ac_run_name name;
+	enum ac_run_queue queue;
+	uint64_t due_ms, ticket;
+	Troupe__Rows__Head *head; /* NULL for a backlog */
+	Troupe__Rows__Op **ops;   /* from rows of their own, by index; some may be NULL */
+	uint32_t op_count;
+	struct rt_bytes page; /* the trigger */
+};
+
+struct ac_run_load;
+/* One kind of read. `prepare` and `finish` run on the shard's thread, and `work` on a reader thread,
+ * where it may use only the load. */
+struct ac_load_kind {
+	/* Returns false if the shard needs no such read now. */
+	bool (*prepare)(struct ac_run_shard *shard, struct ac_run_load *load);
+	rt_err (*work)(struct ac_run_load *load);
+	void (*finish)(struct ac_run_shard *shard, struct ac_run_load *load);
+};
+
+/* No run of the shard leaves the memory while a load exists, and the load waits until the index has the
+ * rows of all runs that have left. So a row whose run is not in memory is current. */
+struct ac_run_load {
+	struct ps_job job; /* must be first */
+	const struct ac_load_kind *kind;
+	struct ac_run_shard *shard;
+	uint32_t index, epoch;
+	uint64_t indexed; /* the load waits until the index has this offset */
+	bool is_running;
+	struct ps_store *store;
+	struct ac_codec codec;
+	struct rt_arena arena;
+	ProtobufCAllocator allocator;
+	rt_err err;
+	struct rt_errinfo info;
+
+	void *owner, *request; /* for the kind; `request` is in the arena */
+	struct ac_ask
+		*ask; /* the call that the load is for; NULL if there is none, or it has ended */
+	struct rt_bytes process;
+	bool json, wants_triggers, is_unbounded;
+	uint32_t most;
+
+	struct ac_found *found, **found_end;
+	uint32_t count;
+	size_t bytes;
+	bool more;
+	struct ps_due next; /* after ac_load_queue: the first row that was left, or AC_QUEUE_END */
+};
+
+#define AC_QUEUE_END ((struct ps_due){UINT64_MAX, UINT64_MAX})
+
+/* ---- watches.c ---- */
+struct ac_watches {
+	bool is_loaded, is_used; /* `is_used`: there may be watches */
+	bool has_new;            /* a call Watch waits to be written */
+	uint8_t filter[AC_WATCH_FILTER];
+	uint64_t matched, saved; /* Watched.offset, now and in the row */
+	uint64_t hit;            /* the last committed record that passes the filter */
+	uint64_t written;
+	char cursor[PS_TIMER_NAME_MAX + 1]; /* the last watch that record `matched` + 1 has woken */
+	struct ps_due front;
+	uint64_t added_ms; /* the first due time of the watches that the last load has not seen */
+	struct ac_wakes *wakes; /* the Wake calls that are not confirmed yet, or NULL */
+};
+
+struct ac_run_shard {
+	struct ac_runs *runs;
+	struct ac_shard *shard;
+	uint32_t index;
+	uint32_t rank; /* among the shards that the thread leads */
+	bool is_led, is_awake;
+	TAILQ_ENTRY(ac_run_shard) in_led, in_awake;
+	uint32_t epoch; /* changes when runs are dropped, which makes a load useless */
+	uint64_t led_ms;
+	TAILQ_HEAD(, ac_partition) partitions;
+	TAILQ_HEAD(ac_ask_list, ac_ask) asks, loading_asks, due_asks;
+
+	uint64_t freed; /* the runs that have left the memory have no rows after this offset */
+	struct ac_run_load *load;
+	uint32_t turn; /* the kind of load that is tried first */
+	uint64_t load_retry_ms;
+	char *problem; /* why the last load failed, or NULL */
+	struct ps_barrier barrier;
+	bool is_barred;
+
+	struct ac_watches watches;
+	LIST_HEAD(, ac_lender) lenders;
+};
+
+struct ac_runs {
+	struct ac_runs_options options;
+	const struct ac_runs_port *port;
+	struct ac_host *host; /* NULL until the thread has led a shard */
+	uint64_t id;
+	struct rt_random random;
+	bool is_stopped, is_posted, is_ticking;
+	struct rt_post post;
+	struct rt_timer tick;
+	int64_t lead_ms; /* the cluster's time minus the monotonic time, when last looked at */
+
+	struct ac_request_port requests; /* queues its calls in `outgoing` */
+	struct ac_calls outgoing;
+
+	struct ac_run_shard **shards; /* by index; NULL if the thread has never led it */
+	TAILQ_HEAD(, ac_run_shard) led, awake;
+	TAILQ_HEAD(, ac_manager) managers;
+	uint32_t led_count, manager_count, ask_count;
+	struct ac_module *modules;
+	uint32_t module_count;
+	struct ac_run_list due;
+	struct ac_table by_offset, by_ticket, entities, asks, permits, lenders;
+	LIST_HEAD(, ac_permits) all_permits;
+	uint64_t tickets, borrows;
+
+	struct pr_buffer record; /* the rows of the record that is being built */
+	uint32_t record_rows;
+	struct pr_shard_offsets record_causes;
+	struct pr_buffer scratch;
+	struct ac_codec codec;
+	struct ac_run_load *spare;
+	struct rt_arena arena; /* for the message that is being handled */
+};
+
+/* A call that has no response yet. */
+struct ac_ask {
+	struct ac_link link;
+	struct ac_run_shard *shard;
+	TAILQ_ENTRY(ac_ask) in_shard, in_loading, in_due;
+	struct ac_call *call;
+	/* Returns false while the call has to wait. It runs again when `is_due`, and at each tick. */
+	bool (*handle)(struct ac_ask *ask);
+	void *message;
+	struct ac_manager *manager; /* NULL if the call names none */
+	uint64_t offset;            /* the runs at this offset stay in memory; or 0 */
+	uint64_t until_ms, refresh;
+	const struct ac_load_kind *load; /* the read that it waits for, or NULL */
+	uint32_t loaded;                 /* the shard's epoch plus 1 when its read was done; or 0 */
+	uint32_t stage;
+	bool is_due, is_done, waits_for_commit;
+	uint64_t trigger_ms; /* the time of the record at `offset`, once that has been read */
+};
+
+static inline uint64_t ac_runs_now_ms(const struct ac_runs *runs)
+{
+	return rt_thread_now_ms(runs->options.thread);
+}
+
+static inline const struct ac_time *ac_runs_time(const struct ac_runs *runs)
+{
+	return ac_host_time(runs->host);
+}
+
+static inline struct ac_runs *ac_run_engine(const struct ac_run *run)
+{
+	return run->partition->manager->runs;
+}
+
+static inline struct rt_bytes ac_bytes(ProtobufCBinaryData data)
+{
+	return rt_bytes_of(data.data, data.len);
+}
+
+static inline ProtobufCBinaryData ac_binary(struct rt_bytes bytes)
+{
+	return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
+}
+
+static inline uint64_t ac_offset_hash(const void *owner, uint32_t shard, uint64_t offset)
+{
+	return rt_hash_mix(rt_hash_mix(offset) + ((const struct ac_manager *)owner)->key +
+			   ((uint64_t)shard << 32));
+}
+
+static inline bool ac_run_has_ended(const struct ac_run *run)
+{
+	return run->head.state == AC_STATE(ENDED);
+}
+
+static inline bool ac_op_is_pending(const struct ac_op *op)
+{
+	return op->row.outcome == AC_OUTCOME(NONE) && op->row.kind != AC_OP(PATCH);
+}
+
+/* Returns true if the operation's row, and all outcomes before it, are committed. */
+static inline bool ac_op_is_durable(const struct ac_op *op)
+{
+	return op->gate <= op->run->partition->shard->shard->committed;
+}
+
+#endif
