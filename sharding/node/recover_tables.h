@@ -6,7 +6,7 @@
  * The positions of outlets and subscriptions are rows of their home shards, which count only for these
  * entries; if a home is lost, its entries' older positions remain. The entries keep the old cluster's
  * id, so they deliver nothing until an operator has decided how they go on
- * (actors/consumer/subscription.c).
+ * (actors/consumer/subscription/subscription.c).
  */
 #ifndef SHARDING_NODE_RECOVER_TABLES_H
 #define SHARDING_NODE_RECOVER_TABLES_H
