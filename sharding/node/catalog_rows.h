@@ -10,7 +10,7 @@
 #define SHARDING_NODE_CATALOG_ROWS_H
 
 #include "actors/catalog/catalog.h"
-#include "sharding/node/meta_log.h"
+#include "sharding/recover/meta_log.h"
 #include "sharding/region/region.h"
 
 RT_NODISCARD rt_err sh_catalog_rows_load(

@@ -19,9 +19,9 @@
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/copy_mark.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/recover_settings.h"
 #include "sharding/node/repair.h"
 #include "sharding/node/scrub.h"
+#include "sharding/recover/recover_settings.h"
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 

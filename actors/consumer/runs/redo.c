@@ -1,6 +1,6 @@
 /*
  * redo.c - acts on what a recovery or a restore has written into a run's rows
- * (sharding/node/recover_runs.h).
+ * (sharding/recover/recover_runs.h).
  *
  * A run with Head.redo holds back its entity's later runs, and waits for the earlier ones. It then sends
  * its lost commands again, one at a time and with their ids, and compares each outcome with the recorded

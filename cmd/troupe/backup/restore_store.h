@@ -12,7 +12,7 @@
 #include "cmd/troupe/backup/held_timers.h"
 #include "cmd/troupe/backup/lost_parts.h"
 #include "persistence/bulk_load.h"
-#include "sharding/node/recover.h"
+#include "sharding/recover/recover.h"
 
 struct tr_restoring {
 	/* The outcome. */

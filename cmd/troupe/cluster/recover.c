@@ -1,6 +1,6 @@
 /* recover.c - troupe cluster recover: turns a stopped node's data into a new cluster after the
  * other nodes are lost. */
-#include "sharding/node/recover.h"
+#include "sharding/recover/recover.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

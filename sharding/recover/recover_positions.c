@@ -1,6 +1,6 @@
 /* recover_positions.c - reads the positions of process managers from the meta group's old log,
  * rewinds them, and encodes them for its new log. */
-#include "sharding/node/recover_positions.h"
+#include "sharding/recover/recover_positions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
-#include "sharding/node/recover_ages.h"
+#include "sharding/recover/recover_ages.h"
 
 #define PREFIX   AC_PROGRESS_TYPE "|"
 #define REGISTRY AC_CONSUMER_TABLE_TYPE "|" AC_CONSUMER_REGISTRY_ID

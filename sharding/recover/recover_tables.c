@@ -1,5 +1,5 @@
 /* recover_tables.c - finds the last row of each key, and writes it to the meta group's new log. */
-#include "sharding/node/recover_tables.h"
+#include "sharding/recover/recover_tables.h"
 
 #include <string.h>
 

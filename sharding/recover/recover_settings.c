@@ -1,10 +1,10 @@
 /* recover_settings.c - replays the entity cluster/cluster for its settings. */
-#include "sharding/node/recover_settings.h"
+#include "sharding/recover/recover_settings.h"
 
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "sharding/cluster/cluster.h"
-#include "sharding/node/meta_log.h"
+#include "sharding/recover/meta_log.h"
 #include "sharding/region/region.h"
 
 /* Three events have the settings, under the same names. */

@@ -2,8 +2,8 @@
  * meta_log.h - reads the meta group's old log and collects the records of its new log, for a
  * recovery (recover.h).
  */
-#ifndef SHARDING_NODE_META_LOG_H
-#define SHARDING_NODE_META_LOG_H
+#ifndef SHARDING_RECOVER_META_LOG_H
+#define SHARDING_RECOVER_META_LOG_H
 
 #include "persistence/record.h"
 #include "persistence/store.h"

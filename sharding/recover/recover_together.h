@@ -4,8 +4,8 @@
  * The replicas of one node may lag by different amounts. A record of a transaction can therefore
  * survive while its cause, in another shard, is lost.
  */
-#ifndef SHARDING_NODE_RECOVER_TOGETHER_H
-#define SHARDING_NODE_RECOVER_TOGETHER_H
+#ifndef SHARDING_RECOVER_RECOVER_TOGETHER_H
+#define SHARDING_RECOVER_RECOVER_TOGETHER_H
 
 #include "persistence/store.h"
 #include "persistence/together.h"

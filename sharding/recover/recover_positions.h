@@ -19,13 +19,13 @@
  *
  * Memory: the results are malloc'd, and sh_positions_done frees them.
  */
-#ifndef SHARDING_NODE_RECOVER_POSITIONS_H
-#define SHARDING_NODE_RECOVER_POSITIONS_H
+#ifndef SHARDING_RECOVER_RECOVER_POSITIONS_H
+#define SHARDING_RECOVER_RECOVER_POSITIONS_H
 
 #include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"
 #include "persistence/store.h"
-#include "sharding/node/meta_log.h"
+#include "sharding/recover/meta_log.h"
 
 /* The margin by which managers are rewound, to cover unnoticed replica lag and clock skew. */
 #define SH_POSITIONS_MARGIN_MS 5000u

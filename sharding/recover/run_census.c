@@ -1,12 +1,12 @@
 /* run_census.c - follows the rows of runs, checkpoints and watches through the logs. */
-#include "sharding/node/run_census.h"
+#include "sharding/recover/run_census.h"
 
 #include "persistence/key.h"
 #include "proto/shard_offsets.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
-#include "sharding/node/recover_ages.h"
+#include "sharding/recover/recover_ages.h"
 #include "sharding/shard.h"
 
 #define PARTITION_KEY_BYTES 6u

@@ -1,5 +1,5 @@
 /* recover_ages.c - converts between log offsets and the times in their records, for a recovery. */
-#include "sharding/node/recover_ages.h"
+#include "sharding/recover/recover_ages.h"
 
 #include <inttypes.h>
 

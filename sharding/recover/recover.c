@@ -1,6 +1,6 @@
 /* recover.c - rewrites a store's Raft state in one batch, so that its node becomes the only member
  * of a new cluster. */
-#include "sharding/node/recover.h"
+#include "sharding/recover/recover.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -16,10 +16,10 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/catalog_rows.h"
-#include "sharding/node/recover_access.h"
-#include "sharding/node/recover_positions.h"
-#include "sharding/node/recover_settings.h"
-#include "sharding/node/recover_tables.h"
+#include "sharding/recover/recover_access.h"
+#include "sharding/recover/recover_positions.h"
+#include "sharding/recover/recover_settings.h"
+#include "sharding/recover/recover_tables.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"

@@ -3,8 +3,8 @@
  * (recover_positions.h). Times are those stored in the records, by the clock of the leader that
  * wrote them.
  */
-#ifndef SHARDING_NODE_RECOVER_AGES_H
-#define SHARDING_NODE_RECOVER_AGES_H
+#ifndef SHARDING_RECOVER_RECOVER_AGES_H
+#define SHARDING_RECOVER_RECOVER_AGES_H
 
 #include "persistence/store.h"
 

@@ -1,9 +1,9 @@
 /* recover_runs.c - compares the census of runs with the ends of the logs, and writes the changed rows. */
-#include "sharding/node/recover_runs.h"
+#include "sharding/recover/recover_runs.h"
 
 #include "proto/pack.h"
-#include "sharding/node/recover_together.h"
-#include "sharding/node/run_census.h"
+#include "sharding/recover/recover_together.h"
+#include "sharding/recover/run_census.h"
 #include "sharding/shard.h"
 
 #define RECORD_BYTES (768u * 1024u)

@@ -13,11 +13,11 @@
  *
  * A restore is causally consistent, so only the last three can happen there.
  */
-#ifndef SHARDING_NODE_RECOVER_RUNS_H
-#define SHARDING_NODE_RECOVER_RUNS_H
+#ifndef SHARDING_RECOVER_RECOVER_RUNS_H
+#define SHARDING_RECOVER_RECOVER_RUNS_H
 
 #include "runtime/base/array.h"
-#include "sharding/node/recover_positions.h"
+#include "sharding/recover/recover_positions.h"
 
 struct sh_recovered_runs { /* numbers of runs */
 	uint64_t reopened, unjournaled, held;

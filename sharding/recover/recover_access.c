@@ -1,6 +1,6 @@
 /* recover_access.c - copies the events of the entities that are kept whole into the meta group's new
  * log. */
-#include "sharding/node/recover_access.h"
+#include "sharding/recover/recover_access.h"
 
 #include "actors/access/access.h"
 #include "actors/system/stored_state.h"

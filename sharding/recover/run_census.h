@@ -5,14 +5,14 @@
  * Memory: about 150 bytes for each run that has rows, for each watch, and for each run that was cleared
  *         after its shard first named a lost record. The rows themselves are read again when needed.
  */
-#ifndef SHARDING_NODE_RUN_CENSUS_H
-#define SHARDING_NODE_RUN_CENSUS_H
+#ifndef SHARDING_RECOVER_RUN_CENSUS_H
+#define SHARDING_RECOVER_RUN_CENSUS_H
 
 #include "actors/consumer/process/job.h"
 #include "actors/system/stored_run.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep/sweep_range.h"
-#include "sharding/node/recover_positions.h"
+#include "sharding/recover/recover_positions.h"
 
 struct sh_census_wait {
 	uint32_t op, round;

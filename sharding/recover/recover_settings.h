@@ -2,8 +2,8 @@
  * recover_settings.h - carries the cluster's settings over a recovery or a restore. They wait in a row of
  * the node's store until it founds the new cluster.
  */
-#ifndef SHARDING_NODE_RECOVER_SETTINGS_H
-#define SHARDING_NODE_RECOVER_SETTINGS_H
+#ifndef SHARDING_RECOVER_RECOVER_SETTINGS_H
+#define SHARDING_RECOVER_RECOVER_SETTINGS_H
 
 #include "persistence/store.h"
 #include "sharding/cluster/coordinator.h"

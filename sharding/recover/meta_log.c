@@ -1,5 +1,5 @@
 /* meta_log.c - reads the meta group's old log, and encodes the records of its new log. */
-#include "sharding/node/meta_log.h"
+#include "sharding/recover/meta_log.h"
 
 void sh_meta_log_add(
 	struct sh_meta_log *log, struct ps_record record, const struct ps_event_out *events)

@@ -1,5 +1,5 @@
 /* recover_together.c - lists the parts of transactions whose cause lies past the end of its log. */
-#include "sharding/node/recover_together.h"
+#include "sharding/recover/recover_together.h"
 
 #include <stdio.h>
 

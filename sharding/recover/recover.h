@@ -16,13 +16,13 @@
  * Threads: no other thread or process may use the store.
  * Source:  etcd's --force-new-cluster.
  */
-#ifndef SHARDING_NODE_RECOVER_H
-#define SHARDING_NODE_RECOVER_H
+#ifndef SHARDING_RECOVER_RECOVER_H
+#define SHARDING_RECOVER_RECOVER_H
 
-#include "sharding/node/recover_access.h"
-#include "sharding/node/recover_runs.h"
-#include "sharding/node/recover_together.h"
 #include "sharding/node/self.h"
+#include "sharding/recover/recover_access.h"
+#include "sharding/recover/recover_runs.h"
+#include "sharding/recover/recover_together.h"
 
 struct sh_recovered {
 	char cluster[SH_ID_CHARS + 1]; /* id of the new cluster; empty if nothing was changed */

@@ -6,10 +6,10 @@
  *
  * Limits: only the newest SH_TRAIL_KEPT_BYTES of the audit trail are kept, renumbered from 1.
  */
-#ifndef SHARDING_NODE_RECOVER_ACCESS_H
-#define SHARDING_NODE_RECOVER_ACCESS_H
+#ifndef SHARDING_RECOVER_RECOVER_ACCESS_H
+#define SHARDING_RECOVER_RECOVER_ACCESS_H
 
-#include "sharding/node/meta_log.h"
+#include "sharding/recover/meta_log.h"
 
 #define SH_TRAIL_KEPT_BYTES ((uint64_t)256 << 20)
 

@@ -8,11 +8,11 @@
  * id, so they deliver nothing until an operator has decided how they go on
  * (actors/consumer/subscription/subscription.c).
  */
-#ifndef SHARDING_NODE_RECOVER_TABLES_H
-#define SHARDING_NODE_RECOVER_TABLES_H
+#ifndef SHARDING_RECOVER_RECOVER_TABLES_H
+#define SHARDING_RECOVER_RECOVER_TABLES_H
 
 #include "persistence/pid_table.h"
-#include "sharding/node/recover_positions.h"
+#include "sharding/recover/recover_positions.h"
 
 /* Appends a record for each row to the meta group's new log. `untold` may be NULL. Its keys are the
  * types in which a restore has repeated an erasure whose notice lies after the restore point. The
