@@ -1,6 +1,6 @@
 /*
  * find.h - searches one shard for entities, by a prefix of their ids or by text in their events.
- * sharding/node/node_find.h merges the results of all shards.
+ * sharding/services/find.h merges the results of all shards.
  *
  * A search is a query to the type SH_FIND_TYPE, whose id is a shard number or SH_FIND_ALL. The
  * payloads are always the protobuf messages Search and Found (find.proto), even if the call asks
@@ -24,7 +24,7 @@
 #define SH_FIND_LOOKS 16384u
 #define SH_FIND_BYTES (4u * 1024u * 1024u)
 
-/* A search of one shard with this name is part of a list of entities (node_entities.h). It may ask
+/* A search of one shard with this name is part of a list of entities (services/entities.h). It may ask
  * for more hits, each hit has the entity's sequence number, and the read is linearizable. */
 #define SH_FIND_LIST      "List"
 #define SH_FIND_LIST_HITS 1000u

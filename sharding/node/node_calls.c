@@ -8,9 +8,9 @@
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/node_entities.h"
-#include "sharding/node/node_find.h"
 #include "sharding/node/scrub.h"
+#include "sharding/services/entities.h"
+#include "sharding/services/find.h"
 
 #define CALLS_MAX 65536u /* in flight on the node */
 

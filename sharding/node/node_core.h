@@ -3,19 +3,19 @@
  *
  *   node.c             opens and closes the node; callbacks of the regions
  *   node_calls.c       validates, admits and dispatches submitted calls
- *   node_catalog.c     records the workers' types in the cluster's catalog
- *   node_releases.c    calls about the catalog's types and releases
+ *   services/catalog.c     records the workers' types in the cluster's catalog
+ *   services/releases.c    calls about the catalog's types and releases
  *   node_admission.c   calls that arrive while the node is not serving; presence; readiness
  *   node_invitation.c  admits new nodes that have an invitation
- *   node_features.c    the feature gate
+ *   services/features.c    the feature gate
  *   node_identity.c    registers the node's identity and CA with the cluster
  *   node_membership.c  opens the store as a cluster member, and finds the other nodes
  *   bootstrap.c        joins or founds a cluster when there is no data (bootstrap.h)
- *   node_work.c        calls from workers, the programs that run aggregates
+ *   services/work.c        calls from workers, the programs that run aggregates
  *   node_status.c      the node's status as JSON
- *   node_hash.c        hashes the replicas' logs, to compare copies
- *   node_sweeps.c      calls about sweeps and retention rules (sweep_job.h)
- *   node_usage.c       what takes the node's disk
+ *   services/hash.c        hashes the replicas' logs, to compare copies
+ *   services/sweeps.c      calls about sweeps and retention rules (sweep_job.h)
+ *   services/usage.c       what takes the node's disk
  */
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
@@ -27,7 +27,6 @@
 #include "persistence/index/indexer.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/feed/feed.h"
-#include "sharding/node/check_queue.h"
 #include "sharding/node/node.h"
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
@@ -35,6 +34,7 @@
 #include "sharding/node/routes.h"
 #include "sharding/node/self.h"
 #include "sharding/region/region.h"
+#include "sharding/services/check_queue.h"
 
 #define SH_THREADS_MAX 64u
 
@@ -164,7 +164,7 @@ void *sh_node_unpack_reply(
 /* Continues a process manager's command after it was checked against the journal (positional.h). */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
-/* ---- node_catalog.c ---- */
+/* ---- services/catalog.c ---- */
 /* Records a worker's types (ac_registry_hold) in the cluster's catalog. Any thread may call it.
  * Each new release is checked first (release_check.h), and nothing is written unless all pass.
  *
@@ -185,7 +185,7 @@ void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *ar
 /* Called on each shard thread. */
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
-/* ---- node_releases.c ---- */
+/* ---- services/releases.c ---- */
 bool sh_node_is_releases(const struct ac_call *call);
 /* Refreshes the catalog, and responds to an admitted call of kind TYPES or one for which
  * sh_node_is_releases is true. */
@@ -207,7 +207,7 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call);
 /* Answers an admitted CLUSTER "enter". */
 void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_features.c ---- */
+/* ---- services/features.c ---- */
 /* Takes the feature level from the store. RT_E_VERSION: it is higher than this build supports. */
 RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info);
 /* Applies the feature level of a new cluster table. Called on shard thread 0. */
@@ -231,7 +231,7 @@ void sh_node_refused(void *node, const char *why);
 /* Closes the listening socket, unless the transport has taken it. */
 void sh_node_unlisten(struct sh_node *node);
 
-/* ---- node_work.c ---- */
+/* ---- services/work.c ---- */
 /* Gives the workers' sessions the current list of nodes. */
 void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
@@ -241,17 +241,17 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
 /* Responds to the CLUSTER call "sweeps" with how far this node's replicas have come. */
 void sh_node_answer_swept(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_timers.c ---- */
+/* ---- services/timers.c ---- */
 bool sh_node_is_timers(const struct ac_call *call);
 /* Responds to an admitted call about the timers of all shards (AC_TIMERS_ALL). */
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_runs.c ---- */
+/* ---- services/runs.c ---- */
 bool sh_node_is_runs(const struct ac_call *call);
 /* Responds to an admitted call about the runs of all shards (AC_RUNS_ALL). */
 void sh_node_answer_runs(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_sweeps.c ---- */
+/* ---- services/sweeps.c ---- */
 /* Returns a malloc'd struct. Start and stop it on every shard thread. */
 struct sh_sweeps *sh_sweeps_new(struct sh_node *node);
 void sh_sweeps_start(struct sh_sweeps *sweeps, struct sh_region *region);
@@ -260,13 +260,13 @@ bool sh_node_is_sweeps(const struct ac_call *call);
 /* Responds to an admitted call for which sh_node_is_sweeps is true. */
 void sh_node_answer_sweeps(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_hash.c ---- */
+/* ---- services/hash.c ---- */
 /* Answers with a number for the content of each replica, so that copies can be compared. Payload: a
  * HashRequest as JSON. Nothing beyond what is committed here is read. The answer is
  * {"node":N,"shards":[{"shard":N,"first":N,"upto":N,"hash":"16 digits"},...]}. */
 void sh_node_answer_hash(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_usage.c ---- */
+/* ---- services/usage.c ---- */
 /* Call it once the store is open. sh_usage_free does nothing for NULL. */
 struct sh_usage *sh_usage_new(struct sh_node *node);
 void sh_usage_free(struct sh_usage *usage);

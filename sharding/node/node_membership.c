@@ -16,12 +16,12 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/bootstrap.h"
-#include "sharding/node/catalog_rows.h"
 #include "sharding/node/copy_mark.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/repair.h"
 #include "sharding/node/scrub.h"
 #include "sharding/recover/recover_settings.h"
+#include "sharding/services/catalog_rows.h"
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 

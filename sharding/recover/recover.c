@@ -15,7 +15,6 @@
 #include "runtime/base/version.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
-#include "sharding/node/catalog_rows.h"
 #include "sharding/recover/recover_access.h"
 #include "sharding/recover/recover_positions.h"
 #include "sharding/recover/recover_settings.h"
@@ -23,6 +22,7 @@
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"
+#include "sharding/services/catalog_rows.h"
 
 /* One group's log, and the rows that make this node its only member. */
 struct group {

@@ -26,8 +26,8 @@
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/find/find.h"
-#include "sharding/node/node_entities.h"
 #include "sharding/region/log_calls.h"
+#include "sharding/services/entities.h"
 
 #define HELLO_TYPE 2u /* fields of work.proto */
 #define TYPE_NAME  1u

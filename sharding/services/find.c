@@ -1,5 +1,5 @@
-/* node_find.c - fans an entity search out to all shards, and merges their hits into one page. */
-#include "sharding/node/node_find.h"
+/* find.c - fans an entity search out to all shards, and merges their hits into one page. */
+#include "sharding/services/find.h"
 
 #include <stdio.h>
 #include <stdlib.h>

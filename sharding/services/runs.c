@@ -1,5 +1,5 @@
 /*
- * node_runs.c - serves the query Runs of runs.proto for all shards.
+ * runs.c - serves the query Runs of runs.proto for all shards.
  *
  * The listing goes through the process managers by name, and through the shards of each by number.
  * A page is filled in rounds. A round asks all remaining shards of one process manager at once, and

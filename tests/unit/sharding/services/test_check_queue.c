@@ -1,4 +1,4 @@
-#include "sharding/node/check_queue.h"
+#include "sharding/services/check_queue.h"
 #include "tests/support/test.h"
 
 static struct sh_check_queue queue;

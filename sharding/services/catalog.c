@@ -1,5 +1,5 @@
 /*
- * node_catalog.c - reads and writes the catalog of workers' types (actors/catalog/catalog.h).
+ * catalog.c - reads and writes the catalog of workers' types (actors/catalog/catalog.h).
  *
  * The work is done by jobs. A job makes one call at a time, and continues on the thread where the
  * response arrives. Many jobs may run at once, so each write uses optimistic concurrency: it
@@ -20,9 +20,9 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
-#include "sharding/node/catalog_rows.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/release_check.h"
+#include "sharding/services/catalog_rows.h"
+#include "sharding/services/release_check.h"
 
 #define READ_MS     500u   /* clients consider a node gone after a second of silence */
 #define DECLARE_MS  1500u  /* per call; shorter than a shutdown waits */

@@ -5,7 +5,7 @@
 #include "runtime/base/backoff.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
-#include "sharding/node/sweep_job.h"
+#include "sharding/services/sweep_job.h"
 
 #define TICK_MS      1000u
 #define HOUR_MS      (60u * 60u * 1000u)

@@ -1,8 +1,8 @@
-/* node_sweeps.c - takes the calls to "$sweeps/all" (sweep_job.h), and keeps the retention rules. */
+/* sweeps.c - takes the calls to "$sweeps/all" (sweep_job.h), and keeps the retention rules. */
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
 #include "runtime/base/container.h"
-#include "sharding/node/sweep_job.h"
+#include "sharding/services/sweep_job.h"
 
 #define CALL_MS 6000u
 

@@ -1,13 +1,13 @@
 /*
- * node_entities.h - serves KIND_ENTITIES: one page of the entities of a type, in byte order of ids.
+ * entities.h - serves KIND_ENTITIES: one page of the entities of a type, in byte order of ids.
  *
  * The leader of every shard lists its part (SH_FIND_LIST in sharding/find/find.h), so the page has
  * every entity that was acknowledged before the call. If one shard fails, the call fails.
  *
  * Threads: any. The thread on which the last shard responds merges the page.
  */
-#ifndef SHARDING_NODE_NODE_ENTITIES_H
-#define SHARDING_NODE_NODE_ENTITIES_H
+#ifndef SHARDING_SERVICES_ENTITIES_H
+#define SHARDING_SERVICES_ENTITIES_H
 
 #include "sharding/node/node.h"
 

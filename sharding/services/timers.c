@@ -1,4 +1,4 @@
-/* node_timers.c - fans an operator's call about timers, schedules or effects out to the shards
+/* timers.c - fans an operator's call about timers, schedules or effects out to the shards
  * concerned. The thread that receives the last response merges them all. */
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
  * sweep_job.h - one call to "$sweeps/all" (proto/sweeps.proto), or one sweep that the coordinator starts by
  * itself. Private to these files:
  *
- *   node_sweeps.c     takes the calls, and keeps the retention rules
+ *   sweeps.c     takes the calls, and keeps the retention rules
  *   sweep_erasures.c  prepares an erasure or redaction: the catalog, the marks of modules, the receipt
  *   sweep_holders.c   finds the consumers and schedules that hold records back
  *   sweep_job.c       sends the request to the leader of each shard
@@ -10,8 +10,8 @@
  *
  * Threads: the meta group's thread.
  */
-#ifndef SHARDING_NODE_SWEEP_JOB_H
-#define SHARDING_NODE_SWEEP_JOB_H
+#ifndef SHARDING_SERVICES_SWEEP_JOB_H
+#define SHARDING_SERVICES_SWEEP_JOB_H
 
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/catalog.h"
@@ -21,7 +21,7 @@
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/sweep_answers.h"
+#include "sharding/services/sweep_answers.h"
 #include "sharding/shard.h"
 
 struct sh_sweep_part {

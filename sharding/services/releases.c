@@ -1,4 +1,4 @@
-/* node_releases.c - serves the calls that read a refreshed catalog: calls of kind TYPES, and the
+/* releases.c - serves the calls that read a refreshed catalog: calls of kind TYPES, and the
  * operators' JSON query Releases and command Drop. */
 #include <jansson.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/release_check.h"
+#include "sharding/services/release_check.h"
 
 /* Releases are dropped one after the other, the oldest first. */
 struct request {

@@ -1,4 +1,4 @@
-/* node_work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
+/* work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
  * other calls go to their session. */
 #include "actors/catalog/shapes.h"
 #include "actors/entity/reply.h"

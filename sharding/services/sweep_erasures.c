@@ -6,7 +6,7 @@
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
 #include "actors/system/removal_log.h"
-#include "sharding/node/sweep_job.h"
+#include "sharding/services/sweep_job.h"
 
 /* ---- the log ---- */
 

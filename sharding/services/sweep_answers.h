@@ -8,8 +8,8 @@
  *
  * Threads: the port's thread.
  */
-#ifndef SHARDING_NODE_SWEEP_ANSWERS_H
-#define SHARDING_NODE_SWEEP_ANSWERS_H
+#ifndef SHARDING_SERVICES_SWEEP_ANSWERS_H
+#define SHARDING_SERVICES_SWEEP_ANSWERS_H
 
 #include "actors/consumer/feed/request.h"
 #include "proto/sweeps.pb-c.h"

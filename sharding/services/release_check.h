@@ -11,8 +11,8 @@
  * Threads: any thread may start a check. `done` runs once, on any thread, possibly before
  *          sh_release_check returns.
  */
-#ifndef SHARDING_NODE_RELEASE_CHECK_H
-#define SHARDING_NODE_RELEASE_CHECK_H
+#ifndef SHARDING_SERVICES_RELEASE_CHECK_H
+#define SHARDING_SERVICES_RELEASE_CHECK_H
 
 #include "actors/catalog/releases.h"
 #include "sharding/node/node.h"

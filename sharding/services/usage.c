@@ -1,5 +1,5 @@
 /*
- * node_usage.c - serves the CLUSTER call "usage": what takes this node's disk.
+ * usage.c - serves the CLUSTER call "usage": what takes this node's disk.
  *
  * Each call advances the count of the records (persistence/index/usage.h) by one slice, and gets the
  * counts so far. So a call is short however large the store is, and the count stops when nobody

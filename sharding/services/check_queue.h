@@ -9,8 +9,8 @@
  * Threads: any. `retry` is called without the queue's lock.
  * Memory:  the callers own the tickets.
  */
-#ifndef SHARDING_NODE_CHECK_QUEUE_H
-#define SHARDING_NODE_CHECK_QUEUE_H
+#ifndef SHARDING_SERVICES_CHECK_QUEUE_H
+#define SHARDING_SERVICES_CHECK_QUEUE_H
 
 #include <uv.h>
 

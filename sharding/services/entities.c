@@ -1,5 +1,5 @@
-/* node_entities.c - asks the leaders of all shards for their entities, and merges one page. */
-#include "sharding/node/node_entities.h"
+/* entities.c - asks the leaders of all shards for their entities, and merges one page. */
+#include "sharding/services/entities.h"
 
 #include <jansson.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* check_queue.c - the queue that limits concurrent release checks, in total and per token. */
-#include "sharding/node/check_queue.h"
+#include "sharding/services/check_queue.h"
 
 static bool queue_may_run(const struct sh_check_queue *queue, const struct sh_check_ticket *ticket)
 {

@@ -1,4 +1,4 @@
-/* node_hash.c - serves the CLUSTER call "hash": hashes the logs of the groups one after the other,
+/* hash.c - serves the CLUSTER call "hash": hashes the logs of the groups one after the other,
  * on reader threads. */
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /*
- * node_find.h - runs one step of an entity search (sharding/find/find.h) over all shards, and
+ * find.h - runs one step of an entity search (sharding/find/find.h) over all shards, and
  * merges the results.
  *
  * A shard is searched in this node's replica, which needs no leader. If this node has no replica,
@@ -7,8 +7,8 @@
  *
  * Threads: any thread may call it; the search runs on shard thread 0.
  */
-#ifndef SHARDING_NODE_NODE_FIND_H
-#define SHARDING_NODE_NODE_FIND_H
+#ifndef SHARDING_SERVICES_FIND_H
+#define SHARDING_SERVICES_FIND_H
 
 #include "sharding/node/node.h"
 

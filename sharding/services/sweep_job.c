@@ -1,5 +1,5 @@
 /* sweep_job.c - the memory of a job, and its calls to the leaders of the shards. */
-#include "sharding/node/sweep_job.h"
+#include "sharding/services/sweep_job.h"
 
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 /* release_check.c - pages through a type's events, timers, schedules and effects, to find an item
  * that a new release would misread. */
-#include "sharding/node/release_check.h"
+#include "sharding/services/release_check.h"
 
 #include <inttypes.h>
 

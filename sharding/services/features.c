@@ -1,4 +1,4 @@
-/* node_features.c - the node's side of the feature gate (cluster/version.h). The node learns the
+/* features.c - the node's side of the feature gate (cluster/version.h). The node learns the
  * cluster's feature level from the tables, records it in its store, and refuses to run if its build
  * supports less. */
 #include "actors/catalog/features.h"

@@ -13,7 +13,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 #include "runtime/base/hash.h"
-#include "sharding/node/sweep_job.h"
+#include "sharding/services/sweep_job.h"
 
 #define UNNAMED        "-" /* the database of a projection whose package names none */
 #define SCHEDULES_PAGE 1000u

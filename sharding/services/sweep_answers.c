@@ -1,6 +1,6 @@
 /* sweep_answers.c - asks all shards at once, in one round for their offsets, and in one for each
  * process manager. */
-#include "sharding/node/sweep_answers.h"
+#include "sharding/services/sweep_answers.h"
 
 #include <stdio.h>
 
