@@ -1,6 +1,6 @@
 /*
  * scrub.h - the steps of a scrub, which looks for damage in data that nobody has asked for.
- * sharding/node/scrub.h has the thread that takes them.
+ * sharding/repair/scrub.h has the thread that takes them.
  *
  * Merges, checkpoints and wipes go on meanwhile. So a file counts as damaged only if it fails twice,
  * and the store still has it afterwards. Findings go to ps_health_note_read, with the file's path.

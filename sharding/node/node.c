@@ -10,8 +10,8 @@
 #include "runtime/base/log.h"
 #include "sharding/node/crash_log.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/repair.h"
-#include "sharding/node/scrub.h"
+#include "sharding/repair/repair.h"
+#include "sharding/repair/scrub.h"
 #include "sharding/shard.h"
 
 #define MIB              (1024u * 1024u)

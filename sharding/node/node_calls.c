@@ -8,7 +8,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/scrub.h"
+#include "sharding/repair/scrub.h"
 #include "sharding/services/entities.h"
 #include "sharding/services/find.h"
 

@@ -30,10 +30,10 @@
 #include "sharding/node/node.h"
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
-#include "sharding/node/refill.h"
 #include "sharding/node/routes.h"
 #include "sharding/node/self.h"
 #include "sharding/region/region.h"
+#include "sharding/repair/refill.h"
 #include "sharding/services/check_queue.h"
 
 #define SH_THREADS_MAX 64u

@@ -13,8 +13,8 @@
 #include "runtime/base/clock.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/repair.h"
-#include "sharding/node/scrub.h"
+#include "sharding/repair/repair.h"
+#include "sharding/repair/scrub.h"
 
 /* If a shard thread is stalled for this long, the status omits the threads instead of waiting. */
 #define STUCK_MS 4000u

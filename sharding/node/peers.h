@@ -11,9 +11,9 @@
 #include "proto/json.h"
 #include "runtime/sched/thread.h"
 #include "sharding/cluster/cluster.pb-c.h"
-#include "sharding/node/copies.h"
 #include "sharding/node/health_gossip.h"
 #include "sharding/node/self.h"
+#include "sharding/repair/copies.h"
 #include "sharding/transport/transport.h"
 
 struct sh_peers;

@@ -1,6 +1,6 @@
 /*
  * damage.c - damages blocks of logs and of derived families, lets reads fail or hang, and stands in
- * for the scrub and for sharding/node/repair.c.
+ * for the scrub and for sharding/repair/repair.c.
  *
  * The limit is that some member of the group has a good copy of each record. If another fault takes
  * the last one, or a node that could not know of the damage does, the damage is taken back.

@@ -1,5 +1,5 @@
 /* Nodes that start with an empty disk or an old copy of theirs, one at a time, as after
- * sharding/node/refill.c has noticed the loss. */
+ * sharding/repair/refill.c has noticed the loss. */
 #include "sharding/replica/restart_mark.h"
 #include "tests/clustersim/clustersim.h"
 

@@ -10,7 +10,7 @@
 #include "cmd/troupe/terminal.h"
 #include "persistence/files.h"
 #include "sharding/node/bootstrap.h"
-#include "sharding/node/refill.h"
+#include "sharding/repair/refill.h"
 
 static void cli_recover_print(const struct sh_recovered *done)
 {

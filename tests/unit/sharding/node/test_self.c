@@ -6,10 +6,10 @@
 #include "persistence/files.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/cluster.pb-c.h"
-#include "sharding/node/copies.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/self.h"
 #include "sharding/recover/recover.h"
+#include "sharding/repair/copies.h"
 #include "sharding/replica/restart_mark.h"
 #include "tests/support/test.h"
 

@@ -7,8 +7,8 @@
  * Threads: the thread that starts the node calls the functions of the life cycle, and any thread the
  *          others. The repairs have a thread of their own.
  */
-#ifndef SHARDING_NODE_REPAIR_H
-#define SHARDING_NODE_REPAIR_H
+#ifndef SHARDING_REPAIR_REPAIR_H
+#define SHARDING_REPAIR_REPAIR_H
 
 #include "persistence/store.h"
 #include "proto/json.h"

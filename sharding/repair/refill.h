@@ -9,8 +9,8 @@
  * Threads: the thread that starts the node calls the functions of the life cycle, and any thread the
  *          others. The files are kept up to date by a thread of their own.
  */
-#ifndef SHARDING_NODE_REFILL_H
-#define SHARDING_NODE_REFILL_H
+#ifndef SHARDING_REPAIR_REFILL_H
+#define SHARDING_REPAIR_REFILL_H
 
 #include "proto/json.h"
 #include "runtime/base/err.h"

@@ -1,6 +1,6 @@
 /* copies.c - tells, stores and compares stamps. The key of each row has the cluster's id, so that a
  * recovered store starts without any. */
-#include "sharding/node/copies.h"
+#include "sharding/repair/copies.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -20,7 +20,7 @@
 #include "runtime/base/log.h"
 #include "runtime/base/printable.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/timelines.h"
+#include "sharding/repair/timelines.h"
 #include "sharding/transport/outgoing.h"
 
 #define ROW_TIMELINES "timelines"

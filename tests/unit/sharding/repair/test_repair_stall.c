@@ -8,7 +8,7 @@
 #include "persistence/repair/repair.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/repair.h"
+#include "sharding/repair/repair.h"
 #include "tests/support/test.h"
 
 #define WHY     "no other node has sent the records"

@@ -1,6 +1,6 @@
 /* timelines.c - keeps the list of timelines. Its row has is_open u8, era and floor, then the id and the end
  * of each timeline, all u64 and little endian. */
-#include "sharding/node/timelines.h"
+#include "sharding/repair/timelines.h"
 
 #define HEAD_BYTES 17u
 #define ITEM_BYTES 16u

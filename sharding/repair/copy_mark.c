@@ -1,5 +1,5 @@
 /* copy_mark.c - reads and replaces the file that identifies itself. */
-#include "sharding/node/copy_mark.h"
+#include "sharding/repair/copy_mark.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* refill.c - writes and reads the files of a refill, and ends the refill when all replicas are whole. */
-#include "sharding/node/refill.h"
+#include "sharding/repair/refill.h"
 
 #include <inttypes.h>
 #include <stdio.h>

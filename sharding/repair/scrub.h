@@ -8,8 +8,8 @@
  * Threads: the scrub has a thread of its own. The thread that starts the node calls the functions of
  *          the life cycle, and any thread the others.
  */
-#ifndef SHARDING_NODE_SCRUB_H
-#define SHARDING_NODE_SCRUB_H
+#ifndef SHARDING_REPAIR_SCRUB_H
+#define SHARDING_REPAIR_SCRUB_H
 
 #include "actors/call/call.h"
 #include "proto/json.h"

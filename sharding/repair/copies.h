@@ -9,8 +9,8 @@
  * Threads: the thread that starts the node opens and frees. sh_copies_start and sh_copies_stop run on shard
  *          thread 0. Any thread may call the other functions.
  */
-#ifndef SHARDING_NODE_COPIES_H
-#define SHARDING_NODE_COPIES_H
+#ifndef SHARDING_REPAIR_COPIES_H
+#define SHARDING_REPAIR_COPIES_H
 
 #include "proto/json.h"
 #include "sharding/replica/replica.h"

@@ -1,5 +1,5 @@
 /* Which stamps a data directory has, and which show that it is an old copy. */
-#include "sharding/node/timelines.h"
+#include "sharding/repair/timelines.h"
 #include "tests/support/test.h"
 
 static struct sh_timelines restarted(const struct sh_timelines *before, uint64_t progress)

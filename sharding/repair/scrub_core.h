@@ -1,10 +1,10 @@
 /* scrub_core.h - private declarations that scrub.c and scrub_compare.c share. */
-#ifndef SHARDING_NODE_SCRUB_CORE_H
-#define SHARDING_NODE_SCRUB_CORE_H
+#ifndef SHARDING_REPAIR_SCRUB_CORE_H
+#define SHARDING_REPAIR_SCRUB_CORE_H
 
 #include "persistence/repair/scrub.h"
 #include "sharding/node/node_core.h"
-#include "sharding/node/scrub.h"
+#include "sharding/repair/scrub.h"
 
 /* The numbers of the file "scrub", in its order. */
 enum sh_scrub_number {

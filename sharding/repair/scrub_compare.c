@@ -10,7 +10,7 @@
 #include "persistence/repair/health.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
-#include "sharding/node/scrub_core.h"
+#include "sharding/repair/scrub_core.h"
 #include "sharding/transport/outgoing.h"
 
 #define FRAME_WORDS 7u /* of struct sh_scrub_message, little endian, behind the frame's kind */

@@ -4,7 +4,7 @@
  * A frame has the byte SH_FRAME_REPAIR, a letter, and the id of the request. A request goes on with
  * struct ps_piece_request, and a response with struct ps_piece. Numbers are u64, little endian.
  */
-#include "sharding/node/repair.h"
+#include "sharding/repair/repair.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,8 +7,8 @@
  *
  * Limits: a file system that is rolled back to a snapshot keeps its inodes.
  */
-#ifndef SHARDING_NODE_COPY_MARK_H
-#define SHARDING_NODE_COPY_MARK_H
+#ifndef SHARDING_REPAIR_COPY_MARK_H
+#define SHARDING_REPAIR_COPY_MARK_H
 
 #include "persistence/store.h"
 

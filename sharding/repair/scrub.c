@@ -10,7 +10,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/cpu_time.h"
 #include "runtime/base/log.h"
-#include "sharding/node/scrub_core.h"
+#include "sharding/repair/scrub_core.h"
 
 #define PROGRESS_FILE  "scrub"
 #define PROGRESS_BYTES (SH_SCRUB_NUMBERS * 21u + 2u * RT_ERRINFO_TEXT + 8u)

@@ -9,8 +9,8 @@
  * Purity: no I/O, clock or random source.
  * Limits: the newest SH_TIMELINES are kept, and any stamp from before those passes.
  */
-#ifndef SHARDING_NODE_TIMELINES_H
-#define SHARDING_NODE_TIMELINES_H
+#ifndef SHARDING_REPAIR_TIMELINES_H
+#define SHARDING_REPAIR_TIMELINES_H
 
 #include "runtime/base/bytes.h"
 
