@@ -10,7 +10,7 @@
 #ifndef CMD_TROUPED_EPHEMERAL_H
 #define CMD_TROUPED_EPHEMERAL_H
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 
 /* Sets the defaults of --ephemeral, before the other flags are read. */
 void td_ephemeral_defaults(struct td_config *config);

@@ -10,7 +10,7 @@
 #ifndef CMD_TROUPED_LOCAL_SOCKET_H
 #define CMD_TROUPED_LOCAL_SOCKET_H
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 
 struct td_local_socket;

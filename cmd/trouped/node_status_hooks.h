@@ -10,8 +10,8 @@
 
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/certs/certs.h"
+#include "cmd/trouped/config/memory_budget.h"
 #include "cmd/trouped/effects/effects.h"
-#include "cmd/trouped/memory_budget.h"
 #include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/projection_runner.h"
 

@@ -9,7 +9,7 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
-#include "cmd/trouped/listen_addresses.h"
+#include "cmd/trouped/config/listen_addresses.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/version.h"
 

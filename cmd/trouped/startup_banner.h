@@ -9,7 +9,7 @@
 
 #include "actors/catalog/registry.h"
 #include "cmd/trouped/certs/certs.h"
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "sharding/node/node.h"
 

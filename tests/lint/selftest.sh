@@ -71,7 +71,7 @@ border cmd/trouped/net net.h net_core.h cmd/trouped/http http_server.h
 border cmd/trouped/rpc rpc_server.h peers.h cmd/trouped/http http_server.h
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/flight/job.h"'
 layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/flight/loads.h"'
-layers 'nobody else does' 1 cmd/trouped/config.c '#include "cmd/flight/loads.h"'
+layers 'nobody else does' 1 cmd/trouped/config/config.c '#include "cmd/flight/loads.h"'
 layers 'the daemon reads a private header of consumers' 1 cmd/trouped/main.c '#include "cmd/trouped/consumers/consumers_core.h"'
 
 layers 'rocksdb outside persistence' 1 sharding/node/a.c '#include <rocksdb/c.h>'

@@ -12,7 +12,7 @@
 #ifndef CMD_TROUPED_CERTS_CERTS_H
 #define CMD_TROUPED_CERTS_CERTS_H
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 #include "sharding/node/node.h"
 
 struct td_certs; /* a NULL pointer stands for a node without TLS */

@@ -4,7 +4,7 @@
 #include <troupe/client.h>
 
 #include "cmd/trouped/certs/certs_core.h"
-#include "cmd/trouped/listen_addresses.h"
+#include "cmd/trouped/config/listen_addresses.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -1,6 +1,6 @@
 /* security_config.c - validates the TLS, invitation, token and CORS options, and masks secrets in
  * the process's arguments. */
-#include "cmd/trouped/security_config.h"
+#include "cmd/trouped/config/security_config.h"
 
 #include <ctype.h>
 #include <strings.h>

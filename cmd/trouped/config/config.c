@@ -1,6 +1,6 @@
 /* config.c - the table of all options of trouped, and the code that parses flags and the config
  * file, prints the settings and prints --help from that table. */
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 
 #include <limits.h>
 #include <stddef.h>
@@ -12,10 +12,10 @@
 #include "cmd/settings/config_file.h"
 #include "cmd/settings/values.h"
 #include "cmd/suggest.h"
+#include "cmd/trouped/config/listen_addresses.h"
+#include "cmd/trouped/config/node_roles.h"
+#include "cmd/trouped/config/security_config.h"
 #include "cmd/trouped/ephemeral.h"
-#include "cmd/trouped/listen_addresses.h"
-#include "cmd/trouped/node_roles.h"
-#include "cmd/trouped/security_config.h"
 #include "cmd/trouped/traces/traces.h"
 #include "persistence/store.h"
 #include "runtime/base/assert.h"

@@ -1,6 +1,6 @@
 /* listen_addresses.c - computes the default RPC, cluster and HTTP addresses, and rejects addresses
  * that are malformed, insecure or unreachable for others. */
-#include "cmd/trouped/listen_addresses.h"
+#include "cmd/trouped/config/listen_addresses.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
-#include "cmd/trouped/host_addresses.h"
+#include "cmd/trouped/config/host_addresses.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/client/url.h"
 #include "runtime/base/text.h"

@@ -5,12 +5,12 @@
  * Threads:  any. `shards` and `connections` are atomic because they are set later, when the store
  *           and the RPC server are open.
  */
-#ifndef CMD_TROUPED_MEMORY_BUDGET_H
-#define CMD_TROUPED_MEMORY_BUDGET_H
+#ifndef CMD_TROUPED_CONFIG_MEMORY_BUDGET_H
+#define CMD_TROUPED_CONFIG_MEMORY_BUDGET_H
 
 #include <stdatomic.h>
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 #include "proto/json.h"
 
 struct td_memory_budget {

@@ -1,6 +1,6 @@
 /* memory_budget.c - computes how much memory each part of the node may use under the current
  * settings. */
-#include "cmd/trouped/memory_budget.h"
+#include "cmd/trouped/config/memory_budget.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "cmd/settings/values.h"
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 #include "runtime/base/memory.h"
 #include "tests/support/test.h"
 

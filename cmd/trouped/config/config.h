@@ -8,8 +8,8 @@
  * Memory:   strings are copied; td_config_done frees them.
  * Threads:  one.
  */
-#ifndef CMD_TROUPED_CONFIG_H
-#define CMD_TROUPED_CONFIG_H
+#ifndef CMD_TROUPED_CONFIG_CONFIG_H
+#define CMD_TROUPED_CONFIG_CONFIG_H
 
 #include <stdbool.h>
 #include <stdint.h>

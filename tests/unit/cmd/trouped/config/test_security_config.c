@@ -1,7 +1,7 @@
 /* Settings about encryption, tokens and invitations. Nothing is bound or dialled here. */
 #include <unistd.h>
 
-#include "cmd/trouped/listen_addresses.h"
+#include "cmd/trouped/config/listen_addresses.h"
 #include "cmd/trouped/rpc/origins.h"
 #include "tests/support/test.h"
 

@@ -8,10 +8,10 @@
  *
  * Threads:  one.
  */
-#ifndef CMD_TROUPED_NODE_ROLES_H
-#define CMD_TROUPED_NODE_ROLES_H
+#ifndef CMD_TROUPED_CONFIG_NODE_ROLES_H
+#define CMD_TROUPED_CONFIG_NODE_ROLES_H
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 
 /* Sets config->writes, ->views, ->effects.on and ->no_projections from the settings, and the
  * default for config->view. Returns RT_E_INVAL for an unknown role. */

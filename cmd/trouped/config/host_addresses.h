@@ -3,8 +3,8 @@
  *
  * Threads:  any.
  */
-#ifndef CMD_TROUPED_HOST_ADDRESSES_H
-#define CMD_TROUPED_HOST_ADDRESSES_H
+#ifndef CMD_TROUPED_CONFIG_HOST_ADDRESSES_H
+#define CMD_TROUPED_CONFIG_HOST_ADDRESSES_H
 
 #include "runtime/tls/ca.h"
 

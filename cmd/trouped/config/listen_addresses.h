@@ -8,10 +8,10 @@
  *
  * Threads:  one.
  */
-#ifndef CMD_TROUPED_LISTEN_ADDRESSES_H
-#define CMD_TROUPED_LISTEN_ADDRESSES_H
+#ifndef CMD_TROUPED_CONFIG_LISTEN_ADDRESSES_H
+#define CMD_TROUPED_CONFIG_LISTEN_ADDRESSES_H
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 #include "runtime/tls/ca.h"
 
 /* Fills in the defaults for config->rpc, ->cluster and ->http where they were not given. Returns

@@ -1,6 +1,6 @@
 /* host_addresses.c - asks the operating system for this machine's host name, interface addresses
  * and routes. */
-#include "cmd/trouped/host_addresses.h"
+#include "cmd/trouped/config/host_addresses.h"
 
 #include <ifaddrs.h>
 #include <netdb.h>

@@ -4,10 +4,10 @@
  *
  * Threads:  one, before other threads start.
  */
-#ifndef CMD_TROUPED_SECURITY_CONFIG_H
-#define CMD_TROUPED_SECURITY_CONFIG_H
+#ifndef CMD_TROUPED_CONFIG_SECURITY_CONFIG_H
+#define CMD_TROUPED_CONFIG_SECURITY_CONFIG_H
 
-#include "cmd/trouped/config.h"
+#include "cmd/trouped/config/config.h"
 
 /* Parses the invitation and sets the derived flags of config->security. Returns RT_E_INVAL if a
  * security setting is invalid or contradicts another. */

@@ -1,6 +1,6 @@
 /* node_roles.c - turns --roles and the related options into the node's roles, and rejects
  * combinations that make no sense. */
-#include "cmd/trouped/node_roles.h"
+#include "cmd/trouped/config/node_roles.h"
 
 #include <string.h>
 
