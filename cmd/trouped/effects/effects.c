@@ -7,7 +7,7 @@
 #include <sys/prctl.h>
 
 #include "cmd/trouped/effects/lease_poll.h"
-#include "cmd/trouped/effects/outlets/outlets.h"
+#include "cmd/trouped/outlets/outlets.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/system_ca.h"
 

@@ -4,7 +4,7 @@
  * It leases due effects from the leaders of the shards, sends their HTTP requests, and reports the
  * results. It stores nothing: if the node dies, its leases expire and the leaders hand the effects
  * out again. A leased effect is called a task. The same thread runs the outlets
- * (cmd/trouped/effects/outlets/outlets.h).
+ * (cmd/trouped/outlets/outlets.h).
  *
  * Threads:  the module has its own thread. Call new, start, stop and free from one thread, and
  *           td_effects_status from any.

@@ -1,6 +1,6 @@
 /* attributes.c - derives the headers of a Kafka record, or a CloudEvent's attributes, from an event.
  * It runs for every event, so it formats numbers without printf. */
-#include "cmd/trouped/effects/outlets/attributes.h"
+#include "cmd/trouped/outlets/attributes.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -10,8 +10,8 @@
  * Order:    open; stop, then wait until idle; close. The loop ends when all sinks have closed, and
  *           td_outlets_done follows that.
  */
-#ifndef CMD_TROUPED_EFFECTS_OUTLETS_OUTLETS_H
-#define CMD_TROUPED_EFFECTS_OUTLETS_OUTLETS_H
+#ifndef CMD_TROUPED_OUTLETS_OUTLETS_H
+#define CMD_TROUPED_OUTLETS_OUTLETS_H
 
 #include "cmd/trouped/effects/http_attempt.h"
 #include "cmd/trouped/effects/leader_transport.h"

@@ -1,6 +1,6 @@
 /* kafka_producer.c - connects to Kafka, finds the outlet's position there, and turns deliveries
  * into transactions. */
-#include "cmd/trouped/effects/outlets/kafka_producer.h"
+#include "cmd/trouped/outlets/kafka_producer.h"
 
 #include <stdlib.h>
 #include <string.h>

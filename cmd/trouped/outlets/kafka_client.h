@@ -5,14 +5,14 @@
  * Threads:  the outlet's thread creates the clients. librdkafka's threads call back into this
  *           module, and any thread may call td_kafka_last_error.
  */
-#ifndef CMD_TROUPED_EFFECTS_OUTLETS_KAFKA_CLIENT_H
-#define CMD_TROUPED_EFFECTS_OUTLETS_KAFKA_CLIENT_H
+#ifndef CMD_TROUPED_OUTLETS_KAFKA_CLIENT_H
+#define CMD_TROUPED_OUTLETS_KAFKA_CLIENT_H
 
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "cmd/trouped/effects/outlets/kafka_library.h"
-#include "cmd/trouped/effects/outlets/sink.h"
+#include "cmd/trouped/outlets/kafka_library.h"
+#include "cmd/trouped/outlets/sink.h"
 
 /* What the clients of one outlet share. It must outlive them. */
 struct td_kafka_access {

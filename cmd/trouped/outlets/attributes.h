@@ -4,8 +4,8 @@
  *
  * Threads:  any.
  */
-#ifndef CMD_TROUPED_EFFECTS_OUTLETS_ATTRIBUTES_H
-#define CMD_TROUPED_EFFECTS_OUTLETS_ATTRIBUTES_H
+#ifndef CMD_TROUPED_OUTLETS_ATTRIBUTES_H
+#define CMD_TROUPED_OUTLETS_ATTRIBUTES_H
 
 #include "proto/event_page.h"
 #include "proto/wire.h"

@@ -10,7 +10,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
-#include "cmd/trouped/effects/outlets/sink.h"
+#include "cmd/trouped/outlets/sink.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/utf8.h"

@@ -1,6 +1,6 @@
 /* kafka_client.c - librdkafka's configuration, and the callbacks that check and watch its
  * connections. */
-#include "cmd/trouped/effects/outlets/kafka_client.h"
+#include "cmd/trouped/outlets/kafka_client.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -9,11 +9,11 @@
  *           the transaction was committed, so no error needs to be classified.
  * Threads:  one, which blocks for seconds. Any thread may set `cancelled`.
  */
-#ifndef CMD_TROUPED_EFFECTS_OUTLETS_KAFKA_PRODUCER_H
-#define CMD_TROUPED_EFFECTS_OUTLETS_KAFKA_PRODUCER_H
+#ifndef CMD_TROUPED_OUTLETS_KAFKA_PRODUCER_H
+#define CMD_TROUPED_OUTLETS_KAFKA_PRODUCER_H
 
-#include "cmd/trouped/effects/outlets/attributes.h"
-#include "cmd/trouped/effects/outlets/kafka_client.h"
+#include "cmd/trouped/outlets/attributes.h"
+#include "cmd/trouped/outlets/kafka_client.h"
 
 struct td_kafka_producer {
 	struct td_kafka_access access;

@@ -1,5 +1,5 @@
 /* kafka_library.c - finds librdkafka's functions with dlopen. The library is never unloaded. */
-#include "cmd/trouped/effects/outlets/kafka_library.h"
+#include "cmd/trouped/outlets/kafka_library.h"
 
 #include <dlfcn.h>
 #include <pthread.h>

@@ -3,11 +3,11 @@
  *
  * Threads:  the effects thread. While a job runs, only the sink touches it, on any thread.
  */
-#ifndef CMD_TROUPED_EFFECTS_OUTLETS_SINK_H
-#define CMD_TROUPED_EFFECTS_OUTLETS_SINK_H
+#ifndef CMD_TROUPED_OUTLETS_SINK_H
+#define CMD_TROUPED_OUTLETS_SINK_H
 
 #include "actors/module/outlet_url.h"
-#include "cmd/trouped/effects/outlets/outlets.h"
+#include "cmd/trouped/outlets/outlets.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"
 

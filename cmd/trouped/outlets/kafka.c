@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <sys/prctl.h>
 
-#include "cmd/trouped/effects/outlets/kafka_producer.h"
+#include "cmd/trouped/outlets/kafka_producer.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
