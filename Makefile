@@ -129,7 +129,7 @@ ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # The asan build gives the warnings that the tsan build would.
 HOT     := runtime/% proto/% persistence/% actors/apps/flight/% sharding/raft/% sharding/cluster/allocate \
            sharding/cluster/copysets tests/support/% tests/clustersim/%
-UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% cmd/testkit/% \
+UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% sdk/c/testkit/% \
            sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
           $(and $(filter asan,$(V)),$(filter $(UNFUZZED),$*),-fno-sanitize=fuzzer-no-link) \
@@ -150,7 +150,7 @@ say = $(if $(VERBOSE),,@printf '  %-6s %s\n' '$(1)' '$(patsubst $(B)/%,%,$@)')
 
 # ---- rules ----------------------------------------------------------------------------------
 PROTOC     ?= $(if $(shell command -v protoc-c),protoc-c,protoc)
-PROTOS     := $(foreach m,$(MODULES) tests,$($(m)_PROTOS))
+PROTOS     := $(foreach m,$(MODULES) cmd tests,$($(m)_PROTOS))
 PB_HEADERS := $(PROTOS:%.proto=$(GEN)/%.pb-c.h)
 
 $(GEN)/%.pb-c.c $(GEN)/%.pb-c.h &: %.proto

@@ -8,8 +8,8 @@ LIB_BASE    := proto/client/url.c proto/token.c runtime/base/assert.c runtime/ba
 LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/credentials.c \
 	proto/client/requests.c proto/client/nodes.c proto/client/pending.c proto/event_page.c proto/metadata.c \
 	proto/buffer.c proto/client/routes.c proto/client/schedules.c proto/client/together_call.c proto/together.c \
-	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/loss_counter.c proto/queue/receiver.c \
-	proto/queue/sequence.c proto/trace.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
+	sdk/c/queue/copy.c sdk/c/queue/delivery.c sdk/c/queue/fetch.c sdk/c/queue/loss_counter.c sdk/c/queue/receiver.c \
+	sdk/c/queue/sequence.c proto/trace.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
 # What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its
 # table (proto/client/connections.h). Programs that are linked without it have no tls+tcp.
 LIB_TLS     := proto/client/credentials.c proto/client/connections.c proto/client/link.c runtime/base/date.c \
@@ -46,7 +46,7 @@ $(B)/lib/$(LIB_SO): $(LIB_OBJS) packaging/libtroupe.map
 
 # The test kit, with those objects of the node that it needs; tx.o is called by projections alone.
 # Static only: it is for test programs.
-$(B)/lib/libtroupe-given.a: $(filter $(B)/cmd/testkit/%,$(call objects,cmd)) $(B)/persistence/view/tx.o $(ARCHIVES)
+$(B)/lib/libtroupe-given.a: $(filter $(B)/sdk/c/testkit/%,$(call objects,cmd)) $(B)/persistence/view/tx.o $(ARCHIVES)
 	$(call say,AR)
 	@mkdir -p $(@D)
 	$(Q)ld -r -S -o $(@:.a=.o) $^
@@ -70,7 +70,7 @@ DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml trouped.conf))))
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
 DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md $(wildcard docs/*.md)
-DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
+DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's,](\.\./\(proto\|sdk/c/queue\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(README\|ARCHITECTURE\|CHANGELOG\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'
 DOC_FILES   := LICENSE $(wildcard docs/*.png docs/*.svg)
@@ -92,7 +92,7 @@ install: deps-build
 	$(Q)$(INSTALL) -m 644 proto/include/troupe/*.h $(GEN)/proto/troupe.pb-c.h "$(DESTDIR)$(INCLUDE_DIR)"
 	$(Q)$(INSTALL) -m 644 proto/troupe.proto proto/work.proto proto/consumers.proto proto/runs.proto proto/sweeps.proto \
 	  actors/access/access.proto persistence/record.proto "$(DESTDIR)$(DATA_DIR)"
-	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' proto/queue/queue.proto > \
+	$(Q)sed 's|"proto/troupe.proto"|"troupe.proto"|' sdk/c/queue/queue.proto > \
 	  "$(DESTDIR)$(DATA_DIR)/queue.proto"
 	$(Q)sed 's|"proto/work.proto"|"work.proto"|' proto/timers.proto > "$(DESTDIR)$(DATA_DIR)/timers.proto"
 	$(Q)$(foreach file,$(DATA_FILES),$(INSTALL) -D -m 644 packaging/$(file) "$(DESTDIR)$(DATA_DIR)/$(file)" &&) true

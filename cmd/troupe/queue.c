@@ -10,7 +10,7 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/client/url.h"
-#include "proto/queue/sender.h"
+#include "sdk/c/queue/sender.h"
 
 #define SENDERS_MAX 16u
 #define URL_MAX     256u

@@ -2,11 +2,11 @@
  * same values; walks end; the receiver's sorting survives any order of what comes. */
 #include <stdlib.h>
 
-#include "proto/queue/delivery.h"
-#include "proto/queue/queue.pb-c.h"
-#include "proto/queue/sequence.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
+#include "sdk/c/queue/delivery.h"
+#include "sdk/c/queue/queue.pb-c.h"
+#include "sdk/c/queue/sequence.h"
 
 static void sort_event(struct pr_sequence *s, const struct pr_event *event, struct rt_bytes body)
 {

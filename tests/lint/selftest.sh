@@ -76,9 +76,9 @@ layers 'the daemon reads a private header of consumers' 1 cmd/trouped/main.c '#i
 
 layers 'rocksdb outside persistence' 1 sharding/node/a.c '#include <rocksdb/c.h>'
 layers 'nng below the client' 1 runtime/sched/a.c '#include <nng/nng.h>'
-layers 'the receiver has a socket' 0 proto/queue/receiver.c '#include <nng/nng.h>'
-layers 'what it sorts with has none' 1 proto/queue/sequence.c '#include <nng/nng.h>'
-layers 'nor a clock' 1 proto/queue/heads.c '#include <time.h>'
+layers 'the receiver has a socket' 0 sdk/c/queue/receiver.c '#include <nng/nng.h>'
+layers 'what it sorts with has none' 1 sdk/c/queue/sequence.c '#include <nng/nng.h>'
+layers 'nor a clock' 1 sdk/c/queue/heads.c '#include <time.h>'
 layers 'product reads tests' 1 cmd/troupe/a.c '#include "tests/support/test.h"'
 layers 'tests read everything' 0 tests/unit/cmd/a.c '#include "cmd/trouped/rpc/rpc_server.h"'
 layers 'stand-alone fence' 1 runtime/sched/a.c 'atomic_thread_fence(memory_order_acquire);'

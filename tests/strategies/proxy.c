@@ -20,8 +20,8 @@
 #include <string.h>
 
 #include "proto/field.h"
-#include "proto/queue/delivery.h"
 #include "runtime/base/random.h"
+#include "sdk/c/queue/delivery.h"
 
 #define LATE_MAX 8192u
 
