@@ -62,7 +62,7 @@ UNIT_TESTS :=
 STRESS_TESTS :=
 FUZZERS :=
 BENCHES :=
-include $(MODULES:%=%/module.mk) cmd/module.mk tests/module.mk bench/module.mk
+include $(MODULES:%=%/module.mk) cmd/examples/module.mk cmd/module.mk tests/module.mk bench/module.mk
 -include local.mk
 
 # ---- flags ----------------------------------------------------------------------------------
@@ -127,7 +127,7 @@ ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # Under a sanitizer, most code takes longer to optimize than to run. Only what the fuzzers reach guides them.
 # The asan build gives the warnings that the tsan build would.
-HOT     := runtime/% proto/% persistence/% actors/apps/flight/% sharding/raft/% sharding/cluster/allocate \
+HOT     := runtime/% proto/% persistence/% cmd/examples/flight/% sharding/raft/% sharding/cluster/allocate \
            sharding/cluster/copysets tests/support/% tests/clustersim/%
 UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% sdk/c/testkit/% \
            sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
@@ -150,7 +150,7 @@ say = $(if $(VERBOSE),,@printf '  %-6s %s\n' '$(1)' '$(patsubst $(B)/%,%,$@)')
 
 # ---- rules ----------------------------------------------------------------------------------
 PROTOC     ?= $(if $(shell command -v protoc-c),protoc-c,protoc)
-PROTOS     := $(foreach m,$(MODULES) cmd tests,$($(m)_PROTOS))
+PROTOS     := $(foreach m,$(MODULES) examples cmd tests,$($(m)_PROTOS))
 PB_HEADERS := $(PROTOS:%.proto=$(GEN)/%.pb-c.h)
 
 $(GEN)/%.pb-c.c $(GEN)/%.pb-c.h &: %.proto
@@ -195,7 +195,7 @@ $(B)/lib$(1).so: $(objects) $(SHARED)
 ARCHIVES := $(B)/lib$(1).a $(ARCHIVES)
 SHARED += $(B)/lib$(1).so
 endef
-$(foreach m,$(MODULES) cmd,$(eval $(call module_rule,$(m))))
+$(foreach m,$(MODULES) examples cmd,$(eval $(call module_rule,$(m))))
 
 # The shared libraries that a test uses, once it is linked, are what makes it run again.
 define program_rule
@@ -208,7 +208,7 @@ endef
 ALL_PROGRAMS := $(PROGRAMS) $(UNIT_TESTS) $(TEST_TOOLS) $(STRESS_TESTS) $(BENCHES) $(if $(filter asan,$(V)),$(FUZZERS))
 $(foreach p,$(ALL_PROGRAMS),$(eval $(call program_rule,$(p))))
 
-ALL_SRCS := $(sort $(foreach x,$(MODULES) cmd $(ALL_PROGRAMS),$($(x)_SRCS)))
+ALL_SRCS := $(sort $(foreach x,$(MODULES) examples cmd $(ALL_PROGRAMS),$($(x)_SRCS)))
 -include $(ALL_SRCS:%.c=$(B)/%.d) $(UNIT_TESTS:%=$(B)/%.uses)
 
 # ---- what people type -----------------------------------------------------------------------
@@ -280,7 +280,7 @@ first_includes = $(shell awk '/^$(hash)(include|define|if)/ { if ($$1 == "$(hash
 	$(ALL_SRCS) | tr -d '"')
 headers:
 	$(Q)$(MAKE) --no-print-directory -s $(patsubst %,$(B)/%.ok,$(filter-out $(first_includes),$(H_FILES)))
-DOMAIN_OBJS := $(patsubst %.c,$(B)/%.o,$(actors_DOMAIN_SRCS))
+DOMAIN_OBJS := $(patsubst %.c,$(B)/%.o,$(examples_SRCS))
 purity: $(DOMAIN_OBJS)
 	$(Q)sh tests/lint/purity.sh $^
 prefixes: $(ARCHIVES)
@@ -325,7 +325,7 @@ cppcheck: | $(PB_HEADERS)
 	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h))
 lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint-python
 
-compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk bench/module.mk \
+compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk cmd/examples/module.mk bench/module.mk \
 		$(sort $(dir $(ALL_SRCS))) | $(PB_HEADERS)
 	$(file >$@,[)
 	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE $(INCLUDES) -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))

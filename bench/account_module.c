@@ -2,7 +2,7 @@
  * account_module.c - packages the built-in account as a module, for `troupe work` or `trouped
  * --examples no`.
  */
-#include "actors/apps/account/account.h"
+#include "cmd/examples/account/account.h"
 
 static const struct troupe_aggregate *const aggregates[] = {&account_aggregate, NULL};
 

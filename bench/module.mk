@@ -30,7 +30,7 @@ bench/feed_SRCS := bench/feed.c
 
 # The account as a module: `troupe work --module build/release/bench/account.so`.
 account_module := $(addprefix $(B)/lib/,bench/account_module.o \
-	$(addprefix actors/apps/account/,account.o account.pb-c.o payers.o))
+	$(addprefix cmd/examples/account/,account.o account.pb-c.o payers.o))
 $(B)/bench/account.so: $(account_module)
 	$(call say,LD)
 	@mkdir -p $(@D)

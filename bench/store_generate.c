@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
-#include "actors/apps/account/account.pb-c.h"
 #include "bench/store.h"
+#include "cmd/examples/account/account.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "persistence/db.h"
 #include "persistence/index/snapshots.h"
 #include "persistence/table.h"

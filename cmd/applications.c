@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/apps/account/application.h"
-#include "actors/apps/browser/application.h"
-#include "actors/apps/calculator/application.h"
-#include "actors/apps/flight/application.h"
-#include "actors/apps/household/application.h"
-#include "actors/apps/notes/application.h"
 #include "actors/catalog/personal.h"
+#include "cmd/event_browser/application.h"
+#include "cmd/examples/account/application.h"
+#include "cmd/examples/calculator/application.h"
+#include "cmd/examples/flight/application.h"
+#include "cmd/examples/household/application.h"
+#include "cmd/examples/notes/application.h"
 
 static const struct troupe_application *const examples_all[] = {
 	&account_application,

@@ -1,6 +1,6 @@
 # cmd: the daemon, the command line, and the test kit and the queue receiver of sdk/c. Nothing else includes
 # from here but tests, which are linked with it like with any module.
-cmd_SRCS := $(filter-out %/main.c cmd/commit.c,$(call sources_in,cmd sdk/c))
+cmd_SRCS := $(filter-out %/main.c cmd/commit.c $(examples_SRCS),$(call sources_in,cmd sdk/c))
 cmd_PROTOS := sdk/c/queue/queue.proto
 cmd_LIBS := -lunistring -lcurl -lhttp_parser -lz
 

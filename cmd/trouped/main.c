@@ -9,7 +9,7 @@
 
 #include "actors/system/progress.h"
 #include "cmd/applications.h"
-#include "cmd/flight/loads.h"
+#include "cmd/examples/flight_loader/loads.h"
 #include "cmd/path.h"
 #include "cmd/suggest.h"
 #include "cmd/troupe/terminal.h"

@@ -1,5 +1,5 @@
 """Just enough of the wire (docs/protocol.md) to load a node and to read its streams: SP over TCP and
-the messages of proto/troupe.proto and actors/apps/account/account.proto, written by hand. Both
+the messages of proto/troupe.proto and cmd/examples/account/account.proto, written by hand. Both
 directions, because fake_node.py speaks it too.
 """
 import collections

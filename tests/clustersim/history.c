@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/system/removal_log.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "persistence/record.h"
 #include "runtime/base/assert.h"
 #include "tests/clustersim/clustersim.h"

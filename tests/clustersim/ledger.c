@@ -1,7 +1,7 @@
 /* ledger.c - the aggregates of together.h. They borrow the messages of `account`: a WriteCheck takes its
  * `number` and gives its `amount`. Each event has the value after it, so the log shows what the leader's
  * state was. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "tests/clustersim/together.h"
 
 enum {

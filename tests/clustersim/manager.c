@@ -5,8 +5,8 @@
  * checkpoint has passed their event, as one does that crashes. Until then, no sweep may make a command
  * run twice, or change its response.
  */
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/system/progress.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/clustersim/sweeps.h"

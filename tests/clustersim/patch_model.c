@@ -1,5 +1,5 @@
 /* patch_model.c - replays the tallies of the truth with its patches, and checks what those change. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/sweeps.h"

@@ -1,10 +1,10 @@
 /* runs.c - shapes a world with runs, plays its clients and its operator, and brings it to an end. */
 #include "tests/clustersim/runs.h"
 
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/catalog/features.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "proto/troupe.pb-c.h"
 
 #define RELEASES_MAX 4u

@@ -1,6 +1,6 @@
 /* runs_aggregates.c - the orders and wallets of runs.h. They borrow the messages of `account`: every
  * command is a Deposit. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "tests/clustersim/runs.h"
 
 #define OVERDRAFT 100

@@ -5,7 +5,7 @@
  * In a race, the first branch that ends cancels the steps, sleeps and waits of the others. A transfer
  * that has begun is always completed or refunded, so the sum of all wallets returns to 0.
  */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/runs.h"
 

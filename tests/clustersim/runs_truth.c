@@ -1,6 +1,6 @@
 /* runs_truth.c - follows the records of a world with runs as they become the truth. Each event of an order
  * adds a run. The rows of run_rows.h are checked against what was committed and executed before. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/runs.h"

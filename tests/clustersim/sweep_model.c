@@ -1,5 +1,5 @@
 /* sweep_model.c - follows the tallies in the truth, and checks what sweeps remove against it. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "persistence/sweep/sweep_range.h"
 #include "persistence/timer.h"
 #include "runtime/base/array.h"

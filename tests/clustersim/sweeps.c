@@ -1,10 +1,10 @@
 /* sweeps.c - the clients of tallies, and the operator who sweeps. */
 #include "tests/clustersim/sweeps.h"
 
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/features.h"
 #include "actors/catalog/personal.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "persistence/sweep/sweep.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"

@@ -1,7 +1,7 @@
 /* tally.c - the aggregate that sweeps remove data of (sweeps.c). It borrows the messages of `account`.
  * Each event has the balance after it, so the log shows what the leader's state was. The text
  * `ref` counts toward the balance, so a state from before a patch shows too. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "runtime/base/hash.h"
 #include "tests/clustersim/sweeps.h"
 

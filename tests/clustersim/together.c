@@ -2,9 +2,9 @@
  * ledgers in the truth. */
 #include "tests/clustersim/together.h"
 
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/call/together_calls.h"
 #include "actors/catalog/features.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 

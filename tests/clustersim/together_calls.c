@@ -1,6 +1,6 @@
 /* together_calls.c - the clients of ledgers. Each has one request in flight, and retries it with the same
  * command id until it has an outcome. Every response is kept for the history check, even a late one. */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/together.h"

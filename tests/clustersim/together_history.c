@@ -1,6 +1,6 @@
 /* together_history.c - checks what the clients of ledgers were told against the truth: each request took
  * effect in all parts or in none, once, as its responses say, and at one moment (moments.h). */
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/clustersim/moments.h"
 #include "tests/clustersim/together.h"

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
+#include "cmd/examples/account/account.h"
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "tests/clustersim/clustersim.h"

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/flight/ssim.h"
+#include "cmd/examples/flight/ssim.h"
 #include "runtime/base/assert.h"
 
 struct seen {

@@ -4,7 +4,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "cmd/flight/assignment.h"
+#include "cmd/examples/flight_loader/assignment.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"

@@ -31,10 +31,10 @@ layers() { # name, wanted status, file, line to plant
 }
 
 purity() { # name, wanted status, C text
-	mkdir -p "$copy/actors/apps/account"
-	printf '%s\n' "$3" > "$copy/actors/apps/account/planted.c"
-	(cd "$copy" && ${CC:-cc} -c -o actors/apps/account/planted.o actors/apps/account/planted.c) || exit 2
-	sh "$root/tests/lint/purity.sh" "$copy/actors/apps/account/planted.o" > "$copy/out" 2>&1
+	mkdir -p "$copy/cmd/examples/account"
+	printf '%s\n' "$3" > "$copy/cmd/examples/account/planted.c"
+	(cd "$copy" && ${CC:-cc} -c -o cmd/examples/account/planted.o cmd/examples/account/planted.c) || exit 2
+	sh "$root/tests/lint/purity.sh" "$copy/cmd/examples/account/planted.o" > "$copy/out" 2>&1
 	result "purity: $1" "$2" $?
 }
 
@@ -43,13 +43,13 @@ layers 'upwards is not' 1 persistence/a.c '#include "actors/call/call.h"'
 layers 'upwards with blanks is not' 1 persistence/a.c ' # include "actors/call/call.h"'
 layers 'relative path' 1 runtime/sched/a.c '#include "lane.h"'
 layers 'the contract as a path' 1 sharding/region/a.c '#include "proto/include/troupe/route.h"'
-layers 'application reads the contract' 0 actors/apps/account/a.c '#include <troupe/aggregate.h>'
-layers 'application reads runtime/base' 0 actors/apps/account/a.c '#include "runtime/base/bytes.h"'
-layers 'application reads the registry' 1 actors/apps/account/a.c '#include "actors/catalog/registry.h"'
-layers 'application reads another' 1 actors/apps/account/a.c '#include "actors/apps/calculator/calculator.h"'
-layers 'application reads the clock' 1 actors/apps/account/a.c '#include <time.h>'
-layers 'application prints' 1 actors/apps/account/a.c '#include <stdio.h>'
-layers 'runtime knows an application' 1 actors/entity/a.c '#include "actors/apps/account/account.h"'
+layers 'application reads the contract' 0 cmd/examples/account/a.c '#include <troupe/aggregate.h>'
+layers 'application reads runtime/base' 0 cmd/examples/account/a.c '#include "runtime/base/bytes.h"'
+layers 'application reads the registry' 1 cmd/examples/account/a.c '#include "actors/catalog/registry.h"'
+layers 'application reads another' 1 cmd/examples/account/a.c '#include "cmd/examples/calculator/calculator.h"'
+layers 'application reads the clock' 1 cmd/examples/account/a.c '#include <time.h>'
+layers 'application prints' 1 cmd/examples/account/a.c '#include <stdio.h>'
+layers 'runtime knows an application' 1 actors/entity/a.c '#include "cmd/examples/account/account.h"'
 
 # Between rooms: down is open, but for what a room keeps to itself; up is not.
 border() { # lower room, its public header, a private one, upper room, its public header
@@ -69,9 +69,9 @@ border sharding/feed feed.h feed_core.h sharding/node node.h
 border cmd/trouped/net net.h net_core.h cmd/trouped/rpc rpc_server.h
 border cmd/trouped/net net.h net_core.h cmd/trouped/http http_server.h
 border cmd/trouped/rpc rpc_server.h peers.h cmd/trouped/http http_server.h
-layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/flight/job.h"'
-layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/flight/loads.h"'
-layers 'nobody else does' 1 cmd/trouped/config/config.c '#include "cmd/flight/loads.h"'
+layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/examples/flight_loader/job.h"'
+layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/examples/flight_loader/loads.h"'
+layers 'nobody else does' 1 cmd/trouped/config/config.c '#include "cmd/examples/flight_loader/loads.h"'
 layers 'the daemon reads a private header of consumers' 1 cmd/trouped/main.c '#include "cmd/trouped/consumers/consumers_core.h"'
 
 layers 'rocksdb outside persistence' 1 sharding/node/a.c '#include <rocksdb/c.h>'

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "proto/event_page.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"

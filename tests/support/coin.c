@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 
 struct coin {
 	int64_t sum;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
+#include "cmd/examples/account/account.h"
 
 #define WAIT_NS UINT64_C(30000000000)
 #define LOOK_NS UINT64_C(10000000) /* not every change of a status moves the view */

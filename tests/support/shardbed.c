@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"

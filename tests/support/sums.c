@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 
 _Atomic bool sums_poisoned;
 _Atomic uint32_t sums_tries;

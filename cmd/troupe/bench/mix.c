@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "cmd/troupe/bench/number.h"
 
 /* ---- operations ---- */

@@ -3,7 +3,7 @@
  *
  * The CSV header is the first line that names the required columns, in any letter case and order, and
  * it shows the separator. Lines above it and rows without values are skipped. Unlike the reader of
- * cmd/flight/, this one leaves the text inside a cell as it is, because it becomes stored data.
+ * cmd/examples/flight_loader/, this one leaves the text inside a cell as it is, because it becomes stored data.
  *
  * Memory:  the cells are valid until the next row is read.
  * Threads: one.

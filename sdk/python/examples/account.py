@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A worker for load and fault tests: actors/apps/account without transfers."""
+"""A worker for load and fault tests: cmd/examples/account without transfers."""
 import argparse
 import sys
 from dataclasses import dataclass

@@ -1,10 +1,10 @@
 /* Threads: one. */
 #include <stdio.h>
 
-#include "actors/apps/account/account.h"
 #include "actors/call/call.h"
 #include "actors/catalog/catalog.h"
 #include "actors/module/codec.h"
+#include "cmd/examples/account/account.h"
 #include "proto/event_page.h"
 #include "proto/validate.h"
 #include "runtime/base/random.h"

@@ -5,11 +5,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "actors/apps/account/account.h"
-#include "actors/apps/calculator/calculator.h"
 #include "actors/call/call.h"
 #include "actors/catalog/registry.h"
 #include "actors/module/codec.h"
+#include "cmd/examples/account/account.h"
+#include "cmd/examples/calculator/calculator.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
 

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/entity/entity.h"
+#include "cmd/examples/account/account.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/shardbed.h"
 #include "tests/support/test.h"

@@ -2,8 +2,8 @@
 /* Threads: one. */
 #include <string.h>
 
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/module/route_exchange.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "tests/support/test.h"
 
 static struct troupe_http http;

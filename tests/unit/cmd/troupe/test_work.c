@@ -4,7 +4,7 @@
 #include <troupe/client.h>
 #include <unistd.h>
 
-#include "actors/apps/account/account.h"
+#include "cmd/examples/account/account.h"
 #include "cmd/troupe/work/addresses.h"
 #include "cmd/troupe/work/turns.h"
 #include "proto/client/link.h"

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
 #include "actors/system/progress.h"
 #include "actors/system/progress.pb-c.h"
+#include "cmd/examples/account/account.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/recover/recover.h"
 #include "sharding/recover/recover_access.h"

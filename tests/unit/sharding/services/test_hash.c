@@ -1,5 +1,5 @@
 /* A reader thread may have done a job before the worker is back from submitting it. */
-#include "actors/apps/account/account.h"
+#include "cmd/examples/account/account.h"
 #include "persistence/read/reader.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/node_core.h"

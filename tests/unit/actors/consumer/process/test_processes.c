@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
-#include "actors/apps/account/account.pb-c.h"
-#include "actors/apps/account/application.h"
+#include "cmd/examples/account/account.h"
+#include "cmd/examples/account/account.pb-c.h"
+#include "cmd/examples/account/application.h"
 #include "proto/event_page.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/nodecall.h"

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.h"
-#include "actors/apps/account/account.pb-c.h"
 #include "actors/consumer/projection/apply.h"
+#include "cmd/examples/account/account.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "tests/support/test.h"
 
 #define SHARDS 4u

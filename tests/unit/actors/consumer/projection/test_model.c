@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/account.pb-c.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "tests/support/readbed.h"
 
 /* ---- a model of accounts that cannot take a deposit of 666 ---- */

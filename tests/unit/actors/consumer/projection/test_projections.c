@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/apps/account/views.h"
-#include "actors/apps/browser/browser.h"
+#include "cmd/event_browser/browser.h"
+#include "cmd/examples/account/views.h"
 #include "runtime/base/clock.h"
 #include "tests/support/readbed.h"
 #include "tests/support/sums.h"

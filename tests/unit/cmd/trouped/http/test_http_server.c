@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "actors/apps/account/application.h"
+#include "cmd/examples/account/application.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_server.h"
 #include "cmd/trouped/http/upload.h"

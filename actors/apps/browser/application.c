@@ -1,9 +1,0 @@
-/* application.c - bundles the event browser's only projection as an application. */
-#include "actors/apps/browser/application.h"
-
-#include "actors/apps/browser/browser.h"
-
-static const struct troupe_projection *const projections[] = {&browser_projection, NULL};
-
-const struct troupe_application browser_application = {
-	.name = "browser", .projections = projections};

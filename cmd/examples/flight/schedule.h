@@ -1,0 +1,144 @@
+/*
+ * schedule.h - the whole flight schedule in memory. Each event updates the violations of three
+ * checks incrementally, so a query takes time only in proportion to its result.
+ *
+ *   continuity    a leg departs from a different airport than the previous leg arrived at
+ *   ground time   the time between two consecutive legs does not exceed the required minimum, which
+ *                 is the largest minimum of the airport and of the airplanes that fly the rotation
+ *   designators   two legs, in any rotations, have the same carrier, number, suffix, departure
+ *                 airport and day of origin
+ *
+ * Order:   The events of one entity must arrive in order; different entities may interleave in any
+ *          way. So an airplane may be assigned to a rotation that does not exist yet or was
+ *          removed. An airplane may have several rotations, and a rotation several airplanes. A
+ *          duplicate event is ignored; a gap in an entity's sequence numbers is an error.
+ * Cost:    Adding a leg rechecks the two pairs that contain the leg. Changing a minimum ground time
+ *          rechecks the pairs that the minimum applies to.
+ * Threads: Either one thread writes, or any number of threads read.
+ */
+#ifndef CMD_EXAMPLES_FLIGHT_SCHEDULE_H
+#define CMD_EXAMPLES_FLIGHT_SCHEDULE_H
+
+#include <troupe/projection.h>
+
+#include "cmd/examples/flight/leg.h"
+#include "cmd/examples/flight/order.h"
+#include "cmd/examples/flight/table.h"
+
+#define FLIGHT_AIRPORTS (26u * 26u * 26u)
+
+/* The checks that apply to a pair of consecutive legs. A value is both an array index and a bit
+ * number in leg.mark, where the bit is set if the leg and its successor violate the check. */
+enum flight_check {
+	FLIGHT_CONTINUITY,
+	FLIGHT_GROUND,
+	FLIGHT_CHECKS
+};
+
+struct flight_rotation;
+
+struct flight_flown { /* a leg, with its links into the schedule's indexes */
+	struct flight_link link;
+	struct flight_leg leg;
+	struct flight_rotation *rotation;
+	/* List of the legs that arrive at the same airport. */
+	struct flight_flown *next_there, **slot_there;
+};
+
+struct flight_rotation {
+	struct flight_link link;
+	char *id, *label; /* label is "" if the rotation has none */
+	/* Sequence number of the last applied event; 0 if the rotation is known only from an
+	 * airplane's assignment. */
+	uint64_t seq;
+	bool exists;
+	uint32_t count, cap;
+	struct flight_flown **legs; /* sorted by departure */
+	/* Largest minimum ground time of the rotation's airplanes, in minutes. */
+	uint32_t required;
+	struct flight_duty *duties;    /* the assigned airplanes, newest first */
+	uint32_t found[FLIGHT_CHECKS]; /* number of violations of each check */
+	struct flight_node all;        /* in schedule->all while the rotation exists */
+	/* In schedule->wrong[check] while the rotation violates the check. */
+	struct flight_node wrong[FLIGHT_CHECKS];
+};
+
+struct flight_airplane {
+	struct flight_link link;
+	char *id, *registration; /* registration is NULL until the airplane is created */
+	uint64_t seq;
+	bool exists;
+	uint32_t minutes;
+	struct flight_duty *duties, *last; /* the assigned rotations, oldest first */
+};
+
+struct flight_duty { /* the assignment of one rotation to one airplane */
+	struct flight_airplane *airplane;
+	struct flight_rotation *rotation;
+	struct flight_duty *next_rotation; /* next assignment of the same airplane */
+	struct flight_duty *next_airplane; /* next assignment of the same rotation */
+};
+
+struct flight_airport {
+	uint64_t seq;
+	uint32_t minutes;
+	struct flight_flown *arrivals;
+};
+
+#define FLIGHT_DESIGNATOR 32u /* buffer size for a designator such as HA326/HNL/2015-01-03 */
+
+/* A group of duplicates: a flight designator that two or more legs have. */
+struct flight_twins {
+	struct flight_node node;
+	char designator[FLIGHT_DESIGNATOR];
+	uint32_t hash, count;
+};
+
+struct flight_schedule {
+	struct flight_table rotations, airplanes, legs;
+	struct flight_airport *airports; /* FLIGHT_AIRPORTS entries, indexed by airport code */
+	struct flight_order all, wrong[FLIGHT_CHECKS], twins;
+	uint32_t rotation_count, airplane_count, leg_count, twins_count;
+	uint64_t found[FLIGHT_CHECKS];
+	uint64_t applied; /* number of events applied */
+};
+
+/* Callbacks for struct troupe_model. Their state is a struct flight_schedule. */
+void *flight_schedule_new(void);
+void flight_schedule_free(void *state);
+/* Applies one event, and ignores a duplicate. Returns false if the event contradicts the schedule,
+ * for example if it skips a sequence number or removes an unknown leg. */
+bool flight_schedule_apply(void *state, const struct troupe_view_event *event);
+
+/* Look up a rotation or an airplane by id. Both return NULL if no event has mentioned the id. Check
+ * `exists` in the result: the entity may be removed, or not yet created. */
+struct flight_rotation *flight_schedule_rotation(
+	const struct flight_schedule *schedule, const char *id);
+struct flight_airplane *flight_schedule_airplane(
+	const struct flight_schedule *schedule, const char *id);
+
+/* Returns the rotation's label, or its id if it has no label. Rotations are sorted by this name,
+ * and then by id. */
+static inline const char *flight_rotation_name(const struct flight_rotation *rotation)
+{
+	return rotation->label[0] != '\0' ? rotation->label : rotation->id;
+}
+/* Returns the index of the first leg that departs at or after `departure` (UTC minutes since 1970),
+ * or rotation->count if there is no such leg. */
+uint32_t flight_rotation_find(const struct flight_rotation *rotation, int32_t departure);
+
+/* Returns the minimum ground time after the leg, in minutes. The time until the next leg departs
+ * must be greater than this minimum. */
+uint32_t flight_schedule_required(
+	const struct flight_schedule *schedule, const struct flight_flown *flown);
+
+void flight_designator(const struct flight_leg *leg, char out[FLIGHT_DESIGNATOR]);
+/* Iterates over the legs that share the designator of twins. Pass NULL as `after` for the first
+ * leg, and then the previous result. Returns NULL after the last leg. */
+struct flight_flown *flight_schedule_twin(const struct flight_schedule *schedule,
+	const struct flight_twins *twins, const struct flight_flown *after);
+/* Returns the group of legs that share the designator, or NULL if fewer than two legs have it. */
+struct flight_twins *flight_schedule_twins(
+	const struct flight_schedule *schedule, const char *designator);
+
+#endif

@@ -1,0 +1,40 @@
+/*
+ * diagnostics.h - groups the errors and warnings of an input file by kind. Each kind keeps its
+ * first occurrence, a few further line numbers, and a count.
+ *
+ * Threads: one.
+ */
+#ifndef CMD_EXAMPLES_FLIGHT_LOADER_DIAGNOSTICS_H
+#define CMD_EXAMPLES_FLIGHT_LOADER_DIAGNOSTICS_H
+
+#include <stdbool.h>
+
+#include "cmd/examples/flight/diagnostic.h"
+#include "proto/json.h"
+
+#define LD_KINDS_MAX 64u
+#define LD_LINES_MAX 4u /* line numbers kept for each kind, besides the first */
+
+struct ld_kind {
+	struct flight_diagnostic first;
+	uint32_t count;
+	uint32_t lines[LD_LINES_MAX]; /* lines of the next occurrences */
+};
+struct ld_kinds {
+	struct ld_kind list[LD_KINDS_MAX];
+	uint32_t count;
+	uint32_t others; /* diagnostics whose kind did not fit into `list` */
+};
+
+void ld_kinds_add(struct ld_kinds *kinds, const struct flight_diagnostic *diagnostic);
+
+/* Returns true if a message should quote the text that was found. That helps for an empty cell, but
+ * not for a missing column. */
+bool ld_kind_found(const struct flight_diagnostic *diagnostic);
+/* Appends the problem without its location and code: "column std: expected a time like 0700". */
+void ld_kind_message(struct pr_buffer *out, const struct flight_diagnostic *diagnostic);
+/* Appends the problem, the text that was found and the further lines: `...: "7am" (also in lines 4
+ * and 5)`. */
+void ld_kind_print(struct pr_buffer *out, const struct ld_kind *kind);
+
+#endif

@@ -1,0 +1,73 @@
+/*
+ * finisher.c - the process manager "notes_finisher". After a subject is reserved it writes the
+ * note, and releases the subject if the note refuses. After a note is written or deleted it
+ * releases the subject that the note gave up.
+ */
+#include "cmd/examples/notes/finisher.h"
+
+#include <troupe/projection.h>
+
+#include "cmd/examples/notes/sharded.pb-c.h"
+#include "cmd/examples/notes/subject.h"
+
+enum {
+	WRITE,
+	RELEASE
+};
+
+static const Notes__Sharded__Draft *finisher_draft_of(const struct troupe_view_event *event)
+{
+	const ProtobufCMessage *message = event->message;
+	return message->descriptor == &notes__sharded__subject_reserved__descriptor
+		       ? ((const Notes__Sharded__SubjectReserved *)(const void *)message)->draft
+		       : NULL;
+}
+
+static void order_release(struct troupe_orders *orders, const Notes__Sharded__Release *freed)
+{
+	char id[NOTES_SUBJECT_ID_SIZE];
+	if (freed != NULL) {
+		notes_subject_id(freed->subject, id);
+		troupe_order(orders, RELEASE, "subject", id, "Release", &freed->base);
+	}
+}
+
+static void finisher_react(const struct troupe_view_event *event, struct troupe_orders *orders)
+{
+	const ProtobufCMessage *message = event->message;
+	const Notes__Sharded__Draft *draft = finisher_draft_of(event);
+	if (event->together[0] != '\0') {
+		return; /* A transaction has all the steps. */
+	}
+	if (draft != NULL && draft->note_id[0] != '\0') {
+		Notes__Sharded__Write write = NOTES__SHARDED__WRITE__INIT;
+		write.draft = (Notes__Sharded__Draft *)(uintptr_t)draft;
+		troupe_order(orders, WRITE, "note", draft->note_id, "Write", &write.base);
+	} else if (message->descriptor == &notes__sharded__note_written__descriptor) {
+		order_release(orders,
+			((const Notes__Sharded__NoteWritten *)(const void *)message)->freed);
+	} else if (message->descriptor == &notes__sharded__note_deleted__descriptor) {
+		order_release(orders,
+			((const Notes__Sharded__NoteDeleted *)(const void *)message)->freed);
+	}
+}
+
+/* A note that refuses a draft will refuse it for ever: it has changed since the draft was made. */
+static void finisher_outcome(const struct troupe_view_event *event,
+	const struct troupe_outcome *outcome, struct troupe_orders *orders)
+{
+	if (outcome->tag == WRITE && outcome->refused) {
+		const Notes__Sharded__Draft *draft = finisher_draft_of(event);
+		Notes__Sharded__Release release = NOTES__SHARDED__RELEASE__INIT;
+		release.subject = draft->subject;
+		release.token = draft->token;
+		order_release(orders, &release);
+	}
+}
+
+static const char *const types[] = {"subject", "note", NULL};
+
+const struct troupe_process notes_finisher = {.name = "notes_finisher",
+	.types = types,
+	.react = finisher_react,
+	.outcome = finisher_outcome};

@@ -1,0 +1,19 @@
+/*
+ * sharded.h - the HTTP handlers that create, update and delete sharded notes, where each note is
+ * its own entity.
+ *
+ * A change is one transaction: it reserves the new subject, writes the note and releases the old
+ * subject. Until the feature "together" is on, it is these commands one after the other, and if a
+ * crash interrupts those, a process manager runs the rest (finisher.h). A request that wants the
+ * subject meanwhile does not wait for that: it completes the change, or releases the subject.
+ */
+#ifndef CMD_EXAMPLES_NOTES_SHARDED_H
+#define CMD_EXAMPLES_NOTES_SHARDED_H
+
+#include <troupe/route.h>
+
+void notes_sharded_create(const struct troupe_http_request *request, struct troupe_http *http);
+/* Updates the note, or deletes it if the route has no body. */
+void notes_sharded_change(const struct troupe_http_request *request, struct troupe_http *http);
+
+#endif

@@ -1,0 +1,22 @@
+/*
+ * subject.h - the aggregate "subject", which keeps subjects unique when each note is its own
+ * entity.
+ *
+ * One entity holds all subjects that have the same hash, and compares them as text. A reservation that
+ * was not made together with its note keeps the whole note, so that an interrupted change can be
+ * completed (finisher.h).
+ */
+#ifndef CMD_EXAMPLES_NOTES_SUBJECT_H
+#define CMD_EXAMPLES_NOTES_SUBJECT_H
+
+#include <troupe/rules.h>
+
+#define NOTES_SUBJECT_ID_SIZE 17u
+
+extern const struct troupe_rules notes_subject;
+
+/* Writes the id of the entity that holds the subject's reservation: the subject's hash, as 16 hex
+ * digits. */
+void notes_subject_id(const char *subject, char out[NOTES_SUBJECT_ID_SIZE]);
+
+#endif
