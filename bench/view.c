@@ -31,7 +31,8 @@
 
 #define SHARDS   16u
 #define DOCUMENT 128
-#define BUILD    262144u /* events of a transaction, as actors/consumer/projection/runner_view.c has it */
+#define BUILD \
+	262144u /* events of a transaction, as actors/consumer/projection/runner_view.c has it */
 
 static const struct troupe_column columns[] = {
 	{"k", TROUPE_TEXT, TROUPE_KEY},

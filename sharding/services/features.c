@@ -2,6 +2,7 @@
  * cluster's feature level from the tables, records it in its store, and refuses to run if its build
  * supports less. */
 #include "actors/catalog/features.h"
+
 #include "actors/entity/event_versions.h"
 #include "runtime/base/log.h"
 #include "runtime/base/version.h"

@@ -1,8 +1,9 @@
 /* timers.c - fans an operator's call about timers, schedules or effects out to the shards
  * concerned. The thread that receives the last response merges them all. */
+#include "actors/timers/timers.h"
+
 #include <stdio.h>
 
-#include "actors/timers/timers.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

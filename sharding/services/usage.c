@@ -8,9 +8,10 @@
  * Threads: shard thread 0. While a slice runs, only its reader thread uses `counts`, `begins`,
  *          `err`, `info`, `complete` and `text`.
  */
+#include "persistence/index/usage.h"
+
 #include <stdlib.h>
 
-#include "persistence/index/usage.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
