@@ -130,7 +130,7 @@ ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 HOT     := runtime/% proto/% persistence/% cmd/examples/flight/% sharding/raft/% sharding/cluster/allocate \
            sharding/cluster/copysets tests/support/% tests/clustersim/%
 UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% sdk/c/testkit/% \
-           sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
+           $(foreach d,cluster node services recover repair region feed find,sharding/$(d)/%)
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
           $(and $(filter asan,$(V)),$(filter $(UNFUZZED),$*),-fno-sanitize=fuzzer-no-link) \
           $(and $(filter tsan,$(V)),$(filter-out tests/stress/%,$*),-w)
