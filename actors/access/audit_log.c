@@ -48,7 +48,7 @@ static bool audit_log_evolve(void *state, const struct troupe_event *event)
 	return true;
 }
 
-/* An empty snapshot spares a node the whole history when the entity wakes. */
+/* Saves an empty snapshot, so that loading the entity need not replay the whole audit log. */
 static void audit_log_save(const void *state, struct troupe_out *out)
 {
 	const Troupe__Access__Nothing nothing = TROUPE__ACCESS__NOTHING__INIT;

@@ -24,7 +24,7 @@ static bool backups_decide(
 	if (time_ms == 0) {
 		return troupe_refuse(out, "field time_ms: expected the time of the backup");
 	}
-	/* A time in the future would silence the alert until then. */
+	/* Cap the time at now: a future time would silence the backup alert until then. */
 	backup.time_ms = time_ms < command->time_ms ? time_ms : command->time_ms;
 	troupe_emit(out, &backup.base);
 	return true;
@@ -37,8 +37,7 @@ static bool backups_restore(void *state, const ProtobufCMessage *message)
 	return true;
 }
 
-/* The last report counts, not the greatest time, so that a clock that was wrong does no lasting
- * harm. */
+/* Keeps the last reported time, not the greatest, so that a wrong clock does no lasting harm. */
 static bool backups_evolve(void *state, const struct troupe_event *event)
 {
 	return backups_restore(state, event->message);

@@ -1,4 +1,4 @@
-/* permissions.c - parses, checks and prints permissions, and defines the roles. */
+/* permissions.c - parses, checks and prints permissions, and defines the presets (`roles`). */
 #include "actors/access/permissions.h"
 
 #include <stdio.h>
@@ -13,7 +13,7 @@
 static const struct verb {
 	const char *name;
 	uint32_t parts;
-	bool typed; /* the first one is an aggregate type */
+	bool typed; /* true if the first part is an aggregate type */
 	const char *example;
 } verbs[AC_VERBS] = {
 	[AC_MAY_COMMAND] = {"command", 3, true, "command order/* or command order/17 Cancel"},
@@ -38,14 +38,14 @@ static const struct verb {
 
 static const struct role {
 	const char *name;
-	uint32_t verbs; /* about everything */
+	uint32_t verbs; /* a bit for each verb that the preset allows, on all targets */
 } roles[] = {
 	{"read", READS},
 	{"write", READS | BIT(COMMAND)},
 	{"operate", BIT(STATUS) | BIT(PROJECTION) | BIT(PROCESS) | BIT(CLUSTER) | BIT(AUDIT) |
 			    BIT(TIMERS)},
 	{"view-node", READS | BIT(STATUS) | BIT(GATE)},
-	/* The permission "effects" is given by this role only. */
+	/* The word "effects" parses as this preset, never as the bare permission. */
 	{"effects", BIT(EFFECTS) | BIT(GATE)},
 	{"admin", (1u << AC_VERBS) - 1},
 };
@@ -55,7 +55,7 @@ const char *ac_verb_name(enum ac_verb verb)
 	return verbs[verb].name;
 }
 
-/* ---- words ---- */
+/* ---- splitting text into words ---- */
 
 /* Splits the text into at most WORDS_MAX words, which is one more than any permission has. */
 static uint32_t permissions_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX])
@@ -95,7 +95,7 @@ static struct ac_permission permissions_about_all(enum ac_verb verb)
 	return (struct ac_permission){verb, {{.open = true}, {.open = true}, {.open = true}}};
 }
 
-/* ---- one permission ---- */
+/* ---- parsing and printing one permission ---- */
 
 static bool permissions_is_plain(uint8_t sign)
 {
@@ -186,7 +186,7 @@ void ac_permission_print(const struct ac_permission *permission, char out[AC_PER
 	}
 }
 
-/* Types are in lower case, however they were typed. */
+/* Converts the aggregate type in a permission's text to lower case, as type names are. */
 static void permissions_lower_type(char *permission)
 {
 	for (char *at = permission; *at != '\0' && *at != '/'; at++) {

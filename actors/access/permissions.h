@@ -2,7 +2,7 @@
  * permissions.h - parses, prints and matches the permissions of tokens.
  *
  * A permission is a verb and its target, for example "command order/eu-* Cancel". A `*` at the end
- * of a part matches any suffix, and a part that is left out means `*`. A role is one word that
+ * of a part matches any suffix, and a part that is left out means `*`. A preset is one word that
  * stands for several permissions. The wire protocol calls permissions "rights".
  *
  * Threads: any thread.
@@ -51,16 +51,16 @@ struct ac_permission {
 	struct ac_pattern parts[AC_PERMISSION_PARTS];
 };
 
-/* Converts a role or permission, as a user typed it, to the canonical spelling that is stored.
+/* Converts a preset or permission, as a user typed it, to the canonical spelling that is stored.
  * Returns RT_E_INVAL if it is malformed; `info` then says what is wrong and shows the syntax. */
 RT_NODISCARD rt_err ac_permission_normalize(
 	const char *typed, char out[AC_PERMISSION_TEXT], struct rt_errinfo *info);
-/* Expands a stored role or permission into the permissions that it stands for, and returns their
+/* Expands a stored preset or permission into the permissions that it stands for, and returns their
  * number. Returns 0 if this version does not know the text, as when a later version wrote it. */
 uint32_t ac_permission_expand(const char *stored, struct ac_permission out[AC_VERBS]);
 void ac_permission_print(const struct ac_permission *permission, char out[AC_PERMISSION_TEXT]);
 
-/* Reads a word as a pattern, which is open if the word ends with '*'. Borrows the word. */
+/* Parses a word as a pattern; a trailing '*' makes it match a prefix. Borrows the word. */
 static inline struct ac_pattern ac_pattern_of(struct rt_bytes word)
 {
 	bool open = word.size > 0 && word.data[word.size - 1] == '*';

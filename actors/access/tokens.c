@@ -11,9 +11,9 @@
 
 #define KEY_MAX      128u
 #define LASTS_MAX_MS (UINT64_C(100) * 366 * 24 * 3600 * 1000)
-#define LATER_BYTES  32u /* of a token: times that it gets later, and its place in the table */
+#define LATER_BYTES  32u /* bytes reserved in each token for later timestamps and its table entry */
 
-#define CARRIED_TOKENS 8u /* in one event */
+#define CARRIED_TOKENS 8u /* most tokens in one TokensCarried event */
 
 enum {
 	ADD,
@@ -77,7 +77,7 @@ static bool token_has_ended(const Troupe__Access__Token *token, uint64_t now_ms)
 	return token->revoked_ms != 0 || (token->expires_ms != 0 && token->expires_ms <= now_ms);
 }
 
-/* The newest of that name. */
+/* Returns the newest token with this name, or NULL. */
 static Troupe__Access__Token *tokens_find(const struct tokens *tokens, const char *name)
 {
 	for (size_t i = tokens->count; i-- > 0;) {
@@ -88,7 +88,7 @@ static Troupe__Access__Token *tokens_find(const struct tokens *tokens, const cha
 	return NULL;
 }
 
-/* The most that it will take in the table. */
+/* Returns the most bytes that the token can ever take in the table. */
 static size_t token_weight(const Troupe__Access__Token *token)
 {
 	size_t bytes = strlen(token->name) + token->hash.len + 64 + token->nodes * (KEY_MAX + 3);
@@ -98,7 +98,7 @@ static size_t token_weight(const Troupe__Access__Token *token)
 	return bytes + LATER_BYTES;
 }
 
-/* Forgets those that have ended, the oldest first, while the table is over its limits. */
+/* Evicts expired and revoked tokens, oldest first, while the table is over its limits. */
 static void tokens_evict_ended(struct tokens *tokens, uint64_t now_ms)
 {
 	size_t bytes = 0;
@@ -129,8 +129,8 @@ static struct rt_bytes tokens_shown(const char *text)
 	return rt_text_truncate(rt_bytes_str(text), 80);
 }
 
-/* Normalizes a token name. Returns false if it is refused; text that may be a secret is not
- * quoted. */
+/* Normalizes a token name. Refuses the command and returns false if the name is invalid. The
+ * refusal does not quote text that may be a secret token. */
 static bool tokens_name(
 	const char *typed, char out[AC_TOKEN_NAME_MAX + 1], struct troupe_out *answer)
 {
@@ -250,7 +250,8 @@ static bool tokens_add(
 	uint64_t lasts_ms = add->lasts_ms == 0 && add->nodes > 0 ? AC_INVITATION_MS : add->lasts_ms;
 	Troupe__Access__Limits limits = TROUPE__ACCESS__LIMITS__INIT;
 	Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
-	if (add->limits != NULL) { /* without fields that are not known here: they have no weight */
+	if (add->limits != NULL) {
+		/* Copy only the known fields: token_weight would not count unknown ones. */
 		limits.rate = add->limits->rate;
 		limits.calls = add->limits->calls;
 		limits.readers = add->limits->readers;
@@ -319,7 +320,8 @@ static bool tokens_redeem(
 	return true;
 }
 
-/* The table may be larger than an event, so it comes in parts. */
+/* Emits the whole table again, so that older events can expire. The table may exceed the size limit
+ * of one event, so it is split into several. */
 static bool tokens_carry(const struct tokens *tokens, struct troupe_out *out)
 {
 	const Troupe__Access__Nothing cleared = TROUPE__ACCESS__NOTHING__INIT;

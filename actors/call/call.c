@@ -55,7 +55,7 @@ void ac_call_rewind(struct ac_call *call)
 	call->next = NULL;
 }
 
-/* A view into one call, as a view of the same place in the other. */
+/* If `view` points into the call `from`, returns the same range in `to`; otherwise `view`. */
 static struct rt_bytes call_moved(
 	struct rt_bytes view, const struct ac_call *from, const struct ac_call *to)
 {

@@ -72,7 +72,7 @@ struct ac_call {
 	bool forwarded; /* true if another node forwarded the call; it is not forwarded again */
 	/* Number of times that a node to which the call was forwarded named another leader. */
 	uint8_t moves;
-	bool id_is_new; /* a lookup on disk has just shown that the command is no retry */
+	bool id_is_new; /* true if a disk lookup has just shown that the command is not a retry */
 	uint32_t shard;
 	/* For a feed read: the number of feed reads in the same message, which share one limit. */
 	uint32_t feed_reads;

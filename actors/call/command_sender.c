@@ -6,8 +6,8 @@
 
 #define PROCESS_ID_BYTES 16u
 
-/* The 31 bits of a content are easily made to collide, so they count only among equal permissions.
- * The key is no secret: it makes each command id a search of its own. */
+/* The 31-bit content hash is easy to collide, so a stronger fingerprint is needed when permissions
+ * differ. The hash key is not secret; it forces a new collision search for each command id. */
 void ac_sender_mark(struct pr_call *in, uint32_t permissions)
 {
 	const uint64_t zero[2] = {0};
@@ -22,7 +22,7 @@ static bool sender_id_begins(struct rt_bytes id, const char *prefix)
 	return id.size > strlen(prefix) && memcmp(id.data, prefix, strlen(prefix)) == 0;
 }
 
-/* timer:SHARD:OFFSET:INDEX */
+/* Returns true if the id has the form timer:SHARD:OFFSET:INDEX. */
 static bool sender_is_timer_id(struct rt_bytes id)
 {
 	unsigned colons = 0;
@@ -38,8 +38,8 @@ static bool sender_is_timer_id(struct rt_bytes id)
 	return colons == 2;
 }
 
-/* Is an unmarked command that of a timer, a schedule or a process manager? Commands without a
- * token, and those of earlier releases, are unmarked too. */
+/* Returns true if a command without `permissions` comes from a timer, a schedule or a process
+ * manager. Commands without a token, and those of earlier releases, lack `permissions` too. */
 static bool sender_is_derived(struct rt_bytes id, uint32_t content, struct rt_bytes depends_on)
 {
 	return sender_is_timer_id(id) ||
@@ -55,12 +55,13 @@ static enum ac_sender_match sender_compare_marked(
 	bool same_name = rt_bytes_equal(in->by, record->by);
 	bool same_content = content != 0 && content == record->content;
 	if (in->permissions != record->permissions) {
-		/* A refusal that another token has provoked must not stand in for this command. */
+		/* A stored refusal of another token's command must not be this call's response. */
 		return (identical && record->refusal.size == 0) || (same_name && same_content)
 			       ? AC_SENDER_REPEAT
 			       : AC_SENDER_OTHER;
 	}
-	/* A caller that names two different contents means two commands, whatever their bytes. */
+	/* If the caller supplied two different content hashes, the commands differ even if their
+	 * payloads are identical. */
 	bool named = (content & record->content & AC_CONTENT_GIVEN) != 0;
 	if ((identical && !named) || same_content) {
 		return AC_SENDER_REPEAT;
@@ -75,14 +76,14 @@ enum ac_sender_match ac_sender_compare(
 		return sender_compare_marked(in, content, record);
 	}
 	if (record->content == 0 && record->permissions == 0) {
-		return AC_SENDER_REPEAT; /* Format 1 kept nothing to compare. */
+		return AC_SENDER_REPEAT; /* Records of format 1 have no hash to compare. */
 	}
 	bool call_derived =
 		in->permissions == 0 && sender_is_derived(in->command_id, content, in->depends_on);
 	bool record_derived =
 		record->permissions == 0 &&
 		sender_is_derived(record->command_id, record->content, record->depends_on);
-	/* The node reads a process manager's journal with derived ids, but names no cause then. */
+	/* The node reads a run's operations by derived ids, but without `depends_on`. */
 	bool reads_journal = in->permissions == 0 && content == AC_CONTENT_GIVEN;
 	if (call_derived ? !record_derived : record_derived && !reads_journal) {
 		return AC_SENDER_OTHER;
@@ -93,7 +94,7 @@ enum ac_sender_match ac_sender_compare(
 	if (!rt_bytes_equal(in->by, record->by)) {
 		return AC_SENDER_OTHER;
 	}
-	/* A content that was named and one that was computed say nothing about each other. */
+	/* A hash that the caller supplied cannot be compared with one that the node computed. */
 	bool comparable = ((content ^ record->content) & AC_CONTENT_GIVEN) == 0;
 	return content == 0 || comparable ? AC_SENDER_REUSED : AC_SENDER_REPEAT;
 }

@@ -16,9 +16,9 @@
 #include "persistence/record.h"
 #include "proto/wire.h"
 
-/* Marks a command as sent by an external caller, by setting its fingerprint and `permissions`.
+/* Flags a command as sent by an external caller, by setting its fingerprint and `permissions`.
  * `permissions` is a hash that is equal for tokens with equal permissions, and never 0. Commands of
- * timers, schedules and process managers stay unmarked. */
+ * timers, schedules and process managers get neither value. */
 void ac_sender_mark(struct pr_call *in, uint32_t permissions);
 
 enum ac_sender_match {

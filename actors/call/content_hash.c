@@ -5,9 +5,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* The sum of the fields' hashes, so that their order does not matter; only that of fields with the
- * same number does. *plain stays true if packing the message gives these bytes, but for the
- * order. */
+/* Returns the sum of the fields' hashes, so that order matters only among fields with the same
+ * number. Leaves *plain true only if packing the message again would give the same fields. */
 static uint64_t sum_of(struct rt_bytes rest, bool *plain)
 {
 	struct pr_field field = {0};
@@ -25,7 +24,7 @@ static uint64_t sum_of(struct rt_bytes rest, bool *plain)
 	return sum;
 }
 
-/* Has the type neither lists nor messages? Those can be packed in several ways. */
+/* Returns true if the type has no repeated or message fields, which have several encodings. */
 static bool is_flat(const ProtobufCMessageDescriptor *type)
 {
 	for (unsigned i = 0; i < type->n_fields; i++) {
@@ -47,7 +46,7 @@ uint32_t ac_content_of(
 	uint64_t sum = plain ? sum_of(call->payload, &plain) : 0;
 	if (!plain && call->content == 0) {
 		size_t size = protobuf_c_message_get_packed_size(message);
-		/* Many empty messages with many fields may have filled the arena. */
+		/* Unpacking many empty submessages with many fields may have filled the arena. */
 		uint8_t *space = rt_arena_alloc(arena, size);
 		uint8_t *packed = space != NULL ? space : RT_MUST(malloc(size + 1));
 		size = protobuf_c_message_pack(message, packed);

@@ -1,5 +1,5 @@
 /*
- * content_hash.h - a hash of what a command says: its name and payload.
+ * content_hash.h - a hash of a command's content: its name and payload.
  *
  * The hash is stored with the command id, so that a retry can be told from a different command that
  * reuses the id. The same fields with the same values give the same hash however a client encodes

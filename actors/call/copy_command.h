@@ -1,19 +1,19 @@
 /*
- * copy_command.h - the built-in commands that append events which have happened before, with their
- * original timestamps.
+ * copy_command.h - the built-in commands that append past events with their original timestamps.
  *
  * "$Copy" (`troupe restore --only`) has a stored record as its payload (persistence/record.h).
  *
- * "$Import" (`troupe import`) has an EventPage (troupe.proto) with the entity's next events, encoded
- * as they are stored. An event with `index` 0 begins a record, and gives it its time, metadata and
- * trace. A record whose `by` is AC_RETENTION_BY is a carry. An entity without events may begin with
- * a carry or a tombstone of any sequence number. An empty page only checks that importing is
- * possible. The records of one call are not atomic and have no command id, so a caller whose call has
- * failed must read the entity to learn how far it got. With BAD_REQUEST, `seq` is the invalid event's.
+ * "$Import" (`troupe import`) has an EventPage (troupe.proto) with the entity's next events,
+ * encoded as they are stored. An event with `index` 0 begins a record, and gives it its time,
+ * metadata and trace. A record whose `by` is AC_RETENTION_BY is a carry: its events alone give the
+ * state. An entity without events may begin with a carry or a tombstone of any sequence number. An
+ * empty page only checks that importing is possible. The records of one call are not atomic and
+ * have no command id, so after a failure the caller must read the entity to learn how far the
+ * import got. With BAD_REQUEST, the response's `seq` identifies the invalid event.
  *
- * Process managers ignore copied events, except those of "$ImportAndReact". They recognize them by
- * the prefix of `by`, which no token name can have. The response stored in a copied record is the
- * time of the copy.
+ * Process managers ignore copied events, except those of "$ImportAndReact". They recognize copies
+ * by the prefix of `by`, which no token name can have. The response stored in a copied record is
+ * the time of the copy.
  */
 #ifndef ACTORS_CALL_COPY_COMMAND_H
 #define ACTORS_CALL_COPY_COMMAND_H
@@ -23,10 +23,13 @@
 #define AC_COPY_COMMAND             "$Copy"
 #define AC_IMPORT_COMMAND           "$Import"
 #define AC_IMPORT_AND_REACT_COMMAND "$ImportAndReact"
-#define AC_IMPORT_EVENTS_MAX        2000u /* of one call */
-#define AC_REACT_BY                 "import:" /* replaces AC_COPY_BY if process managers act on the record */
-#define AC_COPY_BY                  "copy:" /* prefix of a copied record's `by`; the token's name follows */
-#define AC_COPY_TIME_BYTES          8u /* size of a copied record's response: Unix ms, little endian */
+#define AC_IMPORT_EVENTS_MAX        2000u /* most events in one import call */
+/* Replaces AC_COPY_BY if process managers are to react to the record. */
+#define AC_REACT_BY                 "import:"
+/* The prefix of a copied record's `by`. The token's name follows. */
+#define AC_COPY_BY                  "copy:"
+/* The size of a copied record's response, which is a time in Unix ms, little endian. */
+#define AC_COPY_TIME_BYTES          8u
 
 static inline bool ac_import_is_command(struct rt_bytes name)
 {
@@ -34,7 +37,7 @@ static inline bool ac_import_is_command(struct rt_bytes name)
 	       rt_bytes_is(name, AC_IMPORT_AND_REACT_COMMAND);
 }
 
-/* Returns true for all three commands. */
+/* Returns true if the name is $Copy, $Import or $ImportAndReact. */
 static inline bool ac_copy_is_command(struct rt_bytes name)
 {
 	return name.size > 0 && name.data[0] == '$' &&
@@ -47,14 +50,14 @@ static inline bool ac_copy_is_by(struct rt_bytes by)
 	return rt_bytes_has_prefix(by, AC_COPY_BY);
 }
 
-/* Returns true if the record's time is that of an original, and not when it was written. */
+/* Returns true if the record was copied or imported, and so has its original's timestamp. */
 static inline bool ac_copy_is_record(const struct ps_record *record)
 {
 	return ac_copy_is_by(record->by) || rt_bytes_has_prefix(record->by, AC_REACT_BY);
 }
 
-/* Returns when a command's record was written. For a copied record that is the time of the copy, not
- * of the original. */
+/* Returns when a command's record was written. For a copied record that is the time of the copy,
+ * not of the original. */
 static inline uint64_t ac_copy_written_ms(const struct ps_record *record)
 {
 	return ac_copy_is_record(record) && record->answer.size == AC_COPY_TIME_BYTES

@@ -23,7 +23,7 @@ static uint32_t owners_key_of(const char *field)
 	return (uint32_t)rt_hash(field, strlen(field));
 }
 
-/* Returns the place of the field's item, or the size of the whole items if there is none. */
+/* Returns the byte offset of the field's item or, if there is none, the end of the last item. */
 static size_t owners_find(struct rt_bytes owners, uint64_t key)
 {
 	size_t at = 0;

@@ -12,30 +12,33 @@
 #define AC_DELETE_COMMAND  "$Delete"
 /* The `by` of the commands that a retention rule sends. No token name can have it. */
 #define AC_RETENTION_BY    "$retention"
-/* The `by` of the read with which a sweep tries a patch out. */
+/* The `by` of the read with which a sweep tests that a patched history still replays. */
 #define AC_TRIAL_BY        "$trial"
 /* The table of retention rules. A row's key is its type. */
 #define AC_RULES_ID        "keep"
-/* The table in which the leaders note when they last removed data. A row's key is one of the two
- * letters and a type, and its value is the time as eight bytes, little-endian. */
+/* The table in which shard leaders record when they last removed data. A row's key is one of the
+ * two letters below and a type. Its value is the time as eight bytes, little-endian. */
 #define AC_REMOVALS_ID     "removals"
 #define AC_REMOVAL_DELETED 'd'
 #define AC_REMOVAL_CHANGED 'c'
-/* The table with the declarations of modules' types that have or had personal fields, by type. */
+/* The table, keyed by type, of the declarations of C aggregates that ever had personal fields. */
 #define AC_MARKS_ID        "marks"
-/* The table of deleted entities whose fields in other entities are still to be erased. A row's value is
- * a Subjects. */
+/* The table of deleted entities whose personal fields in other entities are still to be erased. A
+ * row's value is a Subjects message. */
 #define AC_OWNERS_ID       "owners"
-#define AC_OWNERS_MAX      60000u /* of one sweep in all shards, so that they fit into that table */
-/* The carry command of the meta group's entities, and how long their events stay. */
+/* The most such entities in one sweep over all shards, so that they fit into that table. */
+#define AC_OWNERS_MAX      60000u
+/* The carry command of the meta group's entities, which restates the state so that older events can
+ * expire, and the retention time of those events. */
 #define AC_META_CARRY      "Carry"
 #define AC_META_KEEP_MS    (7 * AC_DAY_MS)
-#define AC_LEFT_ENTITIES   "entities" /* in Outcome.left */
+#define AC_LEFT_ENTITIES   "entities" /* a value of Outcome.left */
 #define AC_COPIES_MAX      100u
-#define AC_SUBJECTS_MAX    4000u /* of one erasure */
-#define AC_WHY_MAX         200u  /* bytes of a reason, so that the audit log keeps all of it */
+#define AC_SUBJECTS_MAX    4000u /* most subjects in one erasure */
+#define AC_WHY_MAX         200u  /* most bytes in a reason, so that the audit log keeps all of it */
 #define AC_DAY_MS          (UINT64_C(24) * 60 * 60 * 1000)
-#define AC_TOMBSTONE_MS    (35 * AC_DAY_MS) /* after which a sweep frees a deleted entity's id */
+/* How long a tombstone blocks a deleted entity's id before a sweep frees the id. */
+#define AC_TOMBSTONE_MS    (35 * AC_DAY_MS)
 #define AC_SWEEPS_ARE_OFF                                                                        \
 	"nothing can be deleted or swept yet; run `troupe cluster upgrade` once every node has " \
 	"version 0.12.0 or later"
@@ -53,14 +56,14 @@ static inline bool ac_delete_is_command(struct rt_bytes name)
 	return rt_bytes_is(name, AC_DELETE_COMMAND);
 }
 
-/* Returns true for the last event of a tombstone, which no aggregate gets. */
+/* Returns true for the last event of a tombstone, which is never passed to an aggregate. */
 static inline bool ac_event_is_deleted(struct rt_bytes manifest)
 {
 	return manifest.size > 0 && manifest.data[0] == '$' &&
 	       rt_bytes_is(manifest, PS_DELETED_EVENT);
 }
 
-/* Returns true for the events that only projections get, if they ask for them. */
+/* Returns true for a deletion or change notice. Only projections get these, on request. */
 static inline bool ac_event_is_notice(struct rt_bytes manifest)
 {
 	return ac_event_is_deleted(manifest) || rt_bytes_is(manifest, PS_CHANGED_EVENT);
@@ -80,13 +83,13 @@ static inline bool ac_subject_split(const char *subject, struct rt_bytes *kind, 
 	return kind->size > 0 && id->size > 0;
 }
 
-/* Returns true if the sweep completes an erasure or a redaction in the journals of runs. */
+/* Returns true if the sweep applies an erasure or a redaction to the stored operations of runs. */
 static inline bool ac_sweep_is_for_journals(const Troupe__Sweeps__Start *start)
 {
 	return start->n_changed > 0;
 }
 
-/* Returns true if the shard has planned the sweep with this id, or has failed to. */
+/* Returns true if the shard has finished planning the sweep with this id, or has failed. */
 static inline bool ac_sweep_has_ended(const Troupe__Sweeps__Shard *shard, uint64_t id)
 {
 	return shard->id == id &&

@@ -1,5 +1,5 @@
-/* together_calls.h - the calls that shards make to each other for a transaction, and what marks a
- * command as one of its parts (actors/together/together.h). */
+/* together_calls.h - the calls that shards make to each other for a transaction, and the struct
+ * that makes a command a part of a transaction (actors/together/together.h). */
 #ifndef ACTORS_CALL_TOGETHER_CALLS_H
 #define ACTORS_CALL_TOGETHER_CALLS_H
 
@@ -8,13 +8,13 @@
 
 /* A built-in command of every entity that only nodes may send. Its payload is a struct ac_step. */
 #define AC_PART_COMMAND "$Part"
-/* The query of this type lists the locks of the shard whose number is the call's id. */
+/* A query to this type lists the locks of one shard. The call's id is the shard number. */
 #define AC_LOCKS_TYPE   "$locks"
 
 #define AC_TOGETHER_IS_OFF                                                                        \
 	"commands cannot be sent together yet; run `troupe cluster upgrade` once every node has " \
 	"version 0.13.0 or later"
-/* The arguments are the command's name and the type. */
+/* An error message. Its arguments are the command's name and the aggregate type. */
 #define AC_NEVER_ALONE                                                                         \
 	"the command %.*s of %.*s must not be sent alone; send it together with the commands " \
 	"that belong to it"
@@ -34,21 +34,23 @@ struct ac_entity;
 
 /* Says how a part is deduplicated. */
 enum ac_part_lookup {
-	AC_PART_BY_COMMAND_ID, /* the first part, which stands for the caller's whole call */
-	AC_PART_NEVER,         /* a later part, which its shard knows to be new */
+	AC_PART_BY_COMMAND_ID, /* the first part, which represents the caller's whole call */
+	AC_PART_NEVER,         /* no lookup: a later part that its shard knows to be new */
 	AC_PART_BY_TRANSACTION,
-	AC_PART_ONLY_LOOKUP /* likewise, but the part fails with GONE instead of being decided */
+	/* Looked up by transaction id too, but fails with GONE if no response is stored. */
+	AC_PART_ONLY_LOOKUP
 };
 
-/* A command with this struct is never forwarded, and its response goes straight to its `done`. */
+/* Makes a command a part of a transaction. Such a command is never forwarded, and its response goes
+ * straight to its `done` callback. */
 struct ac_part {
-	/* Writes the part's decision instead of ac_decision_append, and has the same result. */
+	/* Called instead of ac_decision_append to write the decision; returns the same. */
 	const char *(*write)(struct ac_entity *entity, struct ac_call *call, struct ps_record *head,
 		const struct ac_decision *decision);
 	enum ac_part_lookup lookup;
 	bool is_last;
 	bool is_handed_back; /* the shard was dropped before anything was written for the call */
-	/* The transaction. If the command turns out to be a retry, the stored one replaces it. */
+	/* The part's transaction. For a retry, it is replaced by the stored transaction. */
 	struct ps_together together;
 };
 

@@ -11,7 +11,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
-/* ---- the entity: it has no state, since writers say which sequence number they expect ---- */
+/* ---- the entity, which needs no state because writers use optimistic concurrency ---- */
 static bool catalog_decide(
 	const void *state, const struct troupe_command *command, struct troupe_out *out)
 {
@@ -40,7 +40,7 @@ const struct troupe_aggregate ac_catalog_aggregate = {.name = AC_CATALOG_TYPE,
 	.decide = catalog_decide,
 	.evolve = catalog_evolve};
 
-/* ---- the copy ---- */
+/* ---- the local copy ---- */
 struct ac_catalog *ac_catalog_new(void)
 {
 	struct ac_catalog *catalog = RT_MUST(calloc(1, sizeof(*catalog)));
@@ -135,7 +135,7 @@ static bool catalog_is_to_show(const struct ac_catalog *catalog, const struct ac
 	return true;
 }
 
-/* If the dropped declaration was shown, the one entered last of the others is shown from now on. */
+/* Drops a declaration. If it was the shown one, shows the newest remaining entry of that name. */
 static void catalog_drop(
 	const struct ac_registry *registry, struct ac_catalog *catalog, const struct ac_type *type)
 {
@@ -302,7 +302,7 @@ void ac_catalog_save(const struct ac_registry *registry,
 	pthread_mutex_unlock(&catalog->mutex);
 }
 
-/* ---- the past of a type ---- */
+/* ---- earlier declarations of a type ---- */
 static const struct ac_type *catalog_next(const struct ac_registry *registry,
 	const struct ac_type *type, size_t *cursor, bool dropped_too)
 {

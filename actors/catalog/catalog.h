@@ -44,7 +44,7 @@ void ac_catalog_load(
  * restored from a backup. */
 struct ac_catalog_read {
 	uint64_t had;
-	uint64_t ticket; /* the last one that was issued before the read (ac_catalog_need) */
+	uint64_t ticket; /* the last ticket that ac_catalog_need issued before the read */
 	uint8_t payload[16];
 	size_t size;
 };
@@ -61,7 +61,8 @@ bool ac_catalog_fetch(const struct ac_registry *registry, struct troupe_client *
 /* Returns the number of entries in the local copy. Takes no lock. */
 uint64_t ac_catalog_count(const struct ac_registry *registry);
 
-/* A caller's need for the first `entries` entries. A zeroed struct needs nothing. */
+/* A caller's requirement that the local copy has the first `entries` entries. A zeroed struct
+ * requires nothing. */
 struct ac_catalog_need {
 	uint64_t entries, ticket;
 };
@@ -69,7 +70,7 @@ struct ac_catalog_need {
  * that begins later has fetched all entries from the coordinator. */
 struct ac_catalog_need ac_catalog_need(const struct ac_registry *registry, uint64_t entries);
 bool ac_catalog_is_behind(const struct ac_registry *registry);
-/* Returns a need that stands for all those registered so far. */
+/* Returns a need that is met once all the needs registered so far are met. */
 struct ac_catalog_need ac_catalog_needs_so_far(const struct ac_registry *registry);
 /* Returns true if the local copy has the needed entries, or if the coordinator has turned out to
  * lack them too, as it may after a recovery. Takes no lock. */
@@ -90,7 +91,8 @@ RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
 /* Returns true if the catalog has capacity to enter an existing release again, which makes that
  * release the shown one (as in a rollback). */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);
-/* The same for an entry that retires snapshots. It leaves room for the release that ends the trouble. */
+/* Returns true if the catalog has capacity for an entry that retires (invalidates) the type's
+ * snapshots. The limit is lower, to leave space for the release that fixes the cause. */
 bool ac_catalog_may_retire(const struct ac_registry *registry, const struct ac_type *type);
 /* Appends a JSON object with the catalog's size, and with the limit that is closest to being
  * reached. */

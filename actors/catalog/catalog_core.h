@@ -33,7 +33,7 @@ struct ac_catalog {
 	struct ac_catalog_entry *entries;
 	size_t count, cap;
 	_Atomic uint64_t published; /* `count`, for readers without the lock */
-	/* The last ticket that was issued for a need, and the last that a read has served. */
+	/* The last ticket that ac_catalog_need issued, and the last that a read satisfied. */
 	_Atomic uint64_t issued, served;
 	/* Number of entries that ac_catalog_save has passed on, counting the empty end marker. */
 	size_t saved;

@@ -23,5 +23,6 @@ bool ac_catalog_fetch(const struct ac_registry *registry, struct troupe_client *
 				rt_bytes_of(answer.payload, answer.payload_size), false);
 		troupe_answer_free(&answer);
 	}
-	return code == TROUPE_OK || code == TROUPE_NOT_FOUND; /* a release without a catalog */
+	/* NOT_FOUND comes from a Troupe version that has no catalog. */
+	return code == TROUPE_OK || code == TROUPE_NOT_FOUND;
 }

@@ -14,8 +14,8 @@
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 
-#define TYPE_PARTS  8u    /* a type's share is one of so many parts of the budget */
-#define ENTRY_BYTES 1024u /* of an entry and its release, beside the declaration */
+#define TYPE_PARTS  8u    /* one type may use the budget divided by this */
+#define ENTRY_BYTES 1024u /* overhead of an entry and its release, without the declaration */
 #define DROP_ADVICE "drop unused releases with `troupe release drop`"
 
 struct token_sum {
@@ -27,10 +27,11 @@ struct ac_catalog_sums {
 	uint64_t bytes, types;
 	uint64_t type_bytes[AC_PUBLISHED_MAX];
 	size_t token_count;
-	struct token_sum tokens[]; /* one for each entry at most */
+	struct token_sum tokens[]; /* at most one for each catalog entry */
 };
 
-/* The packed entry is in memory twice: in the copy, and as a row of the store. */
+/* Returns an entry's memory cost. The packed bytes count twice: once in the local copy, and once as
+ * a row of the store. */
 static uint64_t limits_entry_bytes(const struct ac_type *type, bool repeat)
 {
 	uint64_t packed = troupe__work__type__get_packed_size(type->declaration);
@@ -51,7 +52,8 @@ static size_t limits_find_token(const struct ac_catalog_sums *sums, struct rt_by
 	return at;
 }
 
-/* Under the lock. A name counts for the token of its oldest release. */
+/* Returns the usage totals, which are cached. The caller holds the lock. A type name counts toward
+ * the token that entered its oldest release. */
 static const struct ac_catalog_sums *limits_sum(struct ac_catalog *catalog)
 {
 	if (catalog->sums != NULL) {
@@ -92,9 +94,9 @@ static bool limits_is_entered(const struct ac_type *type)
 	return release != NULL && !release->dropped;
 }
 
-/* What the new declarations of one hello add. */
+/* The capacity that the new declarations in one worker's Hello would use. */
 struct demand {
-	uint64_t bytes, types, names; /* names: that were never published */
+	uint64_t bytes, types, names; /* `names` counts type names that were never published */
 };
 
 static rt_err limits_admit_type(const struct ac_registry *registry,
@@ -200,7 +202,7 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 	return err;
 }
 
-/* The token's share may be crossed by one entry. */
+/* Returns true if the type may get another entry. One entry may overshoot the token's share. */
 static bool limits_may_add(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t type_bytes_max)
 {
@@ -219,7 +221,7 @@ static bool limits_may_add(
 	return may;
 }
 
-/* A rollback is to be shown even when the type has used its share, but not without end. */
+/* Allows twice the type's share, so that a rollback works even when the share is used up. */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type)
 {
 	return limits_may_add(registry, type, 2 * registry->budget_bytes / TYPE_PARTS);

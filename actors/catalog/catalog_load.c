@@ -14,11 +14,11 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 
-#define CATALOG_FIELD 12u        /* of Type */
-#define DROPPED_FIELD 2u         /* of CatalogEntry */
-#define STUB_CODE     "dropped-" /* and a number */
+#define CATALOG_FIELD 12u        /* field number of Type.catalog */
+#define DROPPED_FIELD 2u         /* field number of CatalogEntry.dropped */
+#define STUB_CODE     "dropped-" /* prefix of a stub's `code`; a number follows */
 
-/* An entry, split at its CatalogEntry. */
+/* A packed Type message, split into the bytes before and after its CatalogEntry field. */
 struct parts {
 	struct rt_bytes before, after;
 	bool dropped;
@@ -50,7 +50,8 @@ static bool load_is_same(const struct parts *one, const struct parts *other)
 	       rt_bytes_equal(one->after, other->after);
 }
 
-/* Sets stubs[i] for each entry whose declaration's last entry is a drop. */
+/* For each entry whose declaration ends up dropped, sets stubs[i] to the sequence number of the
+ * final drop. */
 static void load_find_stubs(const struct parts *parts, size_t count, uint64_t *stubs)
 {
 	for (size_t drop = count; drop-- > 0;) {
@@ -74,7 +75,7 @@ void ac_catalog_load(
 	}
 	load_find_stubs(parts, count, stubs);
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
-	/* A copy that has entries already has built their declarations whole. */
+	/* Use stubs only in an empty copy: existing entries already have full declarations. */
 	bool empty = catalog->count == 0;
 	for (size_t i = catalog->count; i < count; i++) {
 		ac_catalog_append(registry, entries[i], empty ? stubs[i] : 0);

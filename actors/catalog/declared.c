@@ -9,21 +9,22 @@
 #include "runtime/base/assert.h"
 
 struct declared_type {
-	struct ac_type type; /* first */
+	struct ac_type type; /* must be first */
 	struct troupe_aggregate aggregate;
-	struct rt_bytes packed; /* after the check, so that the order of messages does not count */
+	/* packed after validation has sorted the messages, so their order is irrelevant */
+	struct rt_bytes packed;
 	_Atomic(const struct ac_release *) release;
 	struct rt_arena arena;
 	struct declared_type *next;
-	bool permanent; /* other threads may use it at any time, without a hold */
+	bool permanent; /* true if any thread may use the type at any time, without a reference */
 	uint32_t holds;
-	struct rt_bytes by; /* the token of the first hold; malloc'd */
+	struct rt_bytes by; /* name of the token that first held the type; malloc'd */
 };
 
 struct ac_declared {
 	pthread_mutex_t mutex; /* held by every writer */
 	struct declared_type *all;
-	_Atomic uint32_t count; /* grows after the entry is there */
+	_Atomic uint32_t count; /* incremented only after the entry in `published` is set */
 	_Atomic(const struct ac_type *) published[AC_PUBLISHED_MAX];
 };
 
@@ -154,7 +155,7 @@ uint64_t ac_declared_bytes(const struct ac_type *type)
 	return arena->used_bytes + arena->block_bytes;
 }
 
-/* Under the lock. */
+/* Returns true if the token `by` may hold another type. The caller holds the lock. */
 static bool declared_may_hold(const struct ac_registry *registry, struct rt_bytes by)
 {
 	uint64_t all = 0, own = 0;
@@ -168,8 +169,8 @@ static bool declared_may_hold(const struct ac_registry *registry, struct rt_byte
 			   : all < registry->budget_bytes;
 }
 
-/* Returns an equal declaration if one exists. Otherwise keeps and returns `one`, unless it is only
- * to be held and its token has used up its share; the result is then NULL. */
+/* Interns a type: returns an equal one if it exists, and otherwise stores and returns `one`.
+ * Returns NULL if `one` is not permanent and its token has used up its share of memory. */
 static const struct declared_type *declared_intern(
 	const struct ac_registry *registry, struct declared_type *one)
 {
@@ -191,7 +192,7 @@ static const struct declared_type *declared_intern(
 	return same;
 }
 
-/* by NULL: the type is permanent. */
+/* Adds a type that the token `by` holds or, if `by` is NULL, a permanent type. */
 static rt_err declared_add(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct rt_bytes *by,
 	const struct ac_type **out, struct rt_errinfo *info)

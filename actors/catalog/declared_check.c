@@ -4,7 +4,7 @@
 #include "actors/catalog/personal.h"
 #include "runtime/base/printable.h"
 
-#define TABLE_MAX  256u /* commands, queries, events */
+#define TABLE_MAX  256u /* most commands, most queries and most events of a type */
 #define VALUES_MAX 2048u
 #define LABEL_MAX  255u
 #define NOTE_MAX   64u
@@ -52,7 +52,8 @@ static rt_err declared_check_count(
 				       count, of, most);
 }
 
-/* Messages, enums and fields are named by the rules of any language; the names reach terminals. */
+/* Checks the name of a message, enum or field. Workers may use any language's naming rules, so only
+ * control characters are refused, because the names are printed on terminals. */
 static rt_err declared_check_label(const char *name, struct rt_errinfo *info)
 {
 	size_t size = strlen(name);
@@ -90,7 +91,7 @@ static rt_err declared_check_protobuf_field(
 	return RT_OK;
 }
 
-/* The validation of the packed bytes has limited how deeply Fields are nested. */
+/* Checks a field's type recursively. pr_validate has already limited the depth of nesting. */
 static rt_err declared_check_form(
 	const Troupe__Work__Type *type, const Troupe__Work__Field *field, struct rt_errinfo *info)
 {

@@ -32,7 +32,9 @@ struct ac_type {
 	Troupe__Work__Personal **personal;
 	size_t personal_count;
 	const struct troupe_personal *personal_from;
-	char **never_alone; /* likewise (never_alone.c); the names are borrowed */
+	/* Commands that may only be sent in a transaction (never_alone.c). The names are
+	 * borrowed. */
+	char **never_alone;
 	size_t never_alone_count, never_alone_cap;
 };
 

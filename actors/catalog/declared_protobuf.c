@@ -39,7 +39,7 @@ struct descriptors {
 	ProtobufCEnumDescriptor *enums;
 };
 
-/* A field, or a value of an enum. */
+/* The name and number of a field or an enum value, for sorting. */
 struct numbered {
 	const char *name;
 	int number;
@@ -100,7 +100,8 @@ static void descriptors_enum(
 	}
 	qsort(order, count, sizeof(*order), descriptors_by_number);
 	for (unsigned i = 0; i < count; i++) {
-		if (i == 0 || order[i].number != order[i - 1].number) { /* else it is an alias */
+		if (i == 0 || order[i].number != order[i - 1].number) {
+			/* A repeated number is an alias. */
 			values[out->n_values++] =
 				(ProtobufCEnumValue){order[i].name, "", order[i].number};
 			descriptors_range_add(ranges, &out->n_value_ranges, order[i].number);
@@ -143,7 +144,7 @@ static ProtobufCFieldDescriptor descriptors_field(
 	return field;
 }
 
-/* Gives a field its place at the end of the struct. */
+/* Assigns the field an offset at the end of the message's struct, and increases *size. */
 static void descriptors_place(ProtobufCFieldDescriptor *field, size_t *size)
 {
 	bool oneof = (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
@@ -192,7 +193,7 @@ static void descriptors_message(const struct descriptors *all, const Troupe__Wor
 		}
 		if (first == i) {
 			descriptors_place(&fields[i], &out->sizeof_message);
-		} else { /* protobuf-c takes the members of a oneof for a union */
+		} else { /* protobuf-c expects the members of a oneof to share a union. */
 			fields[i].quantifier_offset = fields[first].quantifier_offset;
 			fields[i].offset = fields[first].offset;
 		}

@@ -151,7 +151,7 @@ static Troupe__AggregateType *describe_type(
 	return out;
 }
 
-/* TypeList of troupe.proto, packed or as JSON text; type NULL: all. */
+/* Appends a TypeList (troupe.proto), packed or as JSON. Lists all types if `type` is NULL. */
 static void describe_types(const struct ac_registry *registry, const struct ac_type *type,
 	bool json, struct pr_buffer *out)
 {
@@ -191,8 +191,8 @@ void ac_call_no_type(struct ac_call *call, bool sure)
 		       "declared it");
 }
 
-/* Prints the type's messages as a Type of work.proto. What is left out about a release needs the
- * permission `status`. */
+/* Prints the type's declaration as the JSON of a Type (work.proto). Omits the release's details,
+ * because reading those requires the permission `status`. */
 static void describe_declaration(const struct ac_type *type, struct pr_buffer *text)
 {
 	struct rt_arena arena;

@@ -33,23 +33,24 @@ enum ac_feature {
 	/* Commands may carry metadata. This is gated because an older leader would drop it
 	 * silently. */
 	AC_FEATURE_METADATA,
-	/* Entities may be deleted, and logs swept. This is gated because an older node would serve a
-	 * deleted entity, and keep what the others remove. */
+	/* Entities may be deleted, and logs swept. This is gated because an older node would serve
+	 * a deleted entity, and keep data that the other nodes remove. */
 	AC_FEATURE_SWEEPS,
-	/* Commands may be sent together. This is gated because an older leader would ignore a lock, and
-	 * an older node would not check the permissions of the parts. */
+	/* Commands may be sent as a transaction. This is gated because an older leader would ignore
+	 * a lock, and an older node would not check the permissions of the parts. */
 	AC_FEATURE_TOGETHER,
-	/* The cluster keeps the positions of subscriptions and outlets. This is gated because an older
-	 * leader would feed a subscription from the beginning, and sweep what an outlet still needs. */
+	/* The cluster keeps the positions of subscriptions and outlets. This is gated because an
+	 * older leader would feed a subscription from the beginning, and sweep events that an
+	 * outlet still needs. */
 	AC_FEATURE_SUBSCRIPTIONS,
-	/* Histories may be imported. This is gated because an older node would not require the permission
-	 * `admin` for it, and would misread when an imported record was written. */
+	/* Histories may be imported. This is gated because an older node would not require `admin`
+	 * for it, and would misread when an imported record was written. */
 	AC_FEATURE_IMPORT,
-	/* The leaders of shards drive the process managers of workers. This is gated because an older
-	 * leader would drive none, and would take their rows for effects. */
+	/* Shard leaders drive the process managers of workers. This is gated because an older
+	 * leader would not drive them, and would mistake their rows for effects. */
 	AC_FEATURE_RUNS,
-	/* Removals are logged for ever, and the meta group's log is swept. This is gated because an older
-	 * node would apply the patches of metadata differently, and cannot read the new events. */
+	/* Removals are logged permanently, and the meta group's log is swept. This is gated because
+	 * an older node would patch metadata differently, and cannot read the new events. */
 	AC_FEATURE_REMOVALS,
 	AC_FEATURES
 };

@@ -8,7 +8,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-/* Descriptors, each once. */
+/* A set of protobuf descriptors, without duplicates. */
 struct named {
 	const void **at;
 	size_t count, cap;
@@ -19,7 +19,7 @@ struct declaring {
 	struct named messages, enums;
 };
 
-/* protobuf-c's fields are not const, but nothing writes to them. */
+/* Casts away const: protobuf-c's string fields are not const, but nothing writes to them. */
 static char *declare_text(const char *text)
 {
 	return (char *)(uintptr_t)text;
@@ -48,7 +48,7 @@ static void declare_note(struct named *named, const void *descriptor)
 	named->at[named->count++] = descriptor;
 }
 
-/* Returns the name of a message, and notes that its shape must be declared. */
+/* Returns the message's name, and adds the message to those that must be declared. */
 static char *declare_mention(struct declaring *all, const ProtobufCMessageDescriptor *message)
 {
 	if (message == NULL) {
@@ -150,7 +150,7 @@ static Troupe__Work__EventType *declare_event(
 	return event;
 }
 
-/* The lists of the type are malloc'd. */
+/* Fills in the type's commands, queries, events, messages and enums. The lists are malloc'd. */
 static void declare_fill(
 	struct declaring *all, const struct troupe_aggregate *from, Troupe__Work__Type *type)
 {
@@ -169,7 +169,8 @@ static void declare_fill(
 		RT_ARRAY_GROW(type->events, events, type->n_events + 1);
 		type->events[type->n_events++] = declare_event(all, at);
 	}
-	for (size_t i = 0; i < all->messages.count; i++) { /* Their fields mention more. */
+	for (size_t i = 0; i < all->messages.count; i++) {
+		/* declare_shape may add nested messages, so the count can grow in this loop. */
 		RT_ARRAY_GROW(type->messages, messages, i + 1);
 		type->messages[type->n_messages++] = declare_shape(all, all->messages.at[i]);
 	}

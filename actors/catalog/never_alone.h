@@ -1,8 +1,8 @@
 /*
- * never_alone.h - the commands of a type that may only be sent together with others (never_alone in
- * work.proto).
+ * never_alone.h - the commands of a type that may only be sent as part of a transaction
+ * (never_alone in work.proto).
  *
- * Threads: any thread may read them. ac_registry_add_never_alone runs before the shard threads start.
+ * Threads: any thread may read. ac_registry_add_never_alone runs before the shard threads start.
  */
 #ifndef ACTORS_CATALOG_NEVER_ALONE_H
 #define ACTORS_CATALOG_NEVER_ALONE_H
@@ -10,7 +10,7 @@
 #include "actors/catalog/declared.h"
 
 bool ac_type_is_never_alone(const struct ac_type *type, struct rt_bytes command);
-/* Copies the type's list, which stays borrowed, into a declaration. */
+/* Points out->never_alone at the type's list of such commands. `out` borrows the list. */
 void ac_type_declare_never_alone(const struct ac_type *type, Troupe__Work__Type *out);
 
 /* Validates the table that a module exports, and adds it to the module's aggregates. */

@@ -1,4 +1,4 @@
-/* personal.c - converts a C module's table of personal fields into the form that workers declare. */
+/* personal.c - converts a C module's table of personal fields to the form that workers declare. */
 #include "actors/catalog/personal.h"
 
 #include "actors/catalog/declared_core.h"
@@ -36,7 +36,7 @@ static char *personal_text(const char *text)
 	return (char *)(uintptr_t)(text != NULL ? text : "");
 }
 
-/* The list and its items are one allocation, which borrows the module's texts. */
+/* Sets type->personal from the table, in one allocation that borrows the module's strings. */
 static void personal_convert(struct ac_type *type, const struct troupe_personal *table, size_t most)
 {
 	Troupe__Work__Personal **list =

@@ -1,6 +1,6 @@
 /*
- * personal.h - the personal fields of a type's events (Personal in work.proto), which `troupe erase`
- * replaces.
+ * personal.h - the personal fields of a type's events (Personal in work.proto), which `troupe
+ * erase` replaces.
  *
  * Threads: any thread may read them. ac_registry_add_personal runs before the shard threads start.
  */
@@ -9,15 +9,16 @@
 
 #include "actors/catalog/declared.h"
 
-#define AC_PERSONAL_MAX 512u /* of one type */
+#define AC_PERSONAL_MAX 512u /* most personal fields in one type */
 
 struct ac_personal {
-	Troupe__Work__Personal **marks; /* no `version` is 0 */
+	Troupe__Work__Personal **marks; /* one for each personal field; `version` is never 0 */
 	size_t count;
 };
 struct ac_personal ac_type_personal(const struct ac_type *type);
-/* Adds those of the older marks whose field `all` does not have yet. all->marks is malloc'd, and borrows
- * the marks. A mark for nobody keeps older ones out only if `can_end`. */
+/* Adds each field of `older` that `all` does not have yet. all->marks is malloc'd, and borrows its
+ * items. An item with the subject TROUPE_PERSONAL_NOBODY (no longer personal) overrides older items
+ * for its field only if `can_end` is set. */
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end);
 
 static inline bool ac_mark_is_ended(const Troupe__Work__Personal *mark)
@@ -25,7 +26,7 @@ static inline bool ac_mark_is_ended(const Troupe__Work__Personal *mark)
 	return strcmp(mark->subject, TROUPE_PERSONAL_NOBODY) == 0;
 }
 
-/* Returns true if the mark's field is a key of the metadata. */
+/* Returns true if the personal field is a metadata key, not a field of an event. */
 static inline bool ac_mark_is_of_metadata(const Troupe__Work__Personal *mark)
 {
 	return strcmp(mark->event, TROUPE_PERSONAL_METADATA) == 0;
@@ -39,7 +40,7 @@ RT_NODISCARD rt_err ac_registry_add_personal(
  * versions that were left at 0 (schema_personal.c). */
 RT_NODISCARD rt_err ac_personal_check(Troupe__Work__Type *type, struct rt_errinfo *info);
 
-/* Splits the first part off a path such as "lines.note". */
+/* Removes the first component from a path such as "lines.note", and returns it. */
 static inline struct rt_bytes ac_path_take(struct rt_bytes *path)
 {
 	const uint8_t *dot = path->size > 0 ? memchr(path->data, '.', path->size) : NULL;

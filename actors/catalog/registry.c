@@ -240,7 +240,8 @@ static bool process_name_is_taken(const struct ac_registry *registry, const char
 	for (uint32_t i = 0; i < registry->application_count; i++) {
 		const struct troupe_process *const *process = registry->applications[i]->processes;
 		for (; process != NULL && *process != NULL; process++) {
-			/* Command ids hold the key: two names with one key would share them. */
+			/* Command ids contain the name's hash, so equal hashes would make ids
+			 * collide. */
 			if (ac_process_key((*process)->name) == ac_process_key(name)) {
 				return true;
 			}

@@ -15,8 +15,8 @@
 
 #define NAME_MAX_BYTES 64u
 
-/* A module finds its own functions before those of the program and its libraries: crc32 is what the
- * module's author wrote, not zlib's. Sanitizers refuse that, as they must be found first. */
+/* A module's own symbols take precedence over those of the program and its libraries, so that a
+ * module's crc32 is not replaced by zlib's. Sanitizers refuse this, since theirs must be first. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define OWN_NAMES_FIRST 0
 #elif defined(__has_feature)
@@ -72,7 +72,7 @@ static rt_err add_projections(struct ac_registry *registry, const struct troupe_
 	return RT_OK;
 }
 
-/* The error text of dlopen begins with the path, which is removed because the caller adds it. */
+/* Opens the module. Strips the path from dlopen's error text, because the caller adds it. */
 static rt_err open_module(const char *file, void **out_handle, struct rt_errinfo *info)
 {
 	char path[PATH_MAX];

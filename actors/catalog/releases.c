@@ -7,28 +7,29 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* The releases of one name. */
+/* The releases of one type name. */
 struct lineage {
 	_Atomic(struct release *) newest;
 	_Atomic(struct release *) last_unchecked;
-	/* It is of all releases, because those with the same `evolve` share their snapshots. */
+	/* Shared by all releases, because releases with the same `evolve` share their snapshots. */
 	_Atomic uint32_t retirements;
 };
 
 struct release {
-	struct ac_release base; /* first */
+	struct ac_release base; /* must be first */
 	struct lineage *lineage;
-	struct release *next; /* of all, to free them */
-	struct release *twin; /* the first one with the same messages, which may be this one */
+	struct release *next; /* links the releases of all types, so that they can be freed */
+	struct release *twin; /* the first release with the same messages; may be this release */
 	uint64_t messages_hash, evolve_hash;
-	_Atomic uint64_t unchecked_entry; /* its last one in the catalog */
-	/* Of a twin: another release may have payloads of this message that this one misreads. */
+	_Atomic uint64_t unchecked_entry; /* sequence number of its last unchecked catalog entry */
+	/* True if this release may misread another's payloads of the message. Set only in
+	 * `twin`. */
 	_Atomic bool may_misread[AC_MESSAGE_KINDS][AC_RELEASE_MESSAGES];
 };
 
 struct ac_releases {
 	struct release *all;
-	struct lineage lineages[AC_PUBLISHED_MAX]; /* by the index of the published name */
+	struct lineage lineages[AC_PUBLISHED_MAX]; /* indexed like the published type names */
 };
 
 static struct release *release_of(const struct ac_release *base)
@@ -84,14 +85,14 @@ bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_
 	       ac_release_current(registry, name) == NULL;
 }
 
-/* ---- what a release reads ---- */
+/* ---- checking what a release can read ---- */
 static bool release_is_comparable(const struct release *one, const struct release *other)
 {
 	return one->twin != other->twin &&
 	       one->base.type->declaration->protobuf == other->base.type->declaration->protobuf;
 }
 
-/* Must the reader keep what the writer wrote? */
+/* Returns true if `reader` is required to read the payloads of `writer` without loss. */
 static bool release_counts(const struct release *writer, const struct release *reader)
 {
 	if (writer->base.dropped || !release_is_comparable(writer, reader)) {
@@ -104,7 +105,7 @@ static bool release_counts(const struct release *writer, const struct release *r
 					    : writer->unchecked_entry > reader->unchecked_entry;
 }
 
-/* The reader lacks the message: finds a release that has it. */
+/* Sets out->writer to a release that has the message, which the reader lacks. */
 static void release_find_writer(
 	const struct release *reader, const struct ac_message *message, struct ac_fit *out)
 {
@@ -144,8 +145,8 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 	if (reader == NULL || !reader->twin->may_misread[message->kind][index]) {
 		return true;
 	}
-	/* The bytes of protobuf do not tell an int64 from a sint64, so a payload that fits may
-	 * still be a newer release's with another meaning. */
+	/* Protobuf's wire format does not distinguish int64 from sint64, so a payload that fits may
+	 * still come from a newer release and mean something else. */
 	bool fits = ac_schema_fits(type, message, &out->why);
 	if (fits && (!type->declaration->protobuf || message->kind != AC_MESSAGE_EVENT)) {
 		return true;
@@ -167,7 +168,7 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 	return true;
 }
 
-/* ---- what a consumer reads ---- */
+/* ---- checking what a consumer can read ---- */
 static bool event_reader_heeds(const struct ac_event_reader *reader, const struct release *writer)
 {
 	return !writer->base.dropped &&
@@ -188,7 +189,7 @@ static void event_reader_compare(struct ac_event_reader *reader, const struct ac
 	}
 }
 
-/* Compares the reader with the releases that have come since the last call. */
+/* Compares the reader with the releases that were added since the last call. */
 static void event_reader_update(struct ac_event_reader *reader, const struct ac_registry *registry)
 {
 	const struct ac_release *newest =
@@ -249,7 +250,8 @@ uint32_t ac_release_retirements(const struct ac_type *type)
 	return release != NULL ? release->lineage->retirements : 0;
 }
 
-/* The events count too: a snapshot must not hide one from a program that does not know it. */
+/* Hashes each event's name, version and `evolve` code. The set of events matters because a snapshot
+ * must not hide an event from a release that does not know that event. */
 static uint64_t release_hash_evolve(const Troupe__Work__Type *declared)
 {
 	uint64_t sum = 0;
@@ -273,7 +275,7 @@ uint32_t ac_release_snapshot_version(const struct ac_type *type)
 	return release_snapshot_version(type, release_hash_evolve(type->declaration));
 }
 
-/* Does the reader apply every event that the writer knows with the same code? */
+/* Returns true if the reader applies each of the writer's events with the same `evolve` code. */
 static bool release_extends(const struct ac_type *reader, const struct ac_type *writer)
 {
 	const Troupe__Work__Type *reads = reader->declaration, *writes = writer->declaration;
@@ -304,7 +306,7 @@ bool ac_release_takes_snapshot(const struct ac_type *type, uint32_t version)
 	return false;
 }
 
-/* ---- for the catalog ---- */
+/* ---- functions that the catalog calls ---- */
 struct ac_releases *ac_releases_new(void)
 {
 	return RT_MUST(calloc(1, sizeof(struct ac_releases)));
@@ -395,7 +397,8 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	}
 	release->next = releases->all;
 	releases->all = release;
-	atomic_store(type->release, &release->base); /* first: readers of `newest` follow it */
+	/* Store this link before `newest`: lock-free readers of `newest` follow it. */
+	atomic_store(type->release, &release->base);
 	lineage->newest = release;
 	return release;
 }

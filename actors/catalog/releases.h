@@ -79,7 +79,8 @@ bool ac_event_reader_may_misread(
 bool ac_event_reader_reads(struct ac_event_reader *reader, const struct ac_registry *registry,
 	const struct ac_message *event, struct ac_fit *out);
 
-/* Returns how often the snapshots of all the type's releases were retired, as one differed from a replay. */
+/* Returns how often the type's snapshots were retired (invalidated, for all its releases) because a
+ * state differed from a replay of its events. */
 uint32_t ac_release_retirements(const struct ac_type *type);
 /* Returns the version under which this release's snapshots are stored. */
 uint32_t ac_release_snapshot_version(const struct ac_type *type);

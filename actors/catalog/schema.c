@@ -5,7 +5,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
-/* Sets *out to the message's shape, which may be NULL. False: the type lacks the message. */
+/* Sets *out to the message's shape, which may be NULL. Returns false if the type lacks it. */
 static bool schema_shape_of(const struct ac_type *type, const struct ac_message *message,
 	const Troupe__Work__Shape **out, struct ac_misread *why)
 {
@@ -25,7 +25,7 @@ static struct rt_bytes schema_keep(struct rt_arena *arena, const void *data, siz
 	return rt_bytes_of(RT_MUST(rt_arena_copy(arena, data, size)), size);
 }
 
-/* Takes the next item or member off the inside of a well-formed list or object. */
+/* Removes and returns the next item or member from the text inside a valid JSON list or object. */
 static struct rt_bytes schema_next_part(struct rt_bytes *rest)
 {
 	size_t size = pr_json_part_size(*rest);
@@ -35,7 +35,7 @@ static struct rt_bytes schema_next_part(struct rt_bytes *rest)
 	return rt_text_trim(part);
 }
 
-/* Copies JSON text without the members that `kept`, its parsed value, has lost since. Printing
+/* Copies JSON text, omitting the members that were deleted from `kept`, its parsed value. Printing
  * `kept` instead would change the digits of numbers. */
 static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr_buffer *out)
 {
@@ -49,7 +49,7 @@ static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr
 	for (size_t i = 0; rest.size > 0; i++) {
 		struct rt_bytes part = schema_next_part(&rest);
 		const json_t *value = json_array_get(kept, i);
-		size_t head = 0; /* the name of a member, with its colon */
+		size_t head = 0; /* length of the member's name, including the colon */
 		if (json_is_object(kept)) {
 			json_error_t end;
 			json_t *name = RT_MUST(json_loadb((const char *)part.data, part.size,
@@ -72,11 +72,12 @@ static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr
 	pr_buffer_add(out, (const char *)text.data + text.size - 1, 1);
 }
 
-/* One message, and where the payload for the reader goes. */
+/* The check of one message. `payload` receives the bytes to pass to the reader. */
 struct check {
 	const struct ac_message *message;
-	const struct ac_type *reader, *writer; /* writer NULL: as in struct ac_walk */
-	struct rt_arena *arena;                /* NULL if the caller does not need the payload */
+	/* without a writer, the payload must match the reader exactly */
+	const struct ac_type *reader, *writer;
+	struct rt_arena *arena; /* NULL if the caller does not need the payload */
 	struct rt_bytes payload;
 	bool defaults;
 };
@@ -87,7 +88,7 @@ static bool schema_check_json(struct check *check, struct ac_walk *walk,
 	json_t *object = NULL;
 	struct rt_errinfo info;
 	if (pr_json_load(check->payload, &object, &info) != RT_OK) {
-		/* A worker may store an integer of any size. */
+		/* Parse again with integers as doubles: a worker may store integers of any size. */
 		object = json_loadb(
 			check->payload.size > 0 ? (const char *)check->payload.data : "",
 			check->payload.size,
@@ -172,8 +173,8 @@ bool ac_schema_reads(const struct ac_type *reader, const struct ac_type *writer,
 	return good;
 }
 
-/* An older event passes the upcaster first, so its payload says nothing. If that upcaster is the
- * same as before and the newest shape is not, the reader misreads what it makes. */
+/* Returns true if the reader changed the event's newest shape but not its upcaster, and so would
+ * misread the upcaster's output. An old event's stored payload cannot reveal this. */
 static bool schema_outgrows_upcaster(const struct ac_type *reader, const struct ac_type *before,
 	const struct ac_message *message)
 {
@@ -199,7 +200,7 @@ bool ac_schema_breaks(const struct ac_type *reader, const struct ac_type *before
 		return false;
 	}
 	if (!schema_check(&check, why)) {
-		/* A field that neither declares was passed over before too. */
+		/* A field that neither release declares is no new loss: `before` ignored it too. */
 		return why->cause != AC_MISREAD_UNKNOWN || strchr(why->path, '?') == NULL;
 	}
 	*why = (struct ac_misread){.cause = AC_MISREAD_UPCASTER};

@@ -64,8 +64,8 @@ struct ac_misread {
 	const char *renamed;
 	/* For AC_MISREAD_VALUE: the enum value as the writer declares it, or NULL. */
 	const char *value;
-	/* For AC_MISREAD_UNKNOWN, if `path` ends with "?": the name that the payload has there. This
-	 * member alone is users' text. */
+	/* For AC_MISREAD_UNKNOWN, if `path` ends with "?": the undeclared field's name in the
+	 * payload. This is the only member that holds user data. */
 	char undeclared[64];
 };
 

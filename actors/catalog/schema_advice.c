@@ -36,15 +36,15 @@ void ac_schema_describe(
 	}
 }
 
-/* What a line is made of. */
+/* The values from which the suggested line of code is built. */
 struct advice {
 	const struct ac_misread *why;
 	char event[PR_NAME_MAX + 1];
-	char field[AC_MISREAD_PATH]; /* the outermost one of the path */
-	const char *renamed;         /* its new name; NULL: none */
+	char field[AC_MISREAD_PATH]; /* the first component of the path */
+	const char *renamed;         /* the field's new name, or NULL */
 	bool removed;
 	uint32_t from, to; /* versions of the new upcaster */
-	bool more;         /* the event has other upcasters */
+	bool more;         /* true if the event has other upcasters */
 };
 
 static void advice_python(const struct advice *advice, struct pr_buffer *out)

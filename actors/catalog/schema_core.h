@@ -66,7 +66,7 @@ struct ac_walk {
  * enclosing field to the path. */
 bool ac_walk_fail(struct ac_walk *walk, enum ac_misread_cause cause, const char *field);
 bool ac_walk_within(struct ac_walk *walk, const char *field);
-/* Tells the formats of work.proto from each other and from other text; the worker checks the rest. */
+/* Roughly checks text against a format of work.proto, such as "date". The worker checks in full. */
 bool ac_text_has_format(const char *text, const char *format);
 /* Returns true if `text`, parsed as JSON, equals `value`. */
 bool ac_json_is(const json_t *value, const char *text);

@@ -123,7 +123,7 @@ bool ac_field_default_differs(const Troupe__Work__Field *one, const Troupe__Work
 
 /* ---- forms ---- */
 struct covering {
-	/* Pairs of shapes that are taken to be fine: they were, or they are being compared. */
+	/* Pairs of shapes assumed compatible: they have passed, or are being compared now. */
 	struct shape_pair {
 		const Troupe__Work__Shape *reader, *writer;
 	} * pairs;
@@ -136,8 +136,8 @@ struct covering {
 
 static bool covers_form(struct covering *covering, struct ac_form reader, struct ac_form writer);
 
-/* Packages without `code` say "string" of a date and "any" of a union, whatever the program has.
- * What they leave open is taken to be unchanged. */
+/* Returns true for a declaration from an SDK that sends no `code`. Such SDKs declare a date as
+ * "string" and a union as "any". The details that they omit are assumed to be unchanged. */
 static bool covers_is_vague(struct ac_form writer)
 {
 	return writer.type->code[0] == '\0';
@@ -165,7 +165,7 @@ static bool covers_scalar(struct ac_form reader, struct ac_form writer)
 bool ac_field_is_alike(
 	struct ac_form reader, const Troupe__Work__Shape *reader_shape, struct ac_form writer)
 {
-	/* A field may get another name, but its name may not go to another number. */
+	/* A field may be renamed, but its old name must not move to another field number. */
 	const Troupe__Work__Field *namesake = ac_shape_field(reader_shape, writer.field->name);
 	return (namesake == NULL || namesake == reader.field) && reader.kind == writer.kind &&
 	       (reader.field->repeated || !writer.field->repeated) &&
@@ -338,7 +338,7 @@ bool ac_schema_covers(const struct ac_type *reader, const struct ac_type *writer
 	int known =
 		ac_schema_index(reader, kind, rt_bytes_str(ac_schema_name(writer, kind, index)));
 	struct covering covering = {.event = kind == AC_MESSAGE_EVENT};
-	uint32_t version = 0, older = 0; /* older: the versions before it that have a shape */
+	uint32_t version = 0, older = 0; /* `older` counts the earlier versions that have a shape */
 	bool good = known >= 0;
 	if (good && kind == AC_MESSAGE_EVENT) {
 		const Troupe__Work__EventType *read = reads->events[known],

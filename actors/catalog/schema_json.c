@@ -6,7 +6,7 @@
 
 #include "actors/catalog/schema_core.h"
 
-#define WHOLE_MAX 9007199254740991LL /* 2^53 - 1: packages write larger integers as text */
+#define WHOLE_MAX 9007199254740991LL /* 2^53 - 1: the SDKs write larger integers as strings */
 
 bool ac_walk_fail(struct ac_walk *walk, enum ac_misread_cause cause, const char *field)
 {
@@ -26,7 +26,7 @@ bool ac_walk_within(struct ac_walk *walk, const char *field)
 	return false;
 }
 
-/* Like json_equal, but 7 and 7.0 are one number. */
+/* Like json_equal, but treats 7 and 7.0 as equal. */
 static bool walk_is_equal(const json_t *one, const json_t *other)
 {
 	if (json_is_number(one) && json_is_number(other) &&
@@ -45,7 +45,7 @@ bool ac_json_is(const json_t *value, const char *text)
 }
 
 /* ---- scalars ---- */
-/* Does the text begin like the pattern, in which 9 is a digit and x a hexadecimal one? */
+/* Returns true if the text begins with the pattern, where 9 matches a digit and x a hex digit. */
 static bool walk_text_begins(const char *text, const char *pattern)
 {
 	for (; *pattern != '\0'; text++, pattern++) {
@@ -116,7 +116,7 @@ static bool walk_is_scalar(const struct ac_walk *walk, struct ac_form form, cons
 	}
 }
 
-/* The value as an enum or a list of constants declares it; NULL: the form has no such value. */
+/* Returns the enum value or constant that equals `value`, or NULL if the form declares none. */
 static const char *walk_listed(struct ac_form form, const json_t *value)
 {
 	for (size_t i = 0; form.kind == AC_FORM_CONSTANTS && i < form.field->n_constants; i++) {
@@ -145,11 +145,11 @@ static bool walk_is_listed(
 	return false;
 }
 
-/* ---- values that hold others ---- */
+/* ---- unions, lists and maps ---- */
 static bool walk_value(
 	struct ac_walk *walk, struct ac_form reader, struct ac_form writer, json_t *value);
 
-/* The first choice of a union that the value fits as it is; without one, a form without a field. */
+/* Returns the union's first choice that the value matches unchanged, or else a zeroed form. */
 static struct ac_form walk_choice(struct ac_walk *walk, struct ac_form form, json_t *value)
 {
 	struct ac_misread why;
@@ -170,7 +170,7 @@ static bool walk_union(
 	struct ac_form choice = walk_choice(walk, reader, value);
 	for (size_t i = 0;
 		choice.field == NULL && writer.field != NULL && i < reader.field->n_choices; i++) {
-		/* On a copy, since a choice that fails may have left out fields already. */
+		/* Use a copy, because a choice that fails may already have removed fields. */
 		struct ac_form each = ac_form_of(reader.type, reader.field->choices[i]);
 		json_t *copy = json_deep_copy(value);
 		choice = walk_value(walk, each, writer, copy) ? each : choice;
@@ -214,7 +214,7 @@ static bool walk_map(
 	for (void *at = json_object_iter(map); good && at != NULL;
 		at = json_object_iter_next(map, at)) {
 		json_t *key = keys.field != NULL ? json_string(json_object_iter_key(at)) : NULL;
-		walk->lenient = true; /* Keys are text, also those that are numbers. */
+		walk->lenient = true; /* JSON keys are strings even if declared as numbers. */
 		good = walk_value(walk, keys, (struct ac_form){0}, key);
 		walk->lenient = lenient;
 		json_decref(key);
@@ -279,7 +279,7 @@ static bool walk_absent_fields(struct ac_walk *walk, const Troupe__Work__Shape *
 			continue;
 		}
 		written = ac_shape_field(writer, read->name);
-		/* Of a partial payload the node fills in what the writer requires. */
+		/* In a partial payload, the node later fills in the writer's required fields. */
 		if (!read->optional && !(walk->partial && (writer == NULL || written != NULL))) {
 			return ac_walk_fail(walk, AC_MISREAD_MISSING, read->name);
 		}

@@ -1,5 +1,5 @@
 /* schema_personal.c - checks the personal fields of a declaration. A misspelt name would otherwise
- * make an erasure miss data without a word. */
+ * make an erasure silently miss data. */
 #include <stdio.h>
 
 #include "actors/catalog/personal.h"
@@ -8,10 +8,11 @@
 
 #define TEXT_MAX 4096u
 
-/* Where a path ends. */
+/* The field at the end of a path such as "lines.note". */
 struct personal_leaf {
 	struct ac_form form;
-	const Troupe__Work__Shape *shape; /* that has the field; NULL within a map, or if unknown */
+	/* the enclosing message; NULL within a map, or if unknown */
+	const Troupe__Work__Shape *shape;
 };
 
 static const Troupe__Work__Field *personal_field(
@@ -66,7 +67,8 @@ static bool personal_is_text(struct ac_form form)
 		       form.field->format[0] == '\0');
 }
 
-/* With protobuf only an erasure can tell, because that needs the message's descriptor. */
+/* Returns true if the stand-in `value` fits the field's type. Protobuf always passes: that check
+ * needs the message's descriptor, so it is left to the erasure. */
 static bool personal_fits(const struct personal_leaf *leaf, json_t *value)
 {
 	if (leaf->shape == NULL || leaf->form.type->protobuf) {
@@ -102,7 +104,7 @@ static rt_err personal_check_stand_in(const Troupe__Work__Personal *mark,
 				       mark->stand_in, wrong);
 }
 
-/* Returns the event's form in that version. Without a declared shape it can be anything. */
+/* Returns the event's form in that version, or AC_FORM_ANY if no shape is declared. */
 static struct ac_form personal_event_form(
 	const Troupe__Work__Type *type, size_t index, uint32_t version)
 {
@@ -156,7 +158,7 @@ static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt
 				 "without dots, and the stand-in must be shorter than 4 KiB");
 }
 
-/* `by` may name another key, and keys are not declared. */
+/* Checks a personal metadata key. `by` is not looked up: it may name a key, which is undeclared. */
 static rt_err personal_check_key(Troupe__Work__Personal *mark, struct rt_errinfo *info)
 {
 	const size_t size = strspn(
@@ -210,7 +212,8 @@ static rt_err personal_check_mark(
 	return ac_mark_is_ended(mark) ? RT_OK : personal_check_stand_in(mark, &leaf, info);
 }
 
-/* Events are erased as they are stored, so a field's name in an upcaster's result is of no use. */
+/* Checks that an event with personal fields declares them for every readable version. Erasure works
+ * on events as stored, so the field names after upcasting do not help. */
 static rt_err personal_check_versions(const Troupe__Work__Type *type,
 	const Troupe__Work__EventType *event, struct rt_errinfo *info)
 {

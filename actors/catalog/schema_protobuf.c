@@ -24,7 +24,7 @@ static const char *walk_value_name(struct ac_form form, uint64_t number)
 	return NULL;
 }
 
-/* The field of an enum holds one varint, or many that are packed. */
+/* Returns true if the reader knows each enum value in `varints`: one value, or a packed list. */
 static bool walk_knows_values(
 	struct ac_walk *walk, struct ac_form reader, struct ac_form writer, struct rt_bytes varints)
 {
@@ -40,7 +40,7 @@ static bool walk_knows_values(
 	return true;
 }
 
-/* These four types write a small number in the same way. */
+/* Returns true for the four integer types that encode small numbers identically. */
 static bool walk_is_plain_integer(struct ac_form form)
 {
 	return form.kind == AC_FORM_SCALAR && !form.field->repeated &&
@@ -87,6 +87,6 @@ bool ac_walk_protobuf(struct ac_walk *walk, const Troupe__Work__Shape *reader,
 			good = ac_walk_within(walk, written != NULL ? written->name : read->name);
 		}
 	}
-	walk->steps--; /* Here they count the depth. */
+	walk->steps--; /* For protobuf, `steps` counts the depth of nesting. */
 	return good && (got == 0 || ac_walk_fail(walk, AC_MISREAD_TYPE, NULL));
 }

@@ -1,4 +1,4 @@
-/* shapes.c - prepares a declaration for shapes_check.c, so that a check looks up no type by name. */
+/* shapes.c - resolves a declaration's type names once, so that shapes_check.c needs no lookups. */
 #include <math.h>
 
 #include "actors/catalog/declared_core.h"
@@ -9,11 +9,11 @@
 struct preparation {
 	struct rt_arena *arena;
 	const Troupe__Work__Type *type;
-	struct ac_member **members;     /* by the index of the Shape */
-	struct ac_constant **constants; /* by the index of the Enum */
+	struct ac_member **members;     /* indexed like type->messages */
+	struct ac_constant **constants; /* indexed like type->enums */
 };
 
-/* Allocates zeroed items. A catalog holds many releases, so there is no spare item. */
+/* Allocates exactly `count` zeroed items. It omits the usual terminator to save memory. */
 static void *shapes_table(const struct preparation *all, size_t count, size_t size)
 {
 	return count == 0 ? NULL : ac_declared_table(all->arena, count - 1, size);
@@ -29,7 +29,7 @@ const struct ac_member *ac_shape_member(const struct ac_shape *shape, struct rt_
 	return NULL;
 }
 
-/* Leaves the shape at AC_FORM_ANY if a constant is not the JSON of a scalar. */
+/* Parses the field's constants. Sets the shape to AC_FORM_ANY if one is not a JSON scalar. */
 static void shapes_prepare_constants(
 	const struct preparation *all, const Troupe__Work__Field *field, struct ac_shape *out)
 {
@@ -110,9 +110,9 @@ static struct ac_shape shapes_prepare(const struct preparation *all, struct ac_f
 	return shape;
 }
 
-/* ---- the tags of unions ---- */
-/* Returns true if each object of the union requires a constant under this name, and no other object
- * begins its constants as the first one does. */
+/* ---- finding the tag (discriminator field) of a union ---- */
+/* Returns true if the member can discriminate the union: each object in the union requires a
+ * constant under that name, and no other object has the same first constant as `tag`. */
 static bool shapes_is_tag(const struct ac_shape *choices, const struct ac_member *tag)
 {
 	for (uint32_t i = 0; i < choices->count; i++) {
@@ -127,7 +127,7 @@ static bool shapes_is_tag(const struct ac_shape *choices, const struct ac_member
 	return true;
 }
 
-/* Runs when all members are prepared, since a union may refer to any shape. */
+/* Finds the tags of unions. Call it once all members are prepared: a union may use any shape. */
 static void shapes_find_tags(struct ac_shape *shape)
 {
 	if (shape->kind != AC_FORM_LIST && shape->kind != AC_FORM_MAP &&
@@ -139,7 +139,7 @@ static void shapes_find_tags(struct ac_shape *shape)
 		shapes_find_tags((struct ac_shape *)(uintptr_t)&shape->parts[i]);
 		first = shape->parts[i].kind == AC_FORM_SHAPE ? &shape->parts[i] : first;
 	}
-	/* A few candidates bound the work for a declaration with very many choices. */
+	/* Try at most four candidates, to bound the work for a union with very many choices. */
 	uint32_t candidates = shape->kind == AC_FORM_UNION && first != NULL ? 4 : 0;
 	for (uint32_t i = 0; candidates > 0 && i < first->count && shape->tag == NULL; i++) {
 		const struct ac_member *member = &first->members[i];
@@ -150,7 +150,7 @@ static void shapes_find_tags(struct ac_shape *shape)
 	}
 }
 
-/* ---- a type ---- */
+/* ---- preparing a whole type ---- */
 static void shapes_prepare_members(struct preparation *all)
 {
 	const Troupe__Work__Type *type = all->type;
@@ -208,12 +208,12 @@ const struct ac_shapes *ac_shapes_prepare(struct rt_arena *arena, const struct a
 	return shapes;
 }
 
-/* Workers of earlier releases accept more than they declare, and must keep their callers:
+/* Workers of earlier releases accept more than they declare, and their callers must keep working:
  *   - In TypeScript, z.coerce.number() is declared as a number, and accepts "1.5" or true.
  *   - In Python, a class that is also stored or in a union declares some defaults as required.
  *   - A worker that is written by hand may ignore or read undeclared fields.
- *   - The first Python packages name no language, and declare a Decimal as text without a format.
- * Both packages word the errors that are left to them as the node does. */
+ *   - The first Python SDKs name no language, and declare a Decimal as text without a format.
+ * For the errors that the node leaves to them, both SDKs use the node's wording. */
 uint32_t ac_shapes_leniency(const char *language)
 {
 	if (language[0] == '\0') {

@@ -14,12 +14,12 @@ struct cursor {
 	uint32_t leniency;
 	bool is_event;
 	uint32_t depth;
-	int64_t steps; /* left; comparisons and bytes that are read again use them up */
+	int64_t steps; /* remaining work budget, spent on comparisons and on rereading bytes */
 	struct ac_mismatch *why;
 };
 
-/* ---- the text ----
- * A square bracket differs from its brace only by the bit of ' ', so `(c | ' ') == '{'` finds both. */
+/* ---- scanning JSON text ----
+ * In ASCII, '[' and '{' differ only in the bit 0x20 (' '), so `(c | ' ') == '{'` matches both. */
 /* Skips whitespace and separators, and returns the next byte, or 0 at the end. */
 static inline uint8_t cursor_peek(struct cursor *cursor)
 {
@@ -31,12 +31,12 @@ static inline uint8_t cursor_peek(struct cursor *cursor)
 	return at < cursor->end ? *at : 0;
 }
 
-/* Takes a string, and returns what is between its quotes. */
+/* Consumes a string, and returns the bytes between its quotes. */
 static inline struct rt_bytes cursor_string(struct cursor *cursor)
 {
 	const uint8_t *begin = cursor->at + 1;
 	const uint8_t *at = memchr(begin, '"', (size_t)(cursor->end - begin));
-	if (at == NULL || at[-1] == '\\') { /* Only the escapes tell where it ends. */
+	if (at == NULL || at[-1] == '\\') { /* The quote may be escaped, so scan byte by byte. */
 		for (at = begin; at < cursor->end && *at != '"';) {
 			at += *at == '\\' && at + 1 < cursor->end ? 2 : 1;
 		}
@@ -45,7 +45,7 @@ static inline struct rt_bytes cursor_string(struct cursor *cursor)
 	return rt_bytes_of(begin, (size_t)(at - begin));
 }
 
-/* Takes the next value, and returns its text. */
+/* Consumes the next value, and returns its text. */
 static struct rt_bytes cursor_value(struct cursor *cursor)
 {
 	uint8_t next = cursor_peek(cursor);
@@ -70,7 +70,7 @@ static struct rt_bytes cursor_value(struct cursor *cursor)
 	return rt_bytes_of(begin, (size_t)(cursor->at - begin));
 }
 
-/* Returns true if the object or list has a further part. Otherwise takes its closing bracket. */
+/* Returns true if the object or list has another item. Otherwise consumes its closing bracket. */
 static inline bool cursor_has_part(struct cursor *cursor)
 {
 	const uint8_t next = cursor_peek(cursor);
@@ -87,7 +87,7 @@ static uint32_t cursor_hex(struct rt_bytes written, size_t *at)
 	return code;
 }
 
-/* Decodes the escape whose letter is at *at into UTF-8, and returns the size of that. */
+/* Decodes the escape whose letter is at *at into UTF-8, and returns the number of bytes written. */
 static size_t cursor_escape(struct rt_bytes written, size_t *at, uint8_t *out)
 {
 	static const char letters[] = "bfnrt", meanings[] = "\b\f\n\r\t";
@@ -108,7 +108,7 @@ static size_t cursor_escape(struct rt_bytes written, size_t *at, uint8_t *out)
 	return size;
 }
 
-/* Compares the inside of a string, which may have escapes, with plain UTF-8. */
+/* Returns true if a JSON string's content, which may have escapes, equals the plain UTF-8. */
 static inline bool cursor_text_is(struct rt_bytes written, struct rt_bytes plain)
 {
 	size_t at = 0, done = 0;
@@ -191,7 +191,8 @@ static bool shape_is_integer(const struct ac_shape *shape, struct rt_bytes value
 	while (digits < value.size && (uint8_t)(value.data[digits] - '0') <= 9) {
 		digits++;
 	}
-	if (digits == value.size && digits >= 1 && digits <= 9) { /* It fits every type. */
+	if (digits == value.size && digits >= 1 && digits <= 9) {
+		/* Nine digits fit every integer type. */
 		return true;
 	}
 	const struct rt_bytes text = cursor_inside(value);
@@ -211,7 +212,7 @@ static bool shape_is_integer(const struct ac_shape *shape, struct rt_bytes value
 		return at > negative && !overflows && number <= most;
 	}
 	char word[WORD_BYTES];
-	if (!cursor_is_number(value)) { /* Nobody escapes a digit, but JSON allows it. */
+	if (!cursor_is_number(value)) { /* Accept an escaped digit, which is rare but valid JSON. */
 		return text.data[at] == '\\' && at + 4 < text.size &&
 		       memcmp(text.data + at + 1, "u00", 3) == 0 && (text.data[at + 4] | 1) == '3';
 	}
@@ -239,7 +240,7 @@ static bool shape_is_scalar(const struct ac_shape *shape, struct rt_bytes value)
 	}
 }
 
-/* The packages accept different spellings of times and the like, so only events are checked. */
+/* Checks a string's format, only in events: in calls, the SDKs accept different spellings. */
 static bool shape_has_format(
 	const struct cursor *cursor, const struct ac_shape *shape, struct rt_bytes value)
 {
@@ -249,7 +250,8 @@ static bool shape_has_format(
 	       ac_text_has_format(word, shape->format);
 }
 
-/* `is_key` says that the value is the key of a map, where numbers are written as text. */
+/* Returns true if the value is one of the shape's constants. Set `is_key` for the key of a map,
+ * where numbers are written as strings. */
 static bool shape_is_constant(
 	struct cursor *cursor, const struct ac_shape *shape, struct rt_bytes value, bool is_key)
 {
@@ -288,11 +290,11 @@ static bool shape_check_scalar(struct cursor *cursor, const struct ac_shape *sha
 	       shape_fail(cursor, AC_MISMATCH_TYPE, shape, value);
 }
 
-/* ---- values that hold others ---- */
+/* ---- objects, lists, maps and unions ---- */
 static bool shape_check(struct cursor *cursor, const struct ac_shape *shape);
 
-/* Returns the index of the named member, or the number of members. Packages write the members in
- * their declared order, so the search begins at `from`. */
+/* Returns the index of the named member, or shape->count if there is none. The SDKs write members
+ * in their declared order, so the search begins at `from`. */
 static uint32_t shape_find_member(
 	struct cursor *cursor, const struct ac_shape *shape, struct rt_bytes name, uint32_t from)
 {
@@ -384,7 +386,7 @@ static bool shape_check_map(struct cursor *cursor, const struct ac_shape *shape)
 	return true;
 }
 
-/* Returns the value of the named member of the object at `cursor`, or no bytes. */
+/* Returns the value of the named member of the object at `cursor`; empty if it is absent. */
 static struct rt_bytes shape_find_tag(struct cursor *cursor, struct rt_bytes name)
 {
 	struct cursor ahead = {.at = cursor->at + 1, .end = cursor->end};
@@ -423,7 +425,7 @@ static bool shape_check_union(struct cursor *cursor, const struct ac_shape *shap
 	const struct rt_bytes tag =
 		has_tag ? shape_find_tag(cursor, shape->tag->name) : (struct rt_bytes){0};
 	if (has_tag && tag.size == 0 && (cursor->leniency & AC_LENIENT_MISSING) != 0) {
-		(void)cursor_value(cursor); /* The worker may go by another field. */
+		(void)cursor_value(cursor); /* The worker may discriminate by another field. */
 		return true;
 	}
 	uint32_t tried = 0;
@@ -442,7 +444,7 @@ static bool shape_check_union(struct cursor *cursor, const struct ac_shape *shap
 			       shape, tag) ||
 		       shape_within(cursor, AC_FORM_SHAPE, shape->tag->name, 0);
 	}
-	/* The mismatch within the only possible choice says more than "no choice matches". */
+	/* If only one choice was possible, report its mismatch instead of "no choice matches". */
 	const struct rt_bytes value = cursor_value(cursor);
 	return !(tried == 1 && cursor->why->depth > 0) &&
 	       shape_fail(cursor, AC_MISMATCH_TYPE, shape, value);

@@ -12,23 +12,23 @@ struct ac_shape {
 	uint8_t scalar; /* the ProtobufCType of a scalar */
 	bool nullable;
 	bool is_tuple;
-	uint32_t count; /* of the parts, members or constants */
+	uint32_t count; /* number of parts, members or constants */
 	union {
 		/* The item of a list, the items of a tuple, the value and the key of a map, or the
 		 * choices of a union. */
 		const struct ac_shape *parts;
 		const struct ac_member *members;
 		const struct ac_constant *constants;
-		const char *format; /* of a scalar */
+		const char *format; /* the format of a scalar, such as "date" */
 	};
-	/* Of a union: the required field whose value tells its objects apart, or NULL. */
+	/* For a union: the required field whose value discriminates its objects, or NULL. */
 	const struct ac_member *tag;
 };
 
 struct ac_member {
 	struct rt_bytes name;
 	bool optional;
-	bool is_plain; /* the name has no backslash, so equal bytes are the same text */
+	bool is_plain; /* true if the name has no backslash, so it can be compared bytewise */
 	struct ac_shape shape;
 };
 
@@ -39,28 +39,28 @@ struct ac_constant {
 };
 
 struct ac_shapes {
-	/* By kind and index; AC_FORM_ANY for a message without a declared shape. */
+	/* The shape of each message, by kind and index; AC_FORM_ANY if none is declared. */
 	const struct ac_shape *messages[AC_MESSAGE_KINDS];
 };
 
 enum ac_mismatch_cause {
 	AC_MISMATCH_TYPE,
 	AC_MISMATCH_FORMAT,
-	AC_MISMATCH_LENGTH, /* of a tuple */
-	AC_MISMATCH_TAG,    /* `shape` is the union */
+	AC_MISMATCH_LENGTH, /* a tuple has the wrong number of items */
+	AC_MISMATCH_TAG,    /* the tag matches no choice; `shape` is the union */
 	AC_MISMATCH_KEY,
 	AC_MISMATCH_MISSING,
-	AC_MISMATCH_UNKNOWN, /* `shape` is the object */
+	AC_MISMATCH_UNKNOWN, /* an undeclared field; `shape` is the enclosing object */
 	AC_MISMATCH_TWICE
 };
 
-/* Where a payload contradicts its shape. All bytes are borrowed from the payload or the type. */
+/* Says where a payload violates its shape. All bytes are borrowed from the payload or the type. */
 struct ac_mismatch {
 	enum ac_mismatch_cause cause;
 	const struct ac_shape *shape;
 	struct rt_bytes found; /* the JSON of the value */
 	uint32_t length;       /* with AC_MISMATCH_LENGTH: the number of items found */
-	uint32_t depth;        /* the number of steps in `path`, which begins at the innermost */
+	uint32_t depth;        /* number of steps in `path`, which lists the innermost first */
 	struct ac_path_step {
 		uint8_t in; /* AC_FORM_SHAPE, AC_FORM_LIST or AC_FORM_MAP */
 		uint32_t index;
@@ -79,7 +79,7 @@ static inline bool ac_scalar_is_unsigned(ProtobufCType type)
 const struct ac_member *ac_shape_member(const struct ac_shape *shape, struct rt_bytes name);
 
 /* ---- shapes_error.c ---- */
-/* Sets `info`, and returns RT_E_INVAL. Unless `quotes` is set, the text has no data of users. */
+/* Describes the mismatch in `info`, and returns RT_E_INVAL. Quotes user data only if `quotes`. */
 rt_err ac_mismatch_describe(const struct ac_mismatch *why, bool quotes, struct rt_errinfo *info);
 
 #endif

@@ -1,13 +1,13 @@
-/* shapes_error.c - describes how a payload contradicts its shape. Scalars have the words that
- * proto/json_scalar.c uses for protobuf. */
+/* shapes_error.c - describes how a payload violates its shape. Scalar types are worded as
+ * proto/json_scalar.c words them for protobuf. */
 #include "actors/catalog/shapes_core.h"
 #include "proto/utf8.h"
 
-#define SHOWN_BYTES  60u  /* of a name or a value */
-#define LISTED_BYTES 160u /* a list of fields or constants ends after so many */
+#define SHOWN_BYTES  60u  /* most bytes shown of a name or a value */
+#define LISTED_BYTES 160u /* a list of fields or constants is truncated after this size */
 #define PATH_BYTES   180u
 
-/* Appends the beginning of a text, in whole characters. */
+/* Appends at most SHOWN_BYTES of the text, cut at a UTF-8 character boundary. */
 static void mismatch_add_cut(struct pr_buffer *out, struct rt_bytes text)
 {
 	size_t size = text.size < SHOWN_BYTES ? text.size : SHOWN_BYTES;
@@ -42,7 +42,7 @@ static void mismatch_add_path(struct pr_buffer *out, const struct ac_mismatch *w
 	pr_buffer_str(out, why->depth > 0 ? ": " : "");
 }
 
-/* Begins an item of the list that starts at `begin`. Returns false if the list is long enough. */
+/* Appends the separator for an item of the list at `begin`. Returns false if the list is full. */
 static bool mismatch_next_item(struct pr_buffer *out, size_t begin)
 {
 	if (out->size > begin + LISTED_BYTES) {
@@ -189,7 +189,7 @@ rt_err ac_mismatch_describe(const struct ac_mismatch *why, bool quotes, struct r
 		pr_buffer_str(&out, ", found ");
 		mismatch_add_found(&out, why, quotes);
 	}
-	/* The text must stay UTF-8 where it is cut, here or by a prefix that the caller adds. */
+	/* Truncate to leave space for the caller's prefix, and keep the text valid UTF-8. */
 	const size_t size = out.size < RT_ERRINFO_TEXT - 112 ? out.size : RT_ERRINFO_TEXT - 112;
 	pr_utf8_sanitize(out.data, size);
 	(void)rt_errinfo_set(info, RT_E_INVAL, "%.*s", (int)size, out.data);

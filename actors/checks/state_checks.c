@@ -1,4 +1,4 @@
-/* state_checks.c - queues samples, reads their states, and retires snapshots. */
+/* state_checks.c - queues sampled entities, compares their states, and retires wrong snapshots. */
 #include "actors/checks/state_checks.h"
 
 #include <inttypes.h>
@@ -12,14 +12,17 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define QUEUED_MAX   64u /* samples of a release */
-#define DELAY_MS     3000u /* from a sample to its check, so that a worker first loads what is called */
-#define PAUSE_FACTOR 3u /* times the duration of a check, before that of the next queued sample */
-#define EVERY_MS     10000u /* between a release's samples that no budget pays for */
-#define REST_FACTOR  20u    /* times the duration of a check, before such a sample */
+#define QUEUED_MAX   64u /* most queued samples for one release */
+/* The delay before a check, so that the worker first loads the entities that have calls. */
+#define DELAY_MS     3000u
+/* The pause before the next queued check, as a multiple of the last check's duration. */
+#define PAUSE_FACTOR 3u
+/* The least interval between a release's samples that no worker's budget covers. */
+#define EVERY_MS     10000u
+#define REST_FACTOR  20u /* that interval grows by this multiple of the last check's duration */
 #define REST_MAX_MS  600000u
 #define CALL_MS      60000u
-#define RETIRE_MS    10000u /* before a thread retires the same release again. It doubles */
+#define RETIRE_MS    10000u /* first backoff before a thread retires a release again; it doubles */
 #define TEXT_BYTES   400u
 
 enum check_stage {
@@ -31,11 +34,11 @@ enum check_stage {
 
 struct sample {
 	STAILQ_ENTRY(sample) place;
-	uint64_t worker; /* Its successor takes samples of its own. */
+	uint64_t worker; /* the worker that had the state; a replacement worker is sampled anew */
 	char id[PR_ID_MAX + 1];
 };
 
-/* Each release has a queue of its own, so that no type crowds out another. */
+/* The samples of one release. Separate queues keep one type from starving the others. */
 struct sample_queue {
 	TAILQ_ENTRY(sample_queue) place;
 	const struct ac_type *type;
@@ -50,15 +53,16 @@ struct ac_state_checks {
 	struct ac_request_port port;
 	ac_retire_snapshots *retire;
 	struct rt_timer timer;
-	/* They take turns. A check in flight is of the first sample of the first queue. */
+	/* Served round robin. The check in flight is for the first sample of the first queue. */
 	TAILQ_HEAD(, sample_queue) queues;
-	uint32_t count; /* of the samples in all queues */
+	uint32_t count; /* number of samples in all queues */
 	uint64_t began_ms;
 
 	struct ac_request *request;
 	enum check_stage stage;
-	uint32_t retirements; /* of the release, when the check began */
-	/* The first reads have differed. An erasure or a deletion between two reads can cause that. */
+	uint32_t retirements; /* the release's retirement count when the check began */
+	/* True if the first round of reads differed. An erasure or a deletion between two reads can
+	 * cause that, so the reads are repeated. */
 	bool has_differed;
 	uint64_t seq;
 	json_t *held, *stored, *replayed;
@@ -105,7 +109,7 @@ static void checks_forget_states(struct ac_state_checks *checks)
 	checks->held = checks->stored = checks->replayed = NULL;
 }
 
-/* Frees the first samples of a queue, so that `keep` are left. */
+/* Frees the queue's oldest samples until `keep` are left. */
 static void checks_shorten(
 	struct ac_state_checks *checks, struct sample_queue *queue, uint32_t keep)
 {
@@ -123,7 +127,8 @@ static void checks_rotate(struct ac_state_checks *checks)
 	TAILQ_INSERT_TAIL(&checks->queues, queue, place);
 }
 
-/* After a difference the release's other samples are dropped: they would only repeat the alert. */
+/* Ends the check, and schedules the next. If it reported a difference, drops the release's other
+ * samples, which would only repeat the alert. */
 static void checks_end(struct ac_state_checks *checks, bool has_reported)
 {
 	struct sample_queue *queue = TAILQ_FIRST(&checks->queues);
@@ -140,7 +145,8 @@ static void checks_end(struct ac_state_checks *checks, bool has_reported)
 	}
 }
 
-/* While workers of several releases serve the type, the reads may have gone to different code. */
+/* Returns false if the reads are not comparable: the snapshots were retired meanwhile, or workers
+ * of several releases serve the type, so that the reads may have run different code. */
 static bool checks_are_meaningful(const struct ac_state_checks *checks)
 {
 	const struct ac_type *type = checks_type(checks);
@@ -149,8 +155,8 @@ static bool checks_are_meaningful(const struct ac_state_checks *checks)
 		       checks->host->proxies.sessions, type, checks_current(checks)->worker);
 }
 
-/* Asks for a retirement that is owed: its backoff had not passed, or the meta group had no leader.
- * The backoff is long only if workers of one release keep writing snapshots that disagree. */
+/* Requests a pending retirement, which a backoff or a meta group without a leader may have delayed.
+ * The backoff grows only if workers of one release keep writing snapshots that disagree. */
 static void checks_retire(struct ac_state_checks *checks, struct sample_queue *queue)
 {
 	const uint64_t now_ms = checks_now_ms(checks);
@@ -184,9 +190,9 @@ static void checks_begin(struct rt_thread *thread, struct rt_timer *timer)
 	}
 }
 
-/* ---- a difference ---- */
+/* ---- reporting a difference ---- */
 
-/* Deeper keys may be users' data. */
+/* Returns the first top-level key whose values differ. Deeper keys may be user data. */
 static const char *checks_find_field(json_t *one, json_t *other)
 {
 	json_t *const sides[] = {one, other};
@@ -203,7 +209,7 @@ static const char *checks_find_field(json_t *one, json_t *other)
 	return "";
 }
 
-/* Ends the check. */
+/* Logs a difference, records it in the status, and ends the check. */
 static void checks_report(struct ac_state_checks *checks, const char *what, const char *fault)
 {
 	const struct ac_type *type = checks_type(checks);
@@ -263,7 +269,7 @@ static void checks_answered(void *owner, const struct ac_call *call)
 	struct ac_state_checks *checks = owner;
 	struct rt_errinfo info = {0};
 	json_t *answer = NULL;
-	/* Its snapshots stay, since nothing else lets it serve. */
+	/* If the replay fails, keep the snapshots: without them the entity could not serve. */
 	if (call->out.code == TROUPE__CODE__CODE_QUARANTINED && checks->stage != CHECK_HELD &&
 		checks_are_meaningful(checks)) {
 		checks_report(checks, "the state",
@@ -306,17 +312,19 @@ static bool checks_has_queued(const struct sample_queue *queue, uint64_t worker,
 	return false;
 }
 
-/* A state that cannot be taken now is offered again after its next turn. */
+/* Queues an entity's state for a check if one is due. A state that is passed over now is offered
+ * again after the entity's next turn. */
 static void checks_sample(void *arg, struct ac_proxy *proxy, const struct ac_call *read)
 {
 	struct ac_state_checks *checks = arg;
 	const struct ac_assignment *assignment = &proxy->assignment;
 	const uint64_t now_ms = checks_now_ms(checks);
-	/* The node's own reads are those of the checks. */
+	/* Ignore reads that used no snapshot, and the node's own reads, which these checks sent. */
 	if (read != NULL && (!proxy->had_snapshot || read->in.trace.maker == PR_TRACE_NODE)) {
 		return;
 	}
-	/* Each release is due by itself, or a type that is always called first would get all samples. */
+	/* Each release has its own due time, or else the type that is always called first would get
+	 * all samples. */
 	struct sample_queue *queue = checks_queue_of(checks, assignment->type);
 	const bool is_due = queue->count == 0 && now_ms >= queue->sample_at_ms;
 	const bool is_wanted = !proxy->is_sampled &&

@@ -1,17 +1,18 @@
 /*
- * state_checks.h - compares the states and snapshots of workers' entities with replays of their events.
+ * state_checks.h - compares the states and snapshots of workers' entities with replays of events.
  *
- * A digest cannot see all that `evolve` depends on, so a snapshot may be of other code than its release
- * says. Each snapshot that a worker loads is checked while the worker's budget for that type lasts
- * (actors/work/type_status.c), and later one state now and then:
+ * A release's code digest cannot cover all that `evolve` depends on, so a snapshot may come from
+ * other code than its release says. Each snapshot that a worker loads is checked while the worker's
+ * budget for that type lasts (actors/work/type_status.c). After that, states are sampled
+ * occasionally. A check reads the state in the worker's memory, the state from the snapshot, and a
+ * full replay. If they differ, it reads all three again, and then replays a second time.
  *
- *   held state --> stored state --> a replay --either differs--> all again --differ--> a second replay
+ * If both replays agree, a catalog entry retires (invalidates) the type's snapshots, and all nodes
+ * reload its entities. Otherwise `evolve` is not deterministic, and only the status reports that.
  *
- * If the replays agree, an entry in the catalog retires the type's snapshots, and all nodes load its
- * entities again. Otherwise `evolve` is not deterministic, and only the status says so.
- *
- * Threads: one shard thread, which has at most one read in flight. The held state is read like a query.
- * The other reads run beside the entity, so a command waits for one of their turns at most.
+ * Threads: one shard thread, with at most one read in flight. The state in memory is read like a
+ *          query. The other reads run beside the entity, so a command waits for at most one of
+ *          their turns.
  */
 #ifndef ACTORS_CHECKS_STATE_CHECKS_H
 #define ACTORS_CHECKS_STATE_CHECKS_H
@@ -19,10 +20,11 @@
 #include "actors/entity/shard.h"
 
 struct ac_state_checks;
-/* Asks the catalog to raise the release's number of retirements to `count`. */
+/* A callback that invalidates the type's snapshots, by raising its retirement count to `count`. */
 typedef void ac_retire_snapshots(void *arg, const struct ac_type *type, uint32_t count);
 
-/* Takes the samples of the host's proxies from now on. `submit` is as in actors/consumer/feed/request.h. */
+/* Starts to sample the states of the host's entities that run in workers. `submit` is as in
+ * actors/consumer/feed/request.h. */
 struct ac_state_checks *ac_state_checks_new(struct ac_host *host,
 	void (*submit)(void *arg, struct ac_call *chain), ac_retire_snapshots *retire, void *arg);
 /* Ends the check in flight, and takes no further samples. */

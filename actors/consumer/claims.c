@@ -1,6 +1,6 @@
-/* claims.c - the registry of consumers. A name belongs to the releases that are recorded under it.
- * Another release may join them if it has a higher version, or if it could be the same consumer
- * after an edit. */
+/* claims.c - decides who may use a name in the registry of consumers. A name belongs to the
+ * releases that are recorded under it. Another release is admitted if it has a higher version, or
+ * if it could be the same consumer after an edit. */
 #include <stdio.h>
 
 #include "actors/call/fair_share.h"
@@ -8,9 +8,9 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 
-#define RELEASES_MAX  16u /* of a consumer, beside those that workers run */
+#define RELEASES_MAX  16u /* most releases kept for a consumer, unless workers still run them */
 #define DESCRIPTION   1200u
-/* What the table has beyond this is left for new releases of known consumers. */
+/* New consumers may fill half of the table. The rest is for new releases of known consumers. */
 #define NEW_BYTES_MAX (AC_CONSUMER_TABLE_BYTES / 2)
 #define REMOVE_ADVICE "remove unused ones with troupe process remove or troupe projection remove"
 
@@ -23,7 +23,7 @@ void ac_claims_remove(struct ac_consumer *consumer)
 
 /* ---- releases ---- */
 
-/* Borrows the texts of the Join. */
+/* Returns the release that a Join describes. The result borrows the Join's strings. */
 static Troupe__Consumer__Release claims_release_of(const Troupe__Consumers__Join *join)
 {
 	Troupe__Consumer__Release release = TROUPE__CONSUMER__RELEASE__INIT;
@@ -70,8 +70,8 @@ static bool claims_have_same_code(
 		       rt_bytes_of(b->ignored, b->n_ignored * sizeof(*b->ignored)));
 }
 
-/* The same code in another place has only moved. A projection that follows other events would leave
- * tables that no replay gives. */
+/* Returns true if two releases cannot be the same consumer. Equal code in another source location
+ * has only moved. A projection must follow the same events, or its tables would match no replay. */
 static bool claims_clash(
 	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b, bool projection)
 {
@@ -93,7 +93,7 @@ const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *con
 	return ac_newest_release(entry);
 }
 
-/* The recorded release that keeps `claim` out, or NULL. */
+/* Returns the recorded release that conflicts with `claim`, or NULL if there is none. */
 static const Troupe__Consumer__Release *claims_holder(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumer__Release *claim)
 {
@@ -151,7 +151,7 @@ bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer_
 	       strcmp(entry->name, key->name) == 0 && strcmp(entry->database, key->database) == 0;
 }
 
-/* A new generation of a projection has the releases of the last one, and is paused if that is. */
+/* Copies the releases and the paused flag from the projection's previous generation, if any. */
 static void claims_inherit(struct ac_consumer *consumer)
 {
 	const struct ac_consumer *other, *last = NULL;
@@ -166,12 +166,12 @@ static void claims_inherit(struct ac_consumer *consumer)
 	}
 	if (last != NULL) {
 		consumer->entry->paused = last->entry->paused;
-		consumer->created = last->created; /* The database is no new one. */
+		consumer->created = last->created; /* The database itself is not new. */
 	}
 	consumer->dirty = true;
 }
 
-/* Of the registry, and of one token in it. */
+/* The usage of the whole registry, and of one token (the `own_` fields). */
 struct usage {
 	uint64_t bytes, own_bytes, own_count;
 	uint32_t count, outlets;
@@ -190,7 +190,7 @@ static void claims_count(
 	}
 }
 
-/* `except` may be NULL. */
+/* Sums the registry's usage for the token `by`, without the consumer `except` (may be NULL). */
 static struct usage claims_usage(
 	const struct ac_consumers *host, const char *by, const struct ac_consumer *except)
 {
@@ -231,8 +231,8 @@ uint32_t ac_claims_count_outlets(const struct ac_consumers *host)
 	return claims_usage(host, "", NULL).outlets;
 }
 
-/* A token beyond its share of the registry keeps fewer old releases, so that others can
- * register. */
+/* Returns true if the consumer's token has used up its share of the registry. Such a token keeps
+ * fewer old releases, so that other tokens can register. */
 static bool claims_is_over_share(const struct ac_consumer *consumer)
 {
 	struct usage usage = claims_usage(consumer->host, consumer->entry->by, NULL);
@@ -247,7 +247,7 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 	if (entry->n_releases == 0) {
 		claims_inherit(consumer);
 	}
-	/* Tables that have become the live ones never go back to being filled. */
+	/* Once a rebuild's tables have become the live ones, `rebuilding` is never set again. */
 	if (entry->rebuilding && !join->rebuilding &&
 		(join->problem[0] == '\0' || join->outdated)) {
 		entry->rebuilding = false;
@@ -261,7 +261,7 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 			claims_are_equal(known, &release) && claims_have_same_code(known, &release);
 		release.number = known->number;
 		if (is_known && known->likeness == 0 && release.likeness != 0) {
-			known->likeness = release.likeness; /* An older worker had sent none. */
+			known->likeness = release.likeness; /* An older worker sent no likeness. */
 			consumer->dirty = true;
 		}
 	}
@@ -310,7 +310,7 @@ static void claims_reject(const struct ac_consumer *consumer,
 		ac_newest_release(consumer->entry)->version + 1);
 }
 
-/* Returns false, with the call failed, if the registry or the token's share of it is full. */
+/* Fails the call and returns false if the registry, or the token's share of it, is full. */
 static bool claims_admit_new(const struct ac_consumers *host,
 	const Troupe__Consumer__Registration *key, struct ac_call *call)
 {
@@ -329,8 +329,9 @@ static bool claims_admit_new(const struct ac_consumers *host,
 	return true;
 }
 
-/* `claim` is NULL for a runner that has been admitted. `work` must cover what the projection follows now,
- * or a token could take any name with a new version for its own types. */
+/* Returns true if a token with the permissions `runner` (consumer_table.h) may run the projection.
+ * `claim` is NULL if the token is already admitted. The permission `work` must cover the types that
+ * the projection follows now, or a token could take over any name by raising the version. */
 static bool claims_let_run(const Troupe__Consumer__Registration *entry, uint32_t runner,
 	const Troupe__Consumer__Release *claim)
 {
@@ -344,8 +345,9 @@ static bool claims_let_run(const Troupe__Consumer__Registration *entry, uint32_t
 		       (held->n_types > 0 && claims_common_types(held, claim) == held->n_types));
 }
 
-/* A projection keeps its position in its database, so a worker that shares the database takes no events
- * from the others. `feed` is enough for that, until a token with a permission for the name has joined. */
+/* Returns true if the token may join the projection. The position is in the projection's database,
+ * so a worker that shares the database takes no events from other workers. So the permission `feed`
+ * is enough, until a token with a permission for this name has joined. */
 static bool claims_let_join(const Troupe__Consumer__Registration *entry, uint32_t runner,
 	const Troupe__Consumer__Release *claim)
 {
@@ -354,7 +356,8 @@ static bool claims_let_join(const Troupe__Consumer__Registration *entry, uint32_
 	       claims_let_run(entry, runner, claim);
 }
 
-/* A token that only had the name because it came first loses its sessions. */
+/* Records the joining token's permissions for the name. Ends the sessions of a token that held the
+ * name only because it joined first. */
 static void claims_note_runner(struct ac_consumers *host, const Troupe__Consumer__Registration *key)
 {
 	struct ac_consumer *consumer;
@@ -412,7 +415,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 				by, name);
 			return NULL;
 		}
-		/* A worker that gets no events cannot mix anything up. */
+		/* A worker that gets no events can do no harm, so it conflicts with no release. */
 		const Troupe__Consumer__Release *holder =
 			join->outdated || (key.projection && key.database[0] == '\0')
 				? NULL
@@ -440,16 +443,18 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found->process.start_now = join->start_now;
 		found->process.start_time_ms = join->start_time_ms;
 	}
-	/* Only once, or two Joins that wait for the entry to be saved would change it in turn. */
+	/* Only on the first attempt, or two Joins that wait for the save would keep undoing each
+	 * other. */
 	if (found != NULL && key.runner != 0 && is_first_try) {
 		claims_note_runner(host, &key);
 	}
 	return found;
 }
 
-/* ---- tables that were replaced ---- */
+/* ---- removing projections whose tables were replaced ---- */
 
-/* An outdated worker gets no events, but has seen these tables in its database. */
+/* Returns true if a worker uses the consumer's tables. An outdated worker counts: it gets no
+ * events, but has seen these tables in its database. */
 static bool claims_is_in_use(const struct ac_consumer *consumer)
 {
 	const struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions);
@@ -459,9 +464,9 @@ static bool claims_is_in_use(const struct ac_consumer *consumer)
 	return consumer->owner_count > 0 || session != NULL;
 }
 
-/* In one database the live tables replace earlier ones, and a rebuild that was given up. Another
- * database replaces this one only if it came after this one's workers had gone: databases that were
- * served side by side are each meant to be. */
+/* Returns true if the tables of `other` replace those of `idle`. Within one database, the live
+ * tables replace earlier ones and an abandoned rebuild. Another database counts only if it was
+ * registered after the workers of `idle` had gone: databases served side by side are intended. */
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
 	if (!other->entry->projection || !claims_is_in_use(other) || ac_consumer_is_outlet(other) ||
@@ -469,7 +474,7 @@ static bool claims_replaces(const struct ac_consumer *other, const struct ac_con
 		!claims_let_run(idle->entry, other->entry->runner, NULL)) {
 		return false;
 	}
-	/* The position of a subscription is lost with its entry, so only a higher version ends it. */
+	/* Removing a subscription loses its position, so only a higher version replaces it. */
 	if (idle->entry->subscription != NULL) {
 		return other->entry->subscription != NULL &&
 		       other->entry->generation > idle->entry->generation;
@@ -489,8 +494,8 @@ void ac_claims_forget_replaced(struct ac_consumer *consumer)
 		return;
 	}
 	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
-		/* An entry without a database only stood for workers that could not reach
-		 * theirs. */
+		/* An entry without a database was only a placeholder for workers that could not
+		 * reach their database. */
 		if (consumer->entry->database[0] == '\0' || claims_replaces(other, consumer)) {
 			ac_claims_remove(consumer);
 			return;

@@ -12,11 +12,11 @@
 
 #define TICK_MS      50u
 #define WAITERS_MAX  8192u
-#define CALL_MS      10000u /* of a call that names no time */
+#define CALL_MS      10000u /* timeout of a call that has no deadline */
 #define RETRY_MS     50u
 #define REQUEST_MS   10000u /* timeout of the service's own calls */
 #define TEXT_MAX     1000u
-#define UNCLAIMED_MS 60000u /* a consumer whose first Join never got through is freed then */
+#define UNCLAIMED_MS 60000u /* a consumer whose first Join never completed is freed after this */
 
 struct ac_consumer_verb {
 	const char *name;
@@ -47,7 +47,7 @@ static const struct ac_consumer_verb verbs[] = {
 	{"Add", COMMAND, &troupe__consumers__ask__descriptor, ac_outlet_add},
 	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_action}};
 
-/* ---- answers and texts ---- */
+/* ---- responses and error texts ---- */
 
 void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call)
 {
@@ -153,8 +153,8 @@ struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const c
 
 /* ---- calls ---- */
 
-/* The home is the shard that an entity of that type and id would have, so clients that call leaders
- * directly find it. */
+/* Hashes the name like the id of an entity, so that clients that route calls directly to shard
+ * leaders also find the home shard. */
 uint32_t ac_consumers_home_of(struct rt_bytes name, uint32_t shard_count)
 {
 	const struct ac_call call = {.in = {.type = rt_bytes_str(AC_CONSUMERS_TYPE), .id = name}};
@@ -190,7 +190,7 @@ static void waiter_finish(struct ac_consumer_waiter *waiter)
 	free(waiter);
 }
 
-/* A command that has begun may still take effect. */
+/* Fails a waiting call. A command that has begun gets UNKNOWN, since it may still take effect. */
 static void waiter_give_up(struct ac_consumer_waiter *waiter, const char *why)
 {
 	bool begun = waiter->verb->kind == COMMAND && waiter->stage > 0;
@@ -219,8 +219,8 @@ void ac_consumers_give_up(struct ac_consumers *host)
 	}
 }
 
-/* Returns false while the call has to wait. A call that may change the registry is decided on the
- * present entries of all homes. */
+/* Runs the call's handler, and returns false if the call must keep waiting. A call that may change
+ * the registry first waits for a fresh read of the entries of all home shards. */
 static bool waiter_try(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_verb *verb = waiter->verb;
@@ -240,7 +240,7 @@ static bool waiter_try(struct ac_consumer_waiter *waiter)
 	return true;
 }
 
-/* Returns NULL, with the call failed, if there is no such verb. */
+/* Returns the verb that the call names. Fails the call and returns NULL if there is none. */
 static const struct ac_consumer_verb *consumers_verb_of(struct ac_call *call)
 {
 	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
@@ -370,7 +370,7 @@ static void consumers_tick(struct rt_thread *thread, struct rt_timer *timer)
 	ac_consumers_wake(host);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options)
 {
@@ -393,7 +393,7 @@ void ac_consumers_free(struct ac_consumers *host)
 {
 	RT_ASSERT(host == NULL || !host->leading);
 	if (host != NULL) {
-		host->rows.busy = false; /* The threads have ended. */
+		host->rows.busy = false; /* The threads have ended, so no read is in flight. */
 		ac_position_rows_unload(host);
 	}
 	free(host);

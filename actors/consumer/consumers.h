@@ -2,8 +2,9 @@
  * consumers.h - the consumer service, which feeds events to the process managers and projections
  * that run in workers, and to outlets (proto/consumers.proto).
  *
- * Every group has an instance, which runs on the group's leader. With the feature `runs`, that of a
- * shard serves the names whose *home* the shard is. Without it, that of the meta group serves all.
+ * Every Raft group has an instance, which runs on the group's leader. With the feature `runs`, a
+ * shard's instance serves the consumers whose names hash to that shard, their *home*. Without the
+ * feature, the meta group's instance serves all consumers.
  *
  * The service reads the feed, decides which worker gets which event and when, retries failures, and
  * keeps the consumers' positions. Sessions and queued events live in memory, and end with the
@@ -27,7 +28,7 @@
 struct ac_consumers;
 struct ac_shard;
 
-/* What the instances of one node hold together, and have one limit for. It starts as zero. */
+/* Counters that all instances on a node share, so that limits are node-wide. Start them at 0. */
 struct ac_consumers_load {
 	_Atomic uint64_t queued_bytes;
 	_Atomic uint32_t waiters;
@@ -36,13 +37,13 @@ struct ac_consumers_load {
 struct ac_consumers_options {
 	const struct ac_registry *registry;
 	struct rt_thread *thread; /* the shard thread that owns the group */
-	struct ac_shard *shard;   /* the group */
+	struct ac_shard *shard;   /* the Raft group: a shard, or the meta group */
 	uint32_t shard_count;
 	const char *cluster; /* the cluster's id; borrowed */
 	uint64_t copied_ms;  /* when the node last started from a copy of its data; or 0 */
 	uint64_t seed;       /* seed for the random session ids */
 	struct ac_consumers_load *load;
-	/* Returns false while leadership moves, so that no record may be added to the shard. */
+	/* Returns false during a leadership transfer, when the shard accepts no records. */
 	bool (*is_open)(const struct ac_shard *shard);
 	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
@@ -50,8 +51,8 @@ struct ac_consumers_options {
 };
 
 struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options);
-/* Frees the service. Call it after ac_consumers_leave, when no post can run any more. Does nothing
- * if `host` is NULL. */
+/* Frees the service. Call it after ac_consumers_leave, once no posted callback can still run. Does
+ * nothing if `host` is NULL. */
 void ac_consumers_free(struct ac_consumers *host);
 
 /* Starts the service, because this node now leads the group. */
@@ -63,15 +64,15 @@ void ac_consumers_save_positions(struct ac_consumers *host);
  * fail with UNAVAILABLE. */
 void ac_consumers_leave(struct ac_consumers *host);
 
-/* Addresses a call for the entity process/NAME to the service instead, if it depends on the checkpoints
+/* Redirects a call for the entity process/NAME to this service if the call needs the checkpoints
  * that the shards keep: a read of the progress, or a Skip. Any thread may call this. */
 void ac_consumers_redirect_progress(const struct ac_registry *registry, struct pr_call *in);
 /* Chooses the group for a call that this node has received from a client or has made itself; see
  * ac_consumers_group_of. Any thread may call this. */
 void ac_consumers_address(
 	const struct ac_registry *registry, uint32_t shard_count, struct pr_call *in);
-/* Takes the call and returns true if it lists the consumers of all homes. The meta group's instance
- * does that on every node, whether it leads or not. */
+/* If the call lists the consumers of all home shards, takes it and returns true. The meta group's
+ * instance handles such calls on every node, whether it leads or not. */
 bool ac_consumers_list_all(struct ac_consumers *host, struct ac_call *call);
 
 /* Handles a call to the service. The call always gets a response, either later or before this

@@ -3,9 +3,10 @@
  *
  *   consumers.c       life cycle, the dispatch of calls, and the loop that runs consumers
  *   claims.c          who owns a name, the order of releases, and the registry's limits
- *   registry.c        loads and saves the entries of the registry, which all homes share
- *   handover.c        moves the consumers from the meta group to their homes, at an upgrade
+ *   registry.c        loads and saves the entries of the registry, which all home shards share
+ *   handover.c        moves the consumers from the meta group to their home shards, at an upgrade
  *   session.c         Join, Poll and Report; leases; which worker gets which shard
+ *   scope.c           detects that a projection's workers have other feed permissions
  *   stream.c          reads the feed ahead into a queue for each shard
  *   event_readers.c   keeps an event from a release that would misread it
  *   start_position.c  finds the feed position of "now" or of a given time
@@ -13,20 +14,19 @@
  *   progress.c        a process manager's checkpoint, the entity process/NAME
  *   finished.c        the events that a process manager has finished after a stuck one
  *   projection.c      delivers transactions to projections
- *   subscription.c    keeps the position of a projection that has no database
- *   position_rows.c   stores these positions in the home shard
- *   outlet.c          the call Add, and what a node that runs an outlet is told
+ *   subscription/     subscription.c keeps the position of a projection that has no database,
+ *                     position_rows.c stores it in the home shard, and outlet.c adds outlets
  *   rebuild.c         decides when a projection's new tables may replace the live ones
- *   causes.c          holds an event of a projection back until its causes are applied
+ *   waiting_events.c  holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
- *   settle.c          the verbs of List for sweeps and erasures
- *   list_all.c        merges the lists of all homes
+ *   settle.c          the variants of List that sweeps and erasures use to wait for consumers
+ *   list_all.c        merges the lists of all home shards
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
- *   front.h           lists the files for process managers that the engines of runs drive
+ *   front.h           lists the files for process managers that the run engines drive
  *
  * Nothing here chains callbacks. An input changes state and calls ac_consumer_wake; the loop then
- * does whatever that state allows. A call that cannot be answered yet waits as a struct
+ * does whatever that state allows. A call that cannot get its response yet waits as a struct
  * ac_consumer_waiter, and its handler runs again after each pass of the loop.
  */
 #ifndef ACTORS_CONSUMER_CONSUMERS_CORE_H
@@ -41,7 +41,7 @@ struct ac_consumer *ac_consumer_new(
 void ac_consumer_free(struct ac_consumer *consumer);
 /* Returns the registered process manager with this name, or NULL. */
 struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const char *name);
-/* Schedule a pass of the loop: for the waiting calls only, or for this consumer too. */
+/* These schedule a pass of the loop: for the waiting calls only, or for this consumer too. */
 void ac_consumers_wake(struct ac_consumers *host);
 void ac_consumer_wake(struct ac_consumer *consumer);
 void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call);
@@ -51,56 +51,55 @@ void ac_consumers_give_up(struct ac_consumers *host);
 /* Fails the call. Returns true, so that a handler can `return ac_consumers_fail(...)`. */
 bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
-/* Replaces *text by a copy of at most 1,000 bytes of whole characters. */
+/* Replaces *text by a malloc'd copy of `value`, cut to 1,000 bytes at a character boundary. */
 void ac_consumers_keep_text(char **text, struct rt_bytes value);
 
 /* ---- registry.c ---- */
-/* Reads the registry when that is wanted, and saves what has changed. */
+/* Starts a read of the registry if one was requested, or saves a changed entry. */
 void ac_claims_run(struct ac_consumers *host);
-/* Returns true if all changed entries, and the positions that were to be saved at once, are
- * durable. */
+/* Returns true if all changed entries, and all positions written to the shard, are durable. */
 bool ac_claims_are_saved(const struct ac_consumers *host);
-/* Returns true if the consumers are loaded and, with `fresh`, if the registry was read after the call
- * came. Otherwise has it read. */
+/* Returns true if the consumers are loaded and, if `fresh` is set, the registry was read after the
+ * call arrived. Otherwise requests a read. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh);
-/* Returns the entry of a process manager of any home, or NULL. Those of other homes are as they were
- * last read. */
+/* Returns the registry entry of a process manager, or NULL. The entries of other home shards are
+ * only as recent as the last read. */
 const Troupe__Consumer__Registration *ac_claims_find_process(
 	struct ac_consumers *host, const char *name);
-/* Forgets what was read, because leadership has ended. */
+/* Discards the cached registry, because leadership has ended. */
 void ac_claims_unload(struct ac_consumers *host);
-/* Returns the entry in a row of the registry, which the caller frees, or NULL if it is malformed. */
+/* Unpacks a row of the registry. The caller frees the entry. Returns NULL if it is malformed. */
 Troupe__Consumer__Registration *ac_claims_unpack(const Troupe__Consumer__Row *row);
 
 /* ---- handover.c ---- */
-/* Returns false if this instance must not serve the call, because of the feature `runs`. */
+/* Returns false if the call is for another instance, given whether the feature `runs` is on. */
 bool ac_handover_admits(const struct ac_consumers *host, const struct ac_call *call);
-/* Returns true for the meta group's instance once the feature is on. It then only calls
- * ac_handover_run, until it has no consumer left. */
+/* Returns true for the meta group's instance once the feature `runs` is on. Its loop then calls
+ * ac_handover_run instead of running consumers, until none is left. */
 bool ac_handover_has_begun(const struct ac_consumers *host);
 void ac_handover_run(struct ac_consumers *host);
-/* Returns true if a home must not load yet, because the meta group is about to save this entry. */
+/* Returns true if a home shard must delay loading, because the meta group will save this entry. */
 bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry);
-/* Passes a Report on to the meta group while the home awaits its consumers. */
+/* Forwards a Report to the meta group while the home shard waits for the handover. */
 void ac_handover_relay(struct ac_consumer_waiter *waiter);
 
 /* ---- claims.c ---- */
-/* Returns true if the registry's limits allow a new consumer, beside all others. */
+/* Returns true if this consumer fits the registry's limits in addition to all others. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
-/* Returns the number of outlets of all homes. */
+/* Returns the number of outlets in all home shards. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
-/* Returns the consumer for a Join, and creates it if necessary. Returns NULL, with the call failed,
- * if the name is taken or the registry is full. */
+/* Returns the consumer for a Join, and creates it if necessary. Fails the call and returns NULL if
+ * the name is taken or the registry is full. */
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call, bool is_first_try);
 /* Records the release of an admitted Join, and returns its number. */
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join);
-/* Returns the release that the workers run, or else the one that would be preferred. */
+/* Returns the release that the workers run or, if no worker owns a shard, the newest release. */
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer);
 /* Returns true if the consumer has the key's name, kind and database, in any generation. */
 bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key);
 void ac_claims_remove(struct ac_consumer *consumer);
-/* Removes a projection without workers if other tables have replaced its own. */
+/* Removes a projection that has no workers, if another generation or database has replaced it. */
 void ac_claims_forget_replaced(struct ac_consumer *consumer);
 
 /* ---- session.c ---- */
@@ -110,10 +109,10 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter);
 bool ac_consumer_report(struct ac_consumer_waiter *waiter);
 bool ac_consumer_step(struct ac_consumer_waiter *waiter);
 bool ac_consumer_record(struct ac_consumer_waiter *waiter);
-/* Fills in the defaults. Returns false, with the call failed, if a field is invalid. */
+/* Fills in a Join's defaults. Fails the call and returns false if a field is invalid. */
 bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call);
-/* Returns the session with this id. Returns NULL, with the call failed, if it has ended or belongs
- * to another caller. */
+/* Returns the session with this id. Fails the call and returns NULL if the session has ended or
+ * belongs to another caller. */
 struct ac_consumer_session *ac_consumer_session_find(
 	struct ac_consumer_waiter *waiter, uint64_t id);
 void ac_consumer_session_end(struct ac_consumer_session *session, const char *why);
@@ -127,20 +126,21 @@ void ac_consumer_serve(struct ac_consumer *consumer);
 
 /* ---- scope.c ---- */
 
-/* Parses feed permissions, one on each line. The caller frees the result, which has its own copy of the
- * text. */
+/* Parses feed permissions, one on each line. The caller frees the result, which has its own copy of
+ * the text. */
 struct ac_permission *ac_scope_parse(struct rt_bytes text, uint32_t *count);
-/* Returns true if these feed permissions lack entities that the consumer's position began with. */
+/* Returns true if the feed permissions exclude entities that the consumer has followed so far. */
 bool ac_scope_is_narrowed(const struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
-/* Records the feed permissions of a worker that joins, or marks the entry if their scope is another. */
+/* Records the feed permissions of a joining worker. Sets the entry's `scope_has_changed` if they
+ * cover other entities than the recorded permissions. */
 void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
-/* Removes the mark, and begins again with the scope of the present workers. Leaves `has_skipped` set. */
+/* Clears `scope_has_changed`, and adopts the current workers' permissions. Keeps `has_skipped`. */
 void ac_scope_reset(struct ac_consumer *consumer);
 
 /* ---- stream.c ---- */
-/* Selects what a Join asks for with its fields types, tag, json, forgets and changes. */
+/* Initializes a selection from a Join's fields types, tag, json, forgets and changes. */
 void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
 void ac_selection_done(struct ac_selection *selection);
@@ -154,7 +154,7 @@ void ac_stream_run(struct ac_consumer *consumer);
 /* Starts the next read soon and without long polling, because a caller waits for `read` to
  * advance. */
 void ac_stream_hurry(struct ac_consumer *consumer);
-/* Lets a projection pass over the events that sweeps have removed so far. */
+/* Lets a projection continue without the events that sweeps have removed so far. */
 void ac_stream_accept_removals(struct ac_consumer *consumer);
 void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending);
 /* Parses the position at which a page of the feed ends; `marks` may be NULL. Returns false if the
@@ -179,15 +179,15 @@ const uint64_t *ac_start_run(struct ac_start *start);
 void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
 /* ---- the files of front.h ---- */
-/* Gives a new consumer its `front` if it is a process manager and the feature `runs` is on. */
+/* Creates `front` for a new consumer if it is a process manager and the feature `runs` is on. */
 void ac_front_init(struct ac_consumer *consumer);
 void ac_front_done(struct ac_consumer *consumer);
-/* Returns true if an engine has a worker of the release. */
+/* Returns true if a worker of this release is connected to any run engine. */
 bool ac_front_runs_release(const struct ac_consumer *consumer, uint32_t release);
-/* Returns false while a listing waits for the engines of the process managers that it shows. */
+/* Returns false while a List call still waits for the status of its process managers' engines. */
 bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter);
 const char *ac_front_state(const struct ac_consumer *consumer);
-/* Completes an entry of a Listing with what the engines have said. */
+/* Adds the status that the run engines have reported to the consumer's entry in a Listing. */
 void ac_front_describe(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
 	struct rt_arena *arena);
 bool ac_front_start(struct ac_consumer_waiter *waiter);
@@ -195,7 +195,7 @@ bool ac_front_offsets(struct ac_consumer_waiter *waiter);
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter);
 
 /* ---- process.c ---- */
-/* Handle the calls Step and Record, and may take the waiter's call. */
+/* These handle the calls Step and Record, and may take ownership of the waiter's call. */
 void ac_consumer_process_step(
 	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
 void ac_consumer_process_record(
@@ -207,14 +207,14 @@ void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_sha
 void ac_consumer_process_drop(struct ac_consumer *consumer);
 
 /* ---- progress.c ---- */
-/* Reads and saves the checkpoint, and finds a first position. */
+/* Reads or saves the checkpoint when that is due, and finds a new consumer's first position. */
 void ac_consumer_progress_run(struct ac_consumer *consumer);
-/* Saves what is finished for the engines of runs, without waiting for the outcome. Call it before
- * the consumer is freed. */
+/* Saves the checkpoint for the run engines that take over, without waiting for the outcome. Call it
+ * before the consumer is freed. */
 void ac_consumer_progress_hand_over(struct ac_consumer *consumer);
 
 /* ---- finished.c ---- */
-/* Load and save the rows of finished events. Both use process.request, which must be free. */
+/* These load and save the rows of finished events. process.request must not be in use. */
 void ac_finished_load(struct ac_consumer *consumer);
 void ac_finished_save(struct ac_consumer *consumer);
 /* Saves all rows that have changed, without waiting for the outcome. */
@@ -223,7 +223,7 @@ void ac_finished_hand_over(struct ac_consumer *consumer);
 bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *event);
 
 /* ---- projection.c ---- */
-/* Takes the position at which a worker with this Join has found the projection's tables. */
+/* Adopts the position that the worker with this Join has found in the projection's database. */
 void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
 /* Returns the stored position or, with `to`, the position after the delivery, as malloc'd text. */
@@ -232,8 +232,8 @@ char *ac_consumer_projection_print(const struct ac_consumer *consumer, bool to);
 void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending);
 
 /* ---- subscription.c ---- */
-/* Gives the Join of a subscription its database and generation. Returns false, with the call failed,
- * if the cluster does not support subscriptions yet. */
+/* Sets the database and generation in a subscription's Join. Fails the call and returns false if
+ * the cluster does not support subscriptions yet. */
 bool ac_subscription_check(
 	const struct ac_consumers *host, Troupe__Consumers__Join *join, struct ac_call *call);
 /* Makes a new consumer a subscription. It starts at `position` or, if that is empty, where the Join
@@ -244,17 +244,17 @@ void ac_subscription_begin(
 void ac_subscription_set_origin(struct ac_consumer *consumer);
 /* Continues from the entry's position, unless that belongs to another cluster. */
 void ac_subscription_resume(struct ac_consumer *consumer);
-/* The next two do nothing for a consumer that is no subscription. */
+/* The next two functions do nothing unless the consumer is a subscription. */
 /* Copies the `stored` offsets into the entry, which ac_subscription_run saves when that is due. */
 void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered);
 /* Saves the position if that is due or, with `now`, at once. */
 void ac_subscription_run(struct ac_consumer *consumer, bool now);
-/* Executes an operator's Order. Returns false, with the call failed, if the verb does not apply. */
+/* Executes an operator's instruction. Fails the call and returns false if it does not apply. */
 bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struct ac_call *call);
 
-/* Takes over a subscription that was just loaded. */
+/* Resumes a subscription that was just loaded from the registry. */
 void ac_subscription_load(struct ac_consumer *consumer);
-/* Follows a save of the consumer's entry. */
+/* Updates or clears a subscription's position row. Call it after its registry entry was saved. */
 void ac_subscription_note_saved(struct ac_consumer *consumer);
 /* Returns the last position that is durable. */
 const char *ac_subscription_saved_position(const struct ac_consumer *consumer);
@@ -262,29 +262,30 @@ const char *ac_subscription_saved_position(const struct ac_consumer *consumer);
 /* ---- position_rows.c ---- */
 /* Returns true once the shard's rows are in memory, and starts to read them otherwise. */
 bool ac_position_rows_read(struct ac_consumers *host);
-/* Returns the position in the consumer's row, or NULL if it has none. It is valid until
- * ac_position_rows_prune, which clears the rows that no consumer has taken. */
+/* Returns the position in the consumer's row, or NULL if it has none. The text is valid until
+ * ac_position_rows_prune, which deletes the rows that no consumer has claimed in this way. */
 const char *ac_position_rows_take(const struct ac_consumer *consumer);
 void ac_position_rows_prune(struct ac_consumers *host);
 /* Forgets the rows that were read. */
 void ac_position_rows_unload(struct ac_consumers *host);
-/* Appends a record that sets the consumer's row or, if `position` is NULL, clears it. Returns its
- * offset, or 0 if the shard takes no record now. */
+/* Appends a record that sets the consumer's row or, if `position` is NULL, clears it. Returns the
+ * record's offset, or 0 if the shard accepts no records now. */
 uint64_t ac_position_rows_write(const struct ac_consumer *consumer, const char *position);
 
 /* ---- outlet.c ---- */
 bool ac_outlet_add(struct ac_consumer_waiter *waiter);
 /* Returns the outlet with the call's name, or NULL. */
 struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter);
-/* Replaces the selection of a Join of KIND_OUTLET by that of the outlet. */
+/* Replaces the event selection in a Join of KIND_OUTLET by the outlet's own selection. */
 void ac_outlet_fill_join(const Troupe__Consumers__Outlet *outlet, Troupe__Consumers__Join **join);
 
 /* ---- rebuild.c ---- */
 /* Advances a rebuild toward `caught_up`. Does nothing for live tables. */
 void ac_rebuild_run(struct ac_consumer *consumer);
-/* Forgets how far a rebuild has caught up, and lets the live tables go on. */
+/* Resets a rebuild's catch-up state, so that the rebuild no longer holds the live tables back. */
 void ac_rebuild_reset(struct ac_consumer *consumer);
-/* Returns the shards of a rebuild whose `stored` offsets these tables must not pass, or NULL. */
+/* If a rebuild holds these live tables back, returns its shards, whose `stored` offsets the live
+ * tables must not pass. Otherwise returns NULL. */
 const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live);
 
 /* ---- waiting_events.c ---- */
@@ -294,7 +295,7 @@ const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *liv
 bool ac_waiting_is_over(
 	struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t limit_ms);
 void ac_waiting_break_cycles(struct ac_consumer *consumer);
-/* Lets the events that wait now go on without their causes. Returns false if none waits. */
+/* Releases the events that are waiting for their causes. Returns false if none is waiting. */
 bool ac_waiting_skip(struct ac_consumer *consumer);
 
 /* ---- wait.c ---- */
@@ -304,10 +305,10 @@ const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
 
 /* ---- settle.c ---- */
-/* Does what the verb of a List asks for. Returns false while the call has to wait for that. */
+/* Performs the `verb` of a List call (consumers.proto). Returns false while the call must wait. */
 bool ac_consumers_are_settled(struct ac_consumer_waiter *waiter);
 
-/* Returns true if the consumer is to get no further events for now. */
+/* Returns true if deliveries are suspended: the consumer is paused, or must reread its events. */
 static inline bool ac_consumer_is_held(const struct ac_consumer *consumer)
 {
 	return consumer->entry->paused || consumer->stream.is_outdated;
@@ -323,16 +324,15 @@ bool ac_consumer_list(struct ac_consumer_waiter *waiter);
 bool ac_consumer_is_asked(
 	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter);
 
-/* Returns true if the entry has the kind and the database that `ask` names. */
+/* Returns true if the entry matches the kind and the database that `ask` filters by. */
 bool ac_registration_is_asked(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Ask *ask);
-/* Fills in the fields that need only the entry and one of its releases. `out` borrows their
- * texts. */
+/* Fills in the fields of `out` that come from the entry and the release. Borrows their strings. */
 void ac_registration_describe(const Troupe__Consumer__Registration *entry,
 	const Troupe__Consumer__Release *release, Troupe__Consumers__Consumer *out);
 
 /* ---- list_all.c ---- */
-/* Fails the calls that wait for the lists of homes. */
+/* Fails the List calls that are still waiting for responses from home shards. */
 void ac_list_jobs_end(struct ac_consumers *host);
 
 /* ---- operator.c ---- */
@@ -342,8 +342,8 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter);
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter);
 bool ac_consumer_remove(struct ac_consumer_waiter *waiter);
 bool ac_consumer_action(struct ac_consumer_waiter *waiter);
-/* Ends the operator's action that the session was carrying out. `result` is NULL if the session
- * ended without one. */
+/* Completes the operator's instruction that the session was carrying out. `result` is NULL if the
+ * session ended without a result. */
 void ac_consumer_action_end(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
 

@@ -24,16 +24,17 @@
 #include "runtime/base/random.h"
 
 #define AC_CONSUMERS_MAX           256u
-/* Each outlet has threads and connections in the node that runs it. */
+/* Outlets have a low limit, because each uses threads and connections in the node that runs it. */
 #define AC_OUTLETS_MAX             32u
 #define AC_CONSUMERS_ALL           "all" /* the id with which List lists every consumer */
 #define AC_CONSUMER_SESSIONS_MAX   128u  /* most sessions of one consumer */
 /* Most sessions of one consumer with the same token, or without a token. */
 #define AC_CONSUMER_TOKEN_SESSIONS 64u
 #define AC_CONSUMER_STALL_MS       5000u /* a delivery that takes longer is stalled */
-/* Bytes of events in one Work message, which one record may exceed. */
+/* Most bytes of events in one Work message. The last record may exceed the limit. */
 #define AC_CONSUMER_WORK_BYTES     (512u * 1024u)
-#define AC_CONSUMER_EVENTS_MAX     2000u /* events in a projection's delivery, and one record more */
+/* most events in a projection's delivery; the last record may exceed the limit */
+#define AC_CONSUMER_EVENTS_MAX     2000u
 
 struct ac_consumer;
 struct ac_consumer_session;
@@ -55,7 +56,7 @@ struct ac_queued_event {
 		struct {
 			TAILQ_ENTRY(ac_queued_event) in_list;
 			struct ac_queued_events *list; /* the list that holds the event, or NULL */
-			/* Hash chain of the last event of each entity. */
+			/* Links a bucket of the hash table that holds each entity's last event. */
 			struct ac_queued_event *bucket;
 			struct ac_queued_event *successor; /* the next event of the same entity */
 			/* The session that has the event in flight, or NULL. */
@@ -64,8 +65,8 @@ struct ac_queued_event {
 			uint64_t ticket, hash;
 			bool blocked; /* the event waits for an earlier event of its entity */
 			bool differs;
-			/* An older release has had the event and did nothing, so only the newest
-			 * gets it. */
+			/* True if an older release got the event and did nothing, so that only the
+			 * newest release may get it now. */
 			bool newest_only;
 		} process;
 		struct {
@@ -96,14 +97,14 @@ struct ac_consumer_shard {
 	struct ac_cause_absence absence; /* used by waiting_events.c */
 
 	uint64_t stored; /* the offset saved in process/NAME, or in the projection's database */
-	uint64_t origin; /* the stream begins here after a rewind */
+	uint64_t origin; /* the offset at which the stream begins after a rewind */
 
 	struct ac_queued_events ready; /* process.c: events that may be delivered */
 
 	/* Used by finished.c. */
 	Troupe__Consumer__Finished *finished;
 	uint64_t finished_ms; /* the shard's row is not written before this time */
-	/* An event after the first queued one has finished since the row was written. */
+	/* True if a later event has finished before the first queued one since the last save. */
 	bool overtaken;
 
 	/* Used by projection.c. */
@@ -122,10 +123,10 @@ struct ac_stream {
 	bool open;
 	struct ac_request *request;
 	bool long_poll;
-	bool is_outdated;      /* it is read anew once no delivery is in flight */
-	bool has_missed;       /* a sweep has removed its next events */
+	bool is_outdated;      /* the queued events must be reread once no delivery is in flight */
+	bool has_missed;       /* a sweep has removed events that were not read yet */
 	bool hurry;            /* the next read does not long-poll */
-	uint32_t only;         /* if not 0, the next read is only of the shard `only` - 1 */
+	uint32_t only;         /* if not 0, the next read covers only the shard `only` - 1 */
 	uint64_t began_ms;     /* Unix time at which the read in flight began */
 	uint64_t hurried_ms;   /* when a long poll was last cut short */
 	uint64_t retry_ms;     /* no read starts before this time */
@@ -146,19 +147,19 @@ struct ac_consumer_session {
 	struct rt_bytes by;
 	struct ac_selection selection;
 	uint32_t release; /* number of the worker's release */
-	uint32_t runner;  /* see consumer_table.h */
+	uint32_t runner;  /* the token's permission hash and flags; see consumer_table.h */
 
 	struct ac_readers readers;
 	char *warning; /* a warning to send with the next Work */
 
-	bool leaving; /* the worker finishes what it has, and gets nothing new */
+	bool leaving; /* the worker finishes its deliveries, and gets no new ones */
 
 	struct ac_call *poll;
 	uint64_t poll_until_ms, lease_until_ms;
 	struct rt_bytes work; /* the last numbered Work, kept until a Poll confirms it */
 	uint64_t number;
 	struct ac_consumer_waiter *action;
-	uint64_t action_ticket; /* 0 until the operator's action has been sent */
+	uint64_t action_ticket; /* 0 until the operator's instruction has been sent */
 	uint32_t share; /* index in consumer->owners, from 1; 0 if the worker is on standby */
 	uint32_t turn;  /* the shard with which the next Work begins */
 
@@ -181,20 +182,21 @@ struct ac_consumer_session {
 	bool verify;       /* the worker gets a delivery even if the position does not move */
 	bool retried;      /* the last delivery was the retry of a single failing record */
 	bool told;         /* the worker has been told of caught_up or gone */
-	/* `stored` is ahead of the entry's position, by deliveries that this outlet's node has not
-	 * committed yet. */
+	/* True if `stored` is ahead of the entry's position, because it includes deliveries that
+	 * the outlet's node has not committed yet. */
 	bool provisional;
-	uint64_t uncommitted; /* events of the provisional deliveries */
+	uint64_t uncommitted; /* number of events in those deliveries */
 };
 
 /* The operations in which process managers and projections differ. */
 struct ac_consumer_kind {
 	const char *name;
-	/* Does what is due, apart from deliveries. */
+	/* Does the consumer's pending work, other than deliveries. */
 	void (*run)(struct ac_consumer *consumer);
 	/* Called when the stream has queued an event. */
 	void (*added)(struct ac_consumer *consumer, struct ac_queued_event *pending);
-	/* Forgets all about queued events, which the stream drops next, and sets each `origin`. */
+	/* Drops references to queued events, which the stream frees next, and sets each
+	 * `origin`. */
 	void (*rewind)(struct ac_consumer *consumer);
 	/* Appends packed deliveries, as fields of a Work. */
 	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
@@ -209,11 +211,11 @@ struct ac_consumer {
 	TAILQ_ENTRY(ac_consumer) in_host;
 	struct ac_consumers *host;
 	const struct ac_consumer_kind *kind;
-	/* Has no releases until the first Join has completed. */
+	/* The registry entry. It has no releases until the first Join has completed. */
 	Troupe__Consumer__Registration *entry;
 	bool dirty;   /* `entry` differs from what the registry has stored */
 	bool removed; /* the consumer is freed once the registry has deleted its entry */
-	/* Hashes of the entry as the registry has it, and as it was last sent there; 0 for no row. */
+	/* Hashes of the entry as stored in the registry, and as last sent to it; 0 for no row. */
 	uint64_t stored_hash, sent_hash;
 	bool awake;
 	/* A worker has joined since the last pass, so failed events are retried at once. */
@@ -230,10 +232,11 @@ struct ac_consumer {
 	/* Shard s belongs to owners[s % owner_count]. */
 	struct ac_consumer_session *owners[AC_CONSUMER_SESSIONS_MAX];
 	uint32_t owner_count;
-	/* Since when deliveries drain before the selection changes; 0 if they do not. */
+	/* When deliveries began to drain for a change of the selection; 0 if they are not
+	 * draining. */
 	uint64_t draining_ms;
 
-	struct ac_front *front; /* NULL unless the engines of runs drive this process manager */
+	struct ac_front *front; /* NULL unless the run engines drive this process manager */
 	struct ac_stream stream;
 	struct ac_start *start; /* the search for the consumer's first position */
 	struct ac_consumer_shard *shards;
@@ -252,7 +255,7 @@ struct ac_consumer {
 		uint64_t retry_ms;              /* when the earliest retry is due */
 		uint64_t read_ms, save_ms; /* earliest times for the next read and the next save */
 		uint64_t foreign_ms;       /* when a worker without a session last saved progress */
-		/* Finished events: in total, in the save in flight, and saved. */
+		/* Counts of finished events: in total, in the save in flight, and saved. */
 		uint64_t finished, saving, saved;
 		bool must_save; /* a first position must be saved although no event has moved it */
 		bool finished_loaded;
@@ -269,8 +272,9 @@ struct ac_consumer {
 		bool caught_up;
 		uint64_t moved_ms;    /* when the rebuild last committed, or had nothing to do */
 		struct ac_start *end; /* the search for the next goal */
-		uint64_t goal_ms; /* when the goal was the end of the feed; 0 if there is no goal */
-		uint32_t rounds;  /* number of goals reached so far */
+		/* when the goal was set to the feed's end; 0 if there is no goal */
+		uint64_t goal_ms;
+		uint32_t rounds; /* number of goals reached so far */
 		/* Used by waiting_events.c. */
 		uint64_t cycles_ms, probe_ms;
 		struct ac_request *request; /* asks the leader whether the cause `asked` exists */
@@ -302,16 +306,16 @@ struct ac_consumer_waiter {
 	uint64_t number; /* the value of host->calls when the call came */
 	bool relayed;    /* for handover.c: the meta group has been asked */
 	uint32_t stage;  /* the handler's own state; starts at 0 */
-	bool probe;      /* for wait.c: the checkpoint was read since the last read of the feed */
+	bool probe;      /* for wait.c: the checkpoint was read since the feed was last read */
 	bool finished;   /* the call's response is set */
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
 	uint64_t until_ms;        /* when a Wait times out */
 	uint64_t serial;          /* see ac_front_serial */
-	struct ac_survey *survey; /* of a module, for this call; or NULL */
-	char *why;                /* what an engine has said that a Wait is waiting for, or NULL */
-	/* The session that carries out the operator's action. */
+	struct ac_survey *survey; /* this call's own survey (survey.h), as for a module; or NULL */
+	char *why;                /* an engine's reason why a Wait is still waiting, or NULL */
+	/* The session that carries out the operator's instruction. */
 	struct ac_consumer_session *session;
 	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
 };
@@ -324,7 +328,7 @@ struct ac_consumers {
 	bool leading;
 	uint64_t led_ms;
 
-	uint64_t surveys; /* the last serial number of survey.h */
+	uint64_t surveys; /* the last serial number that ac_survey_serial issued */
 
 	struct rt_post post;
 	bool posted;
@@ -344,12 +348,12 @@ struct ac_consumers {
 		struct ac_request *request;
 		uint64_t retry_ms;
 		uint64_t seq; /* the table's sequence number when it was last read or written */
-		/* The values of `calls` at the start of the read in flight, and of the last one that
-		 * has succeeded. */
+		/* The values of `calls` when the read in flight began, and when the last successful
+		 * read began. */
 		uint64_t reading, read;
-		bool wanted;   /* the table is to be read */
+		bool wanted;   /* a read of the table has been requested */
 		bool has_read; /* the last request was a read, so a save comes next */
-		/* The entries of other homes. */
+		/* The entries of consumers whose home is another shard. */
 		Troupe__Consumer__Registration **others;
 		size_t other_count;
 	} registry;
@@ -357,15 +361,15 @@ struct ac_consumers {
 	struct ac_position_rows {
 		struct ps_job job; /* must be first */
 		struct ps_barrier barrier;
-		/* `busy` while the barrier or the job is in flight. `outdated` if leadership has
-		 * ended since. */
+		/* `busy` is true while the barrier or the job is in flight. `outdated` is true if
+		 * leadership has ended since they began. */
 		bool busy, outdated, are_read;
 		uint32_t shard;
 		rt_err err;
 		struct rt_errinfo info;
 		uint64_t retry_ms;
 		struct ac_position_row *list; /* the rows that were read */
-		uint64_t offset;              /* of the last record that was written */
+		uint64_t offset;              /* log offset of the last record written */
 	} rows;                               /* used by position_rows.c */
 
 	uint64_t handover_ms; /* when this instance began to take part in a handover, or 0 */
@@ -374,8 +378,8 @@ struct ac_consumers {
 	struct {
 		struct ac_request *request;
 		struct ac_catalog_read read;
-		/* Offsets of the meta group: at the start of `request`, and up to which the
-		 * catalog's copy is current. */
+		/* Offsets in the meta group's log: `reading` when `request` began, and `known` up
+		 * to which the local catalog is current. */
 		uint64_t reading, known;
 		uint64_t retry_ms;
 	} catalog; /* used by event_readers.c */
@@ -386,15 +390,15 @@ static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
 	return rt_thread_now_ms(host->options.thread);
 }
 
-/* Returns false for the instance of the meta group. */
+/* Returns true if the instance belongs to a shard, and false if it belongs to the meta group. */
 static inline bool ac_consumers_is_home(const struct ac_consumers *host)
 {
 	return host->options.shard->index < host->options.shard_count;
 }
 
-/* Returns a number that grows whenever the catalog may have grown unnoticed. A home relies on catalog
- * marks, which older nodes do not pass on with the pages of the feed, and so reads the catalog only
- * once without such a reason. */
+/* Returns a number that grows whenever the catalog may have grown unnoticed. For a home shard it is
+ * 1: a home relies on the catalog lengths in the shards' logs (catalog_mark.h). Older nodes do not
+ * pass these on with feed pages, so a home also reads the catalog once unprompted. */
 static inline uint64_t ac_consumers_meta_offset(const struct ac_consumers *host)
 {
 	return ac_consumers_is_home(host) ? 1 : host->options.shard->committed;
@@ -422,7 +426,7 @@ static inline bool ac_consumer_is_outlet(const struct ac_consumer *consumer)
 	return ac_registration_is_outlet(consumer->entry);
 }
 
-/* Returns the kind as the field `kind` of Ask and Consumer has it. */
+/* Returns the consumer's kind, as spelled in the field `kind` of the messages Ask and Consumer. */
 static inline const char *ac_registration_kind_name(const Troupe__Consumer__Registration *entry)
 {
 	return ac_registration_is_outlet(entry) ? "outlet"

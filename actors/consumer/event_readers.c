@@ -1,4 +1,4 @@
-/* event_readers.c - reads the catalog, so that the node knows the releases that have written the events
+/* event_readers.c - reads the catalog, so that the node knows the releases that wrote the events
  * for its consumers (actors/consumer/process/readers.h). */
 #include "actors/consumer/consumers_core.h"
 
@@ -21,9 +21,9 @@ static void readers_catalog_answered(void *owner, const struct ac_call *call)
 	}
 }
 
-/* A release is in the meta group's log before it writes its first event, but the node's copy of the
- * catalog follows that log only once a second. A node without that log learns of the release from the
- * catalog marks of its own shards, and from the nodes at which it reads the others. */
+/* A release is in the meta group's log before it writes its first event, but the node updates its
+ * copy of the catalog only once a second. A node without that log learns of the release from its
+ * own shards' logs (catalog_mark.h), and from the nodes that serve it the other shards' feeds. */
 bool ac_readers_are_ready(struct ac_consumer *consumer)
 {
 	struct ac_consumers *host = consumer->host;

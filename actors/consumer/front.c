@@ -96,9 +96,9 @@ void ac_front_save_origin(
 	free(reach.shards);
 }
 
-/* Offsets that the front did not write come from a worker that reads the feed itself, and whose
- * commands have a journal in "$journal". What happened before the first read is not known, but a
- * first position is a single event. */
+/* Detects offsets that the front did not write. They come from a worker that reads the feed itself,
+ * and stores its runs' operations in "$journal". On the first read there is nothing to compare, so
+ * more than one event in process/NAME (the first position) counts as such progress. */
 static void front_notice_foreign_progress(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;

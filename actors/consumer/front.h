@@ -1,13 +1,13 @@
 /*
- * front.h - the consumer service as the front of the engines, which drive process managers once the
- * feature `runs` is on (proto/runs.proto).
+ * front.h - the *front*: the part of the consumer service that handles calls for process managers
+ * once the feature `runs` is on. The run engines then drive the runs (proto/runs.proto).
  *
- *   front.c             the kind of consumer; keeps the survey going, and notices workers that read
- *                       the feed themselves
+ *   front.c             the consumer kind; polls the engines' status, and detects workers that
+ *                       read the feed themselves
  *   front_start.c       where a new name starts, names that copy another's code, and the call Start
  *   front_listing.c     the state of a process manager, merged from all engines
  *   front_calls.c       the calls Wait, Skip, Continue, Remove and Offsets
- *   survey.c            gathers the engines' Status
+ *   survey.c            gathers the Status of all engines, which is called a *survey*
  *   relay.c             acts as a worker toward the engines, for a worker of consumers.proto
  *   relay_deliveries.c  translates between that worker's deliveries and the engines' runs
  *
@@ -24,10 +24,10 @@
 
 struct ac_front {
 	struct ac_survey *survey;
-	uint64_t survey_ms;  /* when the survey is next refreshed without a caller */
-	uint64_t periodic;   /* the serial number of the last such refresh; or 0 */
-	uint64_t entry_hash; /* of the Registration that the engines were last told to read */
-	/* The sum of the offsets in process/NAME that the front knows, if `sum_known`. */
+	uint64_t survey_ms;  /* when the next periodic refresh of the survey is due */
+	uint64_t periodic;   /* the serial number of the last periodic refresh, or 0 */
+	uint64_t entry_hash; /* hash of the Registration that the engines were last told to read */
+	/* The last known sum of the offsets in process/NAME; valid only if `sum_known` is set. */
 	uint64_t stored_sum;
 	bool sum_known;
 	uint64_t foreign_ms; /* when a worker that reads the feed itself last saved progress */
@@ -37,9 +37,9 @@ struct ac_front {
 	bool placing; /* each shard's `origin` is being found, or saved in process/NAME */
 	struct ac_request *request;
 	uint64_t retry_ms;
-	struct ac_survey *original; /* of the process manager whose code this one has */
+	struct ac_survey *original; /* surveys the process manager that has the same code */
 	uint64_t original_serial, original_ms;
-	struct ac_survey *after; /* of the process manager that a Start names */
+	struct ac_survey *after; /* surveys the predecessor that a Start call names */
 };
 
 /* Returns the serial number for the surveys that a call waits for. It stays the same until the
@@ -53,42 +53,43 @@ static inline uint64_t ac_front_serial(struct ac_consumer_waiter *waiter)
 }
 
 /* ---- front.c ---- */
-/* Returns the consumer's survey, which tells the engines if the registration has changed. */
+/* Returns the consumer's survey. If the registration has changed, makes the engines reload it. */
 struct ac_survey *ac_front_survey(struct ac_consumer *consumer);
 /* Saves each shard's `origin` in process/NAME. */
 void ac_front_save_origin(
 	struct ac_consumer *consumer, struct ac_request **slot, ac_request_done *done, void *owner);
 
 /* ---- front_start.c ---- */
-/* Goes on with a first position, and lets a copy start if its worker runs the original too. */
+/* Continues to find and save a first position. Also starts a process manager that is held as a copy
+ * (see front_start.c) if its worker turns out to run the original too. */
 void ac_front_start_run(struct ac_consumer *consumer);
 /* Returns false until a new name has its first position, or is known to be a copy. */
 bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter);
 #define AC_FRONT_TEXT 640u
-/* Says why a copy gets no events, and what to do. Returns `out`. */
+/* Explains why a process manager held as a copy gets no events, and the fix. Returns `out`. */
 char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRONT_TEXT]);
 
 /* ---- front_listing.c ---- */
-/* Returns the oldest halted run or, without one, the oldest retrying one; or NULL. */
+/* Returns the oldest halted run or, if none has halted, the oldest retrying run, or NULL. */
 const Troupe__Runs__Run *ac_front_stopped_run(const struct ac_consumer *consumer);
 
 /* ---- wait.c ---- */
-/* Returns true if the call names a process manager of the node's modules that the engines drive. Such a
- * one has no consumer. */
+/* Returns true if the call names a process manager in one of the node's C modules, and the engines
+ * drive it. Such a process manager has no struct ac_consumer. */
 bool ac_front_is_module(const struct ac_consumer_waiter *waiter);
 
 /* ---- front_calls.c ---- */
-/* These handle a call whose places, or place, the handler of wait.c or operator.c has parsed.
- * ac_front_wait takes NULL for a module. */
+/* The functions below handle calls whose SHARD:OFFSET values wait.c or operator.c has parsed. For a
+ * process manager in a C module, pass NULL as the `consumer` of ac_front_wait. */
 bool ac_front_wait(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, bool before);
-/* Makes waiter->survey one of this name, and returns true once all shards have responded. Fails the
- * call, and sets waiter->finished, if one does not. */
+/* Surveys the named process manager in waiter->survey, and returns true once all shards have
+ * responded. Fails the call, and sets waiter->finished, if a shard does not respond. */
 bool ac_front_survey_name(struct ac_consumer_waiter *waiter, const char *name);
-/* Passes Skip, Continue or Start on to the place's engine, whose response goes to `done`. */
+/* Forwards Skip, Continue or Start to the engine of place.shard. `done` gets the response. */
 void ac_front_pass_on(struct ac_consumer_waiter *waiter, const char *verb,
 	struct pr_shard_offset place, ac_request_done *done);
-/* Returns false while the process manager is not ready to be removed. Afterwards the call has either
- * failed, with waiter->finished set, or process/NAME has the progress. */
+/* Returns false while the process manager is not ready to be removed. After true, either the call
+ * has failed and waiter->finished is set, or the progress is saved in process/NAME. */
 bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer);
 
 #endif

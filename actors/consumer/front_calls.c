@@ -1,5 +1,5 @@
-/* front_calls.c - the calls for a process manager that the front passes on to the engines, or answers
- * from their checkpoints. */
+/* front_calls.c - the calls for a process manager that the front forwards to the engines, or
+ * responds to from their checkpoints. */
 #include <stdio.h>
 
 #include "actors/catalog/features.h"
@@ -7,10 +7,10 @@
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 
-#define WAIT_CALL_MS 5000u /* of one Wait at an engine, well within the timeout of a request */
+#define WAIT_CALL_MS 5000u /* longest Wait at an engine; well below the request timeout */
 #define RETRY_MS     50u
-#define EXPLAIN_MS   500u  /* for which a Wait that has timed out may wait for the reason */
-#define COMPLETE_MS  4000u /* for which a call waits for a shard that cannot be asked */
+#define EXPLAIN_MS   500u  /* extra time that a timed-out Wait allows for learning the reason */
+#define COMPLETE_MS  4000u /* how long a call waits for an unreachable shard */
 
 static void calls_ask_engine(struct ac_consumer_waiter *waiter, struct pr_call in, uint32_t shard,
 	Troupe__Runs__Ask *ask, ac_request_done *done)
@@ -79,7 +79,7 @@ static void wait_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* The reason is the engine's, and is about this event alone. */
+/* Fails a Wait with TIMEOUT, and with the engine's reason why this one event is unfinished. */
 static bool wait_fail(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	struct pr_shard_offset place = waiter->places->at[0];
@@ -148,8 +148,8 @@ static void removal_saved(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* The shards are not asked about a name that is not registered, so process/NAME takes their
- * progress. It must not pass a halted run, which would then count as finished. */
+/* Saves the shards' progress in process/NAME, because shards are not asked about an unregistered
+ * name. The saved offsets must not pass a halted run, which would then count as finished. */
 bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	if (waiter->probe) {
@@ -177,7 +177,8 @@ bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consu
 
 /* ---- calls to process/NAME ---- */
 
-/* Returns false too if the payload is malformed, which the entity then reports. */
+/* Returns true unless the call sets `stored`, or its payload is malformed (the entity reports
+ * that). */
 static bool progress_needs_checkpoints(const struct pr_call *in, bool is_skip)
 {
 	struct ac_call copy = {.in = *in};
@@ -209,7 +210,7 @@ void ac_consumers_redirect_progress(const struct ac_registry *registry, struct p
 	}
 }
 
-/* Returns NULL if no engine drives the call's process manager. */
+/* Returns the survey of the call's process manager, or NULL if no engine drives it. */
 static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
@@ -221,7 +222,7 @@ static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
 		       : waiter->survey;
 }
 
-/* The response is the entity's, with its position. */
+/* Responds to the Skip with the entity's response, including its shard and offset. */
 static void skip_stored(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;
@@ -257,12 +258,12 @@ static void skip_store(struct ac_consumer_waiter *waiter)
 
 static void skip_reached(void *waiter, const struct ac_call *call)
 {
-	(void)call; /* A skip of a finished event does no harm. */
+	(void)call; /* Ignore errors: skipping a finished event does no harm. */
 	skip_store(waiter);
 }
 
-/* The entity first learns that the event is finished, if it is. It then refuses the skip itself, unless
- * it knows the command's id. */
+/* Forwards a Skip to process/NAME. If the event is finished, first stores that in the entity, which
+ * then refuses the Skip unless its command id shows a retry. */
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter)
 {
 	Troupe__Process__Skip *skip = waiter->message;
@@ -287,7 +288,7 @@ bool ac_front_store_skip(struct ac_consumer_waiter *waiter)
 	return false;
 }
 
-/* Raises the offsets to the shards' checkpoints, and leaves out the skips that these have passed. */
+/* Raises the offsets to the shards' checkpoints, and removes the skips at or before them. */
 static void offsets_merge(Troupe__Process__Progress *progress, const struct ac_survey *survey)
 {
 	size_t kept = 0;
@@ -316,7 +317,8 @@ static void offsets_merge(Troupe__Process__Progress *progress, const struct ac_s
 	progress->n_skipped = kept;
 }
 
-/* The sequence number is the entity's, which a worker's next Reach expects. */
+/* Responds with the progress and the entity's sequence number, which a worker's next Reach uses as
+ * its expected version. */
 static void offsets_reply(
 	struct ac_call *call, const Troupe__Process__Progress *progress, uint64_t seq)
 {

@@ -1,20 +1,20 @@
-/* front_listing.c - merges what the engines say about a process manager into its state, and into its
- * entry of a Listing. */
+/* front_listing.c - merges the engines' status reports for a process manager into its state, and
+ * into its entry in a Listing. */
 #include <stdio.h>
 
 #include "actors/consumer/front.h"
 #include "proto/position.h"
 
-#define SURVEY_MS  1500u /* a listing waits so long for the engines */
+#define SURVEY_MS  1500u /* longest time that a List waits for the engines */
 #define PLACE_TEXT 32u
 #define ERROR_TEXT 1200u
 
-/* The sums over all engines, and what they have in common. */
+/* The status of all engines, combined. */
 struct totals {
 	Troupe__Consumers__Consumer sums;
-	char *error, *problem;         /* of any engine; NULL if none has one */
-	uint32_t missed, first_missed; /* the shards that cannot be asked */
-	uint64_t missed_ms;            /* for how long one of them has failed */
+	char *error, *problem;         /* as reported by any one engine, or NULL */
+	uint32_t missed, first_missed; /* count of unreachable shards, and the first one */
+	uint64_t missed_ms;            /* the longest time for which one has been unreachable */
 };
 
 static void totals_add(struct totals *totals, const Troupe__Runs__Status *status)
@@ -88,7 +88,7 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 	}
 	if (consumer->session_count == 0 && ac_survey_any_worker(front->survey) == NULL &&
 		totals.missed < front->survey->shard_count) {
-		/* Does a worker that reads the feed itself keep up? */
+		/* Check whether a worker that reads the feed itself is keeping up. */
 		bool elsewhere = front->foreign_ms > consumer->heard_ms &&
 				 (ac_consumers_now_ms(consumer->host) - front->foreign_ms <
 						 AC_CONSUMER_STALL_MS ||
@@ -106,8 +106,8 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 
 /* ---- List ---- */
 
-/* Every node lists the consumers once a second. If each such call asked all engines, a node's work
- * would grow with the cluster. */
+/* Every node lists the consumers once a second. Such calls (verb "recent") reuse the periodic
+ * survey, because asking all engines each time would make a node's work grow with the cluster. */
 bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
@@ -136,7 +136,8 @@ static void *front_alloc(struct rt_arena *arena, size_t size)
 	return RT_MUST(rt_arena_alloc(arena, size));
 }
 
-/* `out` has the owners that are relayed, whose sessions' ids are their numbers as workers. */
+/* Adds the engines' workers to out->owners. That list already has the workers of relayed sessions,
+ * which the engines identify by their session ids. */
 static void front_add_workers(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
 	struct rt_arena *arena)
 {
@@ -209,7 +210,8 @@ static char *front_position(const struct ac_survey *survey, struct rt_arena *are
 	return text;
 }
 
-/* The reason of the run at `stopped_at` comes before the problems of threads and shards. */
+/* Sets the listed error. The reason of a stopped run takes precedence over the problems of threads
+ * and shards. */
 static void front_add_error(const struct ac_consumer *consumer, const struct totals *totals,
 	Troupe__Consumers__Consumer *out, struct rt_arena *arena)
 {

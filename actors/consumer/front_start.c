@@ -1,14 +1,14 @@
 /*
  * front_start.c - decides where a process manager with a new name starts.
  *
- * Progress and command ids are stored under the name. So a process manager whose name was merely
- * corrected would handle all past events again, and repeat their commands. A new name is therefore
- * held as a *copy* if it has the code of an *original* that has handled events, until the program or
- * an operator says where it starts. A worker that runs both has not renamed anything: one function
- * may serve several process managers, and all those of a C module have the same code.
+ * Progress and command ids are stored under the name. So a renamed process manager would handle all
+ * past events again, and repeat their commands. A new name is therefore held as a *copy* if it has
+ * the code of an *original* that has handled events, until the program or an operator says where it
+ * starts. A worker that runs both has not renamed anything: one function may serve several process
+ * managers, and all process managers of a C module have the same code.
  *
- * A module in the nodes is in no registry. Each shard holds its copies by itself
- * (actors/consumer/runs/renames.c), and Start is passed on to the shards.
+ * A module that runs in the nodes is not in the registry. Each shard detects and holds such copies
+ * itself (actors/consumer/runs/renames.c), and Start is forwarded to the shards.
  */
 #include <stdio.h>
 
@@ -17,12 +17,12 @@
 #include "runtime/base/log.h"
 
 #define RETRY_MS  100u
-#define BESIDE_MS 2000u /* a Join waits so long for its worker to join the original too */
+#define BESIDE_MS 2000u /* how long a Join waits for its worker to join the original too */
 #define WATCH_MS  200u
 
 /* ---- the first position ---- */
 
-/* The registry gets the change at once unless a first Join is about to register the name. */
+/* Sets the entry's `copy_of`, and has it saved unless a first Join is about to do that anyway. */
 static void start_set_copy_of(struct ac_consumer *consumer, const char *name)
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
@@ -49,7 +49,8 @@ static void start_saved(void *owner, const struct ac_call *call)
 	}
 }
 
-/* Starts at the feed's end, at a time or, with neither, at the first event. */
+/* Starts at the feed's end if `now` is set, else at `time_ms`, or at the first event if that is
+ * 0. */
 static void start_at(struct ac_consumer *consumer, bool now, uint64_t time_ms)
 {
 	if (now || time_ms != 0) {
@@ -93,7 +94,8 @@ char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRON
 	return out;
 }
 
-/* The Join's types are sorted, like those of a release. */
+/* Returns true if the entry is a possible original: a process manager with the Join's code, tag and
+ * types. Both lists of types are sorted. */
 static bool start_has_code_of(
 	const Troupe__Consumer__Registration *entry, const Troupe__Consumers__Join *join)
 {
@@ -110,7 +112,8 @@ static bool start_has_code_of(
 	return same && join->code[0] != '\0' && !entry->projection && entry->copy_of[0] == '\0';
 }
 
-/* Returns whichever of `best` and the entry's name is the first possible original after `previous`. */
+/* Returns the entry's name if it is a possible original that sorts after `previous` and before
+ * `best`. Otherwise returns `best`. */
 static const char *start_prefer(const char *best, const Troupe__Consumer__Registration *entry,
 	const Troupe__Consumers__Join *join, const char *previous)
 {
@@ -119,7 +122,7 @@ static const char *start_prefer(const char *best, const Troupe__Consumer__Regist
 	return better && start_has_code_of(entry, join) ? entry->name : best;
 }
 
-/* Returns the next process manager, in the order of names, that has the Join's code; or NULL. */
+/* Returns the first name after `previous` of a process manager with the Join's code, or NULL. */
 static const char *start_next_original(
 	const struct ac_consumers *host, const Troupe__Consumers__Join *join, const char *previous)
 {
@@ -143,7 +146,8 @@ static void start_watch(struct ac_consumer *consumer, const char *original)
 	front->original_ms = ac_consumers_now_ms(consumer->host) + WATCH_MS;
 }
 
-/* A first position is a single event of process/NAME, and says nothing about handled events. */
+/* Returns true if the original has handled events. A first position is stored as one event of
+ * process/NAME, and does not count. */
 static bool start_has_handled(const struct ac_consumer *consumer, const struct ac_survey *original)
 {
 	const Troupe__Consumer__Registration *other =
@@ -169,7 +173,7 @@ static bool start_is_beside(
 	return false;
 }
 
-/* Examines one possible original after the other. */
+/* Decides whether a new name is a copy, by surveying each possible original in turn. */
 static void start_check_copy(struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -200,7 +204,8 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 	}
 }
 
-/* A worker may join the original later than the copy. */
+/* Starts a held copy if its worker runs the original too, which the worker may have joined
+ * later. */
 static void start_review_copy(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;
@@ -274,8 +279,8 @@ static bool start_refuse_again(struct ac_consumer_waiter *waiter)
 		"cannot start %s: it has started already", waiter->name);
 }
 
-/* Returns true, with the call failed, if the events after the checkpoints of `old` are not left to
- * its successor. */
+/* Fails the call and returns true if a successor cannot start at the checkpoints of `old`, because
+ * `old` still runs, has unfinished runs, or has no progress. */
 static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct ac_survey *old)
 {
 	const Troupe__Runs__WorkerStatus *worker = ac_survey_any_worker(old);
@@ -317,7 +322,8 @@ static bool start_refuse_after(struct ac_consumer_waiter *waiter, const struct a
 				   waiter->name, old->name);
 }
 
-/* Returns true if the call has failed. Sets the waiter's stage once the checkpoints are known. */
+/* Handles `start --after`. Returns true if the call has failed. Advances the waiter's stage once
+ * the predecessor's checkpoints are known. */
 static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
@@ -343,7 +349,7 @@ static bool start_after(struct ac_consumer *consumer, struct ac_consumer_waiter 
 	return refused;
 }
 
-/* The stages of the Start of a module. */
+/* The stages of a Start call for a process manager in a C module. */
 enum {
 	MODULE_FINDING,
 	MODULE_PLACING,
@@ -362,7 +368,7 @@ static void start_module_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Lists the shards that hold the module as a copy. */
+/* Sets waiter->places to the shards that hold the module's process manager as a copy. */
 static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset)
 {
 	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));
@@ -376,7 +382,7 @@ static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset
 	waiter->serial = 0;
 }
 
-/* A call that fails halfway can be repeated: it then finds the remaining shards. */
+/* Starts a module's process manager shard by shard. A retry after a failure does the rest. */
 static bool start_module(struct ac_consumer_waiter *waiter, bool now)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;

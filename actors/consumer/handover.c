@@ -1,17 +1,17 @@
 /*
- * handover.c - moves the consumers from the meta group to their homes when the feature `runs` is
- * turned on.
+ * handover.c - moves the consumers from the meta group to their home shards when the feature `runs`
+ * is turned on.
  *
- * Nodes learn of the feature one after the other, so an instance rejects the calls that the other
- * side of the upgrade has addressed to it, and their senders retry. Projections and process managers
- * need no more than that, because their positions are stored elsewhere.
+ * Nodes learn of the feature at different times, so an instance rejects calls from nodes that
+ * disagree with it about the feature, and the senders retry. Projections and process managers need
+ * no more than that, because their positions are stored elsewhere.
  *
- * For a subscription, the meta group's instance lets the deliveries in flight finish, and then saves
- * the entry with `at_home`. The home waits for that entry, and meanwhile passes the workers' Reports
- * on. So no finished delivery is repeated.
+ * For a subscription, the meta group's instance lets the deliveries in flight finish, and then
+ * saves the entry with `at_home`. The home shard waits for that entry, and meanwhile forwards the
+ * workers' Reports to the meta group. So no finished delivery is repeated.
  *
- * Failure: both waits are bounded. After them the home starts from the last saved position, as after
- *          a crash.
+ * Failure: both waits are bounded. After a timeout the home shard starts from the last saved
+ *          position, as after a crash.
  */
 #include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
@@ -70,7 +70,7 @@ static void handover_end_sessions(struct ac_consumer *consumer)
 	}
 }
 
-/* Returns false while the consumer has something to finish. */
+/* Hands a consumer over. Returns false while it still has a delivery or a save to finish. */
 static bool handover_release(struct ac_consumer *consumer)
 {
 	const struct ac_consumers *host = consumer->host;
@@ -102,9 +102,10 @@ void ac_handover_run(struct ac_consumers *host)
 	}
 }
 
-/* ---- in a home ---- */
+/* ---- in a home shard ---- */
 
-/* Nothing runs the entries that a restore or a recovery has brought from another cluster. */
+/* Does not wait for entries that a restore or a recovery brought from another cluster: the meta
+ * group's instance does not run those. */
 bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry)
 {
 	const uint64_t now_ms = ac_consumers_now_ms(host);
@@ -117,7 +118,8 @@ bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Regis
 	return now_ms < host->handover_ms + AWAIT_MS;
 }
 
-/* After an error the call goes on waiting, and the home then says that the session has ended. */
+/* Completes a forwarded Report. After an error the call keeps waiting, and the home shard later
+ * responds that the session has ended. */
 static void handover_relayed(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;

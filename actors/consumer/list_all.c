@@ -1,9 +1,9 @@
 /*
- * list_all.c - responds to a List of all consumers, which have many homes.
+ * list_all.c - responds to a List of all consumers, which are spread over many home shards.
  *
- * The node that gets the call reads the registry, and asks only the homes that have a matching entry,
- * each once. The registry decides what is listed: a consumer whose home does not respond in time has
- * the state "unknown", and does not look removed.
+ * The node that gets the call reads the registry, and asks each home shard that has a matching
+ * entry, once. The registry decides what is listed: a consumer whose home shard does not respond in
+ * time has the state "unknown", so that it does not look removed.
  */
 #include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
@@ -12,7 +12,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/text.h"
 
-/* Homes get half of the time that the call has left, and at most this. */
+/* The timeout for the home shards is half of the call's remaining time, and at most this. */
 #define PATIENCE_MS 2000u
 
 struct list_home {
@@ -27,7 +27,7 @@ struct list_item {
 	Troupe__Consumer__Registration *entry;
 	struct list_home *home;
 	Troupe__Consumers__Consumer unknown;
-	Troupe__Consumers__Outlet *outlet; /* has the texts of `unknown`; may be NULL */
+	Troupe__Consumers__Outlet *outlet; /* owns the URL in `unknown`; may be NULL */
 };
 
 struct ac_list_job {
@@ -98,7 +98,7 @@ static Troupe__Consumers__Consumer *list_item_unknown(struct list_item *item)
 	return out;
 }
 
-/* Returns NULL if the consumer has been removed since the registry was read. */
+/* Returns the item's status, or NULL if the consumer was removed after the registry was read. */
 static Troupe__Consumers__Consumer *list_item_status(struct list_item *item)
 {
 	const Troupe__Consumer__Registration *entry = item->entry;
@@ -137,7 +137,7 @@ static void list_job_timed_out(struct rt_thread *thread, struct rt_timer *timer)
 	list_job_reply(RT_CONTAINER(timer, struct ac_list_job, timer));
 }
 
-/* ---- the homes ---- */
+/* ---- asking the home shards ---- */
 
 static void list_home_answered(void *owner, const struct ac_call *call)
 {
@@ -198,7 +198,7 @@ static void list_job_ask_homes(struct ac_list_job *job, uint64_t registry_seq)
 
 /* ---- the registry ---- */
 
-/* A save moves a row within the table, so the table's order would change from call to call. */
+/* Sorts by creation time. The table's own order is not stable, because a save moves a row. */
 static int list_compare_items(const void *a, const void *b)
 {
 	const Troupe__Consumer__Registration *x = ((const struct list_item *)a)->entry;

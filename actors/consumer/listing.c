@@ -17,7 +17,7 @@ static bool listing_stalls(
 	       ac_consumers_now_ms(consumer->host) - pending->since_ms >= AC_CONSUMER_STALL_MS;
 }
 
-/* Of the first events of the shards, the one whose delivery began longest ago, if that stalls. */
+/* Returns the event that has been stalled longest among the shards' first events, or NULL. */
 static struct ac_queued_event *listing_stalled_event(const struct ac_consumer *consumer)
 {
 	struct ac_queued_event *oldest = NULL;
@@ -31,7 +31,7 @@ static struct ac_queued_event *listing_stalled_event(const struct ac_consumer *c
 	return oldest;
 }
 
-/* The first event of the shard that is failing, or NULL. */
+/* Returns the shard's first failing event, or NULL. */
 static struct ac_queued_event *listing_failing_in(
 	const struct ac_consumer *consumer, uint32_t shard)
 {
@@ -68,7 +68,7 @@ static uint64_t listing_lag_ms(const struct ac_consumer *consumer)
 	return now - oldest;
 }
 
-/* Does a worker without a session, which reads the feed itself, keep up? */
+/* Returns true if a worker without a session, which reads the feed itself, is keeping up. */
 static bool listing_runs_elsewhere(const struct ac_consumer *consumer)
 {
 	uint64_t seen_ms = consumer->process.foreign_ms;
@@ -167,7 +167,8 @@ static char *listing_position(const struct ac_consumer *consumer, struct rt_aren
 	return text;
 }
 
-/* Prefers a failing event that keeps the consumer from reaching `position`, which may be empty. */
+/* Returns a failing event that keeps the consumer from reaching `position`, which may be empty. If
+ * there is none, returns the result of ac_consumer_stopped_at. */
 static const struct ac_queued_event *listing_stop_before(
 	const struct ac_consumer *consumer, const char *position)
 {

@@ -109,13 +109,13 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 /* The stages of Skip and Continue. */
 enum {
 	STAGE_NEW,
-	STAGE_ENGINE,  /* the engine of the place has the call */
-	STAGE_STORING, /* the call is to be stored for process managers that no engine drives */
+	STAGE_ENGINE,  /* waiting for the engine of the event's shard */
+	STAGE_STORING, /* the call must be stored, for process managers that no engine drives */
 	STAGE_LISTING
 };
 
-/* The place that the call names or, if it names none, at which the consumer has stopped. Returns
- * false, with the call failed, if there is neither. */
+/* Sets *out to the SHARD:OFFSET that the call names or, by default, at which the consumer has
+ * stopped. Fails the call and returns false if there is neither. */
 static bool operator_place_of(const struct ac_consumer_waiter *waiter,
 	const struct ac_consumer *consumer, struct pr_shard_offset *out)
 {
@@ -150,7 +150,8 @@ static bool operator_place_of(const struct ac_consumer_waiter *waiter,
 	return true;
 }
 
-/* Parks the failing event at the place, or the oldest one. Returns whether there was one. */
+/* Parks the failing event at `place`, or the oldest if that is NULL. Returns false if none
+ * fails. */
 static bool operator_park(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
 	struct ac_queued_event *pending =
@@ -183,7 +184,8 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 		}
 		parked = has_missed || operator_park(consumer, named ? &place : NULL) || parked;
 	}
-	/* A skip for a failing event must not cost a rebuild, or another database, its order. */
+	/* Skip the wait for causes only if no event was parked. Otherwise a skip for a failing
+	 * event would break the causal order in a rebuild or another database. */
 	for (struct ac_consumer *consumer = named || parked ? NULL : operator_next(waiter, NULL);
 		consumer != NULL; consumer = operator_next(waiter, consumer)) {
 		parked = ac_waiting_skip(consumer) || parked;
@@ -212,7 +214,7 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
 	} else if (consumer != NULL && consumer->front != NULL) {
 		consumer->front->entry_hash =
-			0; /* The engines read the skips with the registration. */
+			0; /* Make the engines reload the registration, and with it the skips. */
 	} else if (consumer != NULL) {
 		consumer->process.read_ms = 0;
 		ac_consumer_wake(consumer);
@@ -220,8 +222,8 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* An engine refuses a place at which it has no run. Such a call is stored, as are the calls
- * for a worker that reads the feed itself. */
+/* Handles an engine's response to Skip or Continue. An engine refuses an event for which it has no
+ * run. The call is then stored instead, as it is for a worker that reads the feed itself. */
 static void operator_engine_answered(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;
@@ -240,8 +242,8 @@ static void operator_engine_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Finds the call's place, and passes the call on to its engine if it has one. Returns false while
- * that goes on, and if the call has failed, which sets waiter->finished. */
+/* Finds the event that the call is for, and forwards the call to the event's engine, if any.
+ * Returns false while waiting for the engine, or after a failure, which sets waiter->finished. */
 static bool operator_pass_on(
 	struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, const char *verb)
 {
@@ -270,7 +272,8 @@ static bool operator_pass_on(
 	return !has_engines;
 }
 
-/* Returns false while the call has to wait. The entity does not know the shards' checkpoints. */
+/* Stores a Skip in process/NAME. Checks the shard's checkpoint first, because that entity does not
+ * know it. Returns false while the call has to wait. */
 static bool operator_store_skip(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	Troupe__Process__Skip skip = TROUPE__PROCESS__SKIP__INIT;
@@ -296,7 +299,7 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	if (waiter->stage == STAGE_LISTING) { /* It is to show the consumer after the skip. */
+	if (waiter->stage == STAGE_LISTING) { /* Wait until the listing reflects the skip. */
 		return waiter->request == NULL &&
 		       (consumer == NULL || consumer->front != NULL ||
 			       (consumer->process.read_ms != 0 &&
@@ -312,7 +315,7 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 							  : waiter->finished;
 }
 
-/* A Continue that is being written to the journal. It may outlast the leadership. */
+/* A Continue that is being written to "$journal". The write may outlast the leadership. */
 struct operator_continuing {
 	struct ac_consumers *host;
 	struct pr_shard_offset place;
@@ -335,7 +338,8 @@ static void operator_continued(void *arg, struct ac_call *call)
 	free(continuing);
 }
 
-/* A worker that reads the feed itself may have the event too, so "$journal" always gets the mark. */
+/* Always stores the Continue in "$journal" too: a worker that reads the feed itself may have the
+ * event. */
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
@@ -353,7 +357,7 @@ bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 	return true;
 }
 
-/* ---- Order ---- */
+/* ---- Order: an operator's instruction to a projection ---- */
 
 /* A worker that can write is preferred, then the newest release, then the live tables. */
 static bool operator_is_better(
@@ -372,7 +376,8 @@ static bool operator_is_better(
 	return best->join->rebuilding && !session->join->rebuilding;
 }
 
-/* Returns NULL, with the call failed, unless the call names one database that has workers. */
+/* Returns the session that is to carry out the instruction. Fails the call and returns NULL unless
+ * the call matches exactly one database that has workers. */
 static struct ac_consumer_session *operator_choose(const struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer_session *session, *best = NULL;
@@ -446,7 +451,7 @@ bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 	}
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer_session *session = operator_choose(waiter);
-	/* Parked events are in the database, where the node cannot check them one by one. */
+	/* Check the release as a whole: the node cannot see the parked events in the database. */
 	const char *type =
 		session != NULL && strcmp(ask->verb, "redrive") == 0
 			? ac_readers_outdated_type(&session->readers, session->consumer->entry)
@@ -479,7 +484,8 @@ void ac_consumer_action_end(
 	if (result != NULL && result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
 		Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
 		listing.reply = result->reply;
-		session->verify = true; /* Its next result says how many events are parked now. */
+		/* Force a delivery, whose result has the new count of parked events. */
+		session->verify = true;
 		ac_reply_message(waiter->call, &listing.base);
 		waiter->finished = true;
 	} else if (result != NULL) {

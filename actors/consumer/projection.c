@@ -16,11 +16,11 @@
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
-#define EMPTY_MS      100u /* between deliveries that only move the position */
+#define EMPTY_MS      100u /* least interval between deliveries that have no events */
 #define RETRY_MS      100u
 #define RETRY_MAX_MS  5000u
-#define ATTEMPTS      3u /* before an event is parked */
-#define WORK_DELIVERY 2u /* field of Work */
+#define ATTEMPTS      3u /* failed attempts before an event is parked */
+#define WORK_DELIVERY 2u /* the number of Work's field for deliveries */
 
 /* ---- positions ---- */
 
@@ -85,8 +85,8 @@ static void projection_reject_position(struct ac_consumer *consumer, const char 
 	free(why);
 }
 
-/* Empty tables have missed nothing. Tables that are filled when they are first registered may be of any
- * age. */
+/* Empty tables start afresh, so earlier sweeps do not affect them. Tables that are already filled
+ * when first registered may be of any age, so they get the earliest creation time. */
 static void projection_note_beginning(struct ac_consumer *consumer, const char *position)
 {
 	if (position[0] == '\0' && ac_consumer_is_listed(consumer)) {
@@ -137,7 +137,7 @@ static bool projection_is_failing(const struct ac_queued_event *pending)
 	return pending->failures > 0 && !pending->projection.park;
 }
 
-/* The database has the shard at this offset. */
+/* Records that the database has reached this offset in the shard, and frees the events up to it. */
 static void projection_store(
 	struct ac_consumer *consumer, uint32_t index, uint64_t offset, uint32_t mark)
 {
@@ -192,7 +192,7 @@ static void projection_added(struct ac_consumer *consumer, struct ac_queued_even
 
 /* ---- building a delivery ---- */
 
-/* The failing event of the record that begins with `first`, or NULL. */
+/* Returns the failing event in the record that begins with `first`, or NULL. */
 static const struct ac_queued_event *projection_failing_in(const struct ac_queued_event *first)
 {
 	for (const struct ac_queued_event *pending = first;
@@ -212,8 +212,8 @@ static void projection_count_failure(struct ac_consumer *consumer, struct ac_que
 			  rt_backoff_ms(pending->failures - 1, RETRY_MS, RETRY_MAX_MS);
 }
 
-/* May the session get the record that begins with `first`? An event that it would misread stops the
- * projection and is not parked, since another release reads it. */
+/* Returns true if the session may get the record that begins with `first`. An event that it would
+ * misread stops the projection, and is not parked because another release can read it. */
 static bool projection_admits(struct ac_consumer_session *session, struct ac_queued_event *first)
 {
 	const struct ac_consumer_shard *ceiling = session->consumer->projection.ceiling;
@@ -233,7 +233,7 @@ static bool projection_admits(struct ac_consumer_session *session, struct ac_que
 	return ac_waiting_is_over(session->consumer, first, session->join->cause_wait_ms);
 }
 
-/* No position points between the events of one record. */
+/* Adds all events of the next record to the delivery: a position cannot point inside a record. */
 static void projection_take_record(
 	struct ac_consumer_session *session, struct ac_consumer_shard *shard)
 {
@@ -249,7 +249,8 @@ static void projection_take_record(
 	}
 }
 
-/* A record that has failed is retried alone, so that it takes no other events down with it. */
+/* Adds a failed record whose retry is due. It is sent alone, so that it cannot fail other
+ * events. */
 static bool projection_take_retry(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -273,7 +274,7 @@ static bool projection_has_capacity(const struct ac_consumer_session *session)
 	       session->flight_bytes < AC_CONSUMER_WORK_BYTES;
 }
 
-/* Goes round the shards until none has a record whose causes are met. */
+/* Adds records from the shards round robin, until the delivery is full or no record is ready. */
 static void projection_take_events(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -291,9 +292,9 @@ static void projection_take_events(struct ac_consumer_session *session)
 	}
 }
 
-/* The first position of a projection that starts later than the beginning is stored by one
- * transaction for all shards: a position with some of them at 0 would mean "from the beginning"
- * there. */
+/* Selects the shards for a delivery, and returns their number. A projection that starts after the
+ * beginning stores its first position for all shards in one transaction, because a shard left at 0
+ * would mean "from the beginning". */
 static uint32_t projection_begin(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -310,7 +311,7 @@ static uint32_t projection_begin(struct ac_consumer_session *session)
 	return taken;
 }
 
-/* Sets `to` of the shards that are being built. Returns whether any of them moves. */
+/* Sets the end offset `to` of each shard in the delivery. Returns true if any shard advances. */
 static bool projection_cut(struct ac_consumer *consumer)
 {
 	const struct ac_consumer_shard *ceiling = consumer->projection.ceiling;
@@ -459,7 +460,7 @@ static void projection_event_failed(
 	}
 }
 
-/* An outlet's next attempt goes to another node, if there is one. */
+/* Starts the session's backoff. An outlet's next attempt goes to another node, if there is one. */
 static void projection_back_off(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -473,15 +474,16 @@ static void projection_back_off(struct ac_consumer_session *session)
 	session->verify = true;
 }
 
-/* If the delivery's shards have only gone ahead, another writer has applied those events. Otherwise
- * the tables were reset or put back, and nothing that is known about any shard holds any more. */
+/* Handles a database whose position is not the expected one. If the delivery's shards are only
+ * ahead, another writer has applied those events. Otherwise the tables were reset or restored, and
+ * the known offsets of all shards are invalid. */
 static void projection_stale(struct ac_consumer_session *session, const char *position)
 {
 	struct ac_consumer *consumer = session->consumer;
 	uint32_t count = ac_consumer_shard_count(consumer);
 	struct projection_position found = projection_position_new(count, position);
 	bool differs = !found.valid;
-	/* Kafka's position may be from before a restore, which only a read from there finds out. */
+	/* An outlet's position in Kafka may predate a restore. Only a feed read can detect that. */
 	bool ahead =
 		found.valid && !consumer->projection.starting && !ac_consumer_is_outlet(consumer);
 	for (uint32_t i = 0; found.valid && i < count; i++) {
@@ -506,7 +508,7 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 	ac_subscription_note_position(consumer, true);
 }
 
-/* The node that has reached an outlet's destination stays its owner. */
+/* Moves the session first, so that the node that reached the outlet's destination keeps it. */
 static void projection_keep_owner(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -556,7 +558,7 @@ static void projection_result(
 		return;
 	}
 	if (session->voided) {
-		/* Whatever became of it, the next delivery finds out. */
+		/* Ignore the result: the next delivery finds out the database's position. */
 	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
 		projection_committed(session, result);
 	} else if (session->provisional) {

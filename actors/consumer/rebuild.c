@@ -1,18 +1,19 @@
 /*
  * rebuild.c - decides when a projection's new tables may replace the live ones.
  *
- * A rebuild chases the end of the feed in rounds, until a round is short. The swap must not take
- * rows away from readers, so from then on the live tables get only events that the rebuild has
- * committed. One more round takes the rebuild past everything that they got before, even from a
- * worker that died before it reported. Then the rebuild has caught up, and stays ahead.
+ * In each round a rebuild reads up to the current end of the feed, until a round is short. The swap
+ * must not take rows away from readers, so from then on the live tables get only events that the
+ * rebuild has committed. One more round takes the rebuild past every event that the live tables got
+ * before, even through a worker that died before it reported. Then the rebuild has caught up, and
+ * stays ahead.
  *
- * Failure: a rebuild that fails, stalls or loses its workers releases the live tables, and starts
- *          to chase again.
+ * Failure: a rebuild that fails, stalls or loses its workers stops holding the live tables back,
+ *          and begins its rounds again.
  */
 #include "actors/consumer/consumers_core.h"
 
 #define SHORT_ROUND_MS 1000u
-#define ROUNDS_MAX     10u /* after so many long rounds, the next one counts as short */
+#define ROUNDS_MAX     10u /* after this many long rounds, a round counts as short anyway */
 
 void ac_rebuild_reset(struct ac_consumer *consumer)
 {
@@ -24,7 +25,7 @@ void ac_rebuild_reset(struct ac_consumer *consumer)
 
 const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live)
 {
-	/* A first position is stored for all shards at once, so it cannot be cut short. */
+	/* A first position is stored for all shards at once, so no ceiling may limit it. */
 	if (live->projection.starting) {
 		return NULL;
 	}

@@ -1,10 +1,10 @@
 /*
  * registry.c - loads and saves the consumers' entries in the registry, a table in the meta group.
  *
- * All homes share the table, and each writes only the rows of its own names. A write expects the
- * sequence number at which the table was last seen, so the limits hold although each home checks them
- * alone, and a late write of an earlier leader replaces nothing. After a conflict the table is read
- * again. If another writer has then changed this home's own rows, the home starts afresh.
+ * All home shards share the table, and each writes only the rows of its own consumers. Writes use
+ * optimistic concurrency on the table's sequence number. So the limits hold although each home
+ * checks them alone, and a late write of an earlier leader overwrites nothing. After a conflict the
+ * table is read again. If another writer has changed this home's rows, its service restarts.
  */
 #include <stdio.h>
 
@@ -16,7 +16,7 @@
 #define KEY_MAX  320u
 #define RETRY_MS 100u
 
-/* The rows of one instance. */
+/* The registry entries that this instance serves, with the hashes of their rows. */
 struct registry_own {
 	Troupe__Consumer__Registration **entries;
 	uint64_t *hashes;
@@ -58,7 +58,7 @@ static void registry_forget_others(struct ac_consumers *host)
 	host->registry.other_count = 0;
 }
 
-/* Keeps the entries of other homes, and returns the rest. */
+/* Stores the entries of other home shards in `host`, and returns this instance's own entries. */
 static struct registry_own registry_split(
 	struct ac_consumers *host, const Troupe__Consumer__Table *table)
 {
@@ -114,8 +114,8 @@ static bool registry_has(const struct registry_own *own, uint64_t hash)
 	return at < own->count;
 }
 
-/* Returns false if another writer has changed the consumer's row. A save whose outcome was unknown may
- * have taken effect. */
+/* Returns false if another writer has changed the consumer's row. A save whose outcome was unknown
+ * may have taken effect. */
 static bool registry_confirm(struct ac_consumer *consumer, const struct registry_own *own)
 {
 	if (registry_has(own, consumer->sent_hash)) {
@@ -126,8 +126,8 @@ static bool registry_confirm(struct ac_consumer *consumer, const struct registry
 	return consumer->stored_hash == 0 || registry_has(own, consumer->stored_hash);
 }
 
-/* Compares the consumers with their rows. A new consumer that no longer fits is dropped, so that its
- * waiting call is decided again. */
+/* Compares the consumers with their rows. A new consumer that no longer fits is dropped, so that
+ * its waiting call is decided again. */
 static void registry_compare(struct ac_consumers *host, const struct registry_own *own)
 {
 	size_t confirmed = 0;
@@ -187,8 +187,9 @@ static void registry_read(struct ac_consumers *host)
 		registry_was_read, host);
 }
 
-/* The list of all homes passes on, in `expected`, the sequence number at which it has read the table.
- * So a home notices another writer within a second, without polling. */
+/* A List of all consumers sets `expected` to the sequence number at which it read the table. A
+ * higher number triggers a read, so a home notices another writer within a second, without
+ * polling. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh)
 {
 	struct ac_consumers *host = waiter->host;
@@ -273,7 +274,7 @@ static void registry_save(struct ac_consumer *consumer)
 	rt_bytes_free(value);
 }
 
-/* The oldest comes first, so a removal is saved before a new consumer with the same key. */
+/* Returns the oldest unsaved consumer, so a removal is saved before a new entry with its key. */
 static struct ac_consumer *registry_first_dirty(const struct ac_consumers *host)
 {
 	struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers);
@@ -289,9 +290,9 @@ bool ac_claims_are_saved(const struct ac_consumers *host)
 	       host->rows.offset <= host->options.shard->committed;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
-/* Reads and saves take turns, so that a save that keeps failing holds up no Join. */
+/* Alternates reads and saves, so that a save that keeps failing does not block Joins. */
 void ac_claims_run(struct ac_consumers *host)
 {
 	if (host->registry.request != NULL || ac_consumers_now_ms(host) < host->registry.retry_ms) {
