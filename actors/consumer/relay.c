@@ -1,23 +1,23 @@
-/* relay.c - keeps a relayed worker's sessions with the engines: the calls Open, Poll and Send of
- * runs.proto. */
+/* relay.c - maintains the relay's sessions with the run engines, using the calls Open, Poll and
+ * Send of runs.proto. */
 #include "actors/consumer/relay.h"
 
 #include "actors/system/run_rows.h"
 #include "proto/buffer_fields.h"
 #include "proto/validate.h"
 
-#define LEASE_MS   3000u /* the relay's own, since the worker's may be an hour */
+#define LEASE_MS   3000u /* lease with the engines; the worker's own lease may last an hour */
 #define POLL_MS    1000u
 #define CALL_MS    2000u
-#define OPEN_MS    1000u /* a Join waits so long for a shard without a leader */
+#define OPEN_MS    1000u /* how long a Join waits for a shard without a leader */
 #define RETRY_MS   50u
 #define DENIED_MS  1000u
-#define SEND_BYTES (AC_RUNS_PAYLOAD_MAX - 64u) /* of the messages of one Send */
+#define SEND_BYTES (AC_RUNS_PAYLOAD_MAX - 64u) /* limit on the messages in one Send */
 
 enum {
 	SEND_MESSAGE = 3,
 	TO_NODE_RUN = 2
-}; /* fields of runs.proto */
+}; /* runs.proto field numbers */
 
 static uint64_t relay_now_ms(const struct ac_relay *relay)
 {
@@ -29,7 +29,7 @@ static uint32_t relay_shard_count(const struct ac_relay *relay)
 	return ac_consumer_shard_count(relay->session->consumer);
 }
 
-/* Frees the payload. */
+/* Sends a call to the shard's engine with the session's token, and frees in.payload. */
 static void relay_call(const struct ac_relay *relay, struct ac_request **slot, uint32_t shard,
 	struct pr_call in, ac_request_done *done, void *owner)
 {
@@ -37,7 +37,8 @@ static void relay_call(const struct ac_relay *relay, struct ac_request **slot, u
 	port.timeout_ms = in.timeout_ms;
 	in.kind = TROUPE__KIND__KIND_QUERY;
 	in.by = relay->session->by;
-	if (!rt_bytes_is(in.name, "Send")) { /* There it would list denied operations. */
+	if (!rt_bytes_is(in.name, "Send")) {
+		/* In a Send, `position` lists denied operations, not the token's permissions. */
 		in.position = relay->session->selection.permissions;
 	}
 	ac_engine_call(&port, slot, shard, in, done, owner);
@@ -90,8 +91,8 @@ static void link_free(struct ac_relay_link *link)
 	free(link);
 }
 
-/* Turns to the link's next shard, since this one may have lost its leader. Returns false if the link
- * has no shard left. */
+/* Moves link->target to the link's next shard, because the current one may have lost its leader.
+ * Returns false if the link has no shard left. */
 static bool link_turn(struct ac_relay_link *link)
 {
 	uint32_t count = relay_shard_count(link->relay);
@@ -264,7 +265,7 @@ static void relay_take_opened(struct ac_relay_shard *shard, const Troupe__Runs__
 			.needed = relay->leaving || relay->leave ? ++relay->changes : 0};
 		LIST_INSERT_HEAD(&relay->links, link, in_relay);
 	} else if (link == NULL || shard->moves != relay->moves) {
-		return; /* A Work may have brought newer shards than this response has. */
+		return; /* A Work message may have brought a newer list of shards. */
 	}
 	link_add_shards(link, opened->shards, opened->n_shards);
 }
@@ -337,7 +338,8 @@ static void relay_answer_join(struct ac_relay *relay)
 	relay->join = NULL;
 }
 
-/* Nobody waits for the last Send. It has no messages, since it may overtake earlier ones. */
+/* Sends each engine a final Send, and does not wait for the response. That Send carries no
+ * messages, because it may overtake earlier Sends. */
 void ac_relay_close(struct ac_consumer_session *session)
 {
 	struct ac_relay *relay = session->relay;

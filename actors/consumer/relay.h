@@ -1,9 +1,11 @@
 /*
- * relay.h - serves a worker of consumers.proto from the engines of runs.proto.
+ * relay.h - lets an older worker, which speaks only consumers.proto, run process managers on the
+ * run engines (runs.proto).
  *
- * For each session of such a worker the front is itself a worker toward all engines, with the
- * session's id as its number, and with the session's token. A *link* is one of its sessions with an
- * engine. The worker still sends its commands itself, and retries its steps itself.
+ * For each session of such a worker, the consumer service (front.h) acts as a worker toward all
+ * engines. It uses the session's id as the worker number, and the session's token. A *link* is the
+ * relay's session with one engine. The worker still sends its commands and retries its steps
+ * itself.
  *
  *   from the worker           to the engine   from the engine   to the worker
  *                                             START             a Delivery
@@ -24,26 +26,27 @@ struct ac_relay_link {
 	struct ac_relay *relay;
 	uint64_t session;
 	struct ac_request *poll, *send;
-	uint64_t received, number; /* of the last Work, and of the last Send */
-	uint64_t poll_ms, send_ms; /* no such call starts before these times */
-	uint32_t target;           /* the shard to which calls go */
-	/* Packed items of Send.messages. The first `sending` bytes belong to the Send `number`. */
+	uint64_t received, number; /* sequence numbers of the last Work and the last Send */
+	uint64_t poll_ms, send_ms; /* earliest times for the next Poll and the next Send */
+	uint32_t target;           /* the shard that the link's calls are sent to */
+	/* Packed Send.messages items. The first `sending` bytes go into the current Send. */
 	struct pr_buffer outbox;
 	size_t sending;
-	/* The relay's `changes` when the Send was built, and those that the engine has confirmed. */
+	/* The values of relay->changes that the current Send covers, and that the engine has
+	 * acknowledged. */
 	uint64_t sent, confirmed;
-	uint64_t needed;  /* the last of the relay's `changes` that concerns this link */
-	bool unconfirmed; /* the Send `number` must be repeated until it succeeds */
-	bool leaves;      /* that Send ends the session */
+	uint64_t needed;  /* relay->changes at the last change that concerns this link */
+	bool unconfirmed; /* the current Send must be retried until it succeeds */
+	bool leaves;      /* the current Send ends the session with the engine */
 };
 
 struct ac_relay_shard {
 	struct ac_relay *relay;
 	struct ac_relay_link *link; /* NULL if no link has the shard */
 	struct ac_request *open;
-	uint64_t open_ms; /* no Open starts before this time */
-	uint64_t moves;   /* the relay's `moves` when the Open was sent */
-	bool tried;       /* an Open has failed, or a link has had the shard */
+	uint64_t open_ms; /* earliest time for the next Open call */
+	uint64_t moves;   /* relay->moves when the Open call was sent */
+	bool tried;       /* an Open call has failed, or a link has served the shard */
 };
 
 #define AC_RELAY_ENDED 16u
@@ -51,45 +54,46 @@ struct ac_relay_shard {
 struct ac_relay {
 	struct ac_consumer_session *session;
 	struct ac_relay_deliveries *deliveries;
-	struct ac_call *join; /* is answered when each shard has been tried */
+	struct ac_call *join; /* the worker's Join; waits until all shards are `tried` */
 	struct rt_bytes packed_join;
 	LIST_HEAD(, ac_relay_link) links;
-	uint64_t ended[AC_RELAY_ENDED]; /* a ring of the last sessions that were given up */
+	uint64_t ended[AC_RELAY_ENDED]; /* ring buffer of the ids of the last freed links */
 	uint32_t ended_count;
-	uint64_t changes;  /* counts what the engines have to be told */
-	uint64_t moves;    /* counts how often links have lost shards */
-	bool leaving;      /* the engines have been told, or are being told, of session->leaving */
-	bool leave;        /* each link ends with its last message */
+	uint64_t changes;  /* counts the updates that must be sent to the engines */
+	uint64_t moves;    /* counts the times that a link's shards were replaced */
+	bool leaving;      /* session->leaving, as sent or being sent to the engines */
+	bool leave;        /* each link ends its session with its last message */
 	bool unregistered; /* an engine does not know the process manager or the release */
 	struct ac_relay_shard shards[];
 };
 
 /* ---- relay.c ---- */
-/* Starts to relay for a new session. Takes the call Join, whose response is set, and returns it when
- * the engines know the worker. */
+/* Starts relaying for a new session. Takes ownership of the Join call, whose response must already
+ * be set, and sends that response once the engines know the worker. */
 void ac_relay_open(struct ac_consumer_session *session, struct ac_call *join);
 void ac_relay_close(struct ac_consumer_session *session);
-/* Makes the calls that are due. May end the session. */
+/* Sends the Open, Poll and Send calls that are due. May end the session. */
 void ac_relay_run(struct ac_consumer_session *session);
-/* Passes on `leaving` and `leave` of a Report. Returns a number for ac_relay_has_told. */
+/* Forwards the flags `leaving` and `leave` of a worker's Report to the engines. Returns the value
+ * to pass to ac_relay_has_told. */
 uint64_t ac_relay_reported(struct ac_consumer_session *session, bool leave);
-/* Returns true if the engines have everything that was reported up to that number. */
+/* Returns true if the engines have acknowledged all updates up to number `changes`. */
 bool ac_relay_has_told(const struct ac_consumer_session *session, uint64_t changes);
-/* Queues a ToNode that is packed without its field `run`. */
+/* Queues a ToNode message for the engine. `message` is packed without the field `run`. */
 void ac_relay_send(struct ac_relay_link *link, uint64_t run, struct rt_bytes message);
 
 /* ---- relay_deliveries.c ---- */
 struct ac_relay_deliveries *ac_relay_deliveries_new(void);
-/* Fails the calls that still wait. */
+/* Frees all deliveries, and fails their pending Step and Record calls. */
 void ac_relay_deliveries_free(struct ac_relay *relay);
 void ac_relay_take(struct ac_relay_link *link, const Troupe__Runs__ToWorker *message);
-/* Detaches the deliveries of shards that the link no longer has. */
+/* Detaches from the link the deliveries of the shards that it no longer serves. */
 void ac_relay_detach(struct ac_relay_link *link);
-/* Responds to the calls Step and Record that have waited too long. */
+/* Fails, with BUSY, the Step and Record calls that have waited too long for an engine. */
 void ac_relay_expire(struct ac_relay *relay);
 void ac_relay_deliver(struct ac_consumer_session *session, struct pr_buffer *work);
 void ac_relay_result(struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
-/* Handle the calls Step and Record, and may take the waiter's call. */
+/* Handle a worker's Step and Record calls. Both may take ownership of waiter->call. */
 void ac_relay_step(struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
 void ac_relay_record(struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
 

@@ -1,12 +1,12 @@
 /*
  * relay_deliveries.c - translates between the runs of the engines and the deliveries of a relayed
- * worker.
+ * worker (relay.h).
  *
- * Such a worker cannot be told to drop a delivery, and has no attempts apart from its deliveries. So
- * a delivery outlives its run. If the shard gets another leader, the delivery is *detached*; when
- * the new leader starts the same trigger, the relay repeats the operations for the worker, whose
- * steps keep running meanwhile. If the run halts, its retry waits until the worker has reported the
- * delivery, so that the worker never has one event twice at once.
+ * Such a worker cannot be told to drop a delivery, and runs step attempts only within a delivery.
+ * So a delivery can outlive its run. If the shard gets a new leader, the delivery is *detached*.
+ * When the new leader starts a run for the same event, the relay resends the delivery's operations,
+ * while the worker's steps keep running. If a run halts, its retry waits until the worker has
+ * reported the delivery's result, so that the worker never handles one event twice at once.
  */
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/process/positional.h"
@@ -17,15 +17,16 @@
 #include "runtime/base/hash.h"
 
 #define BUCKETS      512u
-#define FLIGHT_MAX   2048u /* deliveries at the worker; the low bits of a ticket are its slot */
+#define FLIGHT_MAX   2048u /* most deliveries at the worker; ticket % FLIGHT_MAX indexes `flight` */
 #define FLIGHT_BYTES (8u << 20)
-#define KEPT_BYTES   (16u << 20) /* of the operations that can be repeated */
-#define OUTBOX_BYTES (1u << 20)  /* above which a link takes no further operation */
+#define KEPT_BYTES   (16u << 20) /* limit on the operations that are kept for resending */
+#define OUTBOX_BYTES (1u << 20)  /* a link with a larger outbox accepts no more operations */
 #define RESULT_MAX   (128u * 1024u)
-#define ANSWER_MS    500u /* a call that waits holds up the other responses of its message */
+/* longest wait of a call, which delays the other responses in its message */
+#define ANSWER_MS    500u
 #define BUSY_MS      20u
-#define EARLY_MS     5000u /* a command waits so long for those with lower numbers */
-#define DETACHED_MS  5000u /* a delivery waits so long for the new leader's START */
+#define EARLY_MS     5000u /* how long a command waits for commands with lower numbers */
+#define DETACHED_MS  5000u /* how long a detached delivery waits for the new leader's START */
 #define KEY_MAX      64u
 #define IS_OVER      "the delivery is over: its event was reported, skipped or finished elsewhere"
 
@@ -37,9 +38,9 @@ enum {
 enum {
 	FLAG_JSON = 1,
 	FLAG_FOREIGN = 2
-}; /* of ToNode.flags */
+}; /* ToNode.flags bits */
 
-/* A command or a recorded step. */
+/* One operation of a run: a command or a recorded step. */
 struct op {
 	TAILQ_ENTRY(op) in_waiting;
 	struct ac_call *call; /* a Step or a Record that waits for the engine, or NULL */
@@ -49,35 +50,35 @@ struct op {
 	bool recording; /* `call` is a Record */
 	uint64_t name_hash;
 	struct rt_bytes message; /* the packed ToNode, without `run`; empty if it was not kept */
-	uint32_t attempt;        /* of this run's last ATTEMPT; 0 if there was none */
+	uint32_t attempt;        /* number of the run's last ATTEMPT; 0 if none */
 	uint32_t key_size;
 	char key[KEY_MAX + 1];
-	struct rt_bytes result; /* the recorded result, once the engine has told it */
+	struct rt_bytes result; /* the recorded result, once the engine has sent it */
 };
 
 struct delivery {
 	LIST_ENTRY(delivery) by_trigger;
-	LIST_ENTRY(delivery) by_run;    /* while it has a link */
-	TAILQ_ENTRY(delivery) in_ready; /* while `ready` */
+	LIST_ENTRY(delivery) by_run;    /* listed only while `link` is set */
+	TAILQ_ENTRY(delivery) in_ready; /* listed only while `ready` is set */
 	struct ac_relay *relay;
-	struct ac_relay_link *link; /* NULL if it is detached or refused */
+	struct ac_relay_link *link; /* NULL if the delivery is detached or refused */
 	uint64_t run;
-	uint64_t ticket; /* 0 until the worker has it */
-	bool ready;      /* it goes to the worker next */
+	uint64_t ticket; /* 0 until the delivery is sent to the worker */
+	bool ready;      /* queued for sending to the worker */
 	uint32_t shard, index;
 	uint64_t offset;
-	struct rt_bytes events; /* until the worker has it */
+	struct rt_bytes events; /* freed once sent to the worker */
 	size_t size;
-	char *refusal; /* if not NULL, the run is gone, and this is the response to each call */
-	struct delivery *retry; /* the next run of the trigger, which waits for this one's report */
-	uint64_t detached_ms;   /* since when the shard has had a link again; 0 if it has not */
-	uint64_t early_ms;      /* since when a command waits for lower numbers; 0 if none does */
+	char *refusal; /* if set, the run is gone, and every call is refused with this text */
+	struct delivery *retry; /* the event's next run, which waits for this delivery's result */
+	uint64_t detached_ms;   /* when the shard was seen to have a link again; else 0 */
+	uint64_t early_ms;      /* when a command began to wait for lower numbers; else 0 */
 	struct op **ops;
 	uint32_t op_count, op_cap;
-	uint32_t next_command; /* one past the highest number of a command */
-	uint32_t seen;         /* outcomes of this run */
-	uint32_t noted;        /* 1 + the operation that has a NOTE; 0 if none has */
-	bool incomplete;       /* some operation was not kept */
+	uint32_t next_command; /* the highest command number so far, plus 1 */
+	uint32_t seen;         /* number of outcomes received for this run */
+	uint32_t noted;        /* 1 + the index of the operation with a NOTE; 0 if none */
+	bool incomplete;       /* an operation's message was not kept for resending */
 };
 
 LIST_HEAD(deliveries, delivery);
@@ -85,7 +86,7 @@ LIST_HEAD(deliveries, delivery);
 struct ac_relay_deliveries {
 	struct deliveries by_trigger[BUCKETS], by_run[BUCKETS];
 	TAILQ_HEAD(, delivery) ready;
-	TAILQ_HEAD(, op) waiting; /* in the order of their calls */
+	TAILQ_HEAD(, op) waiting; /* operations with a pending call, oldest call first */
 	struct delivery *flight[FLIGHT_MAX];
 	uint32_t flight_count, next_slot;
 	size_t flight_bytes, kept_bytes;
@@ -101,7 +102,7 @@ static struct deliveries *deliveries_of_run(const struct ac_relay_link *link, ui
 	return &link->relay->deliveries->by_run[rt_hash_mix(link->session + run) % BUCKETS];
 }
 
-/* ---- calls that wait ---- */
+/* ---- pending Step and Record calls ---- */
 
 static void op_answer(struct ac_relay *relay, struct op *op)
 {
@@ -122,7 +123,8 @@ static void op_give_up(struct ac_relay *relay, struct op *op)
 	op_answer(relay, op);
 }
 
-/* Responds to the operation's call if the engine has said enough. */
+/* Responds to the operation's pending call if the engine has sent what the call needs: a Record
+ * needs the result, and a Step needs the key or the result. */
 static void op_settle(struct ac_relay *relay, struct op *op)
 {
 	if (op->call == NULL || (op->result.size == 0 && (op->recording || op->key_size == 0))) {
@@ -140,7 +142,8 @@ static void op_settle(struct ac_relay *relay, struct op *op)
 	op_answer(relay, op);
 }
 
-/* Takes the waiter's call. The worker has given up an earlier call for the operation. */
+/* Makes the waiter's call the operation's pending call. An earlier pending call is failed, because
+ * the worker has abandoned it. */
 static void op_wait(
 	struct ac_relay *relay, struct op *op, struct ac_consumer_waiter *waiter, bool recording)
 {
@@ -213,7 +216,7 @@ static struct deliveries *deliveries_of_trigger(const struct delivery *delivery)
 	return &delivery->relay->deliveries->by_trigger[hash % BUCKETS];
 }
 
-/* Returns the delivery of the same trigger that the worker has, or NULL. */
+/* Returns another delivery of the same event that is already at the worker, or NULL. */
 static struct delivery *delivery_find_earlier(const struct delivery *delivery)
 {
 	struct delivery *other;
@@ -280,7 +283,7 @@ void ac_relay_deliveries_free(struct ac_relay *relay)
 	free(relay->deliveries);
 }
 
-/* The worker knows nothing of a delivery without a ticket, which can simply be dropped. */
+/* A delivery without a ticket was never sent to the worker, so it is freed instead of detached. */
 void ac_relay_detach(struct ac_relay_link *link)
 {
 	struct delivery *delivery, *next;
@@ -364,8 +367,8 @@ static void delivery_halt(struct delivery *delivery, const char *why)
 	delivery_tell(delivery, &halt);
 }
 
-/* Takes an ATTEMPT or an OUTCOME. A worker repeats a command that has its outcome, and gets the same
- * response from the target. */
+/* Handles an ATTEMPT or OUTCOME message from the engine. If a command already has an outcome, the
+ * worker still sends it again, and gets the same response from the target entity. */
 static void delivery_take_news(struct delivery *delivery, const Troupe__Runs__ToWorker *message)
 {
 	static const char unknown[] =
@@ -406,7 +409,7 @@ void ac_relay_take(struct ac_relay_link *link, const Troupe__Runs__ToWorker *mes
 		relay_start(link, message);
 	} else if (delivery == NULL ||
 		   message->kind == TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_FORGET) {
-		/* The worker keeps no attempts apart from its deliveries. */
+		/* Nothing to do: the worker runs step attempts only within a delivery. */
 	} else if (message->kind != TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_EVICT) {
 		if (message->op < delivery->op_count) {
 			delivery_take_news(delivery, message);
@@ -450,8 +453,8 @@ static struct delivery *delivery_of_ticket(const struct ac_relay *relay, uint64_
 	return delivery != NULL && delivery->ticket == ticket ? delivery : NULL;
 }
 
-/* The worker does not say which operation it retries, so the last one without a result gets the
- * note. An empty text clears the note. */
+/* Sends the engine a NOTE with the reason for a retry; an empty text clears the note. The worker
+ * does not say which operation it retries, so the note goes to the last one without a result. */
 static void delivery_note(struct delivery *delivery, const char *text)
 {
 	Troupe__Runs__ToNode note = TROUPE__RUNS__TO_NODE__INIT;
@@ -492,7 +495,8 @@ void ac_relay_result(struct ac_consumer_session *session, const Troupe__Consumer
 
 /* ---- Step and Record ---- */
 
-/* Returns the delivery if it has a run that takes messages. Otherwise fails the call. */
+/* Returns the ticket's delivery if its run can accept messages now. Otherwise fails the call, and
+ * returns NULL. */
 static struct delivery *delivery_of_call(
 	const struct ac_relay *relay, uint64_t ticket, uint32_t number, struct ac_call *call)
 {
@@ -531,8 +535,9 @@ static struct op *delivery_find_op(
 	return NULL;
 }
 
-/* Commands enter the journal in the order of their numbers, so that unchanged code keeps the ids
- * that it had without a journal. Returns false, with the call failed, if lower ones have not come. */
+/* Admits commands in the order of their numbers, so that unchanged code keeps the command ids that
+ * it had before a run's operations were stored. Fails the call and returns false while commands
+ * with lower numbers are missing, for up to EARLY_MS. */
 static bool delivery_admit_command(struct delivery *delivery, uint32_t number, struct ac_call *call)
 {
 	uint64_t now = ac_consumers_now_ms(relay_host(delivery->relay));
@@ -549,7 +554,7 @@ static bool delivery_admit_command(struct delivery *delivery, uint32_t number, s
 	return true;
 }
 
-/* Returns false, with the call failed, if the name is invalid or taken. */
+/* Fails the call and returns false if the step's name is invalid, or already used in this run. */
 static bool delivery_admit_step(
 	const struct delivery *delivery, const char *name, struct ac_call *call)
 {
@@ -569,7 +574,9 @@ static bool delivery_admit_step(
 	return true;
 }
 
-/* The worker may start an operation after anything, so each one is foreign. */
+/* Adds an operation to the delivery, and sends it to the engine. Each is flagged foreign
+ * (runs.proto), because the worker may have started it after something that the run does not
+ * record. */
 static struct op *delivery_add_op(struct delivery *delivery, const Troupe__Consumers__Step *step)
 {
 	struct ac_relay_deliveries *all = delivery->relay->deliveries;
@@ -624,8 +631,8 @@ void ac_relay_step(struct ac_consumer_session *session, struct ac_consumer_waite
 	}
 }
 
-/* After a change of leader the new run may have no attempt yet. The call then times out, and the
- * worker repeats it. */
+/* After a leader change, the new run may not have started an attempt of the step yet. The Record
+ * call then times out, and the worker retries it. */
 void ac_relay_record(struct ac_consumer_session *session, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Record *record = waiter->message;

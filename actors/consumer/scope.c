@@ -1,10 +1,11 @@
 /*
- * scope.c - notices when a projection or a subscription is run with other feed permissions.
+ * scope.c - detects that a projection or a subscription is run with different feed permissions.
  *
- * A position passes the events and notices that the worker's token may not read. So it is valid only
- * for one scope: the entities that the token may read, among the followed types. The entry keeps the
- * permissions with which the position began. A worker with another scope marks the entry, and gets no
- * session before the mark is durable.
+ * A consumer's position skips the events and notices that the worker's token may not read. So the
+ * position is valid only for one *scope*: the entities of the followed types that the token may
+ * read. The consumer's registry entry stores the permissions with which the position began. A
+ * worker with another scope sets a flag in the entry, and gets no session until that flag is
+ * durable.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -75,7 +76,8 @@ static bool scope_includes(
 	return includes;
 }
 
-/* A worker that cannot write moves no position, and an outlet gets all events. */
+/* Returns true if the Join's scope must be checked. It need not be for an outlet, which gets all
+ * events, or for a worker that cannot write and so never moves the position. */
 static bool scope_applies(const struct ac_consumer *consumer, const Troupe__Consumers__Join *join)
 {
 	return consumer->entry->projection && !ac_consumer_is_outlet(consumer) &&
@@ -101,7 +103,8 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 	permissions = permissions.size > 0 ? permissions : rt_bytes_str(EVERYTHING);
 	snprintf(hash, sizeof(hash), "#%016" PRIx64, rt_hash(permissions.data, permissions.size));
 	if (known.size == 0) {
-		/* The entry was admitted without this text, which must not crowd out other tokens. */
+		/* The registry admitted the entry without this text. Store only its hash if the
+		 * text would take capacity from other tokens. */
 		permissions = ac_claims_fits(consumer) ? permissions : rt_bytes_str(hash);
 		entry->scope = RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
 		consumer->dirty = true;

@@ -1,5 +1,5 @@
-/* session.c - the sessions of consumers' workers: their calls, the leases, and
- * which worker gets the events of which shard. */
+/* session.c - the sessions between workers and a consumer: handles the workers' calls, tracks their
+ * leases, and assigns shards to them. */
 #include "actors/call/fair_share.h"
 #include "actors/consumer/front.h"
 #include "actors/consumer/relay.h"
@@ -14,12 +14,12 @@
 #define LEASE_MAX_MS   3600000u
 #define POLL_MS        1000u
 #define POLL_MAX_MS    5000u
-#define CLOCK_SLACK_MS 60000u /* by which a start time may lie in the future */
-#define LEAVE_MS       1000u  /* a leaving worker waits so long for its progress to be saved */
-#define RELAY_MS       250u   /* a Report waits so long for the engines */
+#define CLOCK_SLACK_MS 60000u /* how far a start time may lie in the future */
+#define LEAVE_MS       1000u  /* how long a leaving worker waits for its progress to be saved */
+#define RELAY_MS       250u   /* how long a Report waits for the engines */
 #define REJOIN_MS      2000u
 #define SESSION_BITS   53u
-#define WORK_ORDER     3u /* field of Work */
+#define WORK_ORDER     3u /* field number in the Work message */
 
 static void session_renew(struct ac_consumer_session *session)
 {
@@ -77,7 +77,8 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	free(session);
 }
 
-/* A name may have several consumers: a process manager, and the tables of a projection. */
+/* Returns the caller's session with this id, or NULL. Searches all consumers, because a process
+ * manager and the table sets of a projection can share one name. */
 static struct ac_consumer_session *session_lookup(
 	const struct ac_consumer_waiter *waiter, uint64_t id)
 {
@@ -107,7 +108,8 @@ struct ac_consumer_session *ac_consumer_session_find(struct ac_consumer_waiter *
 
 /* ---- Join ---- */
 
-/* Sorts the types and drops repeats. Returns false, with the call failed, if they are no good. */
+/* Sorts the Join's types and drops duplicates. Fails the call and returns false if there are too
+ * many types or a name is invalid. */
 static bool join_check_types(Troupe__Consumers__Join *join, struct ac_call *call)
 {
 	ac_join_sort_types(join);
@@ -174,7 +176,8 @@ bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call)
 	return join_check_types(join, call) && ac_readers_check(join, call);
 }
 
-/* An outlet gets all its events, whatever else the token of its node may read. */
+/* Returns the session's feed permissions. An outlet gets all its events, regardless of the
+ * permissions of its node's token. */
 static struct rt_bytes session_permissions(
 	const struct ac_consumer *consumer, const struct pr_call *in)
 {
@@ -225,8 +228,9 @@ static bool join_has_writer(const struct ac_consumer *consumer)
 	return session != NULL;
 }
 
-/* Returns false while the consumer's first position is not known. Beside other workers the position
- * in a Join may be outdated already; if it is not, the first delivery is STALE. */
+/* Returns false until the consumer's starting position is known. If other workers are running, the
+ * position in a Join may already be outdated; if it is in fact current, the first delivery fails as
+ * STALE. */
 static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -254,7 +258,8 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	return consumer->start == NULL;
 }
 
-/* A worker that does not know runs.proto gets a session, for which the front relays. */
+/* Responds to the Join of a process manager that the run engines drive. A worker that does not
+ * speak runs.proto gets a session here, which is relayed to the engines (relay.h). */
 static void join_reply_for_engines(
 	struct ac_consumer *consumer, struct ac_consumer_waiter *waiter, uint32_t release)
 {
@@ -275,7 +280,8 @@ static void join_reply_for_engines(
 	}
 	ac_reply_message(waiter->call, &joined.base);
 	if (session != NULL) {
-		if (joined.warning[0] != '\0') { /* Such a worker logs only those of a Work. */
+		if (joined.warning[0] != '\0') {
+			/* A relayed worker logs only the warnings that arrive in a Work message. */
 			ac_consumers_keep_text(&session->warning, rt_bytes_str(joined.warning));
 		}
 		ac_relay_open(session, waiter->call);
@@ -284,8 +290,8 @@ static void join_reply_for_engines(
 	ac_consumer_wake(consumer);
 }
 
-/* A Join is answered when its start is fixed and its claim is durable. So every event after the
- * answer reaches a consumer that starts now. */
+/* Handles a Join. Responds only once the starting position is fixed and the claim on the name is
+ * durable, so that a consumer that starts "now" gets every event after the response. */
 bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 {
 	struct ac_call *call = waiter->call;
@@ -355,7 +361,7 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	return true;
 }
 
-/* ---- who gets which shard ---- */
+/* ---- assigning shards ---- */
 
 bool ac_consumer_session_is_newer(
 	const struct ac_consumer_session *a, const struct ac_consumer_session *b)
@@ -364,7 +370,7 @@ bool ac_consumer_session_is_newer(
 						    : a->release > b->release;
 }
 
-/* The longest-serving worker of the newest release; NULL: none can write. */
+/* Returns the oldest session of the newest release among those that accept events, or NULL. */
 static struct ac_consumer_session *session_preferred(const struct ac_consumer *consumer)
 {
 	struct ac_consumer_session *session, *best = NULL;
@@ -377,8 +383,8 @@ static struct ac_consumer_session *session_preferred(const struct ac_consumer *c
 	return best;
 }
 
-/* Before the stream is read anew for other types, the events in flight get some time to finish.
- * Returns true when none is left. */
+/* Drains the events in flight before the stream is reopened for other types, and ends the sessions
+ * that take too long. Returns true when no event is in flight. */
 static bool session_drain(struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -407,8 +413,9 @@ static bool session_has_delivery(const struct ac_consumer *consumer)
 	return session != NULL;
 }
 
-/* After a change of leader all workers join again, in any order. An older release that happens to
- * be first must not get the events of the newest one, some of which it may not know. */
+/* Returns true if `best` must wait for workers of the current release. After a leader change, all
+ * workers rejoin in any order. An older release that happens to be first must not get the newest
+ * release's events, because it may not know some of them. */
 static bool session_is_premature(
 	const struct ac_consumer *consumer, const struct ac_consumer_session *best)
 {
@@ -417,7 +424,7 @@ static bool session_is_premature(
 	       ac_claims_current(consumer)->number != best->release;
 }
 
-/* Without workers the stream is read all the same, so that the lag is known. */
+/* Opens the stream of a consumer without workers, so that its lag is still known. */
 static void session_open_idle_stream(struct ac_consumer *consumer)
 {
 	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
@@ -431,8 +438,9 @@ static void session_open_idle_stream(struct ac_consumer *consumer)
 	ac_selection_done(&selection);
 }
 
-/* A worker whose database fails gets no shards during its backoff, so that the others continue. An
- * outlet has one owner: the first session, in an order that projection.c keeps. */
+/* Chooses the sessions that share the shards. A worker whose database fails gets no shards during
+ * its backoff, so that the others continue. An outlet has a single owner: the first session in the
+ * list, whose order projection.c maintains. */
 static void session_share_out(struct ac_consumer *consumer, const struct ac_consumer_session *best)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -580,10 +588,12 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 	}
 	if (!rt_bytes_equal(session->selection.permissions,
 		    session_permissions(session->consumer, &waiter->call->in))) {
-		return session_fail_ended(waiter->call); /* Another token has the name now. */
+		/* The token's name has other permissions now. */
+		return session_fail_ended(waiter->call);
 	}
 	if (session->poll != NULL) {
-		session_reply_work(session, (struct rt_bytes){0}); /* The worker has given it up. */
+		/* The worker abandoned this poll. */
+		session_reply_work(session, (struct rt_bytes){0});
 	}
 	uint64_t now = ac_consumers_now_ms(waiter->host);
 	uint32_t wait_ms = poll->wait_ms != 0 ? poll->wait_ms : POLL_MS;
@@ -608,7 +618,7 @@ enum {
 	REPORT_RELAYING
 };
 
-/* A worker that leaves is answered when what it has finished is saved. */
+/* Returns true once a leaving worker's progress is saved, or LEAVE_MS has passed. */
 static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
@@ -617,7 +627,7 @@ static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
 }
 
-/* A relayed worker is answered when the engines have its results. */
+/* Returns true once the engines have a relayed worker's results, or the wait has timed out. */
 static bool report_is_relayed(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Report *report = waiter->message;

@@ -1,12 +1,14 @@
-/* settle.c - the verbs of List that sweeps and erasures use: one waits for subscriptions to catch up, and
- * the other drops what was read ahead. consumers.proto describes them. */
+/* settle.c - implements the two verbs of the List call that sweeps and erasures use
+ * (consumers.proto). "current" waits for subscriptions to catch up, and "reread" drops the events
+ * that were read ahead. */
 #include "actors/consumer/consumers_core.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/clock_skip.h"
 
-#define SETTLE_MS 1500u /* less than the list of "all" waits for a home */
+#define SETTLE_MS 1500u /* must be less than the time that list_all.c waits for a home shard */
 
-/* The response to a read in flight may have old values too. */
+/* Flags the events that were read ahead as outdated. Also cancels the read in flight, whose
+ * response may contain erased values too. */
 static void settle_outdate(struct ac_consumer *consumer)
 {
 	struct ac_stream *stream = &consumer->stream;
@@ -15,7 +17,8 @@ static void settle_outdate(struct ac_consumer *consumer)
 	ac_consumer_wake(consumer);
 }
 
-/* Returns true if the subscription has workers, and has yet to handle an event from before this time. */
+/* Returns true if the subscription is running and has yet to handle an event from before
+ * wall_ms. */
 static bool settle_is_behind(struct ac_consumer *consumer, uint64_t wall_ms)
 {
 	ac_consumer_update_state(consumer);
@@ -49,7 +52,7 @@ bool ac_consumers_are_settled(struct ac_consumer_waiter *waiter)
 	}
 	waiter->goal = begins ? rt_clock_wall_ms() : waiter->goal;
 	TAILQ_FOREACH (consumer, &waiter->host->consumers, in_host) {
-		/* The last error may quote an old value. */
+		/* Clear the last error, because it may quote an erased value. */
 		if (rereads && begins && consumer->stream.gone == NULL &&
 			!consumer->stream.has_missed) {
 			free(consumer->error);

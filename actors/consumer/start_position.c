@@ -1,5 +1,5 @@
-/* start_position.c - finds the end of the feed, or the position of a given time, by making the reads
- * that actors/consumer/feed/time_search.h asks for. */
+/* start_position.c - finds the end of the feed, or the position of a given time, by making the
+ * reads that actors/consumer/feed/time_search.h asks for. */
 #include "actors/consumer/consumers_core.h"
 #include "actors/consumer/feed/time_search.h"
 

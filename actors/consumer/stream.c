@@ -16,18 +16,20 @@
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
-#define SPAN_MAX          4096u /* most events of a shard after its oldest unfinished one */
+#define SPAN_MAX          4096u /* most events read past a shard's oldest unfinished event */
 #define STREAM_BYTES      (8u << 20)
 #define NODE_BYTES        (64u << 20)
 #define PAGE_BYTES        (512u * 1024u)
-#define OUTLET_PAGE_BYTES (2u << 20)    /* fewer seeks, for a consumer that must catch up fast */
-#define SMALL_PAGE_BYTES  (16u * 1024u) /* while a budget is spent */
+#define OUTLET_PAGE_BYTES (2u << 20)    /* larger pages need fewer seeks to catch up */
+#define SMALL_PAGE_BYTES  (16u * 1024u) /* while STREAM_BYTES or NODE_BYTES is exceeded */
 #define WAIT_MS           1000u
-#define PROJECTION_MS     250u /* its position passes other events when a long poll ends */
+/* A projection's long poll is shorter, because its position moves past filtered-out events only
+ * when the poll returns. */
+#define PROJECTION_MS     250u
 #define HURRY_MS          5u
 #define RETRY_MS          100u
 #define GONE_MS           2000u
-#define PAGE_EVENT        1u /* field of EventPage */
+#define PAGE_EVENT        1u /* field number in EventPage */
 
 /* ---- selections ---- */
 
@@ -88,7 +90,8 @@ void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offse
 	}
 }
 
-/* Events that `troupe restore --only` has copied have happened before, for a process manager. */
+/* Returns true if the event is to be queued. Process managers skip the events that `troupe restore
+ * --only` has copied, because those are not new. */
 static bool stream_wants(const struct ac_consumer *consumer, const struct pr_event *event)
 {
 	return event->shard < ac_consumer_shard_count(consumer) &&
@@ -97,7 +100,8 @@ static bool stream_wants(const struct ac_consumer *consumer, const struct pr_eve
 	       !ac_finished_has(consumer, event) && stream_may_read(&consumer->stream, event);
 }
 
-/* item: the event with its tag and length; marks: of the end of its page. */
+/* Queues an event if the consumer wants it. `item` is the packed event with its protobuf tag and
+ * length. `marks` are the history marks at the end of its page. */
 static void stream_add(
 	struct ac_consumer *consumer, struct rt_bytes item, size_t body_size, const uint32_t *marks)
 {
@@ -106,7 +110,7 @@ static void stream_add(
 	memcpy(pending->bytes, item.data, item.size);
 	struct rt_bytes body = rt_bytes_of(pending->bytes + item.size - body_size, body_size);
 	bool read = pr_event_read(body, &pending->event);
-	RT_ASSERT(read); /* The feed has packed it. */
+	RT_ASSERT(read); /* Our own feed packed the event. */
 	if (!stream_wants(consumer, &pending->event)) {
 		free(pending);
 		return;
@@ -114,7 +118,7 @@ static void stream_add(
 	struct ac_consumer_shard *shard = &consumer->shards[pending->event.shard];
 	pending->size = (uint32_t)item.size;
 	pending->serial = shard->serial++;
-	/* Where the marks at both ends of a page differ, the history in between is not known. */
+	/* If the marks at the page's start and end differ, the event's mark is unknown (0). */
 	pending->mark = shard->mark == marks[pending->event.shard] ? shard->mark : 0;
 	TAILQ_INSERT_TAIL(&shard->queue, pending, in_shard);
 	consumer->stream.count++;
@@ -277,7 +281,7 @@ static void stream_read(struct ac_consumer *consumer)
 		}
 	}
 	request.marked = consumer->entry->projection;
-	/* No sweep passes over an outlet. */
+	/* since_ms detects events that a sweep removed unread. Sweeps always wait for outlets. */
 	if (consumer->entry->projection && !ac_consumer_is_outlet(consumer)) {
 		const Troupe__Consumer__Registration *entry = consumer->entry;
 		request.since_ms = entry->since_ms != 0 ? entry->since_ms : entry->created_ms + 1;
@@ -320,7 +324,7 @@ void ac_stream_run(struct ac_consumer *consumer)
 		!ac_readers_are_ready(consumer)) {
 		return;
 	}
-	/* A long poll cannot be changed. It is left to end by itself, and its page is dropped. */
+	/* A long poll cannot be changed, so start a new read and ignore the old poll's response. */
 	if (stream->hurry || stream_misses_a_shard(consumer)) {
 		stream->hurry = stream->hurry || stream->request != NULL;
 		ac_request_cancel(&stream->request);
@@ -339,7 +343,7 @@ void ac_stream_hurry(struct ac_consumer *consumer)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *selection)
 {

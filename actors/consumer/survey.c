@@ -1,4 +1,4 @@
-/* survey.c - asks the engines and the entity process/NAME about one process manager. */
+/* survey.c - queries the run engines and the entity process/NAME about one process manager. */
 #include "actors/consumer/survey.h"
 
 #include <stdio.h>
@@ -6,7 +6,7 @@
 #include "actors/system/run_rows.h"
 #include "proto/validate.h"
 
-#define ASK_MS   1000u /* after which a shard without a leader counts as failing */
+#define ASK_MS   1000u /* timeout after which a shard without a leader counts as failing */
 #define RETRY_MS 100u
 
 void ac_engine_call(const struct ac_request_port *port, struct ac_request **slot, uint32_t shard,
@@ -175,7 +175,8 @@ void ac_survey_run(struct ac_survey *survey)
 			survey_ask(survey, i);
 		}
 	}
-	/* The shard that stood for these has failed, or has another leader now. */
+	/* Query the remaining shards directly: their `via` shard has failed, or has a new
+	 * leader. */
 	for (uint32_t i = 0; !survey->stored_only && i < survey->shard_count; i++) {
 		if (survey_is_due(&survey->shards[i]) &&
 			survey->shards[survey->shards[i].via].request == NULL) {
@@ -221,8 +222,8 @@ uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard)
 							 : stored;
 }
 
-/* An engine keeps a relayed worker for a lease after its session, or the node that relayed it, has
- * gone. */
+/* Returns true for a relayed worker whose session, or whose relaying node, is gone. An engine keeps
+ * listing such a worker until its lease expires. */
 static bool survey_is_orphan(
 	const struct ac_survey *survey, const Troupe__Runs__WorkerStatus *worker)
 {

@@ -1,10 +1,11 @@
 /*
- * wait.c - the call Wait: has a process manager finished the events at some offsets?
+ * wait.c - the Wait call, which waits until a process manager has handled the events at given
+ * offsets.
  *
- * The engines have the answer (front_calls.c) or, without the feature `runs`, this service's queues.
- * Other process managers in the nodes, and workers that read the feed themselves, only have their saved
- * checkpoint, which is polled. The checkpoint does not move for a record that they do not follow, so for those in the
- * nodes the record is examined first.
+ * The run engines know this (front_calls.c); without the feature `runs`, this service's queues do.
+ * For other process managers in the nodes, and for workers that read the feed themselves, the saved
+ * checkpoint is polled. That checkpoint does not move for a record that the process manager does
+ * not follow, so for a process manager in the nodes the record is examined first.
  */
 #include <troupe/process.h>
 
@@ -14,12 +15,13 @@
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
 #define POLL_MS     50u
-#define REASON_MS   100u  /* of the call's time, which are left to learn why it has timed out */
-#define UNKNOWN_MS  3000u /* a name without progress may belong to a worker that has just begun */
+#define REASON_MS   100u /* part of the call's timeout reserved for finding out why it timed out */
+/* how long to wait for an unknown name, whose worker may have just started */
+#define UNKNOWN_MS  3000u
 
 enum {
 	WAIT_NEW,
-	WAIT_UNKNOWN, /* nothing is known of the name */
+	WAIT_UNKNOWN, /* no process manager of this name has been found yet */
 	WAIT_KNOWN,
 	WAIT_REGISTERED
 };
@@ -41,7 +43,7 @@ bool ac_front_is_module(const struct ac_consumer_waiter *waiter)
 	return process != NULL && ac_process_has_runs(waiter->host->options.registry, process);
 }
 
-/* A position of the feed stands for all events before it too. */
+/* Returns true if the Wait names a feed position, which includes all earlier events too. */
 static bool wait_is_for_all_before(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Wait *wait = waiter->message;
@@ -55,7 +57,7 @@ static void wait_drop_place(struct ac_consumer_waiter *waiter, uint32_t index)
 
 /* ---- consumers ---- */
 
-/* The unfinished event at the place, or NULL. */
+/* Returns the first unfinished event that the wait for `place` covers, or NULL. */
 static const struct ac_queued_event *wait_pending_at(const struct ac_consumer_waiter *waiter,
 	const struct ac_consumer *consumer, struct pr_shard_offset place)
 {
@@ -69,7 +71,7 @@ static const struct ac_queued_event *wait_pending_at(const struct ac_consumer_wa
 
 static void wait_check_queues(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
-	/* While deliveries drain, the queues lack what the next release follows. */
+	/* While old deliveries drain, the queues lack the events that the next release follows. */
 	while (consumer->stream.open && consumer->draining_ms == 0 && waiter->places->count > 0) {
 		struct pr_shard_offset place = waiter->places->at[0];
 		if (place.offset > consumer->shards[place.shard].read) {
@@ -160,7 +162,8 @@ static void wait_probed(void *owner, const struct ac_call *call)
 	free(offsets);
 }
 
-/* Asks whether the first place has an event that the process manager follows. */
+/* Reads the feed to check whether the first awaited offset has an event that the process manager
+ * follows. */
 static void wait_probe(struct ac_consumer_waiter *waiter, const struct troupe_process *process)
 {
 	struct pr_shard_offset after = waiter->places->at[0];

@@ -1,6 +1,6 @@
-/* waiting_events.c - applies the rules of actors/consumer/feed/causes.h to a consumer's queues. An
- * event's causes must come earlier in the same transaction, or in one that has committed at any
- * worker. */
+/* waiting_events.c - holds an event in a consumer's queue back until its causes are applied
+ * (actors/consumer/feed/causes.h). A cause must come earlier in the same database transaction, or
+ * in one that any worker has committed. */
 #include "actors/consumer/consumers_core.h"
 #include "runtime/base/clock.h"
 
@@ -36,7 +36,7 @@ static void waiting_ask_leader(struct ac_consumer *consumer, struct pr_shard_off
 		waiting_answered, consumer);
 }
 
-/* If the cause has not been read yet, hurries the stream. */
+/* Implements ac_causes.is_missing. Makes the stream read sooner if the cause is not read yet. */
 static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t due_ms)
 {
 	struct ac_consumer *consumer = arg;
@@ -54,8 +54,8 @@ static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t
 		consumer->projection.probe_ms = now + PROBE_MS;
 		waiting_ask_leader(consumer, cause);
 	} else if (may_probe && TAILQ_EMPTY(&shard->queue)) {
-		/* Under load a read of all shards never comes to an end, but one of a single shard
-		 * does. */
+		/* Read only the cause's shard: under load, a read of all shards never reaches the
+		 * end of the feed. */
 		consumer->projection.probe_ms = now + PROBE_MS;
 		consumer->stream.only = cause.shard + 1;
 	}

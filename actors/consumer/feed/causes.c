@@ -49,7 +49,7 @@ bool ac_causes_met(const struct ac_causes *causes, struct ac_cause_wait *wait,
 		return false;
 	}
 	if (pr_shard_offsets_parse(depends_on, causes->shard_count, &named) != NULL) {
-		return true; /* The causes are of a store with other shards. */
+		return true; /* The causes refer to a store with a different set of shards. */
 	}
 	for (uint32_t i = 0; i < named.count; i++) {
 		if (named.at[i].shard == wait->place.shard || (wait->ignored >> i & 1) != 0 ||
@@ -72,7 +72,8 @@ struct ac_cause_wait *ac_causes_waiting_in(const struct ac_causes *causes, uint3
 	return wait != NULL && causes_is_lacking(causes, wait->awaited) ? wait : NULL;
 }
 
-/* Returns the waiting record that is, or comes before, the cause that `wait` lacks; or NULL. */
+/* Returns the waiting record that blocks the cause that `wait` lacks, or NULL. The blocker is the
+ * cause itself, or an earlier record of the cause's shard. */
 static struct ac_cause_wait *causes_blocker_of(
 	const struct ac_causes *causes, const struct ac_cause_wait *wait)
 {
@@ -80,8 +81,9 @@ static struct ac_cause_wait *causes_blocker_of(
 	return blocker != NULL && blocker->place.offset <= wait->awaited.offset ? blocker : NULL;
 }
 
-/* Returns true if `a` rather than `b` has named its own future: it is older or, within one
- * millisecond, its cause is further ahead. Processes that share a view must agree on this. */
+/* Returns true if `a` is more likely than `b` to have named a future event as its cause: `a` is
+ * older or, within the same millisecond, its cause is further ahead. All processes that share a
+ * view must reach the same result. */
 static bool causes_is_more_suspect(const struct ac_causes *causes, const struct ac_cause_wait *a,
 	const struct ac_cause_wait *b)
 {
@@ -105,7 +107,7 @@ static void causes_break(const struct ac_causes *causes, struct ac_cause_wait *s
 void ac_causes_break_cycles(const struct ac_causes *causes)
 {
 	uint32_t *visits = RT_MUST(calloc(causes->shard_count, sizeof(*visits)));
-	/* Each shard waits for at most one other, so a walk that meets its own trail is a cycle. */
+	/* Each shard waits for at most one other, so a walk that revisits a shard found a cycle. */
 	for (uint32_t walk = 1; walk <= causes->shard_count; walk++) {
 		struct ac_cause_wait *wait = ac_causes_waiting_in(causes, walk - 1);
 		while (wait != NULL && visits[wait->place.shard] == 0) {

@@ -1,15 +1,17 @@
 /*
- * causes.h - decides how long a record waits for its causes, the events that its `depends_on` names.
- * Views in the node and projections in workers share these rules (docs/projections.md#behaviour).
+ * causes.h - decides how long a record waits for its causes, the events that its `depends_on`
+ * names. Views in the node and projections in workers share these rules
+ * (docs/projections.md#behaviour).
  *
- * A cause that exists is waited for without limit. Nobody validates `depends_on`, so a record stops
- * waiting for a cause that still does not exist after a time limit, or that waits for the record in
- * turn.
+ * A record waits without limit for a cause that exists. `depends_on` is never validated, so a
+ * record stops waiting for a cause that still does not exist after a time limit, or that in turn
+ * waits for the record.
  *
- * The end of the feed does not tell that a cause is absent, because a node reads its own replica,
- * which may lag. Only the shard's leader knows. It fails a read after such a cause with GONE.
+ * The end of the feed does not prove that a cause is absent, because a node reads its own replica,
+ * which may lag. Only the shard's leader knows: it fails a read that starts at an absent offset
+ * with GONE.
  *
- * Threads: one. No function does I/O, except for logging.
+ * Threads: not thread-safe. No function does I/O, except for logging.
  */
 #ifndef ACTORS_CONSUMER_FEED_CAUSES_H
 #define ACTORS_CONSUMER_FEED_CAUSES_H
@@ -18,22 +20,22 @@
 
 #include "proto/shard_offsets.h"
 
-#define AC_CAUSE_WAIT_MS   5000u /* the default limit for a cause that does not exist */
-#define AC_CAUSE_CYCLES_MS 100u  /* between searches for cycles */
+#define AC_CAUSE_WAIT_MS   5000u /* default time to wait for a cause that does not exist */
+#define AC_CAUSE_CYCLES_MS 100u  /* interval between searches for cycles */
 
 /* The state of one record's wait. */
 struct ac_cause_wait {
-	struct pr_shard_offset place;   /* of the record */
-	uint64_t time_ms;               /* of the record */
-	uint64_t born_ms;               /* the Unix time from which the limit counts */
+	struct pr_shard_offset place;   /* the record's shard and offset */
+	uint64_t time_ms;               /* the record's timestamp */
+	uint64_t born_ms;               /* the Unix time at which the time limit starts */
 	uint64_t ignored;               /* a bit for each cause that is no longer waited for */
 	struct pr_shard_offset awaited; /* the cause that was last waited for; offset 0 if none */
 	uint32_t awaited_index;
-	bool is_silent; /* another process applies the record, and logs for it */
+	bool is_silent; /* do not log, because another process applies the record */
 };
 
-/* What a shard's leader has said last: no record had this offset at the Unix time seen_ms, which is 0
- * if it has said nothing. */
+/* The last report from a shard's leader that no record had this offset, at the Unix time seen_ms.
+ * seen_ms is 0 if there was no such report. */
 struct ac_cause_absence {
 	uint64_t offset, seen_ms;
 };
@@ -44,29 +46,29 @@ static inline bool ac_cause_is_absent(
 	return absence.seen_ms >= due_ms && absence.offset <= cause.offset;
 }
 
-/* What an engine knows about its projection. Each function gets `arg`. */
+/* The callbacks through which these rules inspect a projection. Each is passed `arg`. */
 struct ac_causes {
-	const char *name; /* of the projection */
+	const char *name; /* the projection's name */
 	uint32_t shard_count;
 	void *arg;
 	/* Returns the offset up to which the shard's events are applied. */
 	uint64_t (*reached)(void *arg, uint32_t shard);
 	/* Returns true if the cause was absent at the Unix time due_ms or later. */
 	bool (*is_missing)(void *arg, struct pr_shard_offset cause, uint64_t due_ms);
-	/* Returns the wait of the shard's next record, or NULL if it has none. */
+	/* Returns the wait state of the shard's next record, or NULL if there is none. */
 	struct ac_cause_wait *(*next_in)(void *arg, uint32_t shard);
 };
 
 struct ac_cause_wait ac_cause_wait_begin(struct pr_shard_offset place, uint64_t time_ms);
-/* Lets the record go on without any of its causes, as an operator's `skip` does. */
+/* Stops the record from waiting for any of its causes, for an operator's `skip`. */
 void ac_cause_wait_skip(struct ac_cause_wait *wait);
 
 /* Returns true if the record may be applied. Otherwise wait->awaited is the cause that it lacks. */
 bool ac_causes_met(const struct ac_causes *causes, struct ac_cause_wait *wait,
 	struct rt_bytes depends_on, uint32_t limit_ms);
-/* Returns the wait of the shard's next record if that record lacks a cause, or else NULL. */
+/* Returns the wait state of the shard's next record if that record lacks a cause, or else NULL. */
 struct ac_cause_wait *ac_causes_waiting_in(const struct ac_causes *causes, uint32_t shard);
-/* In each cycle of shards that wait for each other, the oldest record stops waiting. */
+/* Finds the cycles of shards that wait for each other, and releases the oldest record of each. */
 void ac_causes_break_cycles(const struct ac_causes *causes);
 
 #endif

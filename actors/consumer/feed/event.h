@@ -25,10 +25,10 @@ RT_NODISCARD rt_err ac_projection_event_read(struct ac_codec *codec,
 	const struct ac_projection_event *event, struct troupe_view_event *out,
 	struct rt_errinfo *info);
 
-/* Returns true if the NULL-terminated list, which may be NULL, has TROUPE_DELETED or TROUPE_CHANGED,
- * whichever `notice` is. */
+/* Returns true if the NULL-terminated list `types`, which may be NULL, contains `notice`. `notice`
+ * is TROUPE_DELETED or TROUPE_CHANGED. */
 bool ac_projection_types_have(const char *const *types, const char *notice);
-/* Returns the aggregate type of such a list with this index, or NULL past the last. */
+/* Returns the index-th aggregate type in `types`, not counting notices, or NULL past the last. */
 const char *ac_projection_types_at(const char *const *types, size_t index);
 
 #endif

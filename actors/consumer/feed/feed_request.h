@@ -27,7 +27,7 @@ struct ac_projection_feed_request {
 	 * filter. */
 	const char *const *types;
 	bool notices, changes; /* also read the notices of deletions, and of patches */
-	uint64_t since_ms;     /* see ReadFeed */
+	uint64_t since_ms;     /* see ReadFeed.since_ms in proto/troupe.proto */
 	uint32_t limit, wait_ms, max_bytes;
 	/* The timeout of a blocking read, in addition to wait_ms. 0 means 5,000. */
 	uint32_t timeout_ms;

@@ -5,9 +5,9 @@
 
 #include "runtime/base/array.h"
 
-static char nothing[] = ""; /* an absent string; never written */
+static char nothing[] = ""; /* stands for every absent string; never written */
 
-/* The text as a string: its NUL overwrites the byte after it. */
+/* Returns `text` as a C string, by overwriting the byte after it with a NUL. */
 static const char *projection_page_ended(struct rt_bytes text)
 {
 	if (text.size == 0) {
@@ -17,7 +17,8 @@ static const char *projection_page_ended(struct rt_bytes text)
 	return (const char *)text.data;
 }
 
-/* The end of a tag is written only after the next one was read, whose field begins there. */
+/* Appends an event's tags to the page's table. A tag is NUL-terminated only after the next tag has
+ * been parsed, because the NUL overwrites the first byte of the next field. */
 static rt_err projection_page_add_tags(struct ac_projection_page *page, struct rt_bytes cursor)
 {
 	struct rt_bytes tag;
@@ -40,7 +41,8 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 		return RT_E_NOMEM;
 	}
 	size_t first_tag = page->tag_count;
-	/* Before the strings are ended: one of them may lie in front of the tags. */
+	/* Parse the tags first, because the NUL of another string may overwrite their first
+	 * byte. */
 	RT_TRY(projection_page_add_tags(page, view->tags));
 	page->events[page->count++] =
 		(struct ac_projection_event){.type = projection_page_ended(view->type),
@@ -65,7 +67,7 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 	return RT_OK;
 }
 
-/* Points the events to their tags, now that the table of tags does not move any more. */
+/* Points each event to its tags. Call it once the table of tags can no longer be reallocated. */
 static void give_tags(struct ac_projection_page *page)
 {
 	const char **at = page->tags;
@@ -75,7 +77,8 @@ static void give_tags(struct ac_projection_page *page)
 	}
 }
 
-/* An event is taken apart only after the next one was read, since its last string ends there. */
+/* Parses the page's events. An event is added only after the next one has been parsed, because the
+ * NUL of its last string overwrites the first byte of the next event. */
 static rt_err projection_page_take_apart(struct ac_projection_page *page, struct rt_bytes cursor)
 {
 	struct pr_event views[2];

@@ -14,7 +14,7 @@ struct ac_request {
 	struct ac_request **slot; /* NULL if the request was cancelled */
 	ac_request_done *done;
 	void *owner;
-	uint8_t bytes[]; /* all that the call points to */
+	uint8_t bytes[]; /* copies of the call's strings and payload */
 };
 
 static void request_back(struct rt_thread *thread, struct rt_post *post)
@@ -74,7 +74,7 @@ void ac_request_feed(const struct ac_request_port *port, struct ac_request **slo
 	rt_bytes_free(in.payload);
 }
 
-/* The caller frees the payload. */
+/* Builds a command, or a query if `message` is NULL. The caller frees the call's payload. */
 static struct pr_call request_call_to(
 	const char *type, const char *id, const char *name, const ProtobufCMessage *message)
 {

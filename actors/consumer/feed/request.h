@@ -30,8 +30,8 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 /* Reads a page of the feed. */
 void ac_request_feed(const struct ac_request_port *port, struct ac_request **slot,
 	const struct ac_projection_feed_request *ask, ac_request_done *done, void *owner);
-/* Call the entity process/ID, or a table of consumer_table.h. If `message` is given, it is sent as
- * a command; NULL queries the whole state. */
+/* These call the entity process/ID and a table of consumer_table.h, respectively. They send
+ * `message` as a command or, if it is NULL, query the whole state. */
 void ac_request_progress(const struct ac_request_port *port, struct ac_request **slot,
 	const char *id, const ProtobufCMessage *message, ac_request_done *done, void *owner);
 void ac_request_table(const struct ac_request_port *port, struct ac_request **slot, const char *id,
@@ -39,7 +39,7 @@ void ac_request_table(const struct ac_request_port *port, struct ac_request **sl
 /* Queries only what process/ID stores, without the checkpoints that the shards keep themselves. */
 void ac_request_stored_progress(const struct ac_request_port *port, struct ac_request **slot,
 	const char *id, ac_request_done *done, void *owner);
-/* Unpacks the response to such a query into a malloc'd message, which is empty if the entity does
+/* Unpacks the response to a state query into a malloc'd message, which is empty if the entity does
  * not exist. Returns NULL if the query failed. */
 void *ac_request_state(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 /* Cancels a request, so that its `done` does not run. Does nothing if *slot is NULL. */

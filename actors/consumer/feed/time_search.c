@@ -1,7 +1,7 @@
-/* time_search.c - searches the feed for the position of a wall-clock time. Times grow within a shard
- * unless a clock was set back, so a binary search could miss the first event. Instead the search
- * probes the ends of equal parts of a range, and descends into each part that ends late enough or in
- * which the clock was set back. A small range is scanned. */
+/* time_search.c - searches the feed for the position of a wall-clock time. Times grow within a
+ * shard unless a clock was set back, in which case a binary search could miss the first event. So
+ * the search probes the ends of equal parts of a range, and descends into each part that ends late
+ * enough or in which the clock was set back. A small range is scanned. */
 #include "actors/consumer/feed/time_search.h"
 
 #include <stdlib.h>
@@ -13,14 +13,14 @@
 #include "runtime/base/assert.h"
 
 #define PROBES     32u
-#define DEPTH_MAX  14u   /* each level takes 5 bits off a range of 64 bits */
-#define SCANNED    4096u /* the most records in a range that is scanned */
-#define STEP_MS    1000u /* clocks of nodes that lead one after the other may differ so much */
+#define DEPTH_MAX  14u   /* each level divides a 64-bit range by PROBES (5 bits) */
+#define SCANNED    4096u /* a range of up to this many records is scanned, not probed */
+#define STEP_MS    1000u /* tolerated clock skew between successive leaders of a shard */
 #define PAGE_BYTES (512u * 1024u)
 
 struct search_range {
 	uint64_t high; /* the range's last offset */
-	uint64_t step; /* between probes; 0 if the range is scanned */
+	uint64_t step; /* distance between probes; 0 if the range is scanned */
 	/* The values of `low` and `low_ms` if the range has no event that is late enough. */
 	uint64_t resume, resume_ms;
 };
@@ -29,8 +29,9 @@ struct ac_time_search {
 	uint64_t time_ms;
 	uint32_t shard_count;
 	bool has_end;
-	struct pr_shard_offset from; /* the shard that is searched, and the next read in it */
-	uint64_t low, low_ms; /* the events up to this offset are too early; the last one's time */
+	struct pr_shard_offset from; /* the shard being searched, and the next offset to read */
+	/* events up to offset `low` are too early; low_ms is the last one's time */
+	uint64_t low, low_ms;
 	struct search_range ranges[DEPTH_MAX];
 	uint32_t depth;
 	/* The result so far for each shard, followed by space for the position of a page. */
@@ -128,7 +129,8 @@ const uint64_t *ac_time_search_next(
 {
 	*ask = (struct ac_projection_feed_request){.shard_count = search->shard_count, .limit = 1};
 	if (!search->has_end) {
-		/* No type has this name, so the position is the end even if an event comes now. */
+		/* Filter by a name that no type has. The page is then empty, and its position is
+		 * the feed's end even if an event arrives now. */
 		ask->type = AC_CONSUMERS_TYPE;
 		return NULL;
 	}
@@ -160,7 +162,7 @@ bool ac_time_search_take(struct ac_time_search *search, struct rt_bytes page)
 			search, search->time_ms == AC_TIME_SEARCH_END ? search->shard_count : 0);
 	} else if (rest.events == 0 && rest.more &&
 		   upto[search->from.shard] > search->from.offset) {
-		/* The page has ended among records without events. */
+		/* The page covered only records without events, so continue after them. */
 		search->from.offset = upto[search->from.shard];
 		return true;
 	} else if (search->ranges[search->depth - 1].step == 0) {

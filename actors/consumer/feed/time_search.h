@@ -1,20 +1,20 @@
 /*
- * time_search.h - finds the feed position of a wall-clock time: in each shard, the position before
- * the first event of that time or a later one. All events after it count, whatever their times. An
- * imported event counts from its import.
+ * time_search.h - finds the feed position of a wall-clock time: in each shard, the position just
+ * before the first event with that time or a later one. All events after that position are
+ * included, whatever their times. For an imported event, the time of its import is used.
  *
  * The search does no I/O, so that views in the node and the consumer service can share it. The
  * caller reads the page that ac_time_search_next asks for, and passes it to ac_time_search_take. A
- * read that fails may be repeated.
+ * failed read may be retried.
  *
- * Threads: one.
+ * Threads: not thread-safe.
  */
 #ifndef ACTORS_CONSUMER_FEED_TIME_SEARCH_H
 #define ACTORS_CONSUMER_FEED_TIME_SEARCH_H
 
 #include "actors/consumer/feed/feed_request.h"
 
-#define AC_TIME_SEARCH_END UINT64_MAX /* as the time, finds the end of the feed */
+#define AC_TIME_SEARCH_END UINT64_MAX /* pass as time_ms to find the end of the feed */
 
 struct ac_time_search;
 

@@ -12,7 +12,7 @@
 static bool is_of_type(const struct troupe_process *process, struct rt_bytes pid)
 {
 	for (const char *const *type = process->types; *type != NULL; type++) {
-		/* Every record is shown to every process manager, and few are for it. */
+		/* Compare the first byte first: this runs for every record, and few match. */
 		if (pid.size == 0 || pid.data[0] != (uint8_t)(*type)[0]) {
 			continue;
 		}

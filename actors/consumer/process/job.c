@@ -41,7 +41,7 @@ void ac_jobs_done(struct ac_jobs *jobs)
 	troupe__process__progress__free_unpacked(jobs->progress, NULL);
 }
 
-/* ---- a copy of an event ---- */
+/* ---- copying an event ---- */
 static size_t text_size(const char *text)
 {
 	return strlen(text) + 1;
@@ -221,7 +221,7 @@ static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, cons
 		.metadata = rt_bytes_str(job->event.metadata),
 		.trace = job->trace,
 		.settled = true,
-		.content = AC_CONTENT_GIVEN}; /* An upgrade may fill the command in another way. */
+		.content = AC_CONTENT_GIVEN}; /* An upgrade may change a retry's payload. */
 	cmd->call.done = orders->jobs->answered;
 	job->count++;
 	*job->orders_end = cmd;
@@ -255,7 +255,7 @@ void troupe_order_together(
 	}
 	const struct rt_bytes packed = ac_parts_pack(parts, count);
 	const struct pr_call first = ac_parts_first(packed);
-	char type[PR_TYPE_MAX + 2], id[PR_ID_MAX + 2]; /* What is too long stays so. */
+	char type[PR_TYPE_MAX + 2], id[PR_ID_MAX + 2]; /* An overlong name stays too long. */
 	snprintf(type, sizeof(type), "%.*s", RT_BYTES_ARG(first.type));
 	snprintf(id, sizeof(id), "%.*s", RT_BYTES_ARG(first.id));
 	rt_bytes_put(
@@ -277,7 +277,7 @@ void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char 
 	rt_bytes_free(packed);
 }
 
-/* ---- the author's functions ---- */
+/* ---- calling react and outcome ---- */
 static rt_err view_of(struct ac_jobs *jobs, const struct ac_projection_event *event,
 	uint32_t outcome, struct troupe_view_event *out, struct rt_errinfo *info)
 {
@@ -304,7 +304,7 @@ static rt_err job_blame(struct ac_jobs *jobs, const char *what,
 	return err;
 }
 
-/* Queues the commands of this run for sending, or discards them after a defect. */
+/* Queues the commands of this run for sending, or discards them if the run broke a rule. */
 static rt_err end_run(
 	struct troupe_orders *orders, struct ac_job_command **first, struct rt_errinfo *info)
 {
@@ -352,19 +352,20 @@ rt_err ac_job_react(struct ac_jobs *jobs, const struct ac_projection_event *even
 	return end_run(&orders, &orders.job->orders, info);
 }
 
-/* The reply as a message in the codec's arena. NULL: there is none, or it cannot be read here. */
+/* Decodes a command's reply into the codec's arena. Returns NULL if there is no reply, or this node
+ * cannot decode it. */
 static const ProtobufCMessage *job_reply_of(
 	struct ac_jobs *jobs, const struct pr_call *in, const struct pr_answer *out)
 {
 	const ProtobufCMessageDescriptor *reply = ac_parts_reply_of(jobs->codec.registry, in);
-	/* A refusal without bytes has no reply; that of an accepted command may be all zeroes. */
+	/* An empty payload means no reply for a refusal, but an all-default reply for a success. */
 	if (reply == NULL || (out->payload.size == 0 && out->code != TROUPE__CODE__CODE_OK)) {
 		return NULL;
 	}
 	return pr_validate_unpack_large(reply, &jobs->codec.allocator, out->payload);
 }
 
-/* Completes the outcome of a "$Together", which then points to `parts`. */
+/* Fills `parts` from the response to a "$Together" transaction, and completes `outcome`. */
 static void job_read_parts(struct ac_jobs *jobs, const struct ac_call *call,
 	struct troupe_outcome *outcome, struct troupe_outcome parts[PR_PARTS_MAX])
 {

@@ -68,12 +68,13 @@ struct ac_job {
 	const char *tags[]; /* the event's tags, followed by the event's other bytes */
 };
 
-/* What all jobs of one process manager share. */
+/* The state that all jobs of one process manager share. */
 struct ac_jobs {
 	const struct troupe_process *process;
 	struct ac_codec codec;
 	uint32_t key; /* hash of the process manager's name, which goes into command ids */
-	/* True if it is compiled in and not from a module; it then needs no journal. */
+	/* True if the process manager is compiled in, not loaded from a module. The operations of
+	 * its runs then need not be stored. */
 	bool is_built_in;
 	void (*answered)(struct ac_call *call); /* the `done` callback of every command */
 	struct ac_calls fresh;                  /* commands that the owner must send */
@@ -105,13 +106,14 @@ bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
 /* Returns the command's number within its job. */
 uint32_t ac_job_command_number(struct rt_bytes command_id);
-/* Returns the trigger of the run that has this row in this shard. */
+/* Returns the event that triggered the run to which this stored row of `shard` belongs. */
 struct ac_process_step ac_stored_row_trigger(const struct ac_stored_row *row, uint32_t shard);
-/* Return the event and the number of forks, modulo AC_JOB_HISTORIES, that such an id contains. */
+/* These extract from a command id the triggering event, and the number of log forks before that
+ * event modulo AC_JOB_HISTORIES. */
 struct ac_process_step ac_job_command_trigger(struct rt_bytes command_id);
 uint32_t ac_job_command_history(struct rt_bytes command_id);
-/* Returns true if no release accepts the entities that the command names: an id is invalid, or the
- * parts of a "$Together" are not 2 to 8 different entities. */
+/* Returns true if the command's target is invalid under any release: an entity id is malformed, or
+ * the parts of a "$Together" are not 2 to 8 different entities. */
 bool ac_job_command_has_bad_target(const struct pr_call *cmd);
 /* Returns true if a response with this code is final: a retry would get the same code from any
  * release. */

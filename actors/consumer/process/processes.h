@@ -1,6 +1,7 @@
 /*
- * processes.h - the process managers (sagas) that run in the node without a journal of runs, on one
- * shard thread: the built-in ones and, until the feature `runs` is on, those of modules.
+ * processes.h - the process managers (sagas) that run in the node, on one shard thread, without
+ * storing their runs' operations: the built-in ones and, until the feature `runs` is on, those of
+ * modules.
  *
  * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
  *          everything else on that thread.
@@ -43,17 +44,17 @@ void ac_processes_free(struct ac_processes *processes); /* does nothing if `proc
  * offset. */
 void ac_processes_lead(struct ac_processes *processes, uint32_t shard, uint64_t upto);
 void ac_processes_leave(struct ac_processes *processes, uint32_t shard);
-/* Report commits of a shard that this thread leads. ac_processes_record shows one committed record;
- * pass them in log order. ac_processes_committed then says that all records up to `upto` are
- * committed, including any that were not shown. Neither function sends a command before it
+/* Report commits of a shard that this thread leads. ac_processes_record passes one committed
+ * record; call it in log order. ac_processes_committed then reports that all records up to `upto`
+ * are committed, including any that were not passed. Neither function sends a command before it
  * returns. */
 void ac_processes_record(struct ac_processes *processes, uint32_t shard, uint64_t offset,
 	const struct ps_record *record);
 void ac_processes_committed(struct ac_processes *processes, uint32_t shard, uint64_t upto);
 /* Stops starting new work. Calls in flight run to their end. */
 void ac_processes_stop(struct ac_processes *processes);
-/* Appends the status of each process manager, as the first items of a JSON array. Returns true if there
- * is none. */
+/* Appends the status of each process manager, as the first items of a JSON array. Returns true if
+ * nothing was appended. */
 bool ac_processes_status(struct ac_processes *processes, struct pr_buffer *out);
 /* Appends alerts, as items of a JSON array of strings. Each alert names a problem and the command
  * that fixes it. `first` says that the array is empty so far. Returns true if it is still empty. */

@@ -13,7 +13,7 @@
 #include "runtime/base/text.h"
 
 #define READS_MAX   256u
-#define IGNORED_MAX 256u /* in the registry; further events count as handled */
+#define IGNORED_MAX 256u /* most ignored events stored for a release; the rest count as handled */
 #define TEXT_MAX    1000u
 
 char *ac_event_label(const struct pr_event *event, char out[AC_EVENT_LABEL])
@@ -83,7 +83,7 @@ static uint64_t readers_hash_declarations(const Troupe__Consumers__Join *join)
 	return sum;
 }
 
-/* The caller frees the result. NULL: `info` says what is wrong. */
+/* Parses a declaration; the caller frees the result. Returns NULL, and sets `info`, on error. */
 static Troupe__Work__Type *readers_parse(
 	const Troupe__Consumers__Reads *reads, struct rt_errinfo *info)
 {
@@ -139,7 +139,7 @@ void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__
 	}
 }
 
-/* An aggregate that runs in the nodes has no releases to compare with (RT_E_EXISTS). */
+/* RT_E_EXISTS causes no warning: an aggregate that runs in the nodes has no releases to check. */
 void ac_readers_init(struct ac_readers *readers, const struct ac_registry *registry,
 	const Troupe__Consumers__Join *join, struct rt_bytes by, char **warning)
 {
@@ -213,7 +213,7 @@ bool ac_release_ignores(
 	return ignores;
 }
 
-/* Has neither this release nor the newest one a function for the event? */
+/* Returns true if neither the worker's release nor the newest one has a handler for the event. */
 static bool readers_ignore(const struct ac_readers *readers,
 	const Troupe__Consumer__Release *newest, size_t index, struct rt_bytes name)
 {
@@ -277,7 +277,7 @@ bool ac_readers_admit(struct ac_readers *readers, const Troupe__Consumer__Regist
 		readers_ignore(readers, newest, index, message.name)) {
 		return true;
 	}
-	fit.why.renamed = NULL; /* That guess is for whoever writes the next release. */
+	fit.why.renamed = NULL; /* The rename hint is meant only for the author of a new release. */
 	if (strict) {
 		readers_hold_back(readers, event, &message, &fit, error);
 	} else {

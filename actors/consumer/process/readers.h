@@ -1,13 +1,13 @@
 /*
- * readers.h - keeps an event from a release of a consumer that would misread it, for example one that
- * lacks a field.
+ * readers.h - withholds an event from a release of a consumer that would misread it, for example
+ * because the release lacks one of the event's fields.
  *
  * Another team's program may ignore new fields on purpose, and must keep running. So an event is
- * held back only if a release of the consumer that reads it is known to exist. That is so if the
- * worker also runs the aggregate, because both are then released together, or if the consumer was
- * rolled back from other declarations. Otherwise the worker gets the event, and a warning.
+ * withheld only if some release of the consumer is known to read it correctly. That is the case if
+ * the worker also runs the aggregate, because both are then released together, or if the consumer
+ * was rolled back from other declarations. Otherwise the worker gets the event, and a warning.
  *
- * Threads: that of the worker's session.
+ * Threads: the thread of the worker's session.
  */
 #ifndef ACTORS_CONSUMER_PROCESS_READERS_H
 #define ACTORS_CONSUMER_PROCESS_READERS_H
@@ -25,7 +25,7 @@ struct ac_readers {
 	const struct ac_registry *registry;
 	const Troupe__Consumers__Join *join;
 	struct ac_event_reader
-		*all; /* one for each of join->reads; without a type it checks nothing */
+		*all; /* one for each of join->reads; a reader without a type checks nothing */
 	uint64_t hash;
 	char **warning;         /* the session's warning for its next Work; malloc'd, or NULL */
 	bool warned, held_back; /* whether each kind of warning has been given */
@@ -33,12 +33,12 @@ struct ac_readers {
 
 /* Describes an event for messages, such as "order/17 event 3 (Placed)". Returns `out`. */
 char *ac_event_label(const struct pr_event *event, char out[AC_EVENT_LABEL]);
-/* Returns the release with the highest version that joined last, or NULL if there is none. */
+/* Returns the release with the highest version (on a tie, the last to join), or NULL if none. */
 const Troupe__Consumer__Release *ac_newest_release(const Troupe__Consumer__Registration *entry);
-/* Sorts the Join's types, and drops repeats. */
+/* Sorts the Join's types, and drops duplicates. */
 void ac_join_sort_types(Troupe__Consumers__Join *join);
 
-/* Returns false, with the call failed, if a declaration cannot be parsed. */
+/* Fails the call and returns false if the Join has too many declarations, or a malformed one. */
 bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
 /* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
 void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__Release *release);
@@ -50,9 +50,10 @@ void ac_readers_done(struct ac_readers *readers);
  * malloc'd or NULL. */
 bool ac_readers_admit(struct ac_readers *readers, const Troupe__Consumer__Registration *entry,
 	const struct pr_event *event, char **error);
-/* Returns true if the worker has said that it has no function for the event. */
+/* Returns true if the worker has declared that it has no handler for the event. */
 bool ac_readers_have_no_handler(const struct ac_readers *readers, const struct pr_event *event);
-/* Returns true if the release has said that it has no function for this type's event. */
+/* Returns true if the release has declared that it has no handler for the event `name` of
+ * `type`. */
 bool ac_release_ignores(
 	const Troupe__Consumer__Release *release, const char *type, struct rt_bytes name);
 /* Returns the name of a type whose events the worker may misread after a rollback, or NULL. */

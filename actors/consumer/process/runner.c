@@ -19,8 +19,9 @@
 #define AGAIN_MS     20u
 #define AGAIN_MAX_MS 1000u
 #define SAVE_MS      1000u
-#define RELOAD_MS    1000u  /* while a shard is halted: asks whether the event is to be skipped */
-#define PASSED_MAX   10000u /* offsets of other events after which the place is kept */
+#define RELOAD_MS    1000u /* interval at which a halted shard checks for an operator's skip */
+/* save the checkpoint after this many offsets without a followed event */
+#define PASSED_MAX   10000u
 
 /* ---- time ---- */
 uint64_t ac_process_now_ms(const struct ac_process_runner *runner)
@@ -131,14 +132,14 @@ static void process_take_event(
 	}
 }
 
-/* The events of a record are taken together: there is capacity for all or for none. */
+/* Returns true if the event is the first of its record. A record is never split at a limit. */
 static bool begins_record(const struct ac_projection_page *page, size_t index)
 {
 	const struct ac_projection_event *event = &page->events[index];
 	return index == 0 || event[-1].shard != event->shard || event[-1].offset != event->offset;
 }
 
-/* False: the page cannot be read. */
+/* Handles the events of a page from the feed. Returns false if the page is malformed. */
 static bool process_take_page(struct ac_process_runner *runner, struct ac_projection_page *page,
 	struct ac_poll *poll, struct rt_bytes payload, bool *out_moved)
 {
@@ -159,7 +160,7 @@ static bool process_take_page(struct ac_process_runner *runner, struct ac_projec
 			continue;
 		}
 		if (runner->jobs.open >= AC_PROCESS_COMMANDS && begins_record(page, i)) {
-			/* At the limit: the rest of the shard is read again later. */
+			/* Too many open commands: read the rest of this shard again later. */
 			runner->cursors[event->shard].read = event->offset - 1;
 			poll->from[event->shard] = UINT64_MAX;
 			moved = true;
@@ -253,7 +254,7 @@ static void poll_feed(struct ac_process_runner *runner)
 	free(wanted);
 }
 
-/* ---- what is committed now ---- */
+/* ---- newly committed records ---- */
 void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, uint64_t offset,
 	const struct ps_record *record)
 {
@@ -280,12 +281,12 @@ void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shar
 		ac_process_wake(runner);
 	} else if (cursor->state == AC_CURSOR_RUNNING && TAILQ_EMPTY(&cursor->jobs->list) &&
 		   !runner->moved && cursor->read > cursor->saved + PASSED_MAX) {
-		ac_process_moved(runner); /* Else all of it is read again after a restart. */
+		ac_process_moved(runner); /* Otherwise a restart would read these records again. */
 		ac_process_wake(runner);
 	}
 }
 
-/* ---- where to begin ---- */
+/* ---- the starting position ---- */
 /* A process manager that has no checkpoint yet gets an empty one, and begins with the first
  * event. */
 static void process_progress_loaded(void *owner, const struct ac_call *call)
@@ -312,7 +313,7 @@ static void process_progress_loaded(void *owner, const struct ac_call *call)
 	ac_process_wake(runner);
 }
 
-/* ---- turns ---- */
+/* ---- the main loop ---- */
 static void process_work(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_process_runner *runner = (struct ac_process_runner *)post;
@@ -362,7 +363,7 @@ static void process_beat(struct rt_thread *thread, struct rt_timer *timer)
 	ac_process_wake(runner);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 struct ac_process_runner *ac_process_runner_new(
 	const struct ac_processes_options *options, const struct troupe_process *process)
 {
@@ -409,7 +410,7 @@ void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, ui
 	RT_ASSERT(cursor->state == AC_CURSOR_NOT_LEADING && TAILQ_EMPTY(&cursor->jobs->list));
 	cursor->state = AC_CURSOR_LOADING;
 	cursor->head = upto;
-	cursor->poll = NULL; /* The answer to a poll from before is of no use. */
+	cursor->poll = NULL; /* Ignore the response to a read from an earlier leadership. */
 	ac_process_wake(runner);
 }
 
@@ -423,7 +424,7 @@ void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard)
 	ac_process_drop_all(runner, cursor);
 }
 
-/* The engine goes on from the saved checkpoint, as a new leader would. */
+/* The run engine continues from the saved checkpoint, as a new leader would. */
 bool ac_process_runner_yields(struct ac_process_runner *runner)
 {
 	if (runner->jobs.is_built_in ||

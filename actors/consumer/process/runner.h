@@ -38,7 +38,7 @@ struct ac_process_runner *ac_process_runner_new(
 	const struct ac_processes_options *options, const struct troupe_process *process);
 /* Frees the runner. All calls that it has submitted must have completed. */
 void ac_process_runner_free(struct ac_process_runner *runner);
-/* Returns true, having left all shards, if actors/consumer/runs/ has taken the process manager over. */
+/* Returns true, and leaves all shards, if actors/consumer/runs/ now drives the process manager. */
 bool ac_process_runner_yields(struct ac_process_runner *runner);
 /* These do for one runner what the functions of processes.h with the same verbs do for all. */
 void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, uint64_t upto);

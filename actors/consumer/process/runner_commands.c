@@ -7,9 +7,9 @@
 #include "runtime/base/log.h"
 
 #define COMMAND_TIMEOUT_MS 10000u
-#define AGAIN_MS           20u /* doubles */
+#define AGAIN_MS           20u /* first retry delay; doubles with each attempt */
 #define AGAIN_MAX_MS       1000u
-#define TRIES_LOGGED       8u /* about 3 s */
+#define TRIES_LOGGED       8u /* warn after this many attempts, about 3 s */
 
 void ac_process_add_job(struct ac_process_runner *runner, struct ac_job *job)
 {
@@ -48,8 +48,8 @@ void ac_process_release_job(struct ac_job *job)
 	}
 }
 
-/* For a command without a final response. Returns true if it has failed for long and its event is
- * to be skipped. */
+/* Returns true if the command has failed too often and an operator has skipped its event. Call it
+ * for a command whose response is not final. */
 static bool process_gives_up(struct ac_process_runner *runner, const struct ac_job_command *cmd)
 {
 	struct rt_errinfo info = {0};

@@ -25,10 +25,10 @@ struct ac_poll;
 
 struct ac_shard_cursor { /* the runner's position in one shard */
 	enum ac_cursor_state state;
-	uint64_t read;        /* events up to this offset have been taken */
+	uint64_t read;        /* events up to this offset have been read and dispatched */
 	uint64_t head;        /* the shard's last committed offset */
 	uint64_t saved;       /* the offset in the saved checkpoint */
-	uint64_t saving;      /* the offset in the save in flight; 0 if that lacks this shard */
+	uint64_t saving;      /* the offset being saved; 0 if the save omits this shard */
 	uint64_t halted;      /* offset of the event at which the shard has halted */
 	char *why;            /* malloc'd reason for the halt, or NULL */
 	struct ac_poll *poll; /* the feed read in flight for this shard, or NULL */
@@ -51,7 +51,7 @@ struct ac_process_runner {
 	struct ac_job_queue job_queue;
 	bool posted, stopped;
 	struct ac_request_port port;
-	struct ac_request *loading, *saving; /* the calls for the checkpoint that are in flight */
+	struct ac_request *loading, *saving; /* the checkpoint's load and save in flight */
 	/* Earliest times for the next load of the checkpoint and the next feed read. */
 	uint64_t ask_ms, poll_ms;
 	struct rt_timer beat;

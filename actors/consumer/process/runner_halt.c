@@ -25,7 +25,7 @@ void ac_process_halt(struct ac_process_runner *runner, const struct ac_projectio
 	struct ac_shard_cursor *cursor = &runner->cursors[event->shard];
 	const char *name = runner->jobs.process->name;
 	if (cursor->state == AC_CURSOR_HALTED) {
-		return; /* It has halted at an earlier event. */
+		return; /* The shard has already halted at an earlier event. */
 	}
 	cursor->state = AC_CURSOR_HALTED;
 	cursor->halted = event->offset;

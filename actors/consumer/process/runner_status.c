@@ -27,7 +27,7 @@ static void add_waiting(const struct ac_process_runner *runner, struct pr_buffer
 	pr_json_text(out, PR_FIELD(triesAgain), text);
 }
 
-/* Says why the first shard has halted, and names all that have. */
+/* Appends the reason why the first halted shard halted, and the offsets of all halted shards. */
 static void add_halted(const struct ac_process_runner *runner, struct pr_buffer *out)
 {
 	char text[600] = "";

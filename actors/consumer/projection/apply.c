@@ -39,7 +39,7 @@ void ac_projection_apply_done(struct ac_projection_apply *apply)
 	*apply = (struct ac_projection_apply){0};
 }
 
-/* ---- which events ---- */
+/* ---- filtering ---- */
 static bool apply_wants(
 	const struct ac_projection_apply *apply, const struct ac_projection_event *event)
 {
@@ -47,7 +47,7 @@ static bool apply_wants(
 	if (!ac_projection_event_is(event, projection->types, projection->tag)) {
 		return false;
 	}
-	/* Types that the projection names are known here, or it would not have started. */
+	/* If the projection lists its types, they are all loaded, or it would not have started. */
 	return projection->raw || ac_projection_types_at(projection->types, 0) != NULL ||
 	       ac_registry_find(apply->codec.registry, rt_bytes_str(event->type)) != NULL;
 }
@@ -64,7 +64,8 @@ static bool wants_any(const struct ac_projection_apply *apply, const struct reco
 
 /* ---- one event ---- */
 
-/* An event may be here before its declaration is. False: the cluster cannot be asked for that. */
+/* Adds the JSON form of an event that could not be decoded. An event can arrive before its type's
+ * declaration, so the catalog is fetched if needed. Returns false if that fetch fails. */
 static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view_event *view)
 {
 	const struct ps_event stored = {.manifest = rt_bytes_str(view->manifest),
@@ -73,7 +74,8 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 	const struct rt_bytes type = rt_bytes_str(view->type);
 	if (!ac_codec_is_json(stored.payload) &&
 		ac_registry_find(apply->codec.registry, type) != NULL) {
-		return true; /* Its aggregate has failed at it already. */
+		/* The aggregate is loaded here, and has already failed to decode it. */
+		return true;
 	}
 	pr_buffer_clear(&apply->json);
 	rt_err err = ac_codec_print(&apply->codec, type, &stored, &apply->json, NULL);
@@ -89,7 +91,8 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 	return true;
 }
 
-/* Drops the parked events that a notice is about, because they hold their old payloads. */
+/* Drops the parked events that a removal notice covers, because they still hold the old
+ * payloads. */
 static rt_err apply_forget(
 	struct ac_projection_apply *apply, const struct ac_projection_event *event)
 {
@@ -110,8 +113,9 @@ static rt_err apply_forget(
 	return err == RT_OK ? RT_OK : RT_E_IO;
 }
 
-/* RT_OK; RT_E_INVAL: the event failed; RT_E_VERSION: it is newer than this program; else the
- * database failed. error says how. */
+/* Passes one event to the projection. Returns RT_E_INVAL if the event failed, RT_E_VERSION if it is
+ * newer than this program, or RT_E_IO if the database or catalog failed. apply->error has the
+ * details. */
 static rt_err apply_project(
 	struct ac_projection_apply *apply, const struct ac_projection_event *event)
 {
@@ -119,7 +123,7 @@ static rt_err apply_project(
 	struct troupe_view_event view;
 	ps_view_mark(apply->view);
 	rt_err err = ac_projection_event_read(&apply->codec, event, &view, &info);
-	/* A raw projection is shown events that cannot be decoded here, too. */
+	/* A raw projection also gets the events that cannot be decoded here. */
 	if (err != RT_OK && !apply->projection->raw) {
 		snprintf(apply->error, sizeof(apply->error), "%s/%s event %llu: %.300s",
 			event->type, event->id, (unsigned long long)event->seq, info.text);
@@ -184,18 +188,18 @@ rt_err ac_projection_apply_count_parked(struct ac_projection_apply *apply, struc
 	RT_TRY(ps_view_parked_each(apply->view, apply_count_one, &count, info));
 	RT_TRY(ps_view_has_skipped(apply->view, &has_skipped, info));
 	apply->parked = count.events;
-	/* Nodes before 0.17.0 park a notice without recording that. */
+	/* Nodes before 0.17.0 park a removal notice without setting the view's skipped flag. */
 	apply->has_skipped = has_skipped || count.has_notice;
 	apply->must_recount = false;
 	return RT_OK;
 }
 
-/* Follows a commit, in which a notice may have dropped parked events. */
+/* Recounts the parked events after a commit, because a removal notice may have dropped some. */
 static void apply_recount(struct ac_projection_apply *apply)
 {
 	if (apply->must_recount && apply->parked > 0) {
 		rt_err err = ac_projection_apply_count_parked(apply, NULL);
-		RT_MAYBE(err != RT_OK); /* The next commit tries again. */
+		RT_MAYBE(err != RT_OK); /* The next commit retries the count. */
 	}
 }
 
@@ -240,7 +244,7 @@ static enum ac_projection_result apply_begin(struct ac_projection_apply *apply, 
 	return AC_PROJECTION_PAGE_DONE;
 }
 
-/* Did the database fail, rather than refuse what was written or this instance? */
+/* Returns true if the database itself failed, as opposed to rejecting the data or fencing us. */
 static bool apply_is_database_error(rt_err err)
 {
 	return err != RT_E_INVAL && err != RT_E_VERSION && err != RT_E_FENCED;
@@ -292,7 +296,7 @@ enum ac_projection_result ac_projection_apply_commit(struct ac_projection_apply 
 	return AC_PROJECTION_AGAIN;
 }
 
-/* ---- a record alone ---- */
+/* ---- a record in its own transaction ---- */
 static bool apply_is_poison(const struct ac_projection_apply *apply, const struct record *record)
 {
 	return ac_projection_poisons_is(&apply->poisons, record->shard, record->offset);
@@ -349,7 +353,8 @@ static rt_err apply_park(struct ac_projection_apply *apply, const struct ac_proj
 	return is_notice ? apply_forget(apply, event) : RT_OK;
 }
 
-/* Puts all events of the record into the open transaction. *out_index: which one failed. */
+/* Applies all events of the record in the open transaction. On an error, *out_index is the index of
+ * the event that failed. */
 static rt_err project_record(struct ac_projection_apply *apply, const struct record *record,
 	uint32_t *out_index, uint32_t *out_parked)
 {
@@ -375,7 +380,8 @@ static rt_err project_record(struct ac_projection_apply *apply, const struct rec
 	return err;
 }
 
-/* Counts one more failure of the record. RETRY, or STOP if nothing more can be done. */
+/* Counts a failure of the record. Returns RETRY, or STOP if it can be neither retried nor
+ * parked. */
 static enum ac_projection_result apply_failed(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool can_park)
 {
@@ -439,10 +445,11 @@ static enum ac_projection_result apply_alone(
 	return AC_PROJECTION_PAGE_DONE;
 }
 
-/* ---- a record among others ---- */
+/* ---- a record in a shared transaction ---- */
 
-/* A record failed at its event index (first: none of it was before). What was before it in the
- * transaction is committed, or, when it cannot be told apart, rolled back. */
+/* Handles a record that failed at its event `index`. If that was its `first` applied event, the
+ * earlier records of the transaction are committed. Otherwise they cannot be separated from the
+ * failed record, and are rolled back. */
 /* NOLINTNEXTLINE(readability-function-size): which event, and what may be done */
 static enum ac_projection_result apply_isolate_failure(struct ac_projection_apply *apply,
 	const struct record *record, uint32_t index, bool first, bool can_park)
@@ -467,8 +474,8 @@ static enum ac_projection_result apply_isolate_failure(struct ac_projection_appl
 	return end == AC_PROJECTION_PAGE_DONE ? then : end;
 }
 
-/* The database took no more into the transaction: the records before this one are committed without
- * it. */
+/* Handles a transaction that the database would not let grow: arranges for the earlier records to
+ * be committed without the current one. */
 static enum ac_projection_result apply_split_transaction(
 	struct ac_projection_apply *apply, bool first)
 {
@@ -538,7 +545,7 @@ static struct record record_at(const struct ac_projection_page *page, size_t at)
 	return record;
 }
 
-/* Whether the record is to be applied now. */
+/* Returns true if the page is usable for the record's shard and the record is not a duplicate. */
 static bool apply_is_due(struct ac_projection_apply *apply, const struct ac_projection_page *page,
 	const struct record *record)
 {

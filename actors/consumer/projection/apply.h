@@ -72,8 +72,8 @@ struct ac_projection_apply {
 
 	uint64_t applied, batches, duplicates; /* totals since ac_projection_apply_init */
 	uint64_t parked;                       /* the number of parked events in the view */
-	bool must_recount;                     /* a notice was applied since `parked` was counted */
-	/* The view has parked the notice of a removal, so it may keep removed data. */
+	bool must_recount;                     /* a removal notice may have changed `parked` */
+	/* The view has parked a removal notice, so it may still contain removed data. */
 	bool has_skipped;
 	uint64_t last_event_ms; /* The timestamp of the last event that was applied. */
 };
@@ -97,7 +97,7 @@ RT_NODISCARD rt_err ac_projection_apply_count_parked(
 /* Forgets all failed attempts and which events were given up, so that every event is tried
  * afresh. */
 void ac_projection_apply_clear_failures(struct ac_projection_apply *apply);
-/* Marks the event that stopped the projection, so that it is parked when it is next applied.
+/* Flags the event that stopped the projection, so that it is parked when it is next applied.
  * Returns false if no event stopped the projection. */
 bool ac_projection_apply_skip(struct ac_projection_apply *apply);
 /* Applies one event in the open transaction, outside the order of the feed; this retries a parked

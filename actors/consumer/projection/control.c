@@ -38,7 +38,7 @@ rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_er
 		info, RT_E_UNAVAILABLE, "the view is not open: %.400s", status->error);
 }
 
-/* The view is open, and of this program's version. */
+/* Returns RT_OK if the view is open and was built by this version of the projection. */
 static rt_err control_need_version(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	RT_TRY(ac_projection_need_view(runner, info));
@@ -49,8 +49,8 @@ static rt_err control_need_version(struct ac_projection_runner *runner, struct r
 	return RT_OK;
 }
 
-/* Writes a setting of the live generation. RT_E_AGAIN: another generation has just taken its
- * place. */
+/* Writes a setting of the live generation. Returns RT_E_AGAIN if another generation has just
+ * replaced it. */
 static rt_err put_setting(struct ac_projection_runner *runner, const char *name, const char *value,
 	struct rt_errinfo *info)
 {
@@ -75,7 +75,7 @@ static rt_err control_pause(struct ac_projection_runner *runner, struct ac_proje
 	return RT_OK;
 }
 
-/* From paused or stopped. Events that failed before are tried as if for the first time. */
+/* Resumes a paused or stopped projection, and resets the attempt counts of failed events. */
 static rt_err control_resume(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
 	if (runner->view == NULL && runner->state == AC_PROJECTION_STOPPED) {
@@ -109,15 +109,15 @@ static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projec
 }
 
 /* ---- reset ---- */
-/* Returns true if a notice for the view lies between its position and `to`, or the feed cannot
- * tell. */
+/* Returns true if a removal notice for the view lies between the view's position and `to`, or if
+ * the feed cannot rule that out. */
 static bool reset_passes_notice(struct ac_projection_runner *runner, const uint64_t *to)
 {
 	const char *const *types = runner->options.projection->types;
 	const uint32_t count = runner->shard_count;
 	uint64_t *at = RT_MUST(calloc(count, sizeof(*at)));
 	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
-	/* Notices pass any filter by tag, and no other event has this tag. */
+	/* Read only notices: they pass any tag filter, and no other event has this tag. */
 	const struct ac_projection_feed_request ask = {.position = at,
 		.shard_count = count,
 		.shards = shards,
@@ -155,7 +155,7 @@ static bool reset_passes_notice(struct ac_projection_runner *runner, const uint6
 	return passes;
 }
 
-/* Rows that are kept past a notice may have removed data. */
+/* Flags the view if the reset skips a removal notice, because its rows may hold removed data. */
 static rt_err reset_note_skipped(
 	struct ac_projection_runner *runner, const uint64_t *to, struct rt_errinfo *info)
 {
@@ -182,7 +182,7 @@ static rt_err control_reset(struct ac_projection_runner *runner, struct ac_proje
 		err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
 	}
 	if (err == RT_OK && runner->status.gone) {
-		/* The operator chose the position, so no builder replaces the view. */
+		/* The operator chose the position, so cancel the automatic rebuild. */
 		err = put_setting(runner, "gone", NULL, &task->info);
 		if (runner->rebuild.builder != NULL) {
 			ac_projection_runner_stop(runner->rebuild.builder);
@@ -202,22 +202,22 @@ static rt_err control_reset(struct ac_projection_runner *runner, struct ac_proje
 	return err;
 }
 
-/* The store must have the history of the position, else the view would be taken for one of another
- * history and be built anew. */
+/* Checks that a reset's position is in the store's history. Otherwise the view would later look
+ * like one from another history, and be rebuilt. */
 static rt_err control_check_position(const struct ac_projection_action *action, const char *text,
 	uint32_t count, const uint64_t *offsets, struct rt_errinfo *info)
 {
 	struct troupe_answer answer;
 	uint64_t *ignored = RT_MUST(calloc(count, sizeof(*ignored)));
 	uint32_t *marks = RT_MUST(calloc(count, sizeof(*marks)));
-	/* Marks stay 0 for SHARD:OFFSET,..., which has none. */
+	/* The marks stay 0 if the text has the form SHARD:OFFSET,... */
 	(void)pr_position_parse_marked(text, ignored, marks, count);
 	const struct ac_projection_feed_request ask = {
 		.position = offsets, .marks = marks, .shard_count = count, .limit = 1};
 	int code = ac_projection_source_read(action->source, &ask, &answer);
 	rt_err err = code == TROUPE_GONE
 			     ? rt_errinfo_set(info, RT_E_INVAL, "field to: %.400s", answer.error)
-			     : RT_OK; /* If the feed cannot be asked now, the runner finds out. */
+			     : RT_OK; /* If the feed is unreachable, the runner checks later. */
 	troupe_answer_free(&answer);
 	free(marks);
 	free(ignored);
@@ -289,7 +289,7 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 
 static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	if (runner->slot_state.stored == NULL) { /* It has no slot yet. */
+	if (runner->slot_state.stored == NULL) { /* The runner has not chosen its slot yet. */
 		return ac_projection_need_view(runner, &task->info);
 	}
 	RT_TRY(ac_projection_runner_build(runner, runner->slot_state.slot, &task->info));
@@ -336,7 +336,7 @@ static rt_err abort_build(struct ac_projection_runner *runner, struct ac_project
 		return rt_errinfo_set(&task->info, RT_E_NOTFOUND, "the view is not being rebuilt");
 	}
 	ac_projection_runner_stop(builder);
-	runner->rebuild.after_ns = UINT64_MAX; /* Only an operator begins the next one. */
+	runner->rebuild.after_ns = UINT64_MAX; /* No more automatic rebuilds. */
 	note_rebuild(runner, "");
 	return RT_OK;
 }
@@ -373,7 +373,7 @@ static rt_err control_swap_back(
 static const struct verb {
 	const char *name;
 	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
-	bool answers; /* false: the status is the answer */
+	bool answers; /* true if `run` writes the response; otherwise the status is printed */
 } verbs[] = {{"pause", control_pause, false}, {"resume", control_resume, false},
 	{"skip", control_skip, false}, {"reset", control_reset, false},
 	{"parked", ac_projection_verb_parked, true}, {"redrive", ac_projection_verb_redrive, true},
@@ -417,7 +417,7 @@ static rt_err prepare_reset(struct verb_task *task, struct rt_errinfo *info)
 	return reset_position(action, count, task->offsets, &task->clear, info);
 }
 
-/* Dropping every parked event needs "all":true. */
+/* Validates the arguments that select parked events. Dropping all of them needs "all":true. */
 static rt_err check_selection(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
 	const json_t *shard = json_object_get(action->args, "shard");

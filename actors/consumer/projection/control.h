@@ -36,8 +36,9 @@ void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *
 /* Appends the JSON members ,"lagEvents":N,"lagMs":N. Both are null if `known` is false; lagMs alone
  * is null if ms is UINT64_MAX. */
 void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms);
-/* Appends the members `forgets`, `changes` and `types`. The first two are false if the view has
- * skipped a notice, so that removals list it. */
+/* Appends the JSON members `forgets`, `changes` and `types`. The first two are false if the view
+ * has skipped a removal notice, so that a removal reports the view as one that may keep the
+ * data. */
 void ac_projection_put_types(struct pr_buffer *out, const char *const *types, bool has_skipped);
 /* Appends a short status ({"name","state","lagEvents","lagMs","caughtUp",...}) without making any
  * call. `head` is a recent position of the feed's end with shard_count offsets, or NULL if that is

@@ -11,12 +11,12 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define CALL_MS        5000u /* for an answer, beyond the time that a poll may wait */
+#define CALL_MS        5000u /* timeout of a call, in addition to a long poll's wait */
 #define MALFORMED_PAGE "the event feed returned a malformed page"
 
-/* One question and its answer. */
+/* The state of a lane's current request, and its response. */
 struct lane {
-	uint64_t turn; /* of the flight whose answer counts */
+	uint64_t turn; /* number of the current request; responses to older ones are ignored */
 	bool asked, answered;
 	int code;
 	uint8_t *bytes;
@@ -82,14 +82,16 @@ static struct troupe_call call_of(struct rt_bytes packed, uint32_t timeout_ms)
 		.timeout_ms = timeout_ms};
 }
 
-/* Takes the marks out of the question, for nodes that do not know them. False: it had none. */
+/* Removes the history marks from a packed request, for nodes too old to know them. Returns false if
+ * the request had none. */
 static bool without_marks(struct rt_bytes *packed)
 {
 	Troupe__ReadFeed *request =
 		RT_MUST(troupe__read_feed__unpack(NULL, packed->size, packed->data));
 	bool marked = pr_position_unmark(request->position);
 	if (marked) {
-		uint8_t *bytes = (uint8_t *)(uintptr_t)packed->data; /* shorter than it was */
+		/* repack in place: it has shrunk */
+		uint8_t *bytes = (uint8_t *)(uintptr_t)packed->data;
 		packed->size = troupe__read_feed__pack(request, bytes);
 	}
 	troupe__read_feed__free_unpacked(request, NULL);
@@ -104,7 +106,7 @@ static int send_off(struct flight *flight)
 	return troupe_client_submit(flight->source->client, &call, source_answered, flight);
 }
 
-/* Keeps the answer; with the lock. */
+/* Stores a copy of the response in the lane. The caller holds the owner's lock. */
 static void source_keep(struct lane *lane, const struct troupe_answer *answer)
 {
 	lane->answered = true;
@@ -174,7 +176,7 @@ void ac_projection_source_request(struct ac_projection_source *source,
 		.turn = lane->turn,
 		.request = ac_projection_feed_request_pack(ask),
 		.timeout_ms = ask->wait_ms + CALL_MS};
-	/* The callback does not run inside, where the lock is held. */
+	/* The submit never runs the callback itself, so holding the lock here is safe. */
 	int code = send_off(flight);
 	if (code != TROUPE_OK) {
 		const struct troupe_answer answer = {.code = code, .error = troupe_code_name(code)};
@@ -218,7 +220,7 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 {
 	uv_mutex_lock(source->lock);
 	const struct lane taken = source->lanes[lane];
-	source->lanes[lane].bytes = NULL; /* They move into the page. */
+	source->lanes[lane].bytes = NULL; /* The page takes ownership of the bytes. */
 	int code = ac_projection_source_take_code(source, lane);
 	uv_mutex_unlock(source->lock);
 	if (code != TROUPE_OK) {

@@ -1,10 +1,10 @@
 /*
  * feed_source.h - reads pages of the feed from the nodes, for one runner or read model.
  *
- * The source has two lanes. In the POLL lane one long poll is in flight, whose response is kept
- * until the owner takes it. The PEEK lane has at most one request that does not wait for events.
- * The poll continues meanwhile, because an abandoned poll would occupy its slot in the client
- * library until it ends.
+ * The source has two *lanes*, each for one request at a time. The POLL lane has a long poll in
+ * flight, whose response is kept until the owner takes it. The PEEK lane is for a request that does
+ * not wait for events. The poll continues meanwhile, because even an abandoned poll would count as
+ * in flight in the client library until it ends.
  *
  * Requests and responses carry positions with their marks, which identify the history of each shard
  * (proto/position.h). If a node is too old to know marks, the request is repeated without them.

@@ -38,7 +38,7 @@ static void model_close_state(struct ac_model *model)
 
 /* ---- applying ---- */
 
-/* False: the model stops at this event. */
+/* Applies one event. Returns false, and stops the model, if the event fails. */
 static bool apply_one(struct ac_model *model, const struct ac_projection_event *event)
 {
 	struct rt_errinfo info = {0};
@@ -70,7 +70,7 @@ static bool model_same_record(
 	return a->shard == b->shard && a->offset == b->offset;
 }
 
-/* Applies some events from page.at on, always whole records. False: the model stopped. */
+/* Applies one batch of whole records, starting at page.at. Returns false if the model stopped. */
 static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 {
 	struct ac_projection_page *page = &model->page;
@@ -92,7 +92,7 @@ static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 	return good;
 }
 
-/* `whole` says that the model did not stop within the page. */
+/* Publishes the progress after a page. `whole` is true if the entire page was applied. */
 static void model_publish(struct ac_model *model, uint64_t applied, bool whole)
 {
 	struct ac_model_status *status = &model->status;
@@ -156,11 +156,12 @@ static void model_feed_recovered(struct ac_model *model)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* With the lock. */
+/* Requests the next page in `lane`. The caller holds model->lock. */
 static void model_request_page(struct ac_model *model, enum ac_projection_lane lane)
 {
 	bool caught_up = model->status.caught_up;
-	/* While it is being filled it takes what is left, or frequent sweeps would never let it finish. */
+	/* While catching up, accept that sweeps remove unread events. Otherwise frequent sweeps
+	 * would restart the replay forever. */
 	model->since_ms = caught_up && model->since_ms != 0
 				  ? model->since_ms
 				  : rt_clock_wall_ms() + rt_clock_skipped_ms();
@@ -193,7 +194,7 @@ static void model_forget_all(struct ac_model *model, void *state)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* The feed does not have the events that this model was built from. */
+/* Discards the state and starts over, because the feed no longer has the model's history. */
 static void model_reset(struct ac_model *model)
 {
 	struct rt_errinfo info = {0};
@@ -214,7 +215,7 @@ static void model_reset(struct ac_model *model)
 	uv_rwlock_wrunlock(&model->state_lock);
 	if (ac_projection_source_end(
 		    model->source, model->status.shard_count, model->head, &info) != RT_OK) {
-		model_feed_failed(model, info.text); /* the model then counts as caught up early */
+		model_feed_failed(model, info.text); /* caught_up may then be set too early. */
 	}
 }
 
@@ -241,7 +242,7 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 		}
 	}
 	if (lane == AC_PROJECTION_POLL) {
-		/* The next page comes while this one is applied. */
+		/* Prefetch the next page while this one is applied. */
 		uv_mutex_lock(&model->lock);
 		model_request_page(model, AC_PROJECTION_POLL);
 		uv_mutex_unlock(&model->lock);
@@ -249,7 +250,8 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 	return true;
 }
 
-/* With the lock: waits until there is an answer or the model closes. LANES: there is none yet. */
+/* Returns a lane that has a response. If none has, sends the requests that are due, waits for a
+ * wakeup, and returns AC_PROJECTION_LANES. The caller holds model->lock. */
 static enum ac_projection_lane wait_for_answer(struct ac_model *model)
 {
 	struct ac_projection_source *source = model->source;
@@ -291,7 +293,7 @@ static void model_follow(struct ac_model *model)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* Asks where the feed ends now. Returns how many shards there are; 0: info says what failed. */
+/* Fetches the feed's end into model->head. Returns the shard count, or 0 with `info` set. */
 static uint32_t model_fetch_head(struct ac_model *model, struct rt_errinfo *info)
 {
 	uint32_t count = model->options.shard_count;
@@ -302,7 +304,8 @@ static uint32_t model_fetch_head(struct ac_model *model, struct rt_errinfo *info
 	return model->head == NULL ? 0 : count;
 }
 
-/* False: the model closes. */
+/* Retries until the feed's end is known, and allocates the arrays. Returns false if the model is
+ * closed first. */
 static bool model_begin(struct ac_model *model)
 {
 	struct rt_errinfo info = {0};
@@ -344,7 +347,7 @@ static void model_run(void *arg)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 static rt_err model_check(const struct ac_model_options *options, struct rt_errinfo *info)
 {
 	const struct troupe_model *model = options->model;

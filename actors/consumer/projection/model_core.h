@@ -23,7 +23,7 @@ struct ac_model {
 	struct ac_projection_source *source;
 	uv_thread_t thread;
 	uint64_t created_ms; /* wall-clock time */
-	uint64_t since_ms;   /* when it was last being filled */
+	uint64_t since_ms;   /* for ReadFeed.since_ms: when the model was last catching up */
 
 	/* A thread holds the gate while it waits for state_lock. New queries therefore queue behind
 	 * the model's thread, and a stream of queries cannot starve it. Take the gate before `lock`

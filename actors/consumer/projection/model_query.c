@@ -21,10 +21,10 @@ struct troupe_text {
 
 struct troupe_parameters {
 	const json_t *given;
-	char *wrong; /* 128 bytes: the first one that is of another kind; "": none */
+	char *wrong; /* 128-byte error text for the first parameter of a wrong type; "" if none */
 };
 
-/* ---- for authors ---- */
+/* ---- the API for a model's code ---- */
 void troupe_text_add(struct troupe_text *out, const char *data, size_t size)
 {
 	pr_buffer_add(out->text, data, size);
@@ -59,7 +59,6 @@ void troupe_text_position(struct troupe_text *out)
 	ac_model_add_position(out->model, out->text);
 }
 
-/* With the lock. */
 uint64_t ac_model_lag_ms(const struct ac_model_status *status)
 {
 	uint64_t now = rt_clock_wall_ms();
@@ -100,7 +99,7 @@ const char *troupe_parameter_text(
 	return json_string_value(value);
 }
 
-/* Command lines and URLs send numbers as text. */
+/* Also accepts a string of digits, because command lines and URLs send numbers as text. */
 int64_t troupe_parameter_integer(
 	const struct troupe_parameters *parameters, const char *name, int64_t fallback)
 {
@@ -122,7 +121,8 @@ int64_t troupe_parameter_integer(
 
 /* ---- positions ---- */
 
-/* With the lock. RT_E_AGAIN: not yet. */
+/* Checks once whether the model has reached the offsets `wants`. If not, wakes the model's thread
+ * and returns RT_E_AGAIN. The caller holds model->lock. */
 static rt_err model_query_look(
 	struct ac_model *model, const uint64_t *wants, struct rt_errinfo *info)
 {
@@ -144,7 +144,7 @@ static rt_err model_query_look(
 	return RT_OK;
 }
 
-/* With the lock: waits until the position is reached or the time is up. */
+/* Waits until the model has reached `wants`, at most until until_ns. */
 rt_err ac_model_wait_for(
 	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info)
 {
@@ -158,8 +158,8 @@ rt_err ac_model_wait_for(
 	}
 }
 
-/* With the lock: waits for the number of shards. 0: the model is still starting when the time is
- * up. */
+/* Waits, at most until until_ns, for the model to learn the number of shards, and returns it.
+ * Returns 0 if the model is still starting. The caller holds model->lock. */
 static uint32_t wait_for_shards(struct ac_model *model, uint64_t until_ns)
 {
 	uint64_t now = rt_clock_now_ns();
@@ -201,7 +201,7 @@ rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_
 	return model_query_reach(model, position, 0, info);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 static rt_err find_query(
 	const struct troupe_model *model, const char *name, uint32_t *out, struct rt_errinfo *info)
 {

@@ -22,7 +22,7 @@ bool ac_model_caught_up(struct ac_model *model)
 	return settled;
 }
 
-/* With the lock. */
+/* Returns the model's lag behind `head`, summed over all shards. The caller holds model->lock. */
 static uint64_t model_status_behind(
 	const struct ac_model_status *status, const uint64_t *head, uint32_t shard_count)
 {
@@ -41,7 +41,8 @@ static const char *model_status_state_of(const struct ac_model_status *status)
 					 : "running";
 }
 
-/* With the lock; the part that both statuses have. Returns the events it is behind by. */
+/* Appends the members that the short and the full status share, and returns the lag in events. The
+ * caller holds model->lock. */
 static uint64_t model_status_add_common(
 	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_buffer *out)
 {
@@ -83,7 +84,7 @@ void ac_model_print_status(
 	uint64_t *head = ac_projection_source_head(source, count, NULL);
 	uv_mutex_lock(&model->lock);
 	if (head != NULL && model_status_behind(status, head, count) > 0) {
-		/* The events may all be of other types: then a look at the feed is enough. */
+		/* The lag may be only events of other types, which one quick read will clear. */
 		(void)ac_model_wait_for(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
 	}
 	(void)model_status_add_common(model, head, count, out);

@@ -176,7 +176,8 @@ static bool tracker_knows(
 	return wait->place.offset == first->offset && wait->time_ms == first->time_ms;
 }
 
-/* Returns true if the record may be applied. A record that has waited before continues its wait. */
+/* Returns true if the record's causes allow it to be applied. A record that has waited before keeps
+ * its earlier wait state. */
 static bool tracker_judge(
 	struct ac_projection_tracker *tracker, const struct ac_projection_event *first)
 {
@@ -206,8 +207,8 @@ bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
 	hold->since_ns = is_known ? hold->since_ns : now_ns;
 	hold->held = true;
 	tracker->held++;
-	/* The records before this one were applied or filtered out, and other shards may wait for
-	 * just those. */
+	/* Advance to just before this record: all earlier ones were applied or filtered out, and
+	 * other shards may be waiting for them. */
 	if (tracker->applied[first->shard] < first->offset - 1) {
 		tracker->applied[first->shard] = first->offset - 1;
 	}

@@ -5,12 +5,12 @@
  * It also tracks holds: a shard is held back while its next record depends on events that the view
  * does not have yet (causes.h).
  *
- * Always applied >= stored. The records between the two are in the open transaction, or were
- * filtered out since the last commit. A page is usable for a shard only if it continues where the
- * shard is; it is not if it was requested before the shard was held back or given to another
- * instance.
+ * Invariant: applied >= stored. The records between the two are in the open transaction, or were
+ *            filtered out since the last commit. A page is usable for a shard only if it continues
+ *            from the shard's offset without a gap. A page that was requested before the shard was
+ *            held back or given to another instance is not usable.
  *
- * Threads: one.
+ * Threads: not thread-safe.
  * Memory:  170 bytes for each shard.
  */
 #ifndef ACTORS_CONSUMER_PROJECTION_OFFSET_TRACKER_H
@@ -25,8 +25,8 @@
 
 struct ac_projection_hold {
 	bool held; /* always false for a shard of another instance */
-	/* The wait of the record that was last held. For a shard of another instance, the wait of
-	 * the record that was last seen to be its next one. */
+	/* The wait state of the record that was last held back. For a shard of another instance,
+	 * the wait state of that shard's next record, as last read. */
 	struct ac_cause_wait wait;
 	uint64_t since_ns;
 	/* For a shard of another instance: the earliest time to read its next record again. */
@@ -103,8 +103,8 @@ bool ac_projection_tracker_admit(struct ac_projection_tracker *tracker,
  * shard are found. */
 void ac_projection_tracker_note_foreign(
 	struct ac_projection_tracker *tracker, const struct ac_projection_event *first);
-/* Returns the cause that the shard waits for, if the time limit has passed and it is not known whether
- * the cause exists. Otherwise returns NULL. */
+/* Returns the cause that the shard waits for, if the time limit has passed and it is not known
+ * whether the cause exists. Otherwise returns NULL. */
 const struct pr_shard_offset *ac_projection_tracker_doubtful(
 	const struct ac_projection_tracker *tracker, uint32_t shard, uint64_t now_ms);
 /* Lifts the holds whose awaited cause is in the view, is missing or was given up. Returns how many

@@ -60,13 +60,13 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 	return memcmp(owner->marks, marks, owner->shard_count * sizeof(*marks)) == 0;
 }
 
-/* What is known of a slot that is not empty. */
+/* The facts from which the verdict on a non-empty slot is derived. */
 struct facts {
-	bool claimed;      /* it has an owner; releases before owners stored none */
-	bool same_home;    /* this node has claimed it, perhaps with another store */
-	bool same_cluster; /* by its id, or the owner is not known */
+	bool claimed;      /* the slot has an owner; older releases stored none */
+	bool same_home;    /* this node claimed the slot, perhaps with another store */
+	bool same_cluster; /* the owner has this cluster's id, or no known id */
 	bool owner_known;  /* the owner's position is in this history, or there is no owner */
-	bool rows_known;   /* the offsets are in this history */
+	bool rows_known;   /* the view's offsets are in this history */
 	bool proven, in_use;
 };
 
@@ -77,16 +77,16 @@ static enum ac_projection_verdict owner_verdict(const struct facts *facts)
 		return AC_SLOT_OURS;
 	}
 	if (fits && facts->same_cluster) {
-		/* After a crash the instance that seems to live is this node's last process. */
+		/* After a crash, the writer that still looks active is this node's old process. */
 		return !facts->in_use || facts->same_home ? AC_SLOT_OURS : AC_SLOT_UNPROVEN;
 	}
 	if (!facts->same_home) {
 		return AC_SLOT_FOREIGN;
 	}
 	if (facts->in_use) {
-		return AC_SLOT_UNPROVEN; /* If the writer is a killed process, it expires soon. */
+		return AC_SLOT_UNPROVEN; /* If the writer was killed, its lease expires soon. */
 	}
-	/* A recovery that lost nothing gives the same history another cluster id. */
+	/* A recovery that lost no events keeps the history, but changes the cluster id. */
 	return facts->rows_known ? AC_SLOT_OURS : AC_SLOT_ABANDONED;
 }
 
@@ -122,7 +122,7 @@ rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self, bo
 	rt_err err = probe->shard_count == self->shard_count
 			     ? owner_ask_feed(source, &owner, &probe->position, &facts, info)
 			     : RT_OK;
-	/* Releases before owners show their terms only in the offsets that they write. */
+	/* Older releases store no owner, so check the Raft terms in the view's offsets too. */
 	bool by_owner = facts.claimed && ac_projection_owner_has_terms(self, owner.marks);
 	bool by_rows =
 		facts.rows_known && ac_projection_owner_has_terms(self, probe->position.marks);

@@ -44,7 +44,7 @@ bool ac_projection_owner_parse(struct ac_projection_owner *owner, const char *te
  * term. */
 bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, const uint32_t *marks);
 
-/* Whose view a slot of the database holds, from this node's point of view. */
+/* Says who owns the view in a slot of the database, from this node's point of view. */
 enum ac_projection_verdict {
 	AC_SLOT_EMPTY,
 	AC_SLOT_OURS,

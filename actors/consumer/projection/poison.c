@@ -24,7 +24,7 @@ void ac_projection_poisons_clear(struct ac_projection_poisons *poisons)
 	*poisons = (struct ac_projection_poisons){0};
 }
 
-/* Sets the current record aside for another one, and remembers its given-up events. */
+/* Clears the current record to make way for another, but remembers its given-up events. */
 static void poison_put_by(struct ac_projection_poisons *poisons)
 {
 	if (poisons->now.given_up_count > 0) {
@@ -81,7 +81,7 @@ const struct ac_projection_given_up *ac_projection_poisons_find(
 	uint32_t index)
 {
 	const struct ac_projection_poison *now = &poisons->now;
-	/* Another record may come first when the page is read anew. */
+	/* Check which record is current: after the page is read again, another may come first. */
 	for (size_t i = 0;
 		ac_projection_poisons_is(poisons, shard, offset) && i < now->given_up_count; i++) {
 		uint32_t given_up = now->given_up[i].index;

@@ -25,7 +25,7 @@ struct ac_projections {
 	uint32_t count, cap, model_count;
 	struct ac_projection_source *source; /* for blocking reads on the callers' threads */
 	uv_mutex_t lock;
-	/* The feed's end as ac_projections_refresh_head found it; under the lock. */
+	/* The feed's end as ac_projections_refresh_head last found it. Guarded by `lock`. */
 	uint64_t *head;
 	uint32_t head_count;
 };
@@ -325,7 +325,7 @@ rt_err ac_projections_reached(struct ac_projections *projections, const char *pr
 		       : ac_projection_queries_reached(entry->queries, position, info);
 }
 
-/* ---- in short ---- */
+/* ---- summaries ---- */
 
 /* Returns the cluster's number of shards, or 0 if no projection or read model knows it yet. */
 static uint32_t shard_count(struct ac_projections *projections)
@@ -352,8 +352,8 @@ static uint64_t entry_summary(
 		       : ac_projection_summary(entry->runner, head, projections->head_count, out);
 }
 
-/* Makes whatever lags read the feed now. It may only lack events of other types, for which its long
- * poll does not return. */
+/* Makes each lagging projection and read model read the feed now. Its lag may be only events of
+ * other types, which do not end its long poll. */
 static void projections_nudge(struct ac_projections *projections)
 {
 	for (uint32_t i = 0; i < projections->count; i++) {
@@ -381,7 +381,8 @@ void ac_projections_refresh_head(struct ac_projections *projections)
 	projections->head_count = count;
 	uv_mutex_unlock(&projections->lock);
 	if (head != NULL) {
-		projections_nudge(projections); /* Only this thread changes head. */
+		/* Needs no lock: only this thread changes `head`. */
+		projections_nudge(projections);
 	}
 }
 
@@ -399,7 +400,7 @@ uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_bu
 	return behind;
 }
 
-/* The cursor has the index of a projection in its upper half, and the step in the lower one. */
+/* The cursor's upper 32 bits are a projection's index, and its lower 32 bits the scrub step. */
 rt_err ac_projections_scrub(
 	struct ac_projections *projections, uint64_t *cursor, struct rt_errinfo *info)
 {

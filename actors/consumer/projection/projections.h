@@ -34,7 +34,8 @@ struct ac_projections_options {
 	uint64_t home;
 	/* True if the views are stored inside the node's data directory. */
 	bool is_private;
-	/* A view that was created before this Unix time may reflect a wrong record of the log. */
+	/* A view created before this Unix time may have applied a log record that this node had
+	 * stored wrongly (as the scrub found). */
 	uint64_t outvoted_ms;
 	/* The reserve of free space on the views' disk. A rebuild pauses while less than half of it
 	 * is free. */

@@ -15,8 +15,8 @@
 
 #define RETRY_MS      2u
 #define RETRY_MAX_MS  50u
-#define SHOWN         8u   /* shards that are behind */
-#define CHECK_ONCE_MS 500u /* for a look into the database by a caller that must not wait */
+#define SHOWN         8u   /* most lagging shards that an error message lists */
+#define CHECK_ONCE_MS 500u /* database timeout for a caller that does not wait for a position */
 
 struct ac_projection_queries {
 	struct ac_projection_runner *runner;
@@ -88,7 +88,7 @@ static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_
 	if (open) {
 		const struct ps_view_options options =
 			ac_projection_runner_view_options(queries->runner);
-		RT_ASSERT(options.shard_count > 0); /* The caller has waited for it. */
+		RT_ASSERT(options.shard_count > 0); /* The caller has waited for the shard count. */
 		err = ps_view_reader_open(&options, out, info);
 	}
 	if (err != RT_OK) {
@@ -124,7 +124,7 @@ static bool ignore_row(void *arg, const struct ps_view_row *row)
 	return false;
 }
 
-/* Returns the generation that the runner knows to be live. A read that begins now uses no older one. */
+/* Returns the live generation as the runner knows it. A read that starts now sees no older one. */
 static uint64_t query_generation(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -141,8 +141,8 @@ static rt_err query_fail_damaged(const struct ac_projection_runner *runner, stru
 		runner->options.projection->name);
 }
 
-/* Passes the result of a read on. Damage is reported to the runner, unless `generation` has been
- * replaced meanwhile. */
+/* Returns the result of a database read, translating a corruption error. Reports the damage to the
+ * runner, unless `generation` has been replaced meanwhile. */
 static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t generation,
 	rt_err err, struct rt_errinfo *info)
 {
@@ -160,7 +160,7 @@ static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t ge
 	return query_fail_damaged(runner, info);
 }
 
-/* The offsets of all shards, as the database has them. */
+/* Reads the view's committed offsets of all shards from the database. */
 static rt_err query_read_offsets(struct ac_projection_queries *queries, uint64_t until_ns,
 	uint64_t *offsets, struct rt_errinfo *info)
 {
@@ -175,14 +175,14 @@ static rt_err query_read_offsets(struct ac_projection_queries *queries, uint64_t
 
 struct wait {
 	uint32_t count;
-	uint64_t *wants, *has; /* has: of other instances' shards, as last read */
-	bool others;           /* only shards of other instances are missing */
+	uint64_t *wants, *has; /* the offsets to wait for, and those last seen in the view */
+	bool others;           /* a shard that another instance writes is behind */
 };
 
-/* With the runner's lock: is everything there? */
+/* Returns true if the view has reached all wanted offsets. The caller holds the runner's lock. */
 static bool is_there(const struct ac_projection_runner *runner, struct wait *wait)
 {
-	bool there = !runner->status.gone; /* gone: it is of another history */
+	bool there = !runner->status.gone; /* A view from another history never qualifies. */
 	wait->others = false;
 	if (runner->status.is_damaged) {
 		return false;
@@ -206,7 +206,8 @@ static rt_err query_fail_gone(
 		AC_PROJECTION_GONE_TEXT);
 }
 
-/* Says where the view is in the shards that are behind. With the runner's lock. */
+/* Builds the error for a position that was not reached, listing the view's offsets in the lagging
+ * shards. The caller holds the runner's lock. */
 static rt_err too_late(const struct ac_projection_runner *runner, const struct wait *wait,
 	rt_err err, struct rt_errinfo *info)
 {
@@ -225,7 +226,8 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 				size > 0 ? "," : "", i, wait->has[i]);
 		}
 	}
-	/* The error may quote an event, which the permission to query a view does not cover. */
+	/* Omit status.error: it may quote an event, which the caller may lack permission to
+	 * read. */
 	const enum ac_projection_state state = runner->status.state;
 	return rt_errinfo_set(info, err,
 		"the view is at %s%s only, before the requested position%s", at,
@@ -273,7 +275,7 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 	return RT_OK;
 }
 
-/* Like query_wait_for, without waiting. */
+/* Checks once whether the view has reached the position. Returns RT_E_AGAIN if it has not. */
 static rt_err query_check_once(
 	struct ac_projection_queries *queries, struct wait *wait, struct rt_errinfo *info)
 {
@@ -287,7 +289,8 @@ static rt_err query_check_once(
 	if (!there && wait->others) {
 		rt_err err = query_read_offsets(
 			queries, rt_clock_now_ns() + CHECK_ONCE_MS * RT_NS_PER_MS, wait->has, info);
-		if (err != RT_OK && err != RT_E_AGAIN) { /* AGAIN: there is no view yet. */
+		if (err != RT_OK && err != RT_E_AGAIN) {
+			/* RT_E_AGAIN means that no view exists yet. */
 			return err;
 		}
 	}
@@ -298,8 +301,9 @@ static rt_err query_check_once(
 	return err;
 }
 
-/* With the runner's lock: has the feed yet to say whether the view is of its history? Once it has,
- * the view passes for what it was while the feed or the database is away. */
+/* Returns true while the feed has yet to say whether the view belongs to its history. Once given,
+ * that verdict holds through outages of the feed or the database. The caller holds the runner's
+ * lock. */
 static bool is_unsure(const struct ac_projection_runner *runner)
 {
 	const struct ac_projection_status *status = &runner->status;
@@ -310,7 +314,7 @@ static bool is_unsure(const struct ac_projection_runner *runner)
 	       !runner->closing;
 }
 
-/* Waits until it is known that the view is of the store's history: no other one is shown. */
+/* Waits until the view is known to match the store's history. No other view may serve queries. */
 static rt_err check_history(
 	struct ac_projection_runner *runner, uint64_t until_ns, struct rt_errinfo *info)
 {
@@ -334,7 +338,8 @@ static rt_err check_history(
 	return err;
 }
 
-/* wait->count is set. The caller frees wait->wants, which holds both positions. */
+/* Parses `position` into wait->wants; wait->count must be set. The caller frees wait->wants, which
+ * shares its allocation with wait->has. */
 static rt_err query_read_position(struct wait *wait, const char *position, struct rt_errinfo *info)
 {
 	wait->wants = RT_MUST(calloc(2 * (size_t)wait->count, sizeof(*wait->wants)));
@@ -390,10 +395,10 @@ struct asked {
 	uint64_t until_ns;
 };
 
-/* What the runner has published by now: the snapshot that is taken next has it. The database's
- * offsets may be behind it by events that the filter passed over. */
+/* The runner's published progress just before a query, which the query's snapshot includes. The
+ * offsets in the database may be lower, because of events that were filtered out. */
 struct seen {
-	uint64_t *offsets; /* followed by the database's offsets */
+	uint64_t *offsets; /* the published offsets, followed by the database's offsets */
 	uint64_t parked;
 };
 
@@ -407,7 +412,7 @@ static void query_see(struct ac_projection_runner *runner, struct seen *seen, ui
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* Ends the answer with its position, and with how many events its rows lack. */
+/* Ends the response with the view's position, and the number of parked events if there are any. */
 static void query_add_position(struct seen *seen, uint32_t count, struct pr_buffer *out)
 {
 	const uint64_t *stored = seen->offsets + count;
@@ -422,9 +427,9 @@ static void query_add_position(struct seen *seen, uint32_t count, struct pr_buff
 	pr_buffer_str(out, "}");
 }
 
-/* With the runner's lock: leaves in the position only what this node cannot vouch for, and says
- * whether there is any. It can for the feed's current terms, for what the feed has confirmed, and
- * for offsets without a mark in shards that it writes itself. */
+/* Zeroes the offsets in `at` that are known to be in this history, and returns true if any remain.
+ * Known are offsets in the feed's current Raft terms, offsets that the feed has confirmed, and
+ * offsets without a mark in shards that this node writes. The caller holds the runner's lock. */
 static bool query_keep_unknown(const struct ac_projection_queries *queries,
 	const struct ps_view_position *at, uint32_t count)
 {
@@ -443,7 +448,7 @@ static bool query_keep_unknown(const struct ac_projection_queries *queries,
 	return any;
 }
 
-/* With the runner's lock. */
+/* Caches the offsets in `at` as confirmed by the feed. The caller holds the runner's lock. */
 static void query_remember(
 	struct ac_projection_queries *queries, const struct ps_view_position *at, uint32_t count)
 {
@@ -456,8 +461,9 @@ static void query_remember(
 	}
 }
 
-/* Checks that the snapshot which a query has read is of this history, whoever has written it and
- * whatever has become live meanwhile. RT_E_AGAIN: it is not, and the runner looks for its own. */
+/* Checks that the snapshot which a query has read belongs to this cluster's history, regardless of
+ * who wrote it and which generation is live now. If it does not, returns RT_E_AGAIN and makes the
+ * runner choose its slot again. */
 static rt_err query_verify(const struct asked *asked, const struct ps_view_position *at,
 	uint32_t count, struct rt_errinfo *info)
 {

@@ -29,9 +29,9 @@ void ac_projection_queries_close(struct ac_projection_queries *queries);
 void ac_projection_queries_trim(struct ac_projection_queries *queries);
 
 /* Checks whether the view has reached `position`; "" only checks that the projection has started.
- * Blocks only to read the offsets of shards that other instances write. Returns RT_OK if so,
- * RT_E_INVAL for a malformed position, RT_E_UNAVAILABLE if the view is damaged, or RT_E_AGAIN if
- * not yet; `info` then says where the view is or that it is starting. */
+ * Returns RT_OK if so, RT_E_INVAL for a malformed position, RT_E_UNAVAILABLE if the view is
+ * damaged, or RT_E_AGAIN if not yet; `info` then says where the view is or that it is starting.
+ * Blocks only to read the offsets of shards that other instances write. */
 RT_NODISCARD rt_err ac_projection_queries_reached(
 	struct ac_projection_queries *queries, const char *position, struct rt_errinfo *info);
 

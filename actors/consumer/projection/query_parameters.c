@@ -38,7 +38,7 @@ static rt_err value_of(const struct troupe_parameter *parameter, const json_t *j
 			*out = troupe_integer(json_integer_value(json));
 			return RT_OK;
 		}
-		if (json_is_string(json)) { /* beyond 2^53, as they are printed */
+		if (json_is_string(json)) { /* Integers beyond 2^53 are printed as strings. */
 			char *end = NULL;
 			errno = 0;
 			long long value = strtoll(json_string_value(json), &end, 10);
@@ -55,7 +55,7 @@ static rt_err value_of(const struct troupe_parameter *parameter, const json_t *j
 			*out = troupe_real(json_number_value(json));
 			return RT_OK;
 		}
-		if (json_is_string(json)) { /* as a command line has it */
+		if (json_is_string(json)) { /* A command line sends numbers as strings. */
 			char *end = NULL;
 			*out = troupe_real(strtod(json_string_value(json), &end));
 			if (end != json_string_value(json) && *end == '\0' && isfinite(out->real)) {

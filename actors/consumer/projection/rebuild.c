@@ -1,9 +1,10 @@
 /*
  * rebuild.c - rebuilds a view beside the live one, and swaps it in.
  *
- * The builder replays the feed at full speed and seals its generation. Near the feed's end it holds
- * the live runner, catches up with the live view's offsets, and swaps the generations. The live
- * runner then reopens the view on the new generation and continues.
+ * The builder replays the feed at full speed and *seals* its generation, which makes it crash-safe
+ * and readable. Near the feed's end it *holds* (pauses) the live runner, catches up with the live
+ * view's offsets, and swaps the generations. The live runner then reopens the view on the new
+ * generation and continues.
  *
  * A failure before the swap leaves the live view as it was.
  */
@@ -20,14 +21,15 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projecti
 {
 	const struct ac_projection_runner *builder = task->builder;
 	if (live->state == AC_PROJECTION_DAMAGED) {
-		/* The view's offsets are unknown, but not past the feed's end. */
+		/* The damaged view's offsets are unknown, so use the feed's end as an upper
+		 * bound. */
 		memset(builder->takeover.marks, 0, live->shard_count * sizeof(uint32_t));
 		return ac_projection_source_end(live->options.control, live->shard_count,
 			builder->takeover.target, &task->info);
 	}
 	RT_TRY(ac_projection_runner_exclude(live, &task->info));
 	if (!live->outdated) {
-		/* Else the rebuild would begin again if this generation were swapped back. */
+		/* Clear the flag, or swapping back to this generation would restart the rebuild. */
 		RT_TRY(ps_view_setting_put(live->view, "rebuild", "", &task->info));
 	}
 	RT_TRY(ps_view_offsets(live->view, builder->takeover.target, &task->info));
@@ -43,15 +45,16 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projecti
 static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	(void)task;
-	ac_projection_runner_include(live); /* Other instances read that from the old generation. */
+	/* Other instances read this setting from the old generation. */
+	ac_projection_runner_include(live);
 	ac_projection_runner_reopen(live);
 	live->outdated = false;
 	ac_projection_runner_set_state(live, AC_PROJECTION_STARTING, "");
 	return RT_OK;
 }
 
-/* Runs on the live runner's thread, as everything that writes settings does, so that none is lost
- * between the generations. The builder waits meanwhile. */
+/* Swaps the new generation in, while the builder waits. Runs on the live runner's thread, like all
+ * code that writes settings, so that no setting is lost between the generations. */
 static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	struct ac_projection_runner *builder = task->builder;
@@ -69,10 +72,10 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 			: ps_view_swap(builder->view, &task->info));
 	if (takes_over && live->view != NULL && !live->outdated) {
 		rt_err err = ps_view_leave(live->view, NULL);
-		RT_MAYBE(err != RT_OK); /* Then its share of the other slot expires. */
+		RT_MAYBE(err != RT_OK); /* On failure, the lease on the old slot just expires. */
 	}
 	const uint64_t generation = ps_view_generation(builder->view);
-	ps_view_close(builder->view); /* Only one runner writes a generation. */
+	ps_view_close(builder->view); /* Only one runner may write a generation. */
 	builder->view = builder->apply.view = NULL;
 	const rt_err err = rebuild_let_go(live, task);
 	uv_mutex_lock(&live->lock);
@@ -82,7 +85,7 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 	return err;
 }
 
-/* The build has ended without a swap, so a damaged view stays closed. */
+/* Releases the live runner after a build that ended without a swap. A damaged view stays closed. */
 static rt_err rebuild_release(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	return live->state == AC_PROJECTION_DAMAGED ? RT_OK : rebuild_let_go(live, task);
@@ -94,7 +97,7 @@ void ac_projection_runner_build_end(struct ac_projection_runner *runner)
 	if (runner->takeover.live_held) {
 		runner->takeover.live_held = false;
 		rt_err err = ac_projection_runner_run_task(runner->live, &task);
-		RT_MAYBE(err != RT_OK); /* The live runner is closing. */
+		RT_MAYBE(err != RT_OK); /* This fails if the live runner is closing. */
 	}
 }
 
@@ -107,7 +110,7 @@ static void rebuild_give_up(struct ac_projection_runner *runner, const char *why
 	ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, why);
 }
 
-/* Makes the live runner stop writing. False: it has not yet. */
+/* Makes the live runner stop writing. Returns false if it has not stopped yet. */
 static bool hold_live(struct ac_projection_runner *runner)
 {
 	struct ac_projection_task task = {.run = rebuild_hold, .builder = runner};
@@ -125,9 +128,10 @@ static bool hold_live(struct ac_projection_runner *runner)
 	return runner->takeover.live_held;
 }
 
-/* Checks that the feed's history has the live view's offsets. If it has not, the builder need not
- * reach them, but its own offsets must then be in that history, because the store may have been
- * replaced during the build. Returns false until the feed has told. */
+/* Checks that the live view's offsets are in the feed's history. If they are not, the builder need
+ * not reach them, but its own offsets must be in that history, because the store may have been
+ * replaced during the build. Returns false until the feed has confirmed one of the two
+ * positions. */
 static bool check_target(struct ac_projection_runner *runner)
 {
 	struct ac_projection_takeover *takeover = &runner->takeover;
@@ -198,7 +202,7 @@ void ac_projection_runner_build_step(struct ac_projection_runner *runner)
 			rebuild_give_up(runner, info.text);
 			return;
 		}
-		/* Sealing took a while: it catches up once more before the live runner is held. */
+		/* Sealing takes time, so catch up once more before holding the live runner. */
 		runner->takeover.sealed = true;
 		return;
 	}
@@ -243,8 +247,8 @@ void ac_projection_runner_build_over(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&live->lock);
 }
 
-/* Frees the builder only when its thread has said that it has ended: until then it may hold the
- * live runner, and has to release it. */
+/* The builder is freed only after its thread has reported its end. Until then it may hold the live
+ * runner, and must be able to release it. */
 void ac_projection_runner_reap(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -261,7 +265,7 @@ void ac_projection_runner_reap(struct ac_projection_runner *runner)
 	ac_projection_runner_close(builder);
 }
 
-/* ---- the only instance that writes ---- */
+/* ---- exclusive write access ---- */
 rt_err ac_projection_runner_exclude(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	if (runner->view == NULL) {

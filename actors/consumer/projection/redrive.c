@@ -6,10 +6,10 @@
 #include "actors/entity/page.h"
 #include "runtime/base/array.h"
 
-#define SHOWN     100u /* unless asked for more */
+#define SHOWN     100u /* default number of parked events to list */
 #define SHOWN_MAX 10000u
 
-/* Copies of the parked events that the verb is about. */
+/* Copies of the parked events that the verb's arguments select. */
 struct parked_list {
 	struct parked_item {
 		uint32_t shard, index;
@@ -17,7 +17,7 @@ struct parked_list {
 		uint32_t attempts;
 	} * items;
 	size_t count, cap;
-	const json_t *args; /* with "shard": one; else all */
+	const json_t *args; /* select one event if they have "shard", and otherwise all */
 };
 
 static bool is_meant(const json_t *args, const struct ps_view_parked *parked)
@@ -88,7 +88,7 @@ rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_pr
 	return err;
 }
 
-/* Which event of the page it is, or NULL. */
+/* Returns the page's event that matches the parked item, or NULL. */
 static const struct ac_projection_event *find_event(
 	const struct ac_projection_page *page, const struct parked_item *item)
 {
@@ -130,7 +130,7 @@ static rt_err park_again(struct ac_projection_runner *runner, const struct parke
 	return redrive_finish(runner, ps_view_park(runner->view, &parked, info), info);
 }
 
-/* RT_OK: *out_applied says whether the projection took the event this time. */
+/* Retries one parked event. On RT_OK, *out_applied says whether it was applied or parked again. */
 static rt_err redrive_one(struct ac_projection_runner *runner, const struct parked_item *item,
 	struct ac_projection_page *page, bool *out_applied, struct rt_errinfo *info)
 {
@@ -143,7 +143,7 @@ static rt_err redrive_one(struct ac_projection_runner *runner, const struct park
 		err = ps_view_unpark(runner->view, item->shard, item->offset, item->index);
 	}
 	err = redrive_finish(runner, err, info);
-	/* The event may be at fault when the commit fails, too. */
+	/* A commit that the database rejects also counts as a failure of the event. */
 	failed = failed || err == RT_E_INVAL;
 	*out_applied = err == RT_OK;
 	return failed ? park_again(runner, item, event, info) : err;
@@ -160,7 +160,8 @@ rt_err ac_projection_verb_redrive(
 		bool good = false;
 		err = redrive_one(runner, &list.items[i], &page, &good, &task->info);
 		applied += good;
-		/* An event that a sweep has removed counts as failed, and holds up no other. */
+		/* An event that a sweep has removed counts as failed, and does not stop the
+		 * rest. */
 		err = err == RT_E_NOTFOUND && list.count > 1 ? RT_OK : err;
 	}
 	runner->apply.parked -= applied;

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <stdio.h>
 
-#define EXACT_INTEGER (INT64_C(1) << 53) /* JSON numbers are doubles for many */
+#define EXACT_INTEGER (INT64_C(1) << 53) /* many JSON parsers read numbers as doubles */
 
 static void add_value(struct pr_buffer *out, const struct troupe_value *value)
 {

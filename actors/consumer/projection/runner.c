@@ -16,7 +16,7 @@
 #define BACKOFF_MAX_MS  5000u
 #define TASK_TIMEOUT_MS 30000u
 
-/* ---- what others see ---- */
+/* ---- the published status ---- */
 static void runner_sample(struct ac_projection_status *status, uint64_t now_ns)
 {
 	if (now_ns - status->sample_ns >= 1000 * RT_NS_PER_MS) {
@@ -143,7 +143,7 @@ void ac_projection_runner_drop_page(struct ac_projection_runner *runner)
 {
 	ac_projection_apply_rollback(&runner->apply);
 	runner->feed.has_page = false;
-	/* A builder has more to read until a page says otherwise. */
+	/* A builder assumes that the feed has more events until a page says otherwise. */
 	runner->feed.more = runner->live != NULL;
 	uv_mutex_lock(&runner->lock);
 	ac_projection_source_drop(runner->feed.source);
@@ -164,8 +164,8 @@ void ac_projection_runner_reopen(struct ac_projection_runner *runner)
 	uv_mutex_lock(&runner->lock);
 	runner->status.instances = runner->status.mine = 0;
 	if (runner->published.offsets != NULL) {
-		/* The next generation may be behind: callers that wait for a position wait until it
-		 * is open. */
+		/* The next generation may be behind this one, so callers that wait for a position
+		 * must wait until it is open. */
 		memset(runner->published.offsets, 0,
 			runner->shard_count * sizeof(*runner->published.offsets));
 	}
@@ -176,7 +176,7 @@ void ac_projection_runner_database_failed(struct ac_projection_runner *runner, c
 {
 	ac_projection_runner_drop_page(runner);
 	if (runner->live != NULL) {
-		/* A generation that is not sealed is begun anew. */
+		/* A builder reopens its view, which restarts an unsealed generation. */
 		ac_projection_runner_reopen(runner);
 	}
 	runner->restart = true;
@@ -346,7 +346,7 @@ rt_err ac_projection_runner_run_task(
 	return task->err;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 static bool runner_is_closing(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -409,8 +409,8 @@ static void runner_run(void *arg)
 	end_builder(runner);
 	if (runner->view != NULL && !runner->outdated && runner->live == NULL) {
 		struct rt_errinfo info = {0};
-		/* Other instances can take its shards at once, instead of waiting until its share
-		 * expires. */
+		/* Release the lease, so that other instances can take the shards without waiting
+		 * for it to expire. */
 		if (ps_view_leave(runner->view, &info) != RT_OK) {
 			rt_log(RT_LOG_DEBUG, "projection", "%s: %s",
 				runner->options.projection->name, info.text);
@@ -454,8 +454,8 @@ static void free_runner(struct ac_projection_runner *runner)
 	free(runner);
 }
 
-/* Types that the projection names must have an aggregate here, or their events could not be
- * read. */
+/* Checks that each type that the projection lists has an aggregate loaded here, which is needed to
+ * decode its events. Raw projections are exempt. */
 static rt_err check_types(const struct ac_projection_options *options, struct rt_errinfo *info)
 {
 	const struct troupe_projection *projection = options->projection;

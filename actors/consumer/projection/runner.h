@@ -16,11 +16,11 @@
  *
  * Waiting for the feed or the database is not a separate state.
  *
- * Each of these states changes to gone if the feed reports that the view's position is not in its
+ * Each of these states changes to GONE if the feed reports that the view's position is not in its
  * history: the store was restored from a backup, recovered or recreated. A builder then replaces
  * the view, as it does a view of another version, and no query is served from the old view.
  *
- * Each state also changes to damaged if the view's file is (runner_damage.c).
+ * Each state also changes to DAMAGED if the view's file is corrupt (runner_damage.c).
  *
  * A view that another cluster owns is left alone: the runner keeps its own view in another slot of
  * the database (runner_slot.c).
@@ -46,7 +46,7 @@
 	"a backup, recovered or recreated, or has removed events that the view "                  \
 	"had not got; it is being rebuilt"
 
-/* The number of types that a read of the feed can name beside the two notices. */
+/* The most aggregate types that a feed read can filter by, besides the two notice types. */
 #define AC_PROJECTION_TYPES_MAX 14u
 
 enum ac_projection_state {
@@ -90,7 +90,8 @@ struct ac_projection_options {
 	uint64_t home;
 	/* True if the view is stored inside the node's data directory. */
 	bool is_private;
-	/* A view that was created before this Unix time may reflect a wrong record of the log. */
+	/* A view created before this Unix time may have applied a log record that this node had
+	 * stored wrongly (as the scrub found). */
 	uint64_t outvoted_ms;
 	/* Called on the runner's thread, with no lock held, whenever the view has advanced. May be
 	 * NULL. */
@@ -117,7 +118,7 @@ struct ac_projection_status {
 	 * started. */
 	uint64_t applied, batches, duplicates;
 	uint64_t parked;  /* the number of events currently parked */
-	bool has_skipped; /* the view has gone on without the notice of a removal */
+	bool has_skipped; /* the view has skipped a removal notice */
 	/* The wall-clock time of the oldest event known to be unapplied; 0 if there is none. */
 	uint64_t oldest_ms;
 	uint64_t started_ns;
@@ -136,7 +137,8 @@ struct ac_projection_status {
 	/* The id of the cluster that owns slot 0; "" if not known. */
 	char neighbor[AC_PROJECTION_ID_MAX];
 	struct ps_view_sizes sizes;
-	/* Queries write these four too. `damage` and `damaged_ns` describe the last of `damages`. */
+	/* Query threads also write the next four fields. `damages` counts the times that damage was
+	 * found; `damage` and `damaged_ns` describe the last time. */
 	bool is_damaged;
 	uint64_t damages, damaged_ns;
 	char damage[RT_ERRINFO_TEXT];
@@ -203,9 +205,10 @@ struct ac_projection_feed_state {
 	/* The feed's end when the runner started or last resumed. */
 	uint64_t *head;
 	bool head_known;
-	/* When the view was created, and when it was last being filled (ReadFeed.since_ms). */
+	/* When the view was created, and when it was last `is_filling`. The later of the two times
+	 * is sent as ReadFeed.since_ms. */
 	uint64_t since_ms, restarted_ms;
-	bool is_filling; /* it has begun with the first event, and has not caught up since */
+	bool is_filling; /* the view started from the first event, and has not caught up yet */
 	uint32_t backoff_ms;
 	uint64_t retry_ns;
 	/* The earliest time to read the offsets of other instances again. */
@@ -248,7 +251,7 @@ struct ac_projection_takeover {
 	 * to hold the live runner. */
 	uint64_t *target;
 	uint32_t *marks; /* the history marks of `target` */
-	/* The feed has been asked whether `target` is in its history. */
+	/* The feed has confirmed `target` or, if `gone` is set, the builder's own position. */
 	bool known;
 	/* `target` is not in the feed's history, so the builder need not reach it. */
 	bool gone;
@@ -257,8 +260,10 @@ struct ac_projection_takeover {
 /* The scrub, and the automatic rebuilds of a damaged view (runner_damage.c). */
 struct ac_projection_repair {
 	uint64_t scrub_ns, day_ends_ns;
-	uint32_t rebuilds;    /* in the day that ends then */
-	const char *obstacle; /* static; why rebuild.after_ns is UINT64_MAX, or NULL for an abort */
+	uint32_t rebuilds; /* automatic rebuilds in the day that ends at day_ends_ns */
+	/* Static text that says why automatic rebuilds are off (rebuild.after_ns is UINT64_MAX);
+	 * NULL if an operator aborted the rebuild. */
+	const char *obstacle;
 };
 
 struct ac_projection_runner {
@@ -401,13 +406,13 @@ RT_NODISCARD rt_err ac_projection_runner_drop_slots(
 void ac_projection_runner_work(struct ac_projection_runner *runner);
 
 /* ---- runner_holds.c ---- */
-#define AC_PROJECTION_HOLDS_MS 10u /* between looks of an idle runner at its held shards */
-/* Releases the held shards that need not wait any longer. Call it between pages. Returns false if the
- * database failed; the failure has been handled then. */
+#define AC_PROJECTION_HOLDS_MS 10u /* interval at which an idle runner checks held shards */
+/* Releases the held shards that need not wait any longer. Call it between pages. Returns false if
+ * the database failed; the failure has been handled then. */
 bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner);
 
 /* ---- runner_history.c ---- */
-/* Handles the feed's report that the view's position is not in its history. A live view is marked
+/* Handles the feed's report that the view's position is not in its history. A live view is flagged
  * as gone, so that it is rebuilt; a builder starts over. */
 void ac_projection_runner_gone(struct ac_projection_runner *runner);
 /* Records that the feed has confirmed the view's position as part of its history, and wakes the
@@ -423,22 +428,23 @@ void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t un
 void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner);
 
 /* ---- runner_damage.c ---- */
-/* Stops all queries of the view, because of the damage `what`. Any thread may call it, and holds the
- * runner's lock. */
+/* Records the damage that `what` describes, and stops all queries of the view. Any thread may call
+ * this, with the runner's lock held. */
 void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const char *what);
 /* Notes the damage, and returns true, if `err` means that the view's file is damaged. */
 bool ac_projection_runner_damaged(
 	struct ac_projection_runner *runner, rt_err err, const char *what);
-/* For a live view that was just opened, and may reflect a wrong record of the log: returns true if it
- * now counts as damaged. A view in PostgreSQL counts as one of another history instead. */
+/* Checks whether a live view that was just opened is older than options.outvoted_ms. If so, a
+ * SQLite view is flagged as damaged, and the function returns true. A PostgreSQL view is treated as
+ * one from another history instead. */
 bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner);
-/* Has the runner's thread scrub the next pages of the view; any other thread may call it. `step` counts
- * the calls of a pass. Returns RT_E_NOTFOUND when the pass has covered the view, RT_E_CORRUPT for
- * damage, and any other error if the view cannot be read now. */
+/* Scrubs the view's next pages on the runner's thread; call it from any other thread. `step` is the
+ * number of earlier calls in this pass. Returns RT_E_NOTFOUND when the pass has covered the view,
+ * RT_E_CORRUPT for damage, and any other error if the view cannot be read now. */
 RT_NODISCARD rt_err ac_projection_runner_scrub(
 	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info);
-/* Scrubs some pages when due, and acts on noted damage: a live runner enters the state DAMAGED, and a
- * builder ends. */
+/* Scrubs some pages when due, and acts on reported damage: a live runner enters the state DAMAGED,
+ * and a builder ends. */
 void ac_projection_runner_watch_damage(struct ac_projection_runner *runner);
 /* One iteration of a live runner in the state DAMAGED: starts a builder if it may, and sleeps. */
 void ac_projection_runner_repair(struct ac_projection_runner *runner);

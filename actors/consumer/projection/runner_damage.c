@@ -2,8 +2,8 @@
  * runner_damage.c - takes a damaged SQLite view out of service, and rebuilds it.
  *
  * Queries, the runner's own statements and its scrub report damage. The live runner then closes the
- * view and never reads it again, so its builder needs nothing from the damaged file. That file stays
- * as the old generation.
+ * view and never reads it again, so its builder needs nothing from the damaged file. That file is
+ * kept as the old generation.
  */
 #include <stdio.h>
 
@@ -14,12 +14,12 @@
 
 #define REBUILDS_A_DAY 3u
 #define DAY_MS         86400000u
-#define RETRY_MS       10000u /* after a build that failed */
+#define RETRY_MS       10000u /* delay before a failed build is retried */
 #define FEED_RETRY_MS  500u
 #define SCRUB_EVERY_MS 2000u
 #define SCRUB_PAGES    64u
 #define PAGE_BYTES     4096u
-#define SCRUB_REST_MS  3600000u /* after a failed checksum in a page that is not in use */
+#define SCRUB_REST_MS  3600000u /* pause after a bad checksum in an unused page */
 
 void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const char *what)
 {
@@ -64,7 +64,8 @@ struct scrub_task {
 	uint32_t step;
 };
 
-/* The view's own cursor wraps around, so enough steps cover all pages from wherever it stands. */
+/* Scrubs the next pages. The view's own scrub cursor wraps around, so enough steps cover all pages
+ * from any starting point. */
 static rt_err damage_scrub_step(
 	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
@@ -76,7 +77,8 @@ static rt_err damage_scrub_step(
 	if (step == 0) {
 		ac_projection_runner_measure(runner);
 	}
-	if (!ps_view_scrub(runner->view, SCRUB_PAGES)) { /* It has read the whole file. */
+	if (!ps_view_scrub(runner->view, SCRUB_PAGES)) {
+		/* A checksum failed, so ps_view_scrub has checked the whole file. */
 		task->info = *ps_view_damage(runner->view);
 		return ac_projection_runner_damaged(runner, task->info.code, task->info.text)
 			       ? RT_E_CORRUPT
@@ -116,7 +118,7 @@ void ac_projection_runner_watch_damage(struct ac_projection_runner *runner)
 		(void)ac_projection_runner_damaged(runner, found->code, found->text);
 	}
 	uv_mutex_lock(&runner->lock);
-	const bool is_damaged = status->is_damaged; /* Its text then stays as it is. */
+	const bool is_damaged = status->is_damaged; /* Once set, status->damage is stable. */
 	uv_mutex_unlock(&runner->lock);
 	if (!is_damaged || runner->state == AC_PROJECTION_DAMAGED) {
 		return;
@@ -158,7 +160,7 @@ static int damage_ask_for_removals(struct ac_projection_runner *runner)
 	return code;
 }
 
-/* Starts a builder if one is due. Returns why only an operator can start one, or "". */
+/* Starts a builder if one is due. Returns the reason if only an operator may start one, or "". */
 static const char *damage_rebuild(struct ac_projection_runner *runner)
 {
 	struct ac_projection_repair *repair = &runner->repair;

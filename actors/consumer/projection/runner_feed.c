@@ -8,12 +8,12 @@
 #include "runtime/base/clock_skip.h"
 
 #define POLL_MS        5000u
-#define POLL_BEHIND_MS 20u   /* while a shard or a caller waits for the feed's position */
-#define STORE_EVERY_MS 1000u /* offsets that only moved past events of other types */
+#define POLL_BEHIND_MS 20u   /* long-poll time while a shard is held or the view is behind */
+#define STORE_EVERY_MS 1000u /* commit interval for offsets that passed only filtered-out events */
 #define SPACE_LOOK_MS  1000u
 #define LIVE_PAGE      (512u << 10)
 #define BUILD_PAGE     (2u << 20)
-#define NEAR_RECORDS   4096u /* to the feed's end: then the live runner is held */
+#define NEAR_RECORDS   4096u /* a builder this close to the feed's end holds the live runner */
 
 static void learn_head(struct ac_projection_runner *runner)
 {
@@ -28,7 +28,8 @@ static void learn_head(struct ac_projection_runner *runner)
 	}
 }
 
-/* A view that is being filled takes what is left, or frequent sweeps would never let it finish. */
+/* Returns the value for ReadFeed.since_ms. A view that is being filled from the first event accepts
+ * that sweeps remove unread events. Otherwise frequent sweeps would restart the fill forever. */
 static uint64_t runner_feed_since_ms(struct ac_projection_runner *runner, const uint64_t *position)
 {
 	struct ac_projection_feed_state *feed = &runner->feed;
@@ -55,7 +56,7 @@ static void runner_feed_ask(
 		any = any || runner->share.mine[i];
 	}
 	if (!any) {
-		ac_projection_runner_confirm(runner); /* This instance has no shard to ask for. */
+		ac_projection_runner_confirm(runner); /* This instance has no shard to read. */
 		return;
 	}
 	ac_projection_tracker_next(tracker, runner->feed.has_page ? runner->feed.page.from : NULL,
@@ -84,7 +85,8 @@ static void runner_feed_ask(
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* A poll returns soon while somebody waits to hear that there is nothing new. */
+/* Returns the long-poll time. It is short while the runner needs to learn soon that there are no
+ * new events: a shard is held, the view is catching up, or the runner is a builder. */
 static uint32_t poll_ms(const struct ac_projection_runner *runner)
 {
 	bool behind =
@@ -92,7 +94,7 @@ static uint32_t poll_ms(const struct ac_projection_runner *runner)
 	return behind ? POLL_BEHIND_MS : POLL_MS;
 }
 
-/* Tells queries that the end of the page is of this history, so that they need not ask the feed. */
+/* Publishes the page's end as verified, so that queries need not check it against the feed. */
 static void runner_feed_vouch(struct ac_projection_runner *runner)
 {
 	const struct ac_projection_page *page = &runner->feed.page;
@@ -134,15 +136,15 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 		ac_projection_runner_recovered(runner, false);
 	}
 	page->again =
-		runner->feed.peeked || lane == AC_PROJECTION_PEEK; /* Either may come first. */
+		runner->feed.peeked || lane == AC_PROJECTION_PEEK; /* Peek and poll may overlap. */
 	runner->feed.peeked = lane == AC_PROJECTION_PEEK;
 	if (lane == AC_PROJECTION_POLL) {
-		/* The next page comes while this one is applied and committed. */
+		/* Prefetch the next page while this one is applied and committed. */
 		runner_feed_ask(runner, AC_PROJECTION_POLL, poll_ms(runner));
 	}
 }
 
-/* The lane that has an answer. LANES: none. */
+/* Returns the first lane that has a response, or AC_PROJECTION_LANES if none has. */
 static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -151,7 +153,7 @@ static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner 
 	return lane;
 }
 
-/* Is the builder close to the feed's end? Under load it never gets to the end itself. */
+/* Returns true if the builder is near the feed's end. Under load it never reaches the very end. */
 static bool runner_feed_is_near(struct ac_projection_runner *runner)
 {
 	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -161,7 +163,7 @@ static bool runner_feed_is_near(struct ac_projection_runner *runner)
 	}
 	if (ac_projection_source_end(
 		    runner->feed.source, runner->shard_count, runner->feed.head, NULL) != RT_OK) {
-		return false; /* Asked again after the next page. */
+		return false; /* The check is repeated after the next page. */
 	}
 	for (uint32_t i = 0; i < tracker->count; i++) {
 		left += runner->feed.head[i] > tracker->applied[i]
@@ -171,13 +173,14 @@ static bool runner_feed_is_near(struct ac_projection_runner *runner)
 	return left <= NEAR_RECORDS;
 }
 
-/* A builder commits only full transactions, since nobody reads its view yet. */
+/* Returns true if the commit can wait until the transaction is full: no query reads a builder's
+ * view yet. */
 static bool runner_feed_may_wait(const struct ac_projection_runner *runner)
 {
 	return runner->live != NULL && runner->feed.more;
 }
 
-/* No page is at hand and none has come. */
+/* Runs when there is no page to apply: commits if that is due, requests a page, and waits. */
 static void runner_feed_idle(struct ac_projection_runner *runner)
 {
 	uint64_t now = rt_clock_now_ns();
@@ -221,7 +224,8 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 	ac_projection_runner_wait(runner, until, true);
 }
 
-/* A rebuild or a long backlog can fill any disk, and a full disk fails the store beside it. */
+/* Waits, and returns true, if there is a backlog and disk space is low. A rebuild or a long backlog
+ * can fill any disk, which would also fail the event store on that disk. */
 static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
 {
 	static const char text[] =
@@ -229,7 +233,8 @@ static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
 	const struct ac_projection_options *options = &runner->options;
 	bool low = runner->feed.more &&
 		   ps_view_free_bytes(options->view_url) < options->reserve_bytes / 2;
-	if (low != (strcmp(runner->status.error, text) == 0)) { /* Only this thread writes it. */
+	if (low != (strcmp(runner->status.error, text) == 0)) {
+		/* Needs no lock: only this thread writes status.error. */
 		ac_projection_runner_set_state(runner, runner->state, low ? text : "");
 	}
 	if (low && ac_projection_runner_commit(runner)) {

@@ -8,11 +8,11 @@
 #include "runtime/base/log.h"
 
 #define WATCH_MS   2000u
-#define REBUILD_MS 10000u /* after a build that failed */
+#define REBUILD_MS 10000u /* delay before a failed build is retried */
 
 static const char gone_text[] = AC_PROJECTION_GONE_TEXT;
 
-/* Tells callers that wait for the view. */
+/* Publishes status.gone, and wakes the callers that wait for the view. */
 static void runner_history_tell(struct ac_projection_runner *runner, bool gone)
 {
 	uv_mutex_lock(&runner->lock);
@@ -27,7 +27,7 @@ static void runner_history_tell(struct ac_projection_runner *runner, bool gone)
 
 void ac_projection_runner_confirm(struct ac_projection_runner *runner)
 {
-	if (!runner->status.confirmed) { /* Only this thread writes it. */
+	if (!runner->status.confirmed) { /* Needs no lock: only this thread writes the flag. */
 		uv_mutex_lock(&runner->lock);
 		runner->status.confirmed = true;
 		uv_cond_broadcast(&runner->changed);
@@ -38,7 +38,7 @@ void ac_projection_runner_confirm(struct ac_projection_runner *runner)
 	}
 }
 
-/* Of a builder whose events are of the history before the current one. */
+/* Empties a builder's view and starts over, because its events came from an earlier history. */
 static void runner_history_begin_anew(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
@@ -62,7 +62,7 @@ void ac_projection_runner_gone(struct ac_projection_runner *runner)
 	if (!ac_projection_runner_reclaim(runner)) {
 		return;
 	}
-	/* Other instances learn it from the view: their shards may lack nothing. */
+	/* Tell other instances through a setting, because their own shards may look intact. */
 	if (ps_view_setting_put(runner->view, "gone", "1", &info) != RT_OK) {
 		ac_projection_runner_database_failed(runner, info.text);
 		return;
@@ -74,7 +74,8 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 {
 	enum ac_projection_state state = runner->state;
 	if (gone && !runner->status.gone) {
-		/* Before the state changes, so that no status says "another history" with a lag. */
+		/* Set the flag before the state, so that no status shows "another history" together
+		 * with a lag. */
 		runner_history_tell(runner, true);
 	}
 	if (gone && state != AC_PROJECTION_GONE && state != AC_PROJECTION_HELD) {
@@ -84,7 +85,7 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 		ac_projection_apply_clear_failures(&runner->apply);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_GONE, gone_text);
 	} else if (!gone && state == AC_PROJECTION_GONE) {
-		/* Another instance has built it. A builder here finds that out by itself. */
+		/* Another instance has rebuilt the view. A local builder detects that itself. */
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (!gone && runner->status.gone) {
@@ -115,7 +116,7 @@ static void runner_history_hear(struct ac_projection_runner *runner)
 	if (code == TROUPE_GONE) {
 		ac_projection_runner_gone(runner);
 	} else {
-		/* If the feed cannot be asked, the view passes for what it was. */
+		/* If the feed is unreachable, assume that the view is still valid. */
 		ac_projection_runner_confirm(runner);
 	}
 }
@@ -123,7 +124,7 @@ static void runner_history_hear(struct ac_projection_runner *runner)
 void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t until_ns)
 {
 	enum ac_projection_state state = runner->state;
-	/* A view of a newer version is left to programs that know it. */
+	/* Do not check a view of a newer version; leave it to programs of that version. */
 	bool wants = state == AC_PROJECTION_PAUSED || state == AC_PROJECTION_OUTDATED ||
 		     (state == AC_PROJECTION_STOPPED && !runner->outdated);
 	uint64_t now = rt_clock_now_ns();
@@ -153,7 +154,7 @@ void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner)
 		return;
 	}
 	if (outdated) {
-		runner->rebuild.swapped_back = true; /* An outdated view is built by itself once. */
+		runner->rebuild.swapped_back = true; /* Rebuild automatically only once. */
 	}
 	runner->rebuild.after_ns = now + REBUILD_MS * RT_NS_PER_MS;
 	if (ac_projection_runner_build(runner, runner->slot_state.slot, &info) != RT_OK) {

@@ -10,8 +10,8 @@
 #define INSPECT_MS    1000u /* a hold this old may be in a cycle through other instances */
 #define ALERT_MS      30000u
 
-/* Finds out whether the causes exist whose time limit has passed. The feed's end shows most of those
- * that do, and the leaders are asked for the others. Returns at the first read that fails. */
+/* Finds out whether the causes whose time limit has passed exist. A cause before the feed's end
+ * exists; for the others, the shard's leader is asked. Returns at the first read that fails. */
 static void holds_check_causes(struct ac_projection_runner *runner)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -56,8 +56,9 @@ static void holds_read_foreign(struct ac_projection_runner *runner, uint32_t sha
 	ac_projection_page_done(&page);
 }
 
-/* Instances share only their offsets. So each one follows its old holds through the shards of the
- * others, finds the same cycles as they do, and releases the records that are its own. */
+/* Looks for wait cycles through the shards of other instances. Instances share only their offsets,
+ * so each one follows its long-standing holds through those shards itself. All then find the same
+ * cycles, and each releases its own records. */
 static void holds_inspect_others(struct ac_projection_runner *runner, uint64_t now_ns)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -77,7 +78,8 @@ static void holds_inspect_others(struct ac_projection_runner *runner, uint64_t n
 	}
 }
 
-/* Returns false if the database has failed. */
+/* Rereads the offsets of other instances if a hold waits for them. Returns false on a database
+ * error. */
 static bool holds_read_others(struct ac_projection_runner *runner, uint64_t now_ns)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;
@@ -136,8 +138,8 @@ bool ac_projection_runner_watch_holds(struct ac_projection_runner *runner)
 	if (tracker->held > 0 && now_ns >= runner->feed.cycles_ns) {
 		holds_check_causes(runner);
 		ac_causes_break_cycles(&tracker->causes);
-		/* A read of an unreachable shard blocks for seconds. The other shards then get at
-		 * least as much time. */
+		/* A read of an unreachable shard blocks for seconds. Delay the next check by at
+		 * least as long, so that the other shards make progress. */
 		const uint64_t after_ns = rt_clock_now_ns();
 		runner->feed.cycles_ns =
 			after_ns + (after_ns - now_ns) + AC_CAUSE_CYCLES_MS * RT_NS_PER_MS;

@@ -1,9 +1,9 @@
 /*
  * runner_slot.c - chooses and claims the slot of the database in which a runner keeps its view.
  *
- * Slot 0 is the usual one, and the one that programs with their own SQL read. A cluster that finds
+ * Slot 0 is the default, and the slot that programs with their own SQL read. A cluster that finds
  * another cluster's view there (for example a trial restore with production's --view) does not
- * write to it, and builds its own view in a free slot. A lost cluster cannot be told from a stopped
+ * write to it, and builds its own view in a free slot. A lost cluster looks the same as a stopped
  * one, so slot 0 changes its owner only when an operator runs take-over, or when a node finds the
  * view of its own previous store (owner.h).
  */
@@ -15,18 +15,18 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define IN_USE_MS     10000u /* as long as an instance keeps its shards */
-#define UNPROVEN_MS   15000u /* a writer of this cluster has shown that by then, or has expired */
+#define IN_USE_MS     10000u /* the length of an instance's lease on its shards */
+#define UNPROVEN_MS   15000u /* by then a writer has proved to be of this cluster, or has expired */
 #define AGAIN_MS      250u
 #define RENEW_MS      2000u
-#define RENEW_CALL_MS 500u /* a feed that is away must not hold up the heartbeat */
+#define RENEW_CALL_MS 500u /* short, so that an unreachable feed does not delay the heartbeat */
 #define MEASURE_MS    5000u
 
-/* The slots from 0 up to count, as probed and judged. */
+/* The probe results and verdicts for the slots that survey_take has examined. */
 struct survey {
 	struct ps_view_probe probes[PS_VIEW_SLOTS];
 	struct ac_projection_slot_check slots[PS_VIEW_SLOTS];
-	bool feed_failed; /* after an error: it is the feed's, not the database's */
+	bool feed_failed; /* after an error: true if the feed failed, false if the database did */
 	struct rt_errinfo info;
 };
 
@@ -37,13 +37,14 @@ static void slot_survey_done(struct survey *survey)
 	}
 }
 
-/* Learns who this cluster is now, and tells queries its terms. */
+/* Refreshes this cluster's id and feed end, and publishes its current Raft terms to queries. */
 static rt_err slot_learn_self(
 	struct ac_projection_runner *runner, uint32_t timeout_ms, struct rt_errinfo *info)
 {
 	struct ac_projection_owner *self = &runner->slot_state.self;
 	RT_TRY(ac_projection_owner_fetch(self, runner->options.control, timeout_ms, info));
-	/* Only this thread writes the terms. Another cluster at the feed's address has others. */
+	/* Fetch the id again if the terms have changed, because another cluster may now be at the
+	 * feed's address. Only this thread writes the terms, so no lock is needed. */
 	if (self->cluster[0] == '\0' ||
 		!ac_projection_owner_has_terms(self, runner->published.terms)) {
 		RT_TRY(ac_projection_source_cluster(runner->options.control, self->cluster, info));
@@ -68,7 +69,7 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 	ps_view_reader_move(reader, slot);
 	rt_err err = ps_view_probe(reader, IN_USE_MS, probe, &survey->info);
 	if (err != RT_OK && slot > 0 && !slot_is_outage(err)) {
-		/* It is damaged, or not ours to read. */
+		/* The slot is damaged, or this node may not read it. */
 		check->verdict = AC_SLOT_FOREIGN;
 		return RT_OK;
 	}
@@ -79,7 +80,7 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 	return err;
 }
 
-/* The caller calls slot_survey_done, also after an error. */
+/* Probes the first `count` slots. Call slot_survey_done afterwards, even after an error. */
 static rt_err survey_take(
 	struct ac_projection_runner *runner, uint32_t count, struct survey *survey)
 {
@@ -97,7 +98,7 @@ static rt_err survey_take(
 			(struct ps_view_position){.offsets = rows.offsets, .marks = rows.marks};
 		err = survey_slot(runner, reader, i, survey);
 		survey->probes[i].position = (struct ps_view_position){0};
-		if (i == 0 && err == RT_E_CORRUPT) { /* This cluster may have another slot. */
+		if (i == 0 && err == RT_E_CORRUPT) { /* Go on: this cluster may own another slot. */
 			survey->slots[0].verdict = AC_SLOT_FOREIGN;
 			first = err;
 			err = RT_OK;
@@ -109,8 +110,8 @@ static rt_err survey_take(
 }
 
 /* ---- choosing ---- */
-/* PS_VIEW_SLOTS: none has that verdict. Of several the one that was claimed last, else the
- * first. */
+/* Returns the first slot with this verdict, or PS_VIEW_SLOTS if there is none. For AC_SLOT_OURS,
+ * returns the slot that was claimed last. */
 static uint32_t survey_find(const struct survey *survey, enum ac_projection_verdict verdict)
 {
 	uint32_t found = PS_VIEW_SLOTS;
@@ -128,9 +129,9 @@ static uint32_t survey_find(const struct survey *survey, enum ac_projection_verd
 
 static uint32_t survey_best(const struct survey *survey)
 {
-	/* In a rolling upgrade, old nodes that write nothing cannot show their cluster, so new
-	 * nodes build beside them. The last node to be upgraded claims slot 0, and the others
-	 * follow it. */
+	/* In a rolling upgrade, an old node that writes nothing cannot prove which cluster it
+	 * belongs to, so new nodes build in another slot. The last node to be upgraded claims slot
+	 * 0, and the others then move there. */
 	const struct ac_projection_slot_check *first = &survey->slots[0];
 	bool first_wins = first->proven || (first->verdict == AC_SLOT_OURS && !first->claimed);
 	uint32_t slot = first_wins ? 0 : survey_find(survey, AC_SLOT_OURS);
@@ -138,7 +139,7 @@ static uint32_t survey_best(const struct survey *survey)
 	return slot < PS_VIEW_SLOTS ? slot : survey_find(survey, AC_SLOT_EMPTY);
 }
 
-/* Is there a slot that may yet turn out to be this cluster's? */
+/* Returns true, for up to UNPROVEN_MS, if no slot is this cluster's but one may yet prove to be. */
 static bool slot_is_worth_waiting(struct ac_projection_runner *runner, const struct survey *survey)
 {
 	struct ac_projection_slot_state *slot_state = &runner->slot_state;
@@ -161,7 +162,7 @@ static void slot_enter(struct ac_projection_runner *runner, uint32_t slot, struc
 	slot_state->stored = survey->probes[slot].owner != NULL ? survey->probes[slot].owner
 								: RT_MUST(strdup(""));
 	survey->probes[slot].owner = NULL;
-	/* A further slot is built before it answers: those who ask expect a whole view. */
+	/* A new slot above 0 is built before it serves queries, which expect a complete view. */
 	slot_state->must_build =
 		chosen->rows_foreign || (chosen->verdict == AC_SLOT_EMPTY && slot > 0);
 	if (moved && runner->rebuild.builder != NULL) {
@@ -203,7 +204,7 @@ static bool slot_choose(struct ac_projection_runner *runner, struct survey *surv
 		runner->retry_ns = rt_clock_now_ns() + AGAIN_MS * RT_NS_PER_MS;
 		return false;
 	}
-	/* What cannot be read is opened all the same: that says what is wrong, or recovers it. */
+	/* Open an unreadable slot 0 anyway: opening it either reports the problem or repairs it. */
 	const bool has_slot =
 		err == RT_E_CORRUPT && survey_find(survey, AC_SLOT_OURS) < PS_VIEW_SLOTS;
 	uint32_t slot = err == RT_OK || has_slot ? survey_best(survey) : 0;
@@ -281,8 +282,9 @@ rt_err ac_projection_runner_claim_built(
 }
 
 /* ---- while the view is open ---- */
-/* RT_E_FENCED: another history has claimed the generation while this instance was away. While the
- * feed cannot be asked nothing is decided, and nothing is written either. */
+/* Verifies and renews this cluster's claim. Returns RT_E_FENCED if a cluster with another history
+ * has claimed the generation meanwhile. Decides and writes nothing while the feed is
+ * unreachable. */
 static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projection_owner *found,
 	char **stored, struct rt_errinfo *info)
 {
@@ -312,7 +314,8 @@ static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projecti
 		return RT_OK;
 	}
 	rt_err err = slot_store_owner(runner, info);
-	return err == RT_E_FENCED ? RT_OK : err; /* The next renewal verifies the other's claim. */
+	/* The next renewal verifies the competing claim. */
+	return err == RT_E_FENCED ? RT_OK : err;
 }
 
 bool ac_projection_runner_reclaim(struct ac_projection_runner *runner)
@@ -327,15 +330,15 @@ bool ac_projection_runner_reclaim(struct ac_projection_runner *runner)
 	if (err != RT_OK) {
 		return slot_give_up(runner, err, info.text);
 	}
-	/* Other nodes of this cluster then wait for the new generation, and build none beside
-	 * it. */
+	/* Store the new claim, so that this cluster's other nodes wait for the new generation
+	 * instead of building in another slot. */
 	if (slot_learn_self(runner, RENEW_CALL_MS, NULL) == RT_OK) {
 		err = slot_store_owner(runner, &info);
 	}
 	return err == RT_OK || slot_give_up(runner, err, info.text);
 }
 
-/* Has another node of this cluster taken slot 0 over? */
+/* Returns true if another node of this cluster has taken over slot 0. */
 static bool slot_first_is_ours(struct ac_projection_runner *runner)
 {
 	struct survey survey;
@@ -348,7 +351,8 @@ static bool slot_first_is_ours(struct ac_projection_runner *runner)
 void ac_projection_runner_measure(struct ac_projection_runner *runner)
 {
 	struct ps_view_sizes sizes;
-	if (ps_view_sizes(runner->view, &sizes, NULL) == RT_OK) { /* Else the last ones stay. */
+	if (ps_view_sizes(runner->view, &sizes, NULL) == RT_OK) {
+		/* On an error, the old sizes are kept. */
 		uv_mutex_lock(&runner->lock);
 		runner->status.sizes = sizes;
 		uv_mutex_unlock(&runner->lock);
@@ -380,19 +384,19 @@ bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner)
 		return slot_give_up(runner, err, "");
 	}
 	if (err != RT_OK || now < slot_state->measure_ns) {
-		return true; /* The heartbeat reports a database that fails. */
+		return true; /* The heartbeat reports database failures. */
 	}
 	slot_state->measure_ns = now + MEASURE_MS * RT_NS_PER_MS;
 	ac_projection_runner_measure(runner);
 	if (slot_state->slot > 0 && !runner->status.feed_waits && slot_first_is_ours(runner)) {
 		err = runner->outdated ? RT_OK : ps_view_leave(runner->view, &info);
-		RT_MAYBE(err != RT_OK); /* Then its share expires. */
+		RT_MAYBE(err != RT_OK); /* On failure, the lease just expires. */
 		return slot_give_up(runner, RT_E_FENCED, "");
 	}
 	return true;
 }
 
-/* ---- what operators order ---- */
+/* ---- operators' instructions ---- */
 rt_err ac_projection_runner_may_take_over(
 	struct ac_projection_runner *runner, struct rt_errinfo *info)
 {

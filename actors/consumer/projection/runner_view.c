@@ -12,16 +12,18 @@
 
 #define SHARE_TTL_MS    10000u
 #define SHARE_EVERY_MS  2000u
-#define SHARE_UNEVEN_MS 250u    /* while other instances have yet to give up shards */
-#define HOLD_MAX_MS     600000u /* ten times what "hold" asks for: clocks differ */
+/* renewal interval while other instances have yet to give up shards */
+#define SHARE_UNEVEN_MS 250u
+#define HOLD_MAX_MS     600000u /* ten times the length of a "hold", to allow for clock skew */
 
-/* When a transaction is full although more pages are there. A builder's rows are folded over more
- * events, as nobody waits to see them. */
+/* The limits at which a transaction is committed although more pages are waiting. A builder batches
+ * more events, because no query waits for its rows. */
 #define LIVE_EVENTS  32768u
 #define LIVE_AGE_MS  100u
 #define BUILD_EVENTS 262144u
 #define BUILD_AGE_MS 2000u
-#define BATCH_BYTES  (rt_budget(RT_BUDGET_BATCHES) / 4) /* of payloads; four write at a time */
+/* payload limit; assumes four writers at once */
+#define BATCH_BYTES  (rt_budget(RT_BUDGET_BATCHES) / 4)
 
 static void runner_view_allocate(struct ac_projection_runner *runner)
 {
@@ -85,7 +87,7 @@ struct ps_view_options ac_projection_runner_view_options(const struct ac_project
 		.repairs = runner->options.repairs};
 }
 
-/* Is the setting there, and not empty? */
+/* Sets *out to true if the view's setting `name` exists and is not empty. */
 static rt_err runner_view_flag(
 	struct ac_projection_runner *runner, const char *name, bool *out, struct rt_errinfo *info)
 {
@@ -96,7 +98,7 @@ static rt_err runner_view_flag(
 	return err;
 }
 
-/* A rebuild that a restart cut short is taken up again. */
+/* Resumes a rebuild that a restart interrupted. */
 static void resume_build(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
@@ -109,7 +111,7 @@ static void resume_build(struct ac_projection_runner *runner)
 	}
 }
 
-/* Of a view that is not written: the feed is asked whether it has the history of these offsets. */
+/* Reads the position of an outdated view, so that the runner can check it against the feed. */
 static void read_places(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
@@ -119,8 +121,8 @@ static void read_places(struct ac_projection_runner *runner)
 	}
 }
 
-/* A mistake in a query is reported at the start, not when somebody asks. The view is filled all the
- * same. */
+/* Validates the declared queries, so that a mistake is reported at startup and not at first use.
+ * The view is filled even if a query is invalid. */
 static void try_queries(struct ac_projection_runner *runner)
 {
 	struct rt_errinfo info = {0};
@@ -135,7 +137,8 @@ static void try_queries(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* The view is open: runs, waits for a rebuild or stops, by the version of the view. */
+/* Finishes opening the view. Depending on the view's version, the runner then runs, waits for a
+ * rebuild, or stops. */
 static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view_state state)
 {
 	char text[160];
@@ -145,7 +148,7 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	runner->apply.view = runner->view;
 	runner->apply.interrupt = ac_projection_runner_is_full;
 	runner->apply.arg = runner;
-	/* An outdated view is never restarted, which would read this. */
+	/* ac_projection_runner_restart reads this flag, but never runs for an outdated view. */
 	const bool has_skipped = runner->outdated &&
 				 (ac_projection_apply_count_parked(&runner->apply, NULL) != RT_OK ||
 					 runner->apply.has_skipped);
@@ -176,7 +179,7 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (runner->live == NULL) {
-		/* Before the first query may run. */
+		/* This must happen before `placed` lets the first query run. */
 		if (state != PS_VIEW_NEWER && runner->slot_state.must_build) {
 			ac_projection_runner_set_gone(runner, true);
 		}
@@ -214,7 +217,7 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 	if (ac_projection_runner_damaged(runner, err, text)) {
 		return false;
 	}
-	if (err == RT_E_FENCED) { /* Another instance has built it. */
+	if (err == RT_E_FENCED) { /* Another instance has already rebuilt the view. */
 		ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, "");
 	} else if (err == RT_E_IO || err == RT_E_UNAVAILABLE || err == RT_E_TIMEOUT ||
 		   err == RT_E_AGAIN) {
@@ -226,7 +229,7 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 	return false;
 }
 
-/* Pause and the like reach all instances through the view. */
+/* Reads and applies the settings "gone", "paused" and "hold", which all instances share. */
 static rt_err runner_view_read_settings(
 	struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
@@ -236,11 +239,11 @@ static rt_err runner_view_read_settings(
 	RT_TRY(runner_view_flag(runner, "paused", &pause, info));
 	RT_TRY(ps_view_setting_get(runner->view, "hold", &held, info));
 	ac_projection_runner_set_gone(runner, gone);
-	/* "TIME NAME": until that wall time only the instance NAME writes. */
+	/* "hold" has the form "TIME NAME": until that Unix time only instance NAME may write. */
 	char *name = NULL;
 	uint64_t until = held != NULL ? strtoull(held, &name, 10) : 0;
 	uint64_t now = rt_clock_wall_ms();
-	/* A time further off than anybody asks for: a clock was set back. */
+	/* Ignore a hold that ends too far ahead, which means that a clock was set back. */
 	bool out = until > now && until - now < HOLD_MAX_MS && name != NULL && *name == ' ' &&
 		   strcmp(name + 1, runner->options.instance) != 0;
 	if (runner->state == AC_PROJECTION_RUNNING && pause) {
@@ -254,7 +257,7 @@ static rt_err runner_view_read_settings(
 	return RT_OK;
 }
 
-/* Sets when this instance renews its share next. Returns how many shards it has. */
+/* Schedules the next renewal of this instance's lease. Returns its number of shards. */
 static uint32_t runner_view_plan_renewal(struct ac_projection_runner *runner, uint32_t instances)
 {
 	uint32_t mine = 0;
@@ -271,7 +274,7 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 {
 	uint32_t instances = 1;
 	ac_projection_runner_drop_page(runner);
-	/* Reconnects, if it must. */
+	/* An empty transaction reconnects to the database if necessary. */
 	RT_TRY(ps_view_begin(runner->view, info));
 	ps_view_rollback(runner->view);
 	if (runner->live == NULL) {
@@ -294,7 +297,7 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	runner->restart = false;
 	ac_projection_runner_recovered(runner, true);
 	ac_projection_runner_publish(runner);
-	/* After the offsets: with instances, a status says how far behind they are. */
+	/* Set these after the offsets, because a status reports a lag once `instances` is set. */
 	uv_mutex_lock(&runner->lock);
 	runner->status.mine = mine;
 	runner->status.instances = instances;

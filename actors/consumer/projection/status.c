@@ -68,15 +68,15 @@ static double status_rate(const struct ac_projection_status *status)
 	if (status->before_ns == 0 || now <= status->before_ns) {
 		return 0;
 	}
-	/* The last sample is old when nothing was applied for a while: the rate counts from
-	 * there. */
+	/* If the last sample is old, nothing was applied for a while, so measure the rate from that
+	 * sample. */
 	bool old = now - status->sample_ns > 2000 * RT_NS_PER_MS;
 	uint64_t since = old ? status->sample_ns : status->before_ns;
 	uint64_t base = old ? status->sample_applied : status->before_applied;
 	return (double)(status->applied - base) * 1e9 / (double)(now - since);
 }
 
-/* Time of the next event after the position, as the feed has it; 0: none. */
+/* Returns the time of the feed's next event after the view's position, or 0 if there is none. */
 static uint64_t next_event_ms(struct ac_projection_source *source, const struct status_copy *view)
 {
 	const struct ac_projection_feed_request ask = {
@@ -92,12 +92,13 @@ static uint64_t next_event_ms(struct ac_projection_source *source, const struct 
 	return time_ms;
 }
 
-/* How far the projection is behind the feed's end. If it is behind, it gets a moment to look at the
- * feed: the events may all be of other types. False: not known. */
+/* Measures how far the projection lags behind the feed's end. A lagging projection first gets a
+ * moment to read the feed, because all missing events may be of other types. Returns false if the
+ * lag is unknown. */
 static bool status_lag(struct ac_projection_runner *runner, struct ac_projection_source *source,
 	struct status_copy *view, uint64_t *out_events, uint64_t *out_ms)
 {
-	/* An instance without shards is still opening the view. */
+	/* `instances` is 0 while the runner is still opening the view. */
 	bool open = view->status.instances > 0 && !view->status.gone;
 	uint64_t *head = open ? ac_projection_source_head(source, view->count, NULL) : NULL;
 	bool known = head != NULL;
@@ -120,7 +121,7 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 		*out_ms = oldest != 0 && now > oldest ? now - oldest : 0;
 	}
 	free(head);
-	return known && !view->status.gone; /* which may have turned out meanwhile */
+	return known && !view->status.gone; /* `gone` may have been set meanwhile. */
 }
 
 void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *sizes)
@@ -131,7 +132,7 @@ void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *
 	pr_json_uint(out, PR_FIELD(otherBytes), sizes->others);
 }
 
-/* The slot that the view has in its database, and what it takes there. */
+/* Appends the view's sizes and its slot in the database. */
 static void status_add_storage(struct pr_buffer *out, const struct ac_projection_status *status)
 {
 	ac_projection_put_sizes(out, &status->sizes);
@@ -169,7 +170,7 @@ static const char *status_state_of(const struct ac_projection_status *status)
 {
 	bool runs =
 		status->state == AC_PROJECTION_RUNNING || status->state == AC_PROJECTION_STARTING;
-	if (status->is_damaged) { /* The runner may not have entered that state yet. */
+	if (status->is_damaged) { /* The runner may not have entered DAMAGED yet. */
 		return state_names[AC_PROJECTION_DAMAGED];
 	}
 	if (status->database_waits && status->state != AC_PROJECTION_STOPPED) {
@@ -178,7 +179,7 @@ static const char *status_state_of(const struct ac_projection_status *status)
 	return runs && status->feed_waits ? "waiting for the feed" : state_names[status->state];
 }
 
-/* How far the builder is, or how the last rebuild ended. */
+/* Appends the builder's progress, or the outcome of the last rebuild. */
 static void add_rebuild(struct pr_buffer *out, struct ac_projection_runner *runner,
 	struct ac_projection_source *source)
 {
@@ -188,8 +189,7 @@ static void add_rebuild(struct pr_buffer *out, struct ac_projection_runner *runn
 	char last[sizeof(runner->status.rebuild)];
 	memcpy(last, runner->status.rebuild, sizeof(last));
 	if (builder != NULL) {
-		/* The builder's lock is taken inside the live runner's, never the other way
-		 * round. */
+		/* Lock order: the live runner's lock first, then the builder's. */
 		status_copy_take(builder, &view);
 	}
 	uv_mutex_unlock(&runner->lock);
