@@ -12,7 +12,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
 
-/* A timer that an earlier release let a carry set has the same `by`. */
+/* Excludes timers: earlier releases let a carry set them, and their commands have the same `by`. */
 bool ac_carry_is_command(const struct ac_call *call)
 {
 	return call->in.by.size > 0 && rt_bytes_is(call->in.by, AC_RETENTION_BY) &&
@@ -53,8 +53,8 @@ struct rt_bytes ac_carry_save(struct ac_entity *entity, const struct ac_call *ca
 	return state;
 }
 
-/* Returns true for this time in milliseconds or seconds, and for a text that begins with its date in some
- * time zone. */
+/* Returns true if `value` is time_ms in milliseconds or seconds, or a string that begins with that
+ * time's date in some time zone. */
 static bool carry_is_time(const json_t *value, uint64_t time_ms)
 {
 	const char *text = json_string_value(value);
@@ -81,8 +81,8 @@ static bool carry_has_word(const char *key, const char *word)
 	return false;
 }
 
-/* The key counts too: a wrong command may well make `status` "Closed", or raise `count` to the sequence
- * number. */
+/* Returns true if the field only describes the last event. The key is checked too, because a wrong
+ * command may well set `status` to "Closed", or raise `count` to the sequence number. */
 static bool carry_notes_event(const char *key, const json_t *value, struct ac_carry_event last)
 {
 	const bool is_about_events = carry_has_word(key, "event");

@@ -1,7 +1,8 @@
 /*
- * carry.h - checks the outcome of the command that a sweep has sent as a carry (docs/removing.md). An
- * operator names that command, and may name the wrong one. It may only emit events, and these must leave
- * the state as it is, apart from what it notes about its last event.
+ * carry.h - checks the outcome of a carry: the command that a sweep sends to restate an entity's
+ * state before its old events expire (docs/removing.md). An operator names that command, and may
+ * name the wrong one. A carry may only emit events, and these must leave the state unchanged, apart
+ * from fields that describe the last event.
  *
  * Threads: the thread that owns the shard.
  */
@@ -12,18 +13,18 @@
 
 bool ac_carry_is_command(const struct ac_call *call);
 
-/* Each of these returns true, with the call failed, if nothing may be stored. */
+/* The next two functions return true, with the call failed, if the carry must not be stored. */
 bool ac_carry_has_more_than_events(struct ac_call *call, bool deletes, bool has_plans);
-struct ac_carry_event { /* the last one of the command */
+struct ac_carry_event { /* the command's last event */
 	struct rt_bytes name;
 	uint64_t seq, time_ms;
 };
-/* The states are JSON. An empty one could not be read, and is not compared. */
+/* `before` and `after` are JSON. An empty state could not be read, and is not compared. */
 bool ac_carry_changes_state(struct ac_call *call, struct rt_bytes before, struct rt_bytes after,
 	struct ac_carry_event last);
 
-/* Returns the state of an entity in the node as JSON in the host's arena, or nothing if it is not to be
- * compared. */
+/* Returns the state of an entity that runs in the node, as JSON in the host's arena. The result is
+ * empty if the state is not to be compared. */
 struct rt_bytes ac_carry_save(struct ac_entity *entity, const struct ac_call *call);
 
 #endif

@@ -17,10 +17,9 @@
 
 /* Reads the shard's row at startup. Call it after the catalog has been loaded. */
 RT_NODISCARD rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info);
-/* Returns the mark for the leader's next record of a worker's entity, or 0 if it needs none. */
+/* Returns the catalog mark for the next record of a worker's entity, or 0 if it needs none. */
 uint64_t ac_catalog_mark_next(const struct ac_shard *shard);
-/* Notes the mark, if any, of a record that joins the round. Returns RT_E_NOMEM if memory is
- * short. */
+/* Adds the record's catalog mark, if any, to the write batch. Can fail with RT_E_NOMEM. */
 RT_NODISCARD rt_err ac_catalog_mark_note(
 	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
 /* Returns true if this node knows every release that has written to its replica of the shard. */

@@ -1,10 +1,10 @@
 /* clocks.c - derives the time, and bounds on it, from the median of the nodes' clocks. */
 #include "actors/entity/clocks.h"
 
-#define CLOSE_MS  500   /* clocks agree */
+#define CLOSE_MS  500   /* clocks that are this close agree */
 #define AHEAD_MS  30000 /* no frame is in flight for this long */
-#define APART_MS  60000 /* one clock does not confirm the other */
-#define WINDOW_MS 900u  /* a reading counts for one to two of these */
+#define APART_MS  60000 /* clocks further apart do not confirm each other */
+#define WINDOW_MS 900u  /* a reading is used for one to two such windows */
 #define EXPECT_MS 2000u
 #define FORGET_MS 600000u
 
@@ -61,7 +61,7 @@ void ac_clocks_forget(struct ac_clocks *clocks, uint64_t now_ms)
 	clocks_sort(clocks);
 }
 
-/* The one at this index if all, this node's too, stood in ascending order. */
+/* Returns the clock offset at `index` in the sorted list of all offsets, including own_ms. */
 static int64_t clocks_nth(const struct ac_clocks *clocks, uint32_t index, int64_t own_ms)
 {
 	if (index > 0 && own_ms < clocks->leads_ms[index - 1]) {
@@ -71,9 +71,9 @@ static int64_t clocks_nth(const struct ac_clocks *clocks, uint32_t index, int64_
 									 : own_ms;
 }
 
-/* A middle clock that no other confirms may be the wrong one. When the nodes resume after a
- * suspend, the readings from before it are behind, and can put a wrong clock in the middle. An even
- * number of clocks has two in the middle, whose difference shows in earliest_ms and latest_ms. */
+/* Computes ac_time.rival_ms. A median clock that no other confirms may be wrong: after a suspend,
+ * old readings are behind, and can make a wrong clock the median. With an even number of clocks
+ * there is no rival, because earliest_ms and latest_ms already span the two middle clocks. */
 static uint64_t clocks_rival_ms(const struct ac_clocks *clocks, int64_t own_ms, int64_t now_ms)
 {
 	if (clocks->count % 2 != 0) {

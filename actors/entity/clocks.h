@@ -3,9 +3,9 @@
  * a wrong clock is outvoted. docs/timers.md describes the consequences for users.
  *
  * A peer's reading is advanced by this node's monotonic clock, so a step of this node's own wall
- * clock is noticed at once. A delayed frame makes its sender's clock look behind, never ahead.
- * Hence the higher of two readings counts, and a clock must be further off to be doubted if it
- * seems ahead than if it seems behind.
+ * clock is noticed at once. A delayed frame makes its sender's clock look behind, never ahead. So
+ * the higher of two readings is used, and this node's clock is trusted further when it seems ahead
+ * than when it seems behind.
  *
  * Threads: not thread-safe.
  * Purity:  reads no clock; the caller passes the times in.
@@ -38,7 +38,7 @@ struct ac_clocks {
 		 * previous window. */
 		int64_t lead_ms, before_ms;
 	} readings[AC_CLOCKS_MAX];
-	/* The offset that counts for each peer, in ascending order. */
+	/* The higher of each peer's two offsets, sorted in ascending order. */
 	int64_t leads_ms[AC_CLOCKS_MAX];
 	uint32_t count;
 	uint64_t unsure_until_ms;

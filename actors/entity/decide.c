@@ -100,8 +100,7 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 	return NULL;
 }
 
-/* What the command depends on, in the one spelling that is stored. The node has checked the
- * text. */
+/* Returns the command's `depends_on` in canonical form. The node has validated the text. */
 static struct rt_bytes depends_on(const struct ac_call *call, char text[PR_SHARD_OFFSETS_BYTES])
 {
 	struct pr_shard_offsets places;
@@ -125,9 +124,9 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 		.by = call->in.by,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
 		.metadata = call->in.metadata,
-		/* A process manager's effect has the same key whenever it arrives. */
+		/* A process manager's effect must get the same key whenever it arrives. */
 		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
-		/* A clock that is ahead does not put an effect off. */
+		/* A clock that is ahead must not delay an effect. */
 		.time_ms = time->earliest_ms != 0 && time->earliest_ms < decision->time_ms
 				   ? time->earliest_ms
 				   : decision->time_ms,
@@ -145,7 +144,7 @@ bool ac_decision_is_outdated(struct ac_call *call)
 	return true;
 }
 
-/* The timer that has sent the command ends before the decision sets any. NULL: no memory. */
+/* Prepends a change to *timers that clears the firing timer. Returns NULL if memory is short. */
 static const uint8_t *decision_end_timer(
 	struct ac_host *host, const struct ac_call *call, struct rt_bytes *timers)
 {
@@ -196,13 +195,13 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.permissions = call->in.permissions,
 		.fingerprint = call->in.fingerprint,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
-		/* Only events show it, and an erasure finds a record only by its events. */
+		/* Only events carry metadata, as an erasure finds records only by their events. */
 		.metadata = decision->event_count > 0 ? call->in.metadata : (struct rt_bytes){0},
 		.depends_on = depends_on(call, places),
 		.timers = decision->timers,
 		.boundary = decision_boundary(call, decision),
 		.catalog_mark = entity->proxy != NULL ? ac_catalog_mark_next(shard) : 0};
-	/* A sweep passes the owners of a carry in the field that only reads of views use. */
+	/* A sweep passes a carry's owners in `position`, which commands do not otherwise use. */
 	head.owners = head.boundary == PS_BOUNDARY_BEGINS ? call->in.position : decision->owners;
 	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
 		return "no memory for the record";
@@ -246,8 +245,8 @@ const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
 	return NULL;
 }
 
-/* What changed nothing is kept too: decided anew, a late repeat could have an effect. An id that
- * was made for the call has no late repeat, and then such a command is four times as fast. */
+/* A command that changes nothing is stored too, because a late repeat could otherwise have an
+ * effect. A generated id (`made`) has no late repeat; skipping its write is four times as fast. */
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision)
 {
 	return call->in.settled ||
@@ -276,8 +275,8 @@ bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call)
 	return false;
 }
 
-/* A caller who sends the same id to the same entity, with another token or command, learns nothing
- * about this number. */
+/* Returns the command's random number. A caller who sends the same command id to the same entity,
+ * with another token or command, learns nothing about this number. */
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
@@ -292,7 +291,6 @@ uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *
 	return rt_hash_keyed(shard->secret, text, (size_t)(at - text));
 }
 
-/* Applies the events to the state, and writes them. */
 static void decision_apply(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key,
 	struct ac_decision *decision)
 {
@@ -327,7 +325,7 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 	ac_entity_update(entity);
 }
 
-/* Does what the aggregate has said in the host's `out`. */
+/* Stores, or only responds with, the decision that the aggregate has left in the host's `out`. */
 static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct troupe_command *command, bool accepted)
 {
@@ -337,7 +335,7 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	struct rt_errinfo info;
 	if (!accepted || out->refused) {
 		decision.refusal = out->refusal[0] != '\0' ? out->refusal : "refused";
-		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
+		out->event_count = 0; /* Drop any events emitted before the refusal. */
 		ac_count(&host->count.refused, 1);
 	}
 	const bool deletes = out->deletes && decision.refusal == NULL;
@@ -432,14 +430,14 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	decision_carry_out(entity, call, key, &command, accepted);
 }
 
-/* True: the command id was seen before, or may have been, and the call was taken: it gets the first
- * answer, or is handled again once the disk was asked. */
+/* Returns true if the command id was, or may have been, seen before. ac_repeat_lookup then owns the
+ * call, which gets the original response or is handled again after a disk lookup. */
 static bool decision_take_repeat(
 	struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
 {
 	struct ac_shard *shard = entity->shard;
 	uint64_t offset = 0;
-	/* No record with this id is the call's. */
+	/* Skip the lookup if the command is already known to be new. */
 	bool looked =
 		call->id_is_new || (call->part != NULL && call->part->lookup == AC_PART_NEVER);
 	call->id_is_new = false;
@@ -451,7 +449,7 @@ static bool decision_take_repeat(
 	return seen != AC_SEEN_NEVER;
 }
 
-/* Returns true, with the call failed, if it only asks for a stored response. */
+/* Fails the call and returns true if it may only fetch a stored response, which is now gone. */
 static bool decision_is_only_lookup(struct ac_call *call)
 {
 	if (call->part == NULL || call->part->lookup != AC_PART_ONLY_LOOKUP) {
@@ -493,11 +491,11 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		decision_query(entity, call);
 	} else {
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
-		/* One that is back from a lookup on disk has been counted. */
+		/* A command that returns from a disk lookup was counted before. */
 		ac_count(&host->count.commands, !call->id_is_new);
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
-			/* The call was taken. A timer's command is new as long as the timer is
-			 * set. */
+			/* The lookup owns the call. A timer's command needs no lookup, since it is
+			 * new as long as the timer is set. */
 		} else if (ac_decision_is_outdated(call) || decision_is_only_lookup(call)) {
 			ac_answer(host, call);
 		} else if (host->read_only &&

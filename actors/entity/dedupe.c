@@ -14,13 +14,13 @@
 #define BLOCK_WORDS 8u /* one cache line */
 #define BLOCK_BYTES 64u
 #define PROBES      5u
-#define AHEAD       12u /* entries whose slots are fetched while one is pruned */
+#define AHEAD       12u /* how many entries ahead pruning prefetches */
 
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id)
 {
 	struct ac_key key = {.hash = ps_dedupe_hash(entity, id), .id = id};
 	uint64_t words[2] = {0};
-	if (id.size == AC_KEY_BYTES) { /* as most are; copied without a call */
+	if (id.size == AC_KEY_BYTES) { /* the common size, for which memcpy is inlined */
 		memcpy(words, id.data, AC_KEY_BYTES);
 	} else if (id.size < AC_KEY_BYTES) {
 		memcpy(words, id.data, id.size);
@@ -42,7 +42,7 @@ static uint64_t dedupe_mix(const uint8_t key[AC_KEY_BYTES])
 	return rt_hash_mix(a ^ (b << 32 | b >> 32));
 }
 
-static _Atomic uint32_t filter_blocks; /* 0: not decided yet */
+static _Atomic uint32_t filter_blocks; /* blocks in each filter; 0 until ac_filter_fit */
 
 uint32_t ac_filter_bytes(uint32_t shard_count)
 {
@@ -57,13 +57,13 @@ void ac_filter_fit(uint32_t shard_count)
 		&filter_blocks, &none, ac_filter_bytes(shard_count) / BLOCK_BYTES);
 }
 
-/* Relaxed: who has a filter with bits has called ac_filter_fit, or got it from somebody who has. */
+/* A relaxed load suffices: ac_filter_fit was called before any filter's bits were allocated. */
 static uint64_t filter_block_count(void)
 {
 	return atomic_load_explicit(&filter_blocks, memory_order_relaxed);
 }
 
-/* Where its first cache line begins. aligned_alloc would need a memset, which takes all pages. */
+/* Aligns `bits` to a cache line. aligned_alloc would need a memset, which touches all pages. */
 static uint64_t *filter_words(const struct ac_filter *filter)
 {
 	return filter->bits + -((uintptr_t)filter->bits / sizeof(uint64_t)) % BLOCK_WORDS;
@@ -149,7 +149,7 @@ static uint32_t dedupe_home(const struct ac_dedupe *dedupe, const uint8_t key[AC
 	return (uint32_t)dedupe_mix(key) & dedupe->slot_mask;
 }
 
-/* The slot that holds key, or the free one where it would go. */
+/* Returns the index in `slots` that holds the key, or the free index where the key belongs. */
 static uint32_t dedupe_place(const struct ac_dedupe *dedupe, const uint8_t key[AC_KEY_BYTES])
 {
 	uint32_t at = dedupe_home(dedupe, key);
@@ -207,7 +207,7 @@ uint64_t ac_dedupe_find_older(
 	return 0;
 }
 
-/* Fills zeroed slots. Of two entries with one key the newer one counts. */
+/* Fills the zeroed hash table from the ring. If a key occurs twice, the newer entry wins. */
 static void place_all(struct ac_dedupe *dedupe)
 {
 	for (uint32_t i = 0; i < dedupe->order_count; i++) {
@@ -216,7 +216,7 @@ static void place_all(struct ac_dedupe *dedupe)
 	}
 }
 
-/* Doubles the full ring, and rebuilds the hash table with four slots for each of its entries. */
+/* Doubles the full ring, and rebuilds the hash table at four times the ring's size. */
 static void dedupe_grow(struct ac_dedupe *dedupe)
 {
 	RT_ASSERT(RT_RING_GROW(dedupe->order, dedupe->order_head, dedupe->order_mask));
@@ -251,7 +251,7 @@ void ac_dedupe_add(struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t 
 	ac_filter_add(&dedupe->filter[0], key->hash);
 }
 
-/* Frees a slot and moves the entries after it back, so that no search stops too early. */
+/* Frees a hash table entry, and shifts later entries back so that no probe stops too early. */
 static void dedupe_erase(struct ac_dedupe *dedupe, uint32_t at)
 {
 	uint32_t hole = at;
@@ -294,7 +294,7 @@ void ac_dedupe_cut(struct ac_dedupe *dedupe, uint64_t offset)
 		dedupe->order_count--;
 	}
 	if (dedupe->order_count < before) {
-		/* Taking slots out one by one would lose an older entry of the same key. */
+		/* Rebuild, as erasing single entries would lose older ones with the same key. */
 		memset(dedupe->slots, 0, ((size_t)dedupe->slot_mask + 1) * sizeof(*dedupe->slots));
 		place_all(dedupe);
 	}

@@ -5,13 +5,13 @@
  * A command id is scoped to its entity: commands of different entities may have the same id.
  *
  * Ids whose record is above the index watermark are kept exactly, in a hash table with the record's
- * offset. Older ids are rows on disk. A Bloom filter with two generations answers "never seen" for
- * nearly every new id, so only retries and a few percent of false positives cost a disk read.
+ * offset. Older ids are rows on disk. Two rotating Bloom filters report "never seen" for nearly
+ * every new id, so only retries and a few percent of false positives cost a disk read.
  *
  * Threads: the thread that owns the shard. A reader thread may call ac_filter_add on a filter that
  *          no other thread uses.
- * Memory:  about 40 bytes for each recent id. The filter takes up to 2 MiB for each shard, and its
- *          pages are touched only as ids arrive.
+ * Memory:  about 40 bytes for each recent id. The filters take up to 2 MiB for each shard, and
+ *          their pages are touched only as ids arrive.
  */
 #ifndef ACTORS_ENTITY_DEDUPE_H
 #define ACTORS_ENTITY_DEDUPE_H
@@ -22,7 +22,7 @@
 #include "runtime/base/bytes.h"
 
 #define AC_KEY_BYTES    16u
-#define AC_FILTER_BYTES (1024u * 1024u) /* size of one filter generation when memory is plentiful */
+#define AC_FILTER_BYTES (1024u * 1024u) /* size of one filter when memory is plentiful */
 
 /* The lookup key of a command id. `bytes` is the id itself if it fits in 16 bytes and two hashes of
  * it otherwise, mixed with `entity` (the rt_hash of the persistence id). The key borrows `id`. */
@@ -33,15 +33,14 @@ struct ac_key {
 };
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
 
-struct ac_filter {      /* one generation of the Bloom filter; zeroed means empty */
+struct ac_filter {      /* one of the two Bloom filters; zeroed means empty */
 	uint64_t *bits; /* ac_filter_bytes plus one cache line; NULL while the filter is empty */
 	uint64_t count;
-	/* True if it has hashes of ids without their entity, as earlier versions stored them. */
+	/* True if the filter has hashes of ids without their entity, from earlier versions. */
 	bool plain;
 };
-/* Returns the size of one filter generation such that the filters of `shard_count` shards stay
- * within their memory budget. A smaller filter has more false positives, and so causes more
- * reads. */
+/* Returns the size of one filter such that the filters of `shard_count` shards stay within their
+ * memory budget. A smaller filter has more false positives, and so causes more reads. */
 uint32_t ac_filter_bytes(uint32_t shard_count);
 /* Sets the size of all filters of this process for `shard_count` shards. Only the first call
  * counts, and only if it comes before any filter is used. */
@@ -60,14 +59,14 @@ struct ac_dedupe {
 	/* Ring of the recent ids, the oldest first; its size is a power of two. */
 	struct ac_recent *order;
 	uint32_t order_mask, order_head, order_count;
-	/* An open-addressing hash table over the ring. A slot holds the ring position plus 1, or 0
-	 * if it is free. With only four bytes a slot, a lookup of an unknown id rarely misses the
-	 * CPU cache. */
+	/* An open-addressing hash table over the ring. An entry holds the ring position plus 1, or
+	 * 0 if it is free. With only four bytes an entry, a lookup of an unknown id rarely misses
+	 * the CPU cache. */
 	uint32_t *slots;
 	uint32_t slot_mask;
-	struct ac_filter filter[2]; /* the newer and the older generation */
-	uint64_t window;            /* number of ids in one generation */
-	bool complete;              /* true once the filter contains every command id on disk */
+	struct ac_filter filter[2]; /* the newer and the older filter */
+	uint64_t window;            /* number of ids after which the filters rotate */
+	bool complete;              /* true once the filters contain every command id on disk */
 };
 
 enum ac_seen {

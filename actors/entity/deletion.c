@@ -9,7 +9,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/instant.h"
 
-/* The tag lets a feed that follows another tag find the tombstones too. */
+/* This tag lets a feed that is filtered by another tag find the tombstones too. */
 static const struct rt_bytes deleted_tag = {
 	(const uint8_t *)PS_DELETED_EVENT, sizeof(PS_DELETED_EVENT) - 1};
 
@@ -47,7 +47,7 @@ void ac_deletion_note(struct ac_entity *entity, const struct ac_deleted *deleted
 	entity->snapshots.taken = (struct ps_snapshot){0};
 }
 
-/* A timer that is still set fires once more, and only ends. */
+/* A timer that is still set fires once more. Its record only clears the timer. */
 void ac_deletion_answer(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;

@@ -13,9 +13,9 @@
 #include "proto/work.pb-c.h"
 
 #define CLUSTER_TYPE "cluster" /* the aggregate of sharding/cluster/ */
-#define RECORD_BYTES 256u      /* beside the payload: names, ids and index rows */
-#define SHARE        32u       /* of the reserve, for each use; RocksDB keeps the rest */
-/* The journal has prepared files for this much, even where the disk has no free byte. */
+#define RECORD_BYTES 256u      /* overhead besides the payload: names, ids and index rows */
+#define SHARE        32u       /* each budget is 1/SHARE of the reserve; RocksDB keeps the rest */
+/* The journal's preallocated files hold this much, even if the disk is completely full. */
 #define LEAST_BYTES  (64u << 10)
 
 void ac_reserve_fit(struct ac_reserve *reserve, uint64_t reserve_bytes, uint64_t free_bytes)
@@ -29,7 +29,7 @@ void ac_reserve_reset(struct ac_reserve *reserve)
 	memset(reserve->spent_bytes, 0, sizeof(reserve->spent_bytes));
 }
 
-/* The catalog has one command for what workers declare and what operators drop. */
+/* Looks into the payload, because one catalog command both declares and drops releases. */
 static bool reserve_drops_release(struct rt_bytes payload)
 {
 	Troupe__Work__Type *type =
@@ -45,7 +45,7 @@ static bool reserve_drops_release(struct rt_bytes payload)
 enum ac_reserve_use ac_reserve_use_of(const struct pr_call *in)
 {
 	if (rt_bytes_is(in->type, AC_TOKENS_TYPE)) {
-		/* Every caller moves the time of its token's last use. */
+		/* Any caller triggers "Use" (its token's last-use time), so it gets no budget. */
 		return rt_bytes_is(in->name, "Use") ? AC_RESERVE_NONE : AC_RESERVE_OPERATOR;
 	}
 	if (rt_bytes_is(in->type, AC_CATALOG_TYPE)) {

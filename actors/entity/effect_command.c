@@ -8,7 +8,7 @@
 #include "proto/work.pb-c.h"
 #include "runtime/base/log.h"
 
-#define ITEM_HEAD 6u /* tag and length */
+#define ITEM_HEAD 6u /* bytes for a protobuf tag and length */
 
 static rt_err effect_command_write(struct ac_entity *entity, struct ac_call *call,
 	struct rt_bytes effect, struct rt_errinfo *info)

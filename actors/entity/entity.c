@@ -58,7 +58,7 @@ static void entity_touch(struct ac_entity *entity)
 	}
 }
 
-/* A sweep may have removed the tombstone, so the entity is read again once after each. */
+/* A sweep may have removed the tombstone, so a deleted entity is reloaded once after each sweep. */
 static void entity_doubt_tombstone(struct ac_entity *entity)
 {
 	const struct ac_shard *shard = entity->shard;
@@ -82,7 +82,7 @@ static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *mes
 		entity_doubt_tombstone(entity);
 	}
 	entity_take(entity, call);
-	entity->queued--; /* Not earlier: the call may drop the shard, which frees idle entities. */
+	entity->queued--; /* Only now: the call may drop the shard, which frees idle entities. */
 	if (entity->leaving) {
 		ac_entity_update(entity);
 	}
@@ -100,7 +100,7 @@ void ac_entity_tell(struct ac_entity *entity, struct ac_call *call)
 	ac_answer(entity->shard->host, call);
 }
 
-/* Adds to the host's sum what the entity has grown by since the last time. */
+/* Adds the entity's growth since the last call to the host's memory total. */
 static void count_memory(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
@@ -219,7 +219,7 @@ void ac_entity_free(struct ac_entity *entity)
 	free(entity);
 }
 
-/* The tables of all shards take at most a quarter of the entities' memory. */
+/* Remembers the entity's last offset. All shards' tables may take a quarter of memory_max. */
 static void note_passivated(const struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
@@ -295,8 +295,8 @@ void ac_entity_update(struct ac_entity *entity)
 void ac_entity_resume(struct ac_entity *entity)
 {
 	entity->status = AC_READY;
-	entity->pending++; /* Keeps the entity if a call drops the shard. */
-	/* If the state is to be read again, the other calls wait for that. */
+	entity->pending++; /* Pins the entity, in case a call drops the shard. */
+	/* Stop if a call closes the entity, for example for a reload. The other calls then wait. */
 	struct ac_call *call;
 	while (entity_is_open(entity) && (call = ac_calls_take(&entity->waiting)) != NULL) {
 		entity_take(entity, call);

@@ -53,7 +53,7 @@ struct ac_entity {
 	enum ac_entity_state status;
 	bool reload;  /* the state differs from the log, and must be reloaded once `pending` is 0 */
 	bool leaving; /* the shard was dropped, so the entity hands its calls back */
-	bool locked;  /* the state has prepared events, and calls wait for their release (lock.h) */
+	bool locked;  /* a transaction has prepared events, so calls wait (lock.h) */
 	uint32_t queued; /* number of calls in the mailbox that are not handled yet */
 	/* Number of things that keep the entity in memory: responses that wait for a commit, disk
 	 * lookups, and running code. */
@@ -65,8 +65,7 @@ struct ac_entity {
 	struct ac_snapshots snapshots;
 	size_t memory, counted; /* bytes in use now, and bytes included in the host's total */
 	char *reason;           /* why the entity is quarantined */
-	uint32_t
-		doubted_sweep; /* the low bits of the last sweep after which a tombstone was read again */
+	uint32_t doubted_sweep; /* low bits of the last sweep that caused a tombstone recheck */
 	uint16_t pid_size;
 	char pid[]; /* the persistence id "type|id", NUL-terminated */
 };
@@ -85,8 +84,8 @@ void ac_entity_free(struct ac_entity *entity);
 /* Removes the entity from its shard, which was dropped. The caller must have taken its waiting
  * calls. May free the entity. */
 void ac_entity_leave(struct ac_entity *entity);
-/* Does what may have become possible after `pending` fell: stores a committed snapshot, reloads the
- * state, or frees an entity that is leaving. */
+/* Does the work that may be possible after `pending` has dropped: stores a committed snapshot,
+ * reloads the state, or frees an entity that is leaving. */
 void ac_entity_update(struct ac_entity *entity);
 /* Makes the entity ready, handles the calls that waited, and then calls ac_entity_update. */
 void ac_entity_resume(struct ac_entity *entity);
@@ -104,8 +103,8 @@ void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid
  * ac_passivated_get, or is 0. */
 void ac_entity_load(struct ac_entity *entity, uint64_t last_offset);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
- * *seq, and advances *seq. Skips events at or below *seq. After a gap, a record that begins
- * anew (PS_BOUNDARY_BEGINS) is applied to a new state. */
+ * *seq, and advances *seq. Skips events at or below *seq. After a gap, a carry's record
+ * (PS_BOUNDARY_BEGINS) is applied to a fresh state. */
 RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
 	uint64_t *seq, uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
 /* Restores a freshly initialized state from a snapshot. Returns false if the snapshot cannot be
@@ -115,7 +114,7 @@ RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
 
 /* Takes a snapshot if the state has changed enough since the last one (snapshot.c). */
 void ac_snapshot_if_due(struct ac_entity *entity);
-/* Leaves the state as the reply of the host's codec.scratch. Returns false if it cannot be saved. */
+/* Serializes the state into the host's codec.scratch.reply. Returns false if that fails. */
 bool ac_snapshot_encode(struct ac_entity *entity);
 /* Takes and stores a snapshot of an idle entity that is about to be freed, if that makes its next
  * load cheaper by more than it costs. */
@@ -124,8 +123,8 @@ void ac_snapshot_at_passivation(struct ac_entity *entity);
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
-/* A snapshot that is taken under a lock waits for the release. This gives it the sequence number and
- * offset of the release, or discards it if `seq` is 0. */
+/* A snapshot taken under a transaction's lock waits for the record that releases the lock. This
+ * gives the snapshot that record's sequence number and offset, or discards it if `seq` is 0. */
 void ac_snapshot_unlock(struct ac_entity *entity, uint64_t seq, uint64_t offset);
 /* Stores the snapshot that was taken, provided that its events are committed. */
 void ac_snapshot_store(struct ac_entity *entity);
@@ -143,7 +142,7 @@ struct ac_decision {
 	const ProtobufCMessageDescriptor *reply_type;
 	size_t size;            /* bytes of the events and the reply */
 	struct rt_bytes timers; /* the timers and effects, encoded for the record */
-	struct rt_bytes owners; /* of a copied record (actors/call/owners.h) */
+	struct rt_bytes owners; /* data owners of a copied record (actors/call/owners.h) */
 	uint64_t time_ms;
 	uint32_t content;
 };
@@ -158,8 +157,8 @@ bool ac_decision_is_outdated(struct ac_call *call);
  * expects a sequence number other than `seq`. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call);
-/* Sets the tags of `out` to those that the aggregate in the node gives the event, allocated in the
- * arena. Returns NULL, or the aggregate's defect. */
+/* Runs the aggregate's `tags` function for the event, and sets the tags of `out`, allocated in the
+ * arena. Returns NULL, or a description of the aggregate's defect. */
 const char *ac_decision_tag(const struct ac_entity *entity, const struct ac_call *call,
 	const struct troupe_event *event, struct rt_arena *arena, struct ps_event_out *out);
 /* Returns true if the decision must be written to the log as a record. */
@@ -168,27 +167,27 @@ bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *d
  * committed. Returns NULL on success, or the reason why nothing was written. */
 const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ac_decision *decision);
-/* The second half of ac_decision_write, for a record that is complete. */
+/* The second half of ac_decision_write: appends a record whose `head` is already built. */
 const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ps_record *head, const struct ac_decision *decision);
-/* Counts a record that was appended, whose events have `size` bytes, toward the entity. */
+/* Updates the entity's sequence number and counters for an appended record of `size` bytes. */
 void ac_decision_note(
 	struct ac_entity *entity, uint64_t offset, const struct ps_record *head, size_t size);
-/* Returns false, with the call failed as BAD_REQUEST, if this is a command that the type allows only
- * together with others, and it was sent alone. */
+/* Returns false, with the call failed as BAD_REQUEST, if the command was sent alone although its
+ * type allows it only in a transaction. */
 bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call);
 /* Sends a response that depends on the entity's state: at once if all the entity's records are
  * committed, and otherwise when they are. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
-/* Built-in commands ($Copy, $Import, $Effect and $Delete) are accepted by every entity, and the node
- * handles them without the aggregate. These functions recognize and handle such a command. */
+/* Built-in commands ($Copy, $Import, $Effect and $Delete) are accepted by every entity, and the
+ * node handles them without the aggregate. These functions recognize and handle such a command. */
 bool ac_entity_is_builtin_command(const struct ac_call *call);
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
 /* Handles AC_COPY_COMMAND (copy_command.c): writes the copied events, or responds with an error.
  * The caller has checked that the command id is new and that the expected version matches. */
 void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call);
-/* Handles AC_IMPORT_COMMAND and AC_IMPORT_AND_REACT_COMMAND (import_command.c) likewise. */
+/* Like ac_copy_command_handle, for the two import commands (import_command.c). */
 void ac_import_command_handle(struct ac_entity *entity, struct ac_call *call);
 /* Handles AC_EFFECT_COMMAND (effect_command.c): writes the effect, or responds with an error. The
  * caller has checked the command id and the expected version. */
@@ -201,12 +200,12 @@ struct ac_deleted {
 };
 /* Handles AC_DELETE_COMMAND. The caller has checked the command id and the expected version. */
 void ac_delete_command_handle(struct ac_entity *entity, struct ac_call *call);
-/* Returns the event that makes a decision delete its entity, if it is the last one. */
+/* Returns the tombstone event. A decision that ends with this event deletes its entity. */
 struct ps_event_out ac_deletion_event(void);
 /* Returns NULL if the cluster supports deletion, and otherwise what the operator has to do. */
 const char *ac_deletion_check(const struct ac_entity *entity);
 void ac_deletion_note(struct ac_entity *entity, const struct ac_deleted *deleted);
-/* Responds to a call of a deleted entity, whose command id, if it has one, is new. */
+/* Responds to a call to a deleted entity. The call's command id, if any, must be new. */
 void ac_deletion_answer(struct ac_entity *entity, struct ac_call *call);
 /* Fails a call because its entity is deleted. The caller sends the response. */
 void ac_deletion_fail(struct ac_call *call, const struct ac_deleted *deleted);
@@ -217,8 +216,7 @@ void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct a
 /* Checks a call that asks for the state after event `upto_seq`, given that the entity has `seq`
  * events. Returns false, with the call failed as NOT_FOUND, if there is no such state. */
 bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq);
-/* Fails a call for the state after event `upto_seq`, because the events before first_seq have
- * expired. */
+/* Fails a call for a past state, because the events before `first_seq` have expired. */
 void ac_stream_fail_expired(struct ac_call *call, uint64_t first_seq);
 void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json);
 /* Returns true if a read of the entity is in flight. A long poll that waits does not count. */

@@ -13,15 +13,15 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-/* "event", 0, type, 0, manifest, 0, version as u32. No part holds a NUL (record.h). */
+/* A row's key is "event", 0, type, 0, manifest, 0, u32 version. No name has a NUL (record.h). */
 static const char prefix[] = "event"; /* with its NUL */
 
-/* Versions that a shard thread remembers. Every event of a further version writes its row again. */
+/* Most versions that a thread caches. Each event of an uncached version writes its row again. */
 #define COUNT_MAX 16384u
 
 struct ac_version {
 	uint64_t hash;
-	struct rt_bytes key; /* owned; its data is NULL in a free slot */
+	struct rt_bytes key; /* owned; its data is NULL in a free entry */
 	bool readable;
 };
 
@@ -44,7 +44,7 @@ struct rt_bytes ac_versions_key(uint8_t key[AC_VERSIONS_KEY_BYTES], struct rt_by
 
 /* ---- while events are written ---- */
 
-/* Its place, or the free one where it belongs; NULL: there is no table yet. */
+/* Returns the key's entry, or the free entry where it belongs. Returns NULL without a table. */
 static struct ac_version *versions_place_of(
 	const struct ac_versions *versions, struct rt_bytes key, uint64_t hash)
 {
@@ -105,7 +105,7 @@ static struct rt_bytes versions_type_of(struct rt_bytes pid)
 	return type;
 }
 
-/* Prepared events count from their lock on, because no node can reject them afterwards. */
+/* A transaction's prepared events count from its lock on, since no node can reject them later. */
 static struct rt_bytes versions_events_of(const struct ps_record *record)
 {
 	struct ps_record prepared;
@@ -125,7 +125,7 @@ static rt_err versions_readable(
 		       : rt_errinfo_wrap(info, err, "aggregate %.*s", RT_BYTES_ARG(name->type));
 }
 
-/* An event on its way to the log; registry NULL: this node made it, so it can read it. */
+/* Adds the row for a new version. `registry` is NULL for this node's events, which it can read. */
 static rt_err versions_note(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
 {
@@ -196,7 +196,7 @@ rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 	return RT_OK;
 }
 
-/* ---- at the start ---- */
+/* ---- at startup ---- */
 struct check {
 	const struct ac_registry *registry;
 	struct rt_errinfo *info;
@@ -204,7 +204,7 @@ struct check {
 	char unknown_type[PS_PID_MAX + 1]; /* the last type that no aggregate was found for */
 };
 
-/* Takes the part up to the next NUL off the key. False: there is no NUL. */
+/* Moves the key's next NUL-terminated part to *out. Returns false if there is no NUL. */
 static bool take_part(struct rt_bytes *key, struct rt_bytes *out)
 {
 	const uint8_t *end = memchr(key->data, 0, key->size);

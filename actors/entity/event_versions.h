@@ -28,8 +28,8 @@ struct ac_versions {
 };
 void ac_versions_done(struct ac_versions *versions);
 
-/* Notes an event, created on this node, that joins the round or is about to. Adds the row for its
- * version to the round if this is the first such event. Returns RT_E_NOMEM if memory is short. */
+/* Notes an event that this node created. If the event is the first of its version, adds the
+ * version's row to the write batch `round`. Returns RT_E_NOMEM if memory is short. */
 RT_NODISCARD rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round,
 	struct rt_bytes pid, struct rt_bytes manifest, uint32_t version);
 /* Like ac_versions_add, for each event of a record that another node wrote. Returns RT_E_VERSION,

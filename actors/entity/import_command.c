@@ -25,7 +25,7 @@ struct import_record {
 	enum ps_boundary boundary;
 };
 
-/* One call. The records borrow its payload. */
+/* The state of one $Import call. The records borrow the call's payload. */
 struct importing {
 	struct ac_entity *entity;
 	struct ac_call *call;
@@ -33,7 +33,7 @@ struct importing {
 	struct import_record *records;
 	struct ps_event_out *events;
 	uint32_t record_count, event_count;
-	uint64_t seq; /* of the last event that was accepted */
+	uint64_t seq; /* sequence number of the last accepted event */
 	bool evolved; /* the entity's state has changed */
 	struct rt_errinfo info;
 };
@@ -80,7 +80,7 @@ static rt_err import_take_tags(
 	return RT_OK;
 }
 
-/* Applies an event to the state of an aggregate in the node, which also tags it if it has no tags. */
+/* Applies an event to an entity in the node. Its aggregate tags the event if it has no tags. */
 static rt_err import_evolve(
 	struct importing *all, const struct pr_event *given, struct ps_event_out *out)
 {
@@ -105,8 +105,8 @@ static rt_err import_evolve(
 	return wrong == NULL ? RT_OK : rt_errinfo_set(&all->info, RT_E_INVAL, "%s", wrong);
 }
 
-/* Checks that readers can parse the event of a worker's aggregate. JSON is printed as it is stored, so
- * it must be one line. */
+/* Checks that readers can parse the event of a worker's aggregate. JSON is printed as it is stored,
+ * so it must be one line. */
 static rt_err import_check_payload(struct importing *all, const struct pr_event *event)
 {
 	const struct ac_type *type = all->entity->type;
@@ -189,7 +189,7 @@ static rt_err import_take_page(struct importing *all)
 	return RT_OK;
 }
 
-/* A record cannot exceed PS_RECORD_MAX, unless the aggregate has added very many tags. */
+/* Appends one record. It can exceed PS_RECORD_MAX only if the aggregate added very many tags. */
 static bool import_append(struct importing *all, const struct import_record *record,
 	struct ps_record *head, bool is_last)
 {
@@ -215,7 +215,7 @@ static bool import_append(struct importing *all, const struct import_record *rec
 	return true;
 }
 
-/* Returns false if only some of the records were appended. The call is then still the caller's. */
+/* Returns false if not all records were appended. The caller must then respond to the call. */
 static bool import_write(struct importing *all)
 {
 	struct ac_entity *entity = all->entity;

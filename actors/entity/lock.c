@@ -23,7 +23,7 @@ struct ac_lock *ac_lock_find(const struct ac_shard *shard, uint64_t hash, struct
 	return lock;
 }
 
-/* The calls that the proxy has collected for its next turn go first after the release. */
+/* Moves the calls for the proxy's next turn to the front of the entity's waiting calls. */
 static void lock_take_back_calls(struct ac_entity *entity)
 {
 	struct ac_proxy *proxy = entity->proxy;
@@ -146,7 +146,7 @@ void ac_lock_release(
 	}
 }
 
-/* A read waits only for the lock that it has found: a later one commits after the read began. */
+/* A read waits only for the first lock it meets. A later lock commits after the read began. */
 static void lock_pass(struct ac_shard *shard, struct ac_call *call)
 {
 	if (!ac_call_reads_store(call)) {
@@ -167,7 +167,7 @@ void ac_lock_end(struct ac_lock *lock, bool is_dropped)
 	LIST_REMOVE(lock, place);
 	shard->lock_count--;
 	if (lock->entity != NULL) {
-		lock->entity->pending--; /* It stays closed until it leaves. */
+		lock->entity->pending--; /* The entity stays locked until it leaves the shard. */
 	}
 	*lock = (struct ac_lock){0};
 	for (struct ac_call *call; (call = ac_calls_take(&calls)) != NULL;) {

@@ -1,11 +1,11 @@
 /*
  * lock.h - makes an entity's calls wait while a transaction has prepared events for it.
  *
- * A lock that is taken in this term keeps its entity in memory, with the events applied to the state
- * but not yet counted in its sequence number. Commands and queries go on as soon as the release is
- * appended, since their responses wait for its commit anyway. Reads of the state or the events see only
- * committed records, so they wait until the lock ends. An entity can therefore have several locks, of
- * which all but the newest are released.
+ * A lock that is taken in this term keeps its entity in memory, with the events applied to the
+ * state but not yet counted in its sequence number. Commands and queries resume as soon as the
+ * record that releases the lock is appended, since their responses wait for its commit anyway.
+ * Reads of the state or the events see only committed records, so they wait until the lock ends. An
+ * entity can therefore have several locks, of which all but the newest are released.
  *
  * A lock from an earlier term has no entity in memory, and all calls wait until it ends.
  *
@@ -19,11 +19,11 @@
 #include "actors/entity/entity.h"
 
 struct ac_lock {
-	struct ac_shard *shard; /* NULL unless the lock has begun, and not ended */
+	struct ac_shard *shard; /* NULL before ac_lock_begin and after ac_lock_end */
 	LIST_ENTRY(ac_lock) place;
 	struct rt_bytes pid; /* borrowed */
 	uint64_t hash;
-	struct ac_entity *entity; /* NULL after the release, and if the lock is inherited */
+	struct ac_entity *entity; /* NULL once released, or if an earlier leader took the lock */
 	bool is_inherited;
 	struct ac_calls calls;
 };
@@ -32,21 +32,21 @@ struct ac_lock {
  * earlier leader took. */
 void ac_lock_begin(struct ac_lock *lock, struct ac_shard *shard, struct rt_bytes pid,
 	struct ac_entity *entity);
-/* Appends `record`, and responds to `call` once it is committed. `discards` says that the record lacks
- * the prepared events, so the state must be loaded again. */
+/* Appends `record`, and responds to `call` once the record is committed. `discards` says that the
+ * record lacks the prepared events, so the state must be loaded again. */
 void ac_lock_release(
 	struct ac_lock *lock, struct ac_call *call, const struct ps_record *record, bool discards);
-/* Ends the lock, if it has begun. The calls that have waited are handled, or handed back if the shard
- * is about to be dropped. */
+/* Ends the lock, if it has begun. The calls that have waited are handled, or handed back if the
+ * shard is about to be dropped. */
 void ac_lock_end(struct ac_lock *lock, bool is_dropped);
 
 /* Returns the entity's newest lock, or NULL. */
 struct ac_lock *ac_lock_find(const struct ac_shard *shard, uint64_t hash, struct rt_bytes pid);
-/* Returns true if the call must wait for a lock before it may go to its entity. It then waits, or has
- * failed with BUSY. */
+/* Returns true if the call must wait for a lock before it may go to its entity. The call is then
+ * queued, or has failed with BUSY. A stale read is served from the store, and also returns true. */
 bool ac_lock_take(struct ac_shard *shard, struct ac_call *call);
-/* Fails the waiting calls whose deadline is before that time with UNAVAILABLE. If the lock `is_long`,
- * those of timers fail too: they are retried anyway, and would keep the shard's other timers waiting. */
+/* Fails the waiting calls whose deadline is before `time_ms` with UNAVAILABLE. With `is_long`,
+ * timers' calls fail too: they are retried anyway, and would delay the shard's other timers. */
 void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, bool is_long, const char *why);
 
 #endif

@@ -11,7 +11,7 @@
 struct ac_offset_wait {
 	struct ac_shard *shard;
 	struct ac_call *call;
-	bool stale; /* came by ac_shard_read */
+	bool stale; /* the call came through ac_shard_read */
 	struct rt_timer timer;
 	TAILQ_ENTRY(ac_offset_wait) place;
 };
@@ -21,7 +21,7 @@ static bool offset_wait_is_over(const struct ac_shard *shard, const struct ac_ca
 	return call->in.after <= shard->committed;
 }
 
-/* Ends the wait. The call is the caller's. */
+/* Ends the wait and returns its call, which the caller then owns. */
 static struct ac_call *offset_wait_end(struct ac_offset_wait *after)
 {
 	struct ac_call *call = after->call;
@@ -64,8 +64,7 @@ bool ac_offset_wait_begin(struct ac_shard *shard, struct ac_call *call, bool sta
 	return true;
 }
 
-/* All calls that need not wait any more leave the list before the first is handled, since handling
- * one may change the list. */
+/* Collects all ready calls before handling any, because handling a call may change the list. */
 void ac_offset_wait_wake(struct ac_shard *shard)
 {
 	struct ac_calls stale = {0}, fresh = {0};

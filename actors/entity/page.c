@@ -64,7 +64,7 @@ static void put_json(struct ac_page *page, struct ac_codec *codec, struct pr_eve
 	rt_arena_reset(&codec->arena);
 }
 
-/* What all events of a record have in common. */
+/* Returns an event with the fields that all events of the record share. */
 static struct pr_event page_common(const struct ac_page_row *row, char id[2 * PR_TOGETHER_ID])
 {
 	struct ps_together together;

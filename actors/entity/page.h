@@ -25,7 +25,7 @@ struct ac_page {
 	size_t max_bytes;
 	uint32_t count, limit;
 	bool json, more;
-	bool notices; /* the page shows the last events of tombstones */
+	bool notices; /* include the tombstone events of deleted entities */
 	uint64_t next_seq;
 	char *position; /* the feed position to return; malloc'd, or NULL */
 };
@@ -51,7 +51,7 @@ static inline bool ac_page_full(const struct ac_page *page)
  * RT_E_CORRUPT, and adds nothing, if the record is malformed. */
 RT_NODISCARD rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec,
 	const struct ac_page_row *row, uint64_t *from_seq);
-/* Adds the notice of a patch, whose record must have been decoded. */
+/* Adds the event PS_CHANGED_EVENT for a patch record, which must have been decoded. */
 void ac_page_add_patch(struct ac_page *page, const struct ac_page_row *row);
 /* Appends an event to `text` as JSON, or {"unreadable": reason} if it cannot be decoded. Allocates
  * from the codec's arena. */
@@ -62,8 +62,8 @@ void ac_page_join(struct ac_page *page, const struct ac_page *other);
 /* Appends `count` events that are already packed, each as field 1 of an EventPage. */
 void ac_page_add_packed(struct ac_page *page, struct rt_bytes events, uint32_t count);
 /* Turns the ascending events of one entity into a page of a backward read: drops the events after
- * `upto_seq`, reverses the others, and sets `next_seq` and `more`. The page must have been read from
- * `limit` events before `upto_seq`, so that fewer events mean that there are no older ones. */
+ * `upto_seq`, reverses the others, and sets `next_seq` and `more`. The page must have been read
+ * from `limit` events before `upto_seq`, so that fewer events mean that there are no older ones. */
 void ac_page_reverse(struct ac_page *page, uint64_t upto_seq);
 /* Completes the page and moves it into the call's response. */
 void ac_page_answer(struct ac_page *page, struct ac_call *call);

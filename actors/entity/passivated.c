@@ -5,7 +5,7 @@
 
 #define SLOTS_MIN 16u
 
-/* The low bits of the hash select the shard. */
+/* Skips the low bits of the hash, because they select the shard. */
 static size_t passivated_slot(const struct ac_passivated *table, uint64_t hash)
 {
 	return (size_t)(hash >> 24) & (table->size - 1);

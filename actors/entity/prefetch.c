@@ -9,7 +9,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 
-#define CALLS 32u /* of one step: what was asked for first has come by its end */
+#define CALLS 32u /* calls in a batch; enough for the first prefetch to finish by its end */
 
 struct prefetch {
 	const struct ac_entities *bucket;
@@ -17,7 +17,7 @@ struct prefetch {
 	uint64_t hash;
 };
 
-/* False: the call leads to no entity that is here. */
+/* Prefetches the call's bucket. Returns false if this thread can have no entity for the call. */
 static bool prefetch_of_shard(
 	const struct ac_host *host, const struct ac_call *call, struct prefetch *out)
 {
@@ -52,7 +52,7 @@ static void prefetch_of_turn(const struct ac_entity *entity)
 	}
 }
 
-/* Those that are not the first in their bucket are looked at again. */
+/* Advances each lookup along its bucket's chain. Returns how many lookups are not finished. */
 static uint32_t prefetch_step(struct prefetch *all, uint32_t count)
 {
 	uint32_t left = 0;

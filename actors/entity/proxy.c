@@ -12,7 +12,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
-#define CALLS_MAX 128u /* of one turn */
+#define CALLS_MAX 128u /* most calls in one turn */
 
 /* ---- phases ---- */
 void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
@@ -85,7 +85,7 @@ void ac_proxy_committed(struct ac_proxy *proxy)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 struct ac_proxy *ac_proxy_new(struct ac_shard *shard, struct ac_entity *entity)
 {
 	struct ac_proxy *proxy = RT_MUST(malloc(sizeof(*proxy)));
@@ -154,7 +154,7 @@ bool ac_call_is_state_check(const struct ac_call *call)
 	       !ac_hold_is_trial(call) && !rt_bytes_is(call->in.by, AC_RETENTION_BY);
 }
 
-/* The shard knows a command id only once it is decided, so its repeat has to wait for that. */
+/* The shard deduplicates only decided commands, so a repeat must wait for the first's decision. */
 bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call)
 {
 	struct rt_bytes id = call->in.command_id;
@@ -193,7 +193,7 @@ void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call)
 		size_t size = (size_t)snprintf(why, sizeof(why),
 			"no release of %.*s reads the %.*s of a process manager",
 			RT_BYTES_ARG(in->type), RT_BYTES_ARG(in->name));
-		/* The status is not told the worker's words, which may quote the payload. */
+		/* Keep the worker's error out of the status, since it may quote the payload. */
 		ac_sessions_unserved(proxy->shard->host->proxies.sessions, in->type, why);
 		snprintf(why + size, sizeof(why) - size, ": %.*s", RT_BYTES_ARG(said));
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
@@ -225,7 +225,7 @@ void ac_proxy_answer_deleted(struct ac_proxy *proxy, const struct ac_deleted *de
 	}
 }
 
-/* Fails the calls whose deadline is before that time. */
+/* Fails the calls whose deadline is before `time_ms`. */
 static void proxy_expire(struct ac_proxy *proxy, uint64_t time_ms, const char *why)
 {
 	for (uint32_t left = proxy->calls.count; left > 0; left--) {
@@ -271,7 +271,7 @@ bool ac_proxy_signature(
 	return index >= 0 || ac_entity_is_builtin_command(call);
 }
 
-/* ---- what comes next ---- */
+/* ---- choosing the next step ---- */
 static void proxy_take_own(struct ac_proxy *proxy)
 {
 	proxy->full = false;
@@ -297,7 +297,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	proxy_expire(proxy, now_ms,
 		"the call's deadline passed before a worker could run it; nothing was written");
 	if (proxy->calls.count < count) {
-		return; /* Another call may be the first. */
+		return; /* The first call may have changed, so choose a worker again. */
 	}
 	bool own = ac_entity_is_builtin_command(proxy->calls.first);
 	if (proxy->outrun && !own) {
@@ -310,7 +310,8 @@ static void proxy_step(struct ac_proxy *proxy)
 		ac_proxy_read(proxy);
 	} else {
 		ac_proxy_set_phase(
-			proxy, AC_PROXY_PARKED); /* A read shows only what is committed. */
+			/* A read of the history sees only committed records. */
+			proxy, AC_PROXY_PARKED);
 	}
 }
 

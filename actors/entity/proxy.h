@@ -50,7 +50,7 @@ enum {
 };
 
 #define AC_PROXY_SWEEP_MS 50u /* interval at which parked proxies are retried */
-/* The `by` of a read of the state that a worker holds. If none does, the store serves the read. */
+/* The `by` of a read that wants the state in a worker. Without one, the store serves the read. */
 #define AC_HELD_STATE_BY  "$held"
 
 struct ac_proxy {
@@ -59,14 +59,14 @@ struct ac_proxy {
 	void (*done)(void *arg);  /* for a single read: called when its call has its response */
 	void *arg;
 	uint64_t upto_seq;
-	uint64_t from_seq; /* of a single read, as in ReadState */
+	uint64_t from_seq; /* for a single read: ReadState.from_seq */
 
 	enum ac_proxy_phase phase;
 	TAILQ_ENTRY(ac_proxy) place; /* link in the list of DUE or of PARKED proxies */
 	struct ac_calls asked;       /* calls in the turn that is in flight */
 	struct ac_calls calls;       /* calls for later turns */
-	bool full;                   /* the proxy accepts no call until one has been answered */
-	uint64_t orphaned_ms;        /* since when no suitable worker is connected; 0 if one is */
+	bool full;                   /* accepts no more calls until one has its response */
+	uint64_t orphaned_ms;        /* since when no suitable worker is connected, or 0 */
 	/* Number of the proxy's calls that the status counts as waiting for a worker. */
 	uint32_t waiting_count;
 	const struct ac_type *waiting_type;
@@ -77,26 +77,26 @@ struct ac_proxy {
 	uint64_t seq; /* sequence number of the worker's state, including history in flight */
 	struct ac_history *history; /* set while the history is being read and sent page by page */
 	struct ac_turn *turn;
-	uint64_t time_ms;  /* timestamp of the commands in the turn in flight */
-	bool begun;        /* the worker has created the state */
-	bool whole;        /* the whole history has been sent */
-	bool outrun;       /* the entity has since received copied events that the worker lacks */
-	bool restoring;    /* the turn in flight carries a snapshot */
-	bool had_snapshot; /* the worker's state began with one */
-	bool is_sampled;   /* the state has been queued for a check */
-	uint32_t retirements; /* of the release, when the state began */
+	uint64_t time_ms;     /* timestamp of the commands in the turn in flight */
+	bool begun;           /* the worker has created the state */
+	bool whole;           /* the whole history has been sent */
+	bool outrun;          /* copied events were appended that the worker's state lacks */
+	bool restoring;       /* the turn in flight carries a snapshot */
+	bool had_snapshot;    /* the worker's state was restored from a snapshot */
+	bool is_sampled;      /* the state has been queued for a check (actors/checks) */
+	uint32_t retirements; /* ac_release_retirements when the state was created */
 	bool replays;         /* the newest snapshot is unusable, so all events are replayed */
 	/* The turn in flight has only a carry command, between two requests for the state. */
 	bool compares;
-	bool stops_early; /* the worker has left out some of these three, so it gets the command alone */
+	bool stops_early;      /* the worker ended such a turn early, so carries are sent alone */
 	struct ac_need *needs; /* the parts of the history that some release could not read */
 };
 
-/* ---- for owners ---- */
+/* ---- for the proxy's owner ---- */
 /* Creates a proxy. If `entity` is NULL, the caller must set `done`, `arg` and `upto_seq`, and add
  * exactly one call. `done` may free the proxy. */
 struct ac_proxy *ac_proxy_new(struct ac_shard *shard, struct ac_entity *entity);
-/* Does not respond to the proxy's calls; accepts NULL. */
+/* Frees the proxy without responding to its calls. Accepts NULL. */
 void ac_proxy_free(struct ac_proxy *proxy);
 /* Returns false if new calls must wait in the entity. The entity is resumed when the proxy opens
  * again. */
@@ -115,7 +115,7 @@ void ac_proxy_committed(struct ac_proxy *proxy);
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped);
 
 /* ---- private to the proxy's source files ---- */
-/* Returns true for a read by actors/checks. The node's only other reads of states belong to sweeps. */
+/* Returns true for a read by actors/checks. The node's only other state reads are for sweeps. */
 bool ac_call_is_state_check(const struct ac_call *call);
 /* Bracket any code that responds to calls, because a response may drop the shard. ac_proxy_leave
  * schedules the remaining calls, and may free the proxy. */
@@ -136,8 +136,8 @@ void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why);
  * command or query of that name. */
 bool ac_proxy_signature(
 	const struct ac_type *type, const struct ac_call *call, struct troupe_command_type *out);
-/* Responds to a call that has failed because of a malformed payload. A process manager would take
- * BAD_REQUEST for a business refusal, so it gets UNAVAILABLE instead, and retries. */
+/* Responds to a call that has failed because of a malformed payload. A process manager would treat
+ * BAD_REQUEST as a business refusal, so it gets UNAVAILABLE instead, and retries. */
 void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
 
 /* Responds to all calls, because the entity is deleted. */

@@ -1,10 +1,11 @@
 /*
- * adoption.c - takes over the events that were begun before the feature `runs`, or by a worker that reads
- * the feed itself.
+ * adoption.c - takes over events whose handling began before the feature `runs`, or in a worker
+ * that reads the feed itself.
  *
- * Their journals are in "$journal" (actors/consumer/process/journal.h). The commands keep their numbers, and so
- * their ids. That journal has no payloads, so a command is sent only when the function repeats it. The
- * commands of such a run also go on passing that journal, in case the old sender is still alive.
+ * Their operations are in "$journal" (actors/consumer/process/journal.h). The commands keep their
+ * numbers, and so their ids. "$journal" has no payloads, so a command is sent only when the
+ * function repeats it. An adopted run's commands are still checked against "$journal", in case the
+ * old sender is alive.
  */
 #include "actors/consumer/process/journal.h"
 #include "actors/consumer/runs/runs_core.h"
@@ -16,10 +17,10 @@
 struct ac_adoption {
 	struct ac_journal journal; /* must be first */
 	struct ac_steps_port port;
-	struct ac_run *run; /* NULL once the run has gone */
+	struct ac_run *run; /* NULL once the run has ended or been freed */
 };
 
-/* Returns true if all slots are known. Otherwise the rest is queued to be read. */
+/* Returns true if all entries of "$journal" are cached. Otherwise queues reads of the others. */
 static bool adoption_read(struct ac_journal *journal)
 {
 	bool is_known = ac_journal_read_all(journal, AC_SLOT_COMMAND);
@@ -67,7 +68,7 @@ static void adoption_add_op(
 	free(row.entry.data);
 }
 
-/* An entry's bits stand for slots of both kinds, and an operation's bits for operations. */
+/* Converts the `unclaimed` bitmap, from alternating command and step numbers to op indexes. */
 static void adoption_copy_unclaimed(
 	struct ac_run *run, struct ac_journal *journal, const struct ac_slot *slot)
 {

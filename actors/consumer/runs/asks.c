@@ -1,12 +1,12 @@
-/* asks.c - keeps the calls that cannot be answered at once, and handles those about the runs of one
- * record: Wait, Result, Cancel, Skip and Continue. */
+/* asks.c - queues the calls that cannot get a response at once, and handles the calls about the
+ * runs of one record: Wait, Result, Cancel, Skip and Continue. */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
 #define ASKS_MAX    32768u
-#define GUESTS_MAX  256u /* process managers beyond which a token for entities may name no new one */
+#define GUESTS_MAX  256u /* with this many process managers, entity-scoped tokens may add no more */
 #define CALL_MS     10000u
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
@@ -148,7 +148,7 @@ void ac_asks_wake(struct ac_run_shard *shard)
 	}
 }
 
-/* All these calls may be repeated, so they go to the next leader. */
+/* All waiting calls are safe to repeat, so they are handed back for the next leader. */
 void ac_asks_leave(struct ac_run_shard *shard)
 {
 	struct ac_ask *ask, *next;
@@ -177,7 +177,7 @@ bool ac_asks_notify(const struct ac_run *run)
 	return has_some;
 }
 
-/* ---- their reads ---- */
+/* ---- disk reads for waiting calls ---- */
 
 bool ac_ask_is_loaded(struct ac_ask *ask, const struct ac_load_kind *kind)
 {
@@ -206,7 +206,7 @@ static bool asks_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 		if (load->kind->prepare(shard, load)) {
 			return true;
 		}
-		ask_unload(ask); /* It asks again at the next tick. */
+		ask_unload(ask); /* The call requests its read again at the next tick. */
 	}
 	load->ask = NULL;
 	return false;
@@ -230,8 +230,8 @@ static bool offset_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	return true;
 }
 
-/* The rows are keyed by entity, which the record names. If a sweep has removed the record, its runs have
- * ended. */
+/* Reads the record first, because the rows of its runs are keyed by its entity. If a sweep has
+ * removed the record, its runs have ended. */
 static rt_err offset_work(struct ac_run_load *load)
 {
 	struct offset_read *read = load->request;
@@ -314,7 +314,7 @@ bool ac_ask_may(struct ac_ask *ask, enum ac_verb verb, struct rt_bytes entity)
 	return false;
 }
 
-/* Returns the partition once the runs at the offset are in memory, and the caller may see them. */
+/* Returns the partition, or NULL if the call has failed or the offset's runs are not loaded. */
 static struct ac_partition *ask_find_runs(struct ac_ask *ask, enum ac_verb verb)
 {
 	struct ac_partition *partition = ac_ask_partition(ask);
@@ -333,7 +333,7 @@ static struct ac_partition *ask_find_runs(struct ac_ask *ask, enum ac_verb verb)
 
 /* ---- Wait and Result ---- */
 
-/* Returns false while the call may go on waiting. `run` is what it waits for, or NULL. */
+/* Fails the call and returns true if its time is up. `run` is the awaited run, or NULL. */
 static bool ask_time_out(struct ac_ask *ask, struct ac_run *run)
 {
 	struct ac_runs *runs = ask->shard->runs;
@@ -391,7 +391,7 @@ bool ac_ask_wait(struct ac_ask *ask)
 	return run == NULL || ask_time_out(ask, run);
 }
 
-/* The response leaves when what it reports is committed. */
+/* Writes the changed runs, and responds after the commit. Returns false if it cannot write. */
 static bool ask_reply_runs(struct ac_ask *ask, struct ac_partition *partition, bool with_results)
 {
 	if (!TAILQ_EMPTY(&partition->dirty) && !ac_partition_flush(partition)) {
@@ -439,7 +439,7 @@ bool ac_ask_list_at(struct ac_ask *ask)
 
 /* ---- Cancel, Skip and Continue ---- */
 
-/* A run that has done nothing ends at once. Any other is told, so that it can compensate. */
+/* A run that has done nothing ends at once. Any other run is notified, so it can compensate. */
 static void ask_cancel(struct ac_run *run)
 {
 	if (run->op_count == 0 && run->session == NULL && !run->is_finishing &&
@@ -459,7 +459,7 @@ static bool ask_may_continue(const struct ac_run *run)
 	       run->head.held || ac_run_is_retrying(run);
 }
 
-/* Returns true if the run has stopped at a difference, or at a command in doubt. */
+/* Returns true if the run stopped because its replay differs, or a command's fate is unknown. */
 static bool ask_has_shown_risk(const struct ac_run *run)
 {
 	bool has = run->head.differs;
@@ -482,7 +482,7 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
-		/* The stand-ins in its event may change its commands, which nobody has accepted yet. */
+		/* Stand-ins for erased values may change commands; nobody has accepted that. */
 		run->head.erased =
 			run->head.erased ||
 			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
@@ -490,7 +490,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 			run->head.erased ? ask_has_shown_risk(run) : ask_may_continue(run);
 		run->head.continued =
 			run->head.continued || (rt_bytes_is(name, "Continue") && accepts);
-		if (run->head.held && ask->call->in.position.size == 0) { /* only for an operator */
+		if (run->head.held && ask->call->in.position.size == 0) {
+			/* only operators may lift a hold */
 			run->head.held = false;
 			ac_run_recover(run);
 		}
@@ -502,7 +503,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	}
 }
 
-/* Returns false, with the call failed, if a Continue could only accept the differences of later deploys. */
+/* Returns false, with the call failed, if no run at the offset has a problem to continue past. A
+ * Continue would then only accept, unseen, the differences of later deploys. */
 static bool ask_has_difference(struct ac_ask *ask, const struct ac_partition *partition)
 {
 	struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);

@@ -1,5 +1,5 @@
-/* commands.c - sends the commands of runs until they are accepted or refused. It needs no worker for
- * that, since the journal has the whole command. */
+/* commands.c - sends the commands of runs until they are accepted or refused. This needs no worker,
+ * because the run's stored operation has the whole command. */
 #include "actors/call/content_hash.h"
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/process/positional.h"
@@ -8,9 +8,9 @@
 #include "runtime/base/text.h"
 
 #define LOOKUPS_MAX 5u
-#define DOUBT_MS    2000u /* no shard gets through its deduplication window sooner */
-#define SKEW_MS     1000u /* between the clocks of two leaders */
-#define MARGIN      65536u /* records that a target may write between its confirmation and the command */
+#define DOUBT_MS    2000u  /* no shard fills its deduplication window in less time */
+#define SKEW_MS     1000u  /* allowed difference between the clocks of two leaders */
+#define MARGIN      65536u /* records that the target may write between its check and the command */
 
 void ac_command_id(const struct ac_run *run, uint32_t slot, uint8_t out[AC_RUN_COMMAND_ID])
 {
@@ -67,10 +67,10 @@ static void command_answered(void *owner, const struct ac_call *call)
 	ac_op_settle(op, out->code == TROUPE__CODE__CODE_OK ? AC_OUTCOME(OK) : AC_OUTCOME(REFUSED));
 }
 
-/* A relayed worker has sent its commands itself. They are looked up by their ids only to learn their
- * positions, without which a restore could keep the run's end and lose a command. An entity is never at
- * the expected sequence number, so the lookup has no effect of its own. A lost command has been
- * found like that before, and is sent in earnest. */
+/* Sends the command or, if a relayed worker has sent it itself, only looks it up by its id. The
+ * lookup finds the command's position, without which a restore could keep the run's end but lose
+ * the command. The lookup expects an impossible sequence number, so it has no effect. A command
+ * that a recovery has lost was looked up before, and is now really sent. */
 void ac_command_send(struct ac_op *op, ac_request_done *done)
 {
 	const struct ac_run *run = op->run;
@@ -106,13 +106,12 @@ void ac_command_send(struct ac_op *op, ac_request_done *done)
 	in.trace.maker = PR_TRACE_PROCESS;
 	if (looks_up && (row->name[0] == '$' || !ac_type_name_is_good(in.type))) {
 		op->run->partition->manager->commands++;
-		ac_op_settle(op,
-			AC_OUTCOME(
-				ABANDONED)); /* Built-in commands cannot be looked up like that. */
+		ac_op_settle(
+			op, AC_OUTCOME(ABANDONED)); /* Built-in commands cannot be looked up. */
 		return;
 	}
 	if (!run->head.adopted || row->by_worker) {
-		ac_positional_exempt(id); /* Those of an adopted run pass "$journal" too. */
+		ac_positional_exempt(id); /* An adopted run's commands must pass "$journal". */
 	}
 	ac_request_send(&runs->requests, &op->request, &in, done, op);
 }
@@ -205,8 +204,8 @@ static void command_confirmed(void *owner, const struct ac_call *call)
 	free(text);
 }
 
-/* Returns true if a repeat of the command would be recognized. Otherwise asks its target, once the
- * operation is free to make a request. */
+/* Returns true if the target would deduplicate a repeat of the command. Otherwise asks the target's
+ * shard, unless a request is in flight or the backoff has not passed. */
 static bool command_may_repeat(struct ac_op *op)
 {
 	struct ac_runs *runs = ac_run_engine(op->run);
@@ -229,7 +228,7 @@ static bool command_may_repeat(struct ac_op *op)
 		target.in = pr_part_call(&parts.at[0]);
 	}
 	if (!ac_type_name_is_good(target.in.type) || !ac_id_is_good(target.in.id)) {
-		return true; /* It has never got to an entity. */
+		return true; /* The target is invalid, so the command never reached an entity. */
 	}
 	uint8_t at[PS_PID_MAX];
 	const struct rt_bytes pid = ac_call_pid(&target, at);
@@ -242,8 +241,8 @@ static bool command_may_repeat(struct ac_op *op)
 	return false;
 }
 
-/* A relayed worker sends a command as soon as it has the id, even one that an earlier execution has
- * sent. So the id is held back while a repeat might not be recognized. */
+/* Gives a relayed worker the command's id. That worker then sends the command at once, even if an
+ * earlier execution sent it, so the id is withheld while a repeat might not be deduplicated. */
 static void command_hand_out(struct ac_op *op)
 {
 	const struct ac_run *run = op->run;

@@ -1,4 +1,4 @@
-/* describe.c - says for operators what a run has done, and what it waits for. It shows no payloads. */
+/* describe.c - tells operators what a run has done and what it waits for, without payloads. */
 #include <stdio.h>
 
 #include "actors/consumer/runs/runs_core.h"
@@ -52,7 +52,7 @@ bool ac_run_is_stuck(const struct ac_run *run)
 	       (run->head.failures > 0 || ac_run_is_retrying(run) || describe_lacks_worker(run));
 }
 
-/* ---- the reason ---- */
+/* ---- the text of the field `reason` ---- */
 
 static void describe_time(struct pr_buffer *text, const char *word, uint64_t time_ms)
 {
@@ -114,14 +114,14 @@ static void describe_op(struct ac_op *op, struct pr_buffer *text)
 	pr_buffer_printf(text, "%s%s", op->note[0] != '\0' ? ": " : "", op->note);
 }
 
-/* Returns true if a relayed worker is not told the command's id, for the reason in the note. */
+/* Returns true if the command's id is withheld from a relayed worker. op->note says why. */
 static bool describe_is_held_back(const struct ac_op *op)
 {
 	return op->row.kind == AC_OP(COMMAND) && op->claimed && op->run->session->is_relayed &&
 	       !op->attempted && op->note[0] != '\0';
 }
 
-/* Returns the pending operation that says most: a failing one, or else the first that is no timeout. */
+/* Returns the pending operation to report. Prefers a failing one, and takes a timeout last. */
 static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_count)
 {
 	struct ac_op *best = NULL;
@@ -137,7 +137,7 @@ static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_co
 			*out_count = 1;
 			return op;
 		}
-		/* A relayed worker does not say which of its commands have their responses. */
+		/* A relayed worker does not report which of its commands have completed. */
 		if (ac_op_is_pending(op) && !(op->row.by_worker && run->session != NULL)) {
 			*out_count += rank > 0;
 			best = rank > best_rank ? op : best;

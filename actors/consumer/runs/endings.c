@@ -4,7 +4,7 @@
 #include "proto/utf8.h"
 
 #define CHECKPOINT_MS 200u
-#define FAILURE_KEEP  7u /* times AC_RUN_KEEP_MS */
+#define FAILURE_KEEP  7u /* multiple of AC_RUN_KEEP_MS for a run that did not succeed */
 #define KEEP_MAX_MS   (3650 * AC_RUN_KEEP_MS)
 #define RESULT_MAX    (128u * 1024u)
 
@@ -19,8 +19,8 @@ static void run_abandon_ops(struct ac_run *run, bool keeps_commands)
 	}
 }
 
-/* An older release that does nothing for an event at which the newest one halts may just not know the
- * event. Taking that for success would lose what the newest one is to do. */
+/* Returns true if an older release did nothing for an event at which the newest release halts. The
+ * older one may just not know the event, so ending the run would lose the newest one's work. */
 static bool run_was_ignored(const struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;
@@ -58,8 +58,9 @@ void ac_run_finish(struct ac_run *run, const Troupe__Runs__ToNode *message)
 	ac_run_detach(run);
 }
 
-/* A caller who finds no row concludes that the run has ended without a result, unless the trigger is
- * older than the shortest time for which anything is kept. So a run that took long is kept too. */
+/* Returns how long to keep the ended run, or 0. A caller that finds no row for a recent trigger
+ * concludes that the run ended without a result. "Recent" means within the shortest retention time,
+ * so a run that took long is kept even without a result. */
 static uint64_t run_keep_ms(struct ac_run *run, uint64_t time_ms)
 {
 	Troupe__Rows__Checkpoint *checkpoint = &run->partition->checkpoint;
@@ -106,14 +107,14 @@ void ac_run_end(struct ac_run *run, Troupe__Runs__Ending ending)
 	ac_run_wake(run);
 }
 
-/* What is left holds no data of users, so an erasure need not wait for it. */
+/* A skipped run keeps no user data, so an erasure need not wait for its row to expire. */
 void ac_run_skip(struct ac_run *run)
 {
 	if (!ac_run_has_ended(run)) {
 		ac_run_end(run, AC_ENDING(SKIPPED));
 	}
 	for (uint32_t i = 0; i < run->op_count; i++) {
-		/* A watch is left to expire, since the run still needs it if the skip is not committed. */
+		/* Let a watch expire: the run still needs it if the skip is not committed. */
 		run->ops[i]->row.watching = run->ops[i]->has_watch = false;
 		run->ops[i]->gate = 0;
 		ac_op_clean_up(run->ops[i]);

@@ -1,15 +1,16 @@
 /*
  * lenders.c - lends the permits of a limit to the threads that start steps (permits.c).
  *
- * The lender of a limit's key is the leader of one shard, and writes nothing. A borrower that is not
- * heard of for a lease has lost its permits. A new leader first waits that long, so that all borrowers
- * have told it what they hold. Borrowers take turns; their steps have no common order.
+ * The lender for a limit's key is the leader of one shard, and stores nothing. A borrower that is
+ * silent for a whole lease loses its permits. A new leader first waits for one lease, so that all
+ * borrowers have reported what they hold. Borrowers are served round-robin, so steps on different
+ * threads start in no particular order.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 
 #define POLL_MS     1000u
-#define BURST_US    10000u /* what a rate may make up for, since timers are not exact */
+#define BURST_US    10000u /* how far a rate limit may catch up, because timers fire late */
 #define LENDERS_MAX 65536u
 
 struct borrower {
@@ -24,7 +25,7 @@ struct ac_lender {
 	LIST_ENTRY(ac_lender) in_shard;
 	struct ac_run_shard *shard;
 	Troupe__Runs__Limit *limit;
-	TAILQ_HEAD(, borrower) borrowers; /* the one that has waited longest comes first */
+	TAILQ_HEAD(, borrower) borrowers; /* the borrower that has waited longest is first */
 	uint64_t next_us;                 /* when the rate allows the next permit */
 	struct rt_timer timer;
 };
@@ -70,7 +71,7 @@ void ac_lenders_leave(struct ac_run_shard *shard)
 	}
 }
 
-/* Returns how many of `most` permits the rate allows now, and counts them. */
+/* Returns how many of `most` permits the rate limit allows now, and charges them to it. */
 static uint32_t lender_pace(struct ac_lender *lender, uint64_t now_ms, uint32_t most)
 {
 	const uint64_t now_us = now_ms * 1000, interval_us = lender->limit->interval_us;
@@ -122,7 +123,7 @@ static void lender_run(struct rt_thread *thread, struct rt_timer *timer)
 	struct ac_lender *lender = RT_CONTAINER(timer, struct ac_lender, timer);
 	const struct ac_run_shard *shard = lender->shard;
 	const uint64_t now_ms = rt_thread_now_ms(thread);
-	/* Nobody has lent permits before the first term. */
+	/* In the first term there is no earlier leader whose permits could still be held. */
 	const uint64_t open_ms = shard->shard->term > 1 ? shard->led_ms + AC_PERMIT_LEASE_MS : 0;
 	const uint64_t paced_ms = (lender->next_us + 999) / 1000;
 	uint64_t next_ms = now_ms + POLL_MS;

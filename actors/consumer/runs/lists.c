@@ -1,9 +1,9 @@
 /*
- * lists.c - the call Runs: lists the runs of one record, of one entity, or of a whole process manager.
+ * lists.c - the call Runs: lists the runs of one record, one entity, or a whole process manager.
  *
- * A process manager's list has the runs in memory first, by offset, and then the rows of the waiting, the
- * queued and the ended runs, each by due time. A run that leaves the memory between two pages may be in
- * both, and one that enters it in neither.
+ * A process manager's list has the runs in memory first, by offset, and then the rows of the
+ * waiting, the queued and the ended runs, each by due time. A run that is evicted from memory
+ * between two pages may appear in both pages, and a run that is loaded may appear in neither.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #define LIMIT_MAX  1000u
 #define PAGE_BYTES (192u * 1024u)
 
-/* A page while it is built. All of it is in the engine's arena. */
+/* A page of the listing that is being built. Its runs are allocated in the engine's arena. */
 struct page {
 	struct ac_runs *runs;
 	const Troupe__Runs__Ask *ask;
@@ -52,8 +52,8 @@ static bool lists_is_kept(const struct ac_run *run)
 	return !ac_run_has_ended(run) || run->head.expires_ms != 0;
 }
 
-/* Returns true if the run only waits for a worker to pass over its event. It cannot end sooner, because
- * the next worker may have a function for the event. `manager` may be NULL. */
+/* Returns true if the newest release ignores the run's event and the run only waits for a worker.
+ * The run cannot end sooner, because that worker may have a handler. `manager` may be NULL. */
 static bool lists_has_no_handler(
 	const struct ac_manager *manager, const struct ac_run *run, struct rt_bytes entity)
 {
@@ -85,7 +85,7 @@ static void page_add(struct page *page, const struct ac_run *run, const struct a
 	Troupe__Runs__Run *seen = ac_run_describe(run, view, &page->runs->arena);
 	while (seen->n_operations > 1 &&
 		troupe__runs__run__get_packed_size(seen) > PAGE_BYTES * 3) {
-		seen->operations += seen->n_operations / 2; /* The last ones say more. */
+		seen->operations += seen->n_operations / 2; /* Keep the newer half. */
 		seen->n_operations -= seen->n_operations / 2;
 	}
 	page->listing.runs[page->listing.n_runs++] = seen;
@@ -136,7 +136,7 @@ struct lists_read {
 	struct rt_bytes entity, prefix, from;
 };
 
-/* Returns the run of these rows if it is in memory, where it may be newer. */
+/* Returns the in-memory run for these rows, or NULL. That run may be newer than its rows. */
 static const struct ac_run *lists_in_memory(
 	const struct ac_run_shard *shard, const struct ac_found *found)
 {
@@ -199,7 +199,7 @@ static rt_err entity_work(struct ac_run_load *load)
 	return ac_load_entity(load, read->entity, read->prefix, read->from, AC_RUN_QUEUE_NONE);
 }
 
-/* The runs that have no row yet are the entity's newest, so they follow its last page. */
+/* Adds the runs that have no row yet. They are the entity's newest, so they go on the last page. */
 static void entity_add_unstored(
 	struct page *page, const struct ac_run_shard *shard, const struct ac_run_load *load)
 {
@@ -237,7 +237,7 @@ static void entity_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		return;
 	}
 	page_init(&page, load->ask, lists_limit(load->ask->message));
-	/* With more rows on disk, the last one that was read begins the next page. */
+	/* If more rows are on disk, the last row that was read begins the next page. */
 	for (; found != NULL && !page_is_full(&page) &&
 		(found->next != NULL || !load->more || found == load->found);
 		found = found->next) {
@@ -259,7 +259,7 @@ static const struct ac_load_kind entity_load = {entity_prepare, entity_work, ent
 
 /* ---- the runs of a process manager ---- */
 
-/* Where a page begins: in memory (the open queue) after the place `due.ticket`, or in a queue of rows. */
+/* The start of a page: in a queue of rows or, for the open queue, in memory after `due.ticket`. */
 struct cursor {
 	enum ac_run_queue queue;
 	struct ps_due due;
@@ -298,7 +298,7 @@ static bool lists_queue_may_have(const char *state, enum ac_run_queue queue)
 									   : AC_RUN_QUEUE_ENDED);
 }
 
-/* Returns false if the memory has more runs than the page takes. */
+/* Adds the runs that are in memory to the page. Returns false if not all of them fit. */
 static bool process_add_memory(
 	struct page *page, const struct ac_partition *partition, struct cursor *cursor)
 {

@@ -1,5 +1,5 @@
-/* loads.c - reads a shard's rows and records on a reader thread, one job at a time. There is no queue of
- * jobs: each kind is asked in turn whether the shard needs it. */
+/* loads.c - reads a shard's rows and records on a reader thread, one job (a "load") at a time.
+ * Loads are not queued: each kind of load is asked in turn whether it has anything to read. */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/page.h"
 #include "proto/validate.h"
@@ -43,7 +43,7 @@ void ac_load_set_partition(struct ac_run_load *load, struct ac_partition *partit
 	load->process = ac_load_copy(load, rt_bytes_str(manager->name));
 	load->json = ac_manager_is_json(manager);
 	load->wants_triggers = true;
-	/* The other partitions come first the next time. */
+	/* Move the partition to the end, so that the others are served first next time. */
 	TAILQ_REMOVE(&partition->shard->partitions, partition, in_shard);
 	TAILQ_INSERT_TAIL(&partition->shard->partitions, partition, in_shard);
 }
@@ -86,7 +86,7 @@ struct rows_walk {
 	uint64_t until_ms;
 	struct rt_bytes prefix;
 	enum ac_run_queue queue;
-	struct ac_found *found; /* the run whose operations follow, or NULL */
+	struct ac_found *found; /* the run whose operation rows come next, or NULL */
 	uint32_t op_cap;
 };
 
@@ -192,8 +192,8 @@ rt_err ac_load_entity(struct ac_run_load *load, struct rt_bytes entity, struct r
 	return load_named(&walk, entity, from);
 }
 
-/* An open run may have rows of operations that its head does not know, if only a part of its last
- * records was committed. */
+/* Loads a run of the queue, and all its operation rows. An open run may have operation rows that
+ * its head does not count, if only some records of its last write were committed. */
 static bool load_visit_due(void *arg, const struct ps_timer_row *row)
 {
 	const struct rows_walk *walk = arg;
@@ -301,7 +301,7 @@ static void loads_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_run_shard_wake(shard);
 }
 
-/* Most passes of the loop need no load, so an unused one is kept for the next pass. */
+/* Prepares the next load. Most passes of the loop need none, so an unused struct is reused. */
 static void loads_choose(struct ac_run_shard *shard)
 {
 	struct ac_runs *runs = shard->runs;

@@ -1,8 +1,8 @@
 /*
- * manager.c - a process manager on one thread: reads its registration and the entity process/NAME, and
- * chooses the workers that get its runs.
+ * manager.c - a process manager on one thread: reads its registration and the entity process/NAME,
+ * and chooses the workers that get its runs.
  *
- * Both are in the meta group. While that has no leader, the runs go on with what was read last.
+ * Both are stored in the meta group. While that has no leader, runs use the last values read.
  */
 #include <stdio.h>
 
@@ -10,7 +10,7 @@
 #include "proto/validate.h"
 
 #define MANAGERS_MAX 512u
-#define RUNS_MAX     65536u /* in memory */
+#define RUNS_MAX     65536u /* most runs that a process manager keeps in memory */
 #define BYTES_MAX    (128u << 20)
 #define REGISTRY_MS  5000u
 #define PROGRESS_MS  1000u
@@ -18,7 +18,7 @@
 #define REJOIN_MS    2000u
 #define UNUSED_MS    60000u
 
-/* ---- which events it follows ---- */
+/* ---- the selection of events ---- */
 
 static void selection_done(struct ac_run_selection *selection)
 {
@@ -56,8 +56,8 @@ bool ac_run_selection_has(const struct ac_run_selection *selection, const struct
 	return has && ac_runs_may(selection->permissions, AC_MAY_FEED, record->pid);
 }
 
-/* The events in memory were read for the old selection, so the partitions start again from their rows,
- * as they do under a new leader. */
+/* Sets the selection of events. If it changes, the events in memory are outdated, so the partitions
+ * start again from their rows, as they do under a new leader. */
 static void manager_select(struct ac_manager *manager, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions)
 {
@@ -94,8 +94,8 @@ static bool manager_may_use(const struct ac_manager *manager, const struct ac_ru
 	       selection_is(&manager->selection, session->join, session->permissions);
 }
 
-/* Returns the longest-serving worker of the newest release, or NULL. A new leader gets its workers in
- * any order, and an older release that happens to be first must not get events that it may not know. */
+/* Returns the longest-serving worker of the newest release, or NULL. Workers reconnect to a new
+ * leader in any order, so for REJOIN_MS an older release gets no events: it may not know them. */
 static const struct ac_run_session *manager_preferred(struct ac_manager *manager)
 {
 	const struct ac_run_session *session, *best = NULL;
@@ -124,7 +124,8 @@ static void manager_choose_owners(struct ac_manager *manager)
 	const struct ac_run_session *best = manager_preferred(manager);
 	if (best != NULL) {
 		manager_select(manager, best->join, best->permissions);
-	} else if (manager->selection.join == NULL) { /* The events are read to tell the lag. */
+	} else if (manager->selection.join == NULL) {
+		/* Without a worker, still read the events, to report the lag. */
 		const Troupe__Consumer__Release *release = ac_newest_release(manager->registration);
 		Troupe__Consumers__Join join = TROUPE__CONSUMERS__JOIN__INIT;
 		join.n_types = release->n_types;
@@ -148,7 +149,7 @@ static void manager_choose_owners(struct ac_manager *manager)
 struct ac_run_session *ac_manager_owner(
 	const struct ac_manager *manager, const struct ac_run_shard *shard)
 {
-	/* The first shard differs between threads, which spreads the remainders over the workers. */
+	/* Start at a different worker on each thread, to spread the leftover shards evenly. */
 	const uint32_t turn = shard->rank + TAILQ_FIRST(&manager->runs->led)->index;
 	return manager->owner_count > 0 ? manager->owners[turn % manager->owner_count] : NULL;
 }
@@ -198,8 +199,8 @@ bool ac_manager_is_full(const struct ac_manager *manager)
 	return manager->run_count >= RUNS_MAX || manager->bytes >= BYTES_MAX;
 }
 
-/* A run that has outlived three workers is retried only after its backoff, or it would end each new
- * worker at once. */
+/* A run during which three workers in a row have died keeps its backoff even with `retries`.
+ * Otherwise it would kill each new worker at once. */
 void ac_manager_wake_runs(struct ac_manager *manager, bool retries)
 {
 	struct ac_run_shard *shard;
@@ -229,11 +230,12 @@ static void manager_read_failed(struct ac_manager *manager, const struct ac_call
 
 static void manager_skips_forgotten(void *owner, const struct ac_call *call)
 {
-	(void)call; /* The next read shows whether it has worked. */
+	(void)call; /* The next read shows whether the skip was removed. */
 	ac_runs_wake(((struct ac_manager *)owner)->runs);
 }
 
-/* Operators store a module's skips in process/NAME, which drops them when its offsets pass them. */
+/* Operators store a module's skips in process/NAME. This advances that entity's offset past a
+ * finished skip, which removes the skip. */
 static void manager_forget_skips(struct ac_manager *manager)
 {
 	const Troupe__Process__Progress *progress = manager->progress;
@@ -346,8 +348,8 @@ static void manager_registry_read(void *owner, const struct ac_call *call)
 					 : now == NULL || !old->paused != !now->paused ||
 						   strcmp(old->copy_of, now->copy_of) != 0;
 	troupe__consumer__table__free_unpacked(table, NULL);
-	/* A new first position is in process/NAME before the registration changes. No run may start
-	 * until that has been read too. */
+	/* A new start position is written to process/NAME before the registration changes. So drop
+	 * the cached progress, which keeps runs from starting until it has been read again. */
 	if (now != NULL && (old == NULL || old->created_ms != now->created_ms ||
 				   strcmp(old->copy_of, now->copy_of) != 0)) {
 		troupe__process__progress__free_unpacked(manager->progress, NULL);
@@ -385,7 +387,7 @@ void ac_manager_run(struct ac_manager *manager)
 	if (manager->is_stale) {
 		manager_choose_owners(manager);
 	}
-	/* Nothing else tells the steps without a worker that a full disk has space again. */
+	/* Wake the runs once the disk has space again, or steps without a worker would stall. */
 	if (manager->was_read_only && !manager->runs->host->read_only) {
 		ac_manager_wake_runs(manager, false);
 	}
@@ -404,7 +406,7 @@ void ac_manager_run(struct ac_manager *manager)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes name)
 {
@@ -493,7 +495,7 @@ void ac_manager_free(struct ac_manager *manager)
 	free(manager);
 }
 
-/* A call waits for less than twice UNUSED_MS, so none refers to the process manager any more. */
+/* No call waits as long as twice UNUSED_MS, so none can refer to a manager that is freed here. */
 void ac_manager_tick(struct ac_manager *manager)
 {
 	if ((manager->registration == NULL || TAILQ_EMPTY(&manager->runs->led)) &&

@@ -1,5 +1,5 @@
-/* module_status.c - prints the status and the alerts of the modules' process managers, in the form that
- * the built-in ones have (actors/consumer/process/runner.h). */
+/* module_status.c - prints the status and alerts of the modules' process managers, in the same form
+ * as for the built-in ones (actors/consumer/process/runner.h). */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -16,7 +16,7 @@ struct totals {
 	struct pr_buffer halted_at;
 };
 
-/* Returns the shard's first run that has halted on a difference, or on anything else; or NULL. */
+/* Returns the first halted run whose `differs` flag has this value, or NULL. */
 static const struct ac_run *module_halted_run(const struct ac_partition *partition, bool differs)
 {
 	const struct ac_run *run, *first = NULL;
@@ -47,8 +47,8 @@ static void totals_add_run(struct totals *totals, const struct ac_run *run)
 	}
 }
 
-/* A difference counts as a stall. A halt makes the node unready, and a deploy may leave differences on all
- * nodes at once. */
+/* A run whose replay differs is reported as retrying, not as halted. A halt makes the node unready,
+ * and one deploy may cause differences on all nodes at once. */
 static void totals_add_partition(struct totals *totals, const struct ac_partition *partition)
 {
 	const struct ac_run *halted = module_halted_run(partition, false);
@@ -115,7 +115,7 @@ void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffe
 	}
 }
 
-/* The reason of a run that differs has its own advice. */
+/* The error of a run that differs or is held already says what to do, so it gets no advice. */
 static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 {
 	const char *name = run->partition->manager->name;
@@ -133,7 +133,7 @@ static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 	pr_buffer_clear(&text);
 }
 
-/* Adds one alert for all shards of the thread. Returns the new value of `first`. */
+/* Adds at most one alert for a renamed module's held shards. Returns the new value of `first`. */
 static bool module_add_start_alert(
 	const struct ac_manager *manager, bool first, struct pr_buffer *out)
 {

@@ -1,8 +1,8 @@
 /*
- * modules.c - runs the process managers of the node's C modules. Each has one session, which no call
- * reaches: this file takes the session's messages as a worker would, and runs actors/consumer/process/job.h.
+ * modules.c - runs the process managers of the node's C modules. Each has one internal session.
+ * This file handles that session's messages as a worker would, with actors/consumer/process/job.h.
  *
- * Such a process manager is in no registry, so it cannot be paused, and its release is always 1.
+ * Such a process manager is not in the registry, so it cannot be paused, and its release is 1.
  */
 #include "actors/catalog/features.h"
 #include "actors/consumer/process/job.h"
@@ -12,10 +12,10 @@
 #include "proto/utf8.h"
 #include "runtime/base/log.h"
 
-/* No run starts while so many commands of the process manager are undecided on this thread. */
+/* No run starts while this many of the process manager's commands are pending on this thread. */
 #define COMMANDS_MAX 8192u
 
-/* ---- the function ---- */
+/* ---- running the module's functions ---- */
 
 static void module_send(struct ac_run *run, Troupe__Runs__ToNode *message)
 {
@@ -43,8 +43,8 @@ static void module_send_command(struct ac_run *run, const struct pr_call *in)
 	module_send(run, &command);
 }
 
-/* Tells the engine what react or outcome has done. A halt frees the job, with the commands on the
- * list. */
+/* Passes the commands that the module's `react` or `outcome` function has issued to the engine. A
+ * halt frees the job, including the commands that are still in the list. */
 static void module_report(struct ac_run *run, rt_err err, const struct rt_errinfo *info)
 {
 	struct ac_jobs *jobs = &run->partition->manager->module->jobs;
@@ -70,7 +70,7 @@ static void module_react(struct ac_module *module, struct ac_run *run)
 	uint8_t *bytes = RT_MUST(malloc(run->page.size + 1));
 	rt_bytes_put(bytes, run->page);
 	rt_err err = ac_projection_page_read(&module->page, bytes, run->page.size);
-	RT_ASSERT(err == RT_OK && module->page.count == 1); /* This node has packed it. */
+	RT_ASSERT(err == RT_OK && module->page.count == 1); /* This node built the page. */
 	err = ac_job_react(&module->jobs, &module->page.events[0], &run->job, &info);
 	module_report(run, err, &info);
 }
@@ -137,7 +137,7 @@ void ac_module_drop_job(struct ac_run *run)
 	}
 }
 
-/* ---- what stands for Join and the registry ---- */
+/* ---- substitutes for a worker's Join and registration ---- */
 
 Troupe__Consumer__Registration *ac_module_registration(const struct ac_module *module)
 {
@@ -168,7 +168,7 @@ static void module_init(struct ac_module *module, const struct troupe_process *p
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void ac_modules_init(struct ac_runs *runs)
 {

@@ -1,4 +1,4 @@
-/* ops.c - the operations of a run: their memory, their deadlines, and the order of their outcomes. */
+/* ops.c - a run's operations: their memory, their deadlines, and the order of their outcomes. */
 #include <stdio.h>
 
 #include "actors/consumer/runs/runs_core.h"
@@ -88,7 +88,7 @@ void ac_op_append(struct ac_run *run, struct ac_op *op)
 	if (row->kind == AC_OP(COMMAND) && row->slot >= run->next_slot) {
 		run->next_slot = row->slot + 1;
 	}
-	op->failing_ms = row->error[0] != '\0'; /* The failures of an earlier leader are old. */
+	op->failing_ms = row->error[0] != '\0'; /* Treat an earlier leader's failure as old. */
 	ac_run_add_bytes(run, sizeof(*op) + AC_RUN_TEXT + row->payload.len + row->result.len +
 				      row->entry.len + strlen(row->metadata));
 }
@@ -113,7 +113,7 @@ static void op_order(struct ac_op *op)
 	ac_op_changed(op, false);
 }
 
-/* The function may see the outcome at once. It is committed before any operation that follows it. */
+/* The function may see the outcome at once, since it is committed before any later operation. */
 void ac_op_settle(struct ac_op *op, Troupe__Runs__Outcome outcome)
 {
 	struct ac_run *run = op->run;
@@ -149,7 +149,7 @@ void ac_op_clean_up(struct ac_op *op)
 	}
 }
 
-/* The worker's log is where the function's author looks. A Work has room for one warning. */
+/* Sends a warning to the worker's log, where developers look. A Work carries only one warning. */
 static void op_warn(struct ac_op *op)
 {
 	const struct ac_run *run = op->run;
@@ -194,8 +194,8 @@ bool ac_op_can_keep(struct ac_op *op, struct rt_bytes outcome)
 	return outcome.size <= AC_OUTCOME_MAX;
 }
 
-/* Commands get their outcomes in the order of the calls. One that changed code has left out, or that a
- * worker was to send, holds back no other. */
+/* Orders the outcomes of commands as the function issued them. After a replay, a pending command
+ * blocks no later one if changed code has left it out, or if a worker was to send it. */
 static void ops_order_commands(struct ac_run *run)
 {
 	const bool is_replayed = run->session != NULL && (run->is_idle || run->session->is_relayed);
@@ -213,7 +213,7 @@ static void ops_order_commands(struct ac_run *run)
 	}
 }
 
-/* Deadlines that passed while the run could not go on end in their own order. */
+/* Expires overdue operations in the order of their deadlines, even if several have passed. */
 static void ops_expire(struct ac_run *run)
 {
 	for (;;) {
@@ -225,7 +225,8 @@ static void ops_expire(struct ac_run *run)
 				first = op;
 			}
 		}
-		/* A wait ends only after a last read of its entity, and later deadlines wait for that. */
+		/* A wait times out only after a last read of its entity. Later deadlines must wait
+		 * for that read. */
 		if (first == NULL || !ac_run_is_time(run, first->row.deadline_ms) ||
 			first->row.kind == AC_OP(WAIT)) {
 			return;

@@ -1,11 +1,12 @@
 /*
- * partition.c - one process manager in one shard: keeps its runs in memory, and the runs of an
+ * partition.c - one process manager in one shard: keeps its runs in memory, and runs those of each
  * entity in order.
  *
  *   event (triggers.c) --> window --> checkpoint passes the run (rows.c)
  *
- * Only the first of an entity's holders may start. Those behind a slow one become rows, so that they
- * hold back neither the window nor the memory, and are read again a few at a time.
+ * An entity's "holders" are its runs that block later ones; only the first may start. Runs queued
+ * behind a slow run are spilled to rows, to free the window and memory, and are reloaded in
+ * batches.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/catalog_mark.h"
@@ -73,7 +74,7 @@ void ac_run_entity_set_backlog(struct ac_run_entity *entity, bool backlog, uint6
 	entity->loaded = loaded;
 }
 
-/* Starts the entity's next run, or asks for it to be read. */
+/* Starts the entity's next run or, if that run is only on disk, requests a load of it. */
 void ac_run_entity_go_on(struct ac_run_entity *entity)
 {
 	struct ac_partition *partition = entity->partition;
@@ -110,7 +111,7 @@ void ac_partition_release(struct ac_run *run)
 
 /* ---- runs in memory ---- */
 
-/* Inserts a run into a list that is sorted by place. New runs nearly always belong at its end. */
+/* Inserts a run into a list sorted by ac_run_place. New runs nearly always belong at the end. */
 #define INSERT_SORTED(list, run, field)                                              \
 	do {                                                                         \
 		struct ac_run *before = TAILQ_LAST(list, ac_run_list);               \
@@ -255,7 +256,7 @@ static bool partition_may_retire(const struct ac_run *run)
 	       (entity->backlog && ac_run_place(run) > entity->loaded);
 }
 
-/* A call that is about a run keeps it in memory, and wakes it when it ends. */
+/* A run stays in memory while a call waits for it. The call wakes the run when the call ends. */
 void ac_partition_retire(struct ac_partition *partition)
 {
 	struct ac_run *run;

@@ -1,14 +1,14 @@
 /*
- * permits.c - borrows permits for the steps of this thread from the lender of their limit (lenders.c).
+ * permits.c - borrows permits for this thread's steps from the lender of their limit (lenders.c).
  *
- * Each call states how many permits the thread holds and wants, so nothing is lost with a call. A newer
- * call replaces the one in flight, whose response is then ignored.
+ * Each call states how many permits the thread holds and wants, so a lost call does no harm. A
+ * newer call replaces the call in flight, whose response is then ignored.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/validate.h"
 
 #define RENEW_MS   1000u
-#define REPLACE_MS 10u /* a call that takes longer is waiting at the lender */
+#define REPLACE_MS 10u /* a call in flight for longer is long-polling, and may be replaced */
 #define RETRY_MS   100u
 
 struct ac_permits {
@@ -18,11 +18,11 @@ struct ac_permits {
 	Troupe__Runs__Limit *limit;
 	TAILQ_HEAD(, ac_op) waiting;
 	uint32_t wanted, held;
-	uint32_t lingering; /* permits of attempts that another leader is about to report */
+	uint32_t lingering; /* permits kept for attempts that another leader will soon report */
 	uint64_t lingering_ms;
 
 	struct ac_request *request;
-	uint32_t told_held, told_wanted; /* as the lender knows them */
+	uint32_t told_held, told_wanted; /* the counts that the lender was last told */
 	uint64_t sent_ms, retry_ms;
 	struct rt_timer timer;
 };
@@ -131,7 +131,7 @@ static void permits_run(struct rt_thread *thread, struct rt_timer *timer)
 	rt_timer_start(thread, timer, at_ms - now_ms);
 }
 
-/* Returns NULL if the step has no limit. */
+/* Finds or creates the permit state for the step's limit. Returns NULL if it has no limit. */
 static struct ac_permits *permits_of(const struct ac_op *op)
 {
 	const Troupe__Runs__Limit *limit = op->options != NULL ? op->options->limit : NULL;

@@ -1,17 +1,17 @@
 /*
- * redo.c - acts on what a recovery or a restore has written into a run's rows
+ * redo.c - repeats the operations that a recovery or restore has flagged as lost in a run's rows
  * (sharding/recover/recover_runs.h).
  *
- * A run with Head.redo holds back its entity's later runs, and waits for the earlier ones. It then sends
- * its lost commands again, one at a time and with their ids, and compares each outcome with the recorded
- * one. Another outcome replaces that, unless a later operation may rest on it. The run is then held
- * until an operator decides. Its function gets a worker only after all this.
+ * A run with Head.redo waits for its entity's earlier runs, and blocks the later ones. It resends
+ * its lost commands one at a time, with their old ids. A different outcome replaces the recorded
+ * one, unless a later operation may depend on that. In that case the run is held until an operator
+ * decides. The run's function gets a worker only after all this.
  */
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/system/stored_run.h"
 
-#define TURN_MS 50u /* how often a run looks whether its entity's earlier runs are done */
+#define TURN_MS 50u /* how often a run checks whether its entity's earlier runs are done */
 
 static bool redo_is_relied_on(const struct ac_op *op)
 {
@@ -93,8 +93,8 @@ static void redo_wait(struct ac_op *op)
 	op->row.offset = 0;
 }
 
-/* A command without a recorded outcome is sent like any other, once the lost ones have theirs. Returns
- * true when no operation is left. */
+/* Repeats the lost operations, and returns true when none is left. A command without a recorded
+ * outcome is sent the normal way afterwards. */
 static bool redo_ops(struct ac_run *run)
 {
 	for (uint32_t i = 0; i < run->op_count && !run->head.held; i++) {
@@ -146,7 +146,7 @@ bool ac_redo_is_done(struct ac_run *run)
 	return !run->head.redo && !ac_run_has_ended(run);
 }
 
-/* ---- commands whose entries are lost ---- */
+/* ---- commands that took effect, but whose stored operations are lost ---- */
 
 static uint32_t redo_slot_at(const struct ac_run *run, size_t at)
 {
@@ -168,7 +168,7 @@ static void redo_differ(struct ac_run *run, const char *what)
 		what, name, shard, offset, name, shard, offset);
 }
 
-/* The entity itself rejects another command with the same id, so only the entity is compared here. */
+/* Compares only the target entity, which itself rejects a different command with the same id. */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op)
 {
 	const ProtobufCBinaryData *sent = &run->head.unjournaled;

@@ -1,14 +1,14 @@
 /*
- * replay.c - matches the operations of an execution against the run's journal, and gives the execution
- * the outcomes in the journal's order.
+ * replay.c - matches the operations of an execution of a run's function against the run's stored
+ * operations, and delivers the outcomes in their stored order.
  *
- * An execution claims the journal's operations by their content. One that it does not find is new, and
- * is added, unless it may be a changed form of one that is still unclaimed. It is then held for a
- * while, because a concurrent branch may yet claim the old one. After that the run differs, and halts.
+ * The execution "claims" stored operations by their content. An operation without a match is added,
+ * unless it may be a changed form of an unclaimed one. It is then held for a while, because a
+ * concurrent branch may still claim the old one. If none does, the run "differs", and halts.
  *
- * A foreign operation started after something that the journal does not record, such as a plain timer.
- * A replay waits for it before it delivers the outcomes that came later. So a race against such a timer
- * has the same winner again.
+ * A "foreign" operation is one that started after something unrecorded, such as a plain timer. A
+ * replay waits for it before delivering later outcomes, so that a race against such a timer has the
+ * same winner again.
  */
 #include "actors/call/together_calls.h"
 #include "actors/consumer/runs/runs_core.h"
@@ -16,7 +16,7 @@
 
 #define HOLD_MS      5000u
 #define GAP_MAX_MS   600000u
-#define COMMANDS_MAX 1000u /* and as many steps */
+#define COMMANDS_MAX 1000u /* most commands of a run, and most steps */
 #define SLOTS_MAX    1024u /* a command id has ten bits for its number */
 #define OPS_MAX      4000u
 #define DIGEST_MAX   32u
@@ -25,7 +25,7 @@
 #define OP_FLAGS \
 	(AC_FLAG_JSON | AC_FLAG_FOREIGN | AC_FLAG_SHIELDED | AC_FLAG_METADATA | AC_FLAG_AFTER)
 
-/* ---- an operation of the worker ---- */
+/* ---- an operation that the worker requests ---- */
 
 static const char *replay_wait_defect(const Troupe__Runs__ToNode *message)
 {
@@ -43,8 +43,8 @@ static const char *replay_wait_defect(const Troupe__Runs__ToNode *message)
 	return NULL;
 }
 
-/* Returns why the worker must not ask for this, or NULL. What is wrong with a command's target or
- * payload is for its response to say. */
+/* Returns why the requested operation is invalid, or NULL. A command's target and payload are not
+ * validated here, because the command's response reports such errors. */
 static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__ToNode *message)
 {
 	const struct pr_call command = {
@@ -61,7 +61,7 @@ static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__T
 		return replay_wait_defect(message);
 	}
 	if (strcmp(message->type, AC_RUNS_TYPE) ==
-		0) { /* The node would send it with all permissions. */
+		0) { /* Its sender, the node, has all permissions. */
 		return "a run may not send commands to " AC_RUNS_TYPE;
 	}
 	if (strlen(message->name) > PR_ID_MAX || strchr(message->name, '\n') != NULL ||
@@ -91,7 +91,8 @@ static struct ac_op *replay_new_op(const struct ac_run *run, const Troupe__Runs_
 	row.seen = message->seen;
 	row.type = message->type;
 	row.id = message->id;
-	row.id.len = row.id.len <= PR_ID_MAX ? row.id.len : PR_ID_MAX + 1; /* It stays too long. */
+	/* An overlong id stays invalid. */
+	row.id.len = row.id.len <= PR_ID_MAX ? row.id.len : PR_ID_MAX + 1;
 	row.name = message->name;
 	row.payload = message->payload;
 	row.timeout_ms = message->duration_ms < DURATION_MAX ? message->duration_ms : DURATION_MAX;
@@ -132,7 +133,7 @@ static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 		return is_equal && a->entry.len == 0 && replay_has_same_target(a, b)
 			       ? AC_ENTRY_SAME
 			       : ac_entry_compare(ac_op_entry(old), ac_op_entry(now));
-	case AC_OP(STEP): /* The code may have begun, or ceased, to pass arguments. */
+	case AC_OP(STEP): /* The new code may have added or removed the step's arguments. */
 		return is_equal                                     ? AC_ENTRY_SAME
 		       : a->payload.len == 0 || b->payload.len == 0 ? AC_ENTRY_SIMILAR
 								    : AC_ENTRY_OTHER;
@@ -145,7 +146,7 @@ static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 	}
 }
 
-/* Patches, and the timers that only bound another operation, may come and go with the code. */
+/* Returns false for operations that new code may add or drop: patches, timeouts, waived ones. */
 static bool replay_counts(const struct ac_op *op)
 {
 	return op->row.kind != AC_OP(PATCH) && !op->row.waived &&
@@ -154,7 +155,7 @@ static bool replay_counts(const struct ac_op *op)
 
 static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struct ac_op *now)
 {
-	/* With the same code, only a race that the journal does not record can lead elsewhere. */
+	/* The same release can take another path only because of an unrecorded race. */
 	if (!old->claimed && run->head.release == run->session->release &&
 		((old->row.flags | now->row.flags) & AC_FLAG_FOREIGN) != 0) {
 		return true;
@@ -165,8 +166,8 @@ static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struc
 			       : strcmp(old->row.type, now->row.type) == 0);
 }
 
-/* Returns an operation of which `now` may be a changed form, or NULL. That is also one which another
- * command has claimed as merely similar, since it is not known which of the two it stands for. */
+/* Returns a stored operation of which `now` may be a changed form, or NULL. This includes one that
+ * another command has claimed as merely similar, since either command may be the real match. */
 static struct ac_op *replay_find_conflict(const struct ac_run *run, struct ac_op *now)
 {
 	for (uint32_t i = 0; replay_counts(now) && !run->head.continued && i < run->op_count; i++) {
@@ -216,7 +217,7 @@ static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *b
 
 /* ---- claims ---- */
 
-/* A command that is not decided yet is sent as the newest code words it. */
+/* Updates a pending command, so that it is sent with the content that the newest code gives it. */
 static void replay_take_content(
 	struct ac_op *old, const struct ac_op *now, enum ac_likeness likeness)
 {
@@ -240,7 +241,7 @@ static void replay_abandon(struct ac_op *op)
 	}
 }
 
-/* Returns false if the journal has no such operation that is unclaimed. */
+/* Claims a stored operation that is at least `least` alike. Returns false if there is none. */
 static bool replay_match(struct ac_run *run, struct ac_claim *claim, enum ac_likeness least)
 {
 	struct ac_op *now = claim->op;
@@ -375,8 +376,8 @@ void ac_replay_cancel(struct ac_run *run, uint32_t number)
 
 /* ---- foreign operations ---- */
 
-/* Returns how long a replay waits for a foreign operation: as long as the first execution took to get
- * there, and some more. */
+/* Returns how long a replay waits for a foreign operation: as long as the first execution took to
+ * reach it, plus HOLD_MS. */
 static uint64_t replay_grace_ms(const struct ac_run *run, const struct ac_op *op)
 {
 	uint64_t since_ms = run->head.started_ms;
@@ -393,7 +394,7 @@ static uint64_t replay_grace_ms(const struct ac_run *run, const struct ac_op *op
 	return HOLD_MS + (gap_ms < GAP_MAX_MS ? gap_ms : GAP_MAX_MS);
 }
 
-/* Returns true while the next outcome has to wait for an operation that started before it. */
+/* Returns true while the next outcome must wait for an earlier foreign operation to be claimed. */
 static bool replay_awaits_foreign(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->unclaimed > 0 && !run->is_strict && i < run->op_count; i++) {
@@ -467,7 +468,8 @@ void ac_replay_end_continue(struct ac_run *run)
 	ac_run_changed(run, false);
 }
 
-/* Code that does nothing for a run that has waited probably no longer handles its event. */
+/* Halts a run that has waited, and returns true, if the code now does nothing for its event. That
+ * code probably no longer handles the event. */
 static bool replay_is_ignored(struct ac_run *run)
 {
 	const char *name = run->partition->manager->name;
@@ -483,7 +485,7 @@ static bool replay_is_ignored(struct ac_run *run)
 	return true;
 }
 
-/* The journal remembers what was new beside what, so a repeated execution differs like the first. */
+/* A new operation records which ones were then unclaimed, so a replay finds the same difference. */
 bool ac_replay_may_end(struct ac_run *run)
 {
 	if (replay_is_ignored(run)) {
@@ -542,7 +544,7 @@ static void replay_tell(struct ac_run *run, struct ac_op *op)
 	run->is_idle = false;
 }
 
-/* Returns the undelivered outcome that comes first, or NULL. */
+/* Returns the first undelivered outcome in the stored order, or NULL. */
 static struct ac_op *replay_next(const struct ac_run *run, bool only_claimed)
 {
 	struct ac_op *next = NULL;
@@ -556,8 +558,8 @@ static struct ac_op *replay_next(const struct ac_run *run, bool only_claimed)
 	return next;
 }
 
-/* An outcome is passed over only if the function waits without having asked for it, as changed code may.
- * A relayed worker takes a step's result as recorded, and gets no outcomes of commands. */
+/* Skips an outcome only if the function is idle without having claimed it, as changed code may be.
+ * A relayed worker gets a step's result only after its commit, and no outcomes of commands. */
 void ac_replay_deliver(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->session->is_relayed && i < run->op_count; i++) {

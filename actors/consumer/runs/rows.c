@@ -1,23 +1,23 @@
 /*
  * rows.c - writes runs and checkpoints to the shard's log.
  *
- * All changed runs of a partition share one record, unless they are too large for it. Only a prefix of
- * several records may then be committed, so rows are written in an order in which every prefix is sound:
- * the causes, the operations, their heads, the checkpoint, and then whatever needs that checkpoint.
+ * All changed runs of a partition share one record if they fit. Of several records, only a prefix
+ * may be committed, so rows are written in an order in which every prefix is consistent: the causes
+ * (`depends_on`), the operations, their heads, the checkpoint, and the rows that rely on it.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/buffer_fields.h"
 #include "runtime/base/array.h"
 
 #define RECORD_BYTES  (768u * 1024u)
-#define RECORD_CAUSES 48u   /* so many always fit into PS_DEPENDS_MAX */
-#define INLINE_BYTES  2048u /* of the operations in a head */
-#define ROW_BYTES     1024u /* an upper bound for a row beside its payloads and errors */
+#define RECORD_CAUSES 48u   /* this many causes always fit into PS_DEPENDS_MAX */
+#define INLINE_BYTES  2048u /* most bytes of operations stored inside a head */
+#define ROW_BYTES     1024u /* upper bound for a row's size, without payloads and errors */
 #define SOON_MS       50u
-#define NEXT_MS       1000u /* for which an outcome waits to be written with the next operation */
-#define SLOW_MS       1000u /* after which a run gets a row, so that the checkpoint can pass it */
-#define SPILL_MS      5000u /* the same for a queued run, whose row is costly to read again */
-#define HEAD_OPS      9u    /* field of Head */
+#define NEXT_MS       1000u /* how long an outcome may wait to share the next operation's write */
+#define SLOW_MS       1000u /* a run gets a row after this time, so the checkpoint can pass it */
+#define SPILL_MS      5000u /* like SLOW_MS, for a queued run, whose row is costly to reload */
+#define HEAD_OPS      9u    /* field number of Head.ops */
 
 /* ---- records ---- */
 
@@ -73,9 +73,9 @@ static struct rt_bytes rows_pack(struct ac_runs *runs, const ProtobufCMessage *m
 	return rt_bytes_of(at, protobuf_c_message_pack(message, at));
 }
 
-/* ---- causes ---- */
+/* ---- causes: the records of other shards that a record depends on ---- */
 
-/* Keeps the highest offset of each shard, in the order of shards. Returns the new count. */
+/* Adds a cause, keeping each shard's highest offset, sorted by shard. Returns the new count. */
 static uint32_t causes_insert(
 	struct pr_shard_offset *causes, uint32_t count, struct pr_shard_offset cause)
 {
@@ -140,8 +140,8 @@ static void rows_mark(struct ac_run *run)
 	}
 }
 
-/* A new leader starts the first run of an entity that it finds in the rows, before it has read the log
- * again. So a queued run gets a row only after the runs ahead of it. */
+/* Marks the entity's earlier runs dirty, so that they get rows before this run does. A new leader
+ * starts the first run of an entity that it finds in the rows, before it has reread the log. */
 static void rows_mark_ahead(const struct ac_run *run)
 {
 	for (struct ac_run *ahead = TAILQ_FIRST(&run->entity->holders); ahead != run;
@@ -193,7 +193,7 @@ static void rows_put_backlog(struct ac_run_entity *entity, bool has_row)
 	rows_put_message(entity, &name, row);
 }
 
-/* Packs the operations that have changed, and writes those that have, or now need, rows of their own. */
+/* Packs the changed operations, and writes those that are stored in rows of their own. */
 static void rows_put_ops(struct ac_run *run)
 {
 	const uint32_t had = run->apart;
@@ -283,7 +283,7 @@ static void rows_put_run(struct ac_run *run)
 		rows_clear_ops(run, ac_run_has_ended(run) ? run->op_count : run->apart);
 	} else if (run->stored != AC_RUN_QUEUE_NONE) {
 		const struct ac_run_name name = rows_name(run, AC_RUN_NO_OP);
-		if (run->apart > 0) { /* No head may outlast its operations. */
+		if (run->apart > 0) { /* The head must never count operations that are gone. */
 			rows_put_head(run, AC_RUN_QUEUE_ENDED, 1, 0);
 			rows_clear_ops(run, 0);
 		}
@@ -303,7 +303,7 @@ static void rows_put_dirty(struct ac_partition *partition)
 
 /* ---- the checkpoint ---- */
 
-/* Returns true if the run is about to get a row only because it keeps the checkpoint back. */
+/* Returns true if the run has blocked the checkpoint for so long that it should get a row. */
 static bool rows_is_slow(const struct ac_run *run)
 {
 	const struct ac_run_entity *entity = run->entity;
@@ -314,7 +314,7 @@ static bool rows_is_slow(const struct ac_run *run)
 	const struct ac_run *holder = TAILQ_FIRST(&entity->holders);
 	const bool presses =
 		holder->head.failures > 0 || run->partition->window_count >= AC_WINDOW_RUNS / 2;
-	/* A run's last command often causes an event of its own entity, which is queued only briefly. */
+	/* A run often causes an event of its own entity, whose run is queued only briefly. */
 	const uint64_t since_ms = holder->head.failures == 0 && run->read_ms > holder->read_ms
 					  ? run->read_ms
 					  : holder->read_ms;
@@ -341,8 +341,8 @@ bool ac_partition_must_pass(const struct ac_partition *partition)
 	return run == NULL || run->offset != first->offset;
 }
 
-/* Returns the new checkpoint. Without a worker it passes no other events, as the next release may follow
- * them. */
+/* Returns the new checkpoint. Without a worker, it does not move past the last run, because the
+ * next release may select events that the current one ignores. */
 static uint64_t rows_find_checkpoint(struct ac_partition *partition)
 {
 	uint64_t passed = partition->checkpoint.offset;
@@ -377,7 +377,7 @@ static void rows_put_checkpoint(struct ac_partition *partition)
 	partition->is_changed = partition->is_placed = false;
 }
 
-/* Takes the runs up to the checkpoint out of the window. Their rows may now leave the open queue. */
+/* Removes the runs up to the checkpoint from the window. Their rows may then change queues. */
 static void rows_pass(struct ac_partition *partition)
 {
 	struct ac_run *run;
@@ -396,7 +396,7 @@ static void rows_pass(struct ac_partition *partition)
 	}
 }
 
-/* Marks the slow runs that the checkpoint will pass. Returns an upper bound for the bytes of all rows
+/* Marks as dirty the slow runs that the checkpoint will pass. Returns an upper bound for the bytes
  * that the flush writes. */
 static size_t rows_prepare(struct ac_partition *partition, uint64_t checkpoint)
 {
@@ -484,8 +484,9 @@ bool ac_partition_flush(struct ac_partition *partition)
 	return true;
 }
 
-/* A run in a worker keeps its row in the open queue, so the checkpoint may pass it without a write. A
- * release is written no later than the runs that it has let start. */
+/* Returns true if the run's write may be delayed. A run in a worker keeps its row in the open
+ * queue, so the checkpoint may pass it without a write. Head.released is never delayed, because it
+ * must be written no later than the runs that it unblocks. */
 static bool rows_may_wait(const struct ac_run *run, uint64_t now_ms)
 {
 	return now_ms < run->write_ms && run->stored == AC_RUN_QUEUE_OPEN && run->session != NULL &&

@@ -1,10 +1,10 @@
 /*
- * run.c - the states of a run.
+ * run.c - the state machine of a run.
  *
  *   queued --first of its entity--> running --END, and its commands are decided--> ended
  *
- * A running run is in a worker only while its function has something to do, or soon will. Whenever it
- * comes to a worker again, the function is replayed. A run that halts is replayed with backoff.
+ * A running run is in a worker only while its function has something to do, or soon will. Each time
+ * the run returns to a worker, the function is replayed. A halted run is replayed with backoff.
  */
 #include <stdio.h>
 
@@ -15,12 +15,12 @@
 
 #define RETRY_MS        250u
 #define RETRY_MAX_MS    30000u
-#define LOSS_MS         2000u /* the same two, for a run that workers have not survived */
+#define LOSS_MS         2000u /* backoff for a run during which workers have died */
 #define LOSS_MAX_MS     300000u
-#define NO_TIME_MS      20u /* while the cluster's time is not known */
+#define NO_TIME_MS      20u /* retry interval while the cluster's time is unknown */
 #define LOGGED_EVERY_MS 1000u
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static void run_timer_fired(struct rt_thread *thread, struct rt_timer *timer)
 {
@@ -40,7 +40,7 @@ static struct ac_run *run_alloc(uint64_t offset, uint32_t index, struct rt_bytes
 	rt_timer_init(&run->timer, run_timer_fired);
 	page = run->page;
 	const int got = pr_page_next(&page, &run->trigger);
-	RT_ASSERT(got >= 0); /* This node has packed it. */
+	RT_ASSERT(got >= 0); /* This node built the page. */
 	return run;
 }
 
@@ -171,7 +171,7 @@ void ac_run_detach(struct ac_run *run)
 {
 	struct ac_run_session *session = run->session;
 	for (uint32_t i = 0; session->is_relayed && i < run->op_count; i++) {
-		if (run->ops[i]->row.holder != 0) { /* Its attempt ends with the delivery. */
+		if (run->ops[i]->row.holder != 0) { /* A relayed attempt ends with its execution. */
 			run->ops[i]->row.holder = 0;
 			ac_permit_return(run->ops[i], false);
 			ac_op_changed(run->ops[i], false);
@@ -238,7 +238,7 @@ void ac_run_back_off(struct ac_run *run)
 	struct ac_runs *runs = ac_run_engine(run);
 	uint32_t wait_ms = rt_backoff_ms(run->halts++, RETRY_MS, RETRY_MAX_MS);
 	if (run->head.losses >= AC_RUN_LOSSES_MAX) {
-		/* Runs that died together are retried apart, so that only the guilty one dies again. */
+		/* Add jitter, so that only the run that kills workers fails again. */
 		wait_ms = rt_backoff_ms(run->head.losses - AC_RUN_LOSSES_MAX, LOSS_MS, LOSS_MAX_MS);
 		wait_ms += (uint32_t)(rt_random_next(&runs->random) % wait_ms);
 	}
@@ -291,7 +291,7 @@ static bool run_has_new_ops(const struct ac_run *run)
 	return has;
 }
 
-/* Returns false, having halted the run, if the worker must not get it. */
+/* Halts the run and returns false if this worker cannot or may not execute it. */
 static bool run_is_admitted(struct ac_run *run, struct ac_run_session *session)
 {
 	const struct ac_manager *manager = run->partition->manager;
@@ -312,7 +312,7 @@ static bool run_is_admitted(struct ac_run *run, struct ac_run_session *session)
 	} else if (!ac_readers_admit(
 			   &session->readers, manager->registration, &run->trigger, &error)) {
 		run->halts += run->halts ==
-			      0; /* Some runs wait so in every deploy, which is not logged. */
+			      0; /* Suppress the log line, since this is normal in a deploy. */
 		ac_run_halt(run, false, "%s", error);
 		free(error);
 	} else {
@@ -356,7 +356,7 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 		return;
 	}
 	run->partition->checkpoint.handled = true;
-	if (run->head.started_ms == 0) { /* A run that has only waited for its turn is not slow. */
+	if (run->head.started_ms == 0) { /* Time in the queue does not count as being slow. */
 		run->read_ms = ac_runs_now_ms(runs);
 	}
 	run->head.started_ms =
@@ -374,7 +374,9 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	run_tell_start(run);
 }
 
-/* Returns false while a worker that may still run an attempt has no session. */
+/* Returns true if any worker may get the run. A worker that runs one of its attempts gets the run
+ * back. If that worker has no session, the run waits until `holder_ms`, and the attempt then
+ * fails. */
 static bool run_may_leave_holder(struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;
@@ -402,7 +404,7 @@ static bool run_may_leave_holder(struct ac_run *run)
 	return true;
 }
 
-/* The release that began a run may be able to finish it, so retries go round all connected releases. */
+/* Retries rotate through all connected releases, since the one that began the run may finish it. */
 static void run_find_worker(struct ac_run *run)
 {
 	struct ac_partition *partition = run->partition;
@@ -431,7 +433,7 @@ static void run_find_worker(struct ac_run *run)
 
 struct pending {
 	uint32_t commands, steps, waits; /* sleeps count as waits */
-	uint32_t working;                /* commands and attempts that are expected to end soon */
+	uint32_t working;                /* commands that are expected to end soon */
 	bool has_attempt, has_permit_waiter, has_unwatched, has_unclaimed_step;
 	uint64_t due_ms; /* the earliest deadline or retry */
 };
@@ -441,7 +443,7 @@ static void pending_add_time(struct pending *pending, uint64_t due_ms)
 	pending->due_ms = due_ms != 0 && due_ms < pending->due_ms ? due_ms : pending->due_ms;
 }
 
-/* In a worker, only the operations that the function has repeated count. */
+/* Counts the pending operations. While in a worker, only those that the function has claimed. */
 static struct pending run_pending(const struct ac_run *run)
 {
 	struct pending pending = {.due_ms = AC_RUN_NEVER_MS};
@@ -486,7 +488,7 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 	if (pending->has_attempt || pending->has_unclaimed_step) {
 		return false;
 	}
-	/* A function that is not strict may be doing work of its own, which a move would repeat. */
+	/* A function that is not strict may be doing unrecorded work, which a move would repeat. */
 	if (session->is_leaving && session->manager->owner_count > 0) {
 		return run->is_strict || pending->steps + pending->waits > 0;
 	}
@@ -496,7 +498,7 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 			       run_is_far(run, pending->due_ms)));
 }
 
-/* The function is in a worker, and waits. */
+/* Handles a run whose function is idle: may unblock its entity, and evict it from the worker. */
 static void run_rest(struct ac_run *run)
 {
 	const struct pending pending = run_pending(run);
@@ -539,8 +541,8 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		return is_kept ? AC_RUN_QUEUE_ENDED : AC_RUN_QUEUE_NONE;
 	}
 	if (!run->is_in_window && run->head.state == AC_STATE(QUEUED)) {
-		/* A new leader repeats runs that ended without a row. Nothing would read such a one back
-		 * from the backlog while a later run, which has a row, holds the entity. */
+		/* A new leader repeats runs that ended without a row. Such a run must stay open: it
+		 * would never be reloaded from the backlog while a later run blocks the entity. */
 		if (ac_run_place(run) < run->entity->begun && run->stored != AC_RUN_QUEUE_QUEUED) {
 			return AC_RUN_QUEUE_OPEN;
 		}
@@ -555,7 +557,7 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 	if (pending.commands + pending.steps > 0 || pending.has_unwatched) {
 		return AC_RUN_QUEUE_OPEN;
 	}
-	if (run->needs_function) { /* It is due, and is read again when it can get a worker. */
+	if (run->needs_function) { /* The run is due, and is reloaded when a worker can take it. */
 		return ac_manager_is_active(manager) && !ac_manager_is_full(manager)
 			       ? AC_RUN_QUEUE_OPEN
 			       : AC_RUN_QUEUE_WAITING;
@@ -567,7 +569,7 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 	return AC_RUN_QUEUE_WAITING;
 }
 
-/* A step with a limit of tries or time ends by itself, so its failures need no operator. */
+/* A step with a limit on attempts or time ends by itself, so its failures are not reported. */
 bool ac_run_is_retrying(const struct ac_run *run)
 {
 	if (run->retrying != NULL) {
@@ -626,8 +628,8 @@ static void run_go_on(struct ac_run *run)
 	}
 }
 
-/* A run whose row is in another queue than the open one needs no write to become active: a new leader
- * would find it there. */
+/* Moves the run's row to its proper queue, or lets the run leave memory. A run that becomes active
+ * needs no write, because a new leader would find it in its old queue. */
 static void run_check_row(struct ac_run *run)
 {
 	uint64_t due_ms;

@@ -8,7 +8,7 @@
 
 #define TICK_MS    25u
 #define REQUEST_MS 10000u
-#define STEP_MS    20 /* a larger change of the clock wakes all runs */
+#define STEP_MS    20 /* a larger jump of the cluster's clock wakes all runs */
 #define RETRY_MS   100u
 
 /* ---- texts and permissions ---- */
@@ -73,7 +73,7 @@ bool ac_runs_may(struct rt_bytes permissions, enum ac_verb verb, struct rt_bytes
 	return may;
 }
 
-/* ---- the engine's own calls ---- */
+/* ---- calls that the engine sends ---- */
 
 static void runs_queue_call(void *arg, struct ac_call *call)
 {
@@ -248,7 +248,7 @@ static const struct {
 	{"Skip", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change},
 	{"Continue", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change}};
 
-/* Returns false if the call has failed. */
+/* Returns false if the call has failed, in which case the caller must send its response. */
 static bool runs_dispatch(struct ac_run_shard *shard, struct ac_call *call)
 {
 	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
@@ -395,7 +395,7 @@ void ac_runs_leave(struct ac_runs *runs, struct ac_shard *shard)
 	runs_shards_changed(runs);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct ac_runs *ac_runs_new(const struct ac_runs_options *options)
 {

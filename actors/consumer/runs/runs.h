@@ -1,18 +1,19 @@
 /*
- * runs.h - drives the runs of process managers, of workers and of the node's C modules, in the shards
- * that one thread leads. docs/processes.md has the guarantees, proto/runs.proto the protocol, and tests/spin/ its models.
+ * runs.h - drives the runs of process managers, in workers and in the node's C modules, for the
+ * shards that one thread leads. docs/processes.md has the guarantees, proto/runs.proto the
+ * protocol, and tests/spin/ its models.
  *
- * A run is one process manager handling one event. Its journal is a row in the log of the event's shard
- * (actors/system/run_rows.h). The journal lists the run's operations, and fixes the order of their
- * outcomes. No operation starts until its entry, and every outcome before it, is committed. So the next
- * leader needs nothing from this one, and a replay takes the same path wherever that had an effect.
+ * A run is one process manager handling one event. Its operations, and the order of their outcomes,
+ * are stored in the log of the event's shard (actors/system/run_rows.h). No operation starts until
+ * it and every earlier outcome are committed. So the next leader needs nothing from this one, and a
+ * replay takes the same path wherever that path had an effect.
  *
- * Threads: call ac_runs_new and ac_runs_free while the shard thread is not running, and everything else
- *          on that thread.
- * Memory:  runs that wait, are queued behind another run, or have ended are only rows. The others are
- *          bounded for each process manager; at the bound it reads no further events.
- * Cost:    one read for each shard that the thread begins to lead. Without a module, nothing else before
- *          the first call.
+ * Threads: call ac_runs_new and ac_runs_free while the shard thread is not running, and everything
+ *          else on that thread.
+ * Memory:  runs that wait, are queued or have ended exist only on disk. The others are limited for
+ *          each process manager, which reads no further events at the limit.
+ * Cost:    one read for each shard that the thread begins to lead. Without a module, nothing else
+ *          before the first call.
  */
 #ifndef ACTORS_CONSUMER_RUNS_RUNS_H
 #define ACTORS_CONSUMER_RUNS_RUNS_H
@@ -26,7 +27,7 @@ struct ac_runs_options {
 	const struct ac_registry *registry;
 	struct rt_thread *thread;
 	uint32_t shard_count;
-	uint64_t seed; /* for the ids of the engine and its sessions */
+	uint64_t seed; /* random seed for the ids of the engine and its sessions */
 	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
 	void *arg;
@@ -39,36 +40,36 @@ struct ac_runs_port {
 };
 
 struct ac_runs *ac_runs_new(const struct ac_runs_options *options);
-void ac_runs_free(struct ac_runs *runs); /* does nothing if it is NULL */
+void ac_runs_free(struct ac_runs *runs); /* accepts NULL */
 
-/* Call ac_runs_lead after ac_timers_lead, and ac_runs_leave before ac_shard_drop. ac_runs_leave does
- * nothing for a shard that the thread does not lead. */
+/* Call ac_runs_lead after ac_timers_lead, and ac_runs_leave before ac_shard_drop. ac_runs_leave
+ * does nothing for a shard that the thread does not lead. */
 void ac_runs_lead(struct ac_runs *runs, struct ac_shard *shard, const struct ac_runs_port *port);
 void ac_runs_leave(struct ac_runs *runs, struct ac_shard *shard);
-/* Report the commits of a shard that the thread leads. ac_runs_record shows one record; pass them in
- * the order of the log. ac_runs_committed follows ac_shard_commit. */
+/* Report the commits of a shard that the thread leads. Call ac_runs_record for each record, in log
+ * order, and ac_runs_committed after ac_shard_commit. */
 void ac_runs_record(
 	struct ac_runs *runs, uint32_t shard, uint64_t offset, const struct ps_record *record);
 void ac_runs_committed(struct ac_runs *runs, uint32_t shard);
-/* Writes what is pending, leaves all shards, and ends all calls. Later calls fail with UNAVAILABLE. */
+/* Flushes pending rows, leaves all shards, and ends all calls. Later calls get UNAVAILABLE. */
 void ac_runs_stop(struct ac_runs *runs);
 
-/* Appends the status of each module's process manager, as items of a JSON array. `first` says that the
- * array is empty so far. */
+/* Appends the status of each module's process manager, as items of a JSON array. `first` says that
+ * the array is empty so far. */
 void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffer *out);
-/* Appends an alert for each shard in which a run of a module has halted. `first` and the result are as
- * in ac_processes_add_alerts. */
+/* Appends an alert for each shard in which a module's run has halted, as items of a JSON array.
+ * `first` says that the array is empty so far. Returns true if it is still empty. */
 bool ac_runs_add_alerts(const struct ac_runs *runs, bool first, struct pr_buffer *out);
 
-/* Handles a call of type AC_RUNS_TYPE for a shard that the thread leads. The call always gets a
- * response. Access control must have set `by` to the name of the caller's token, and `position` to
- * lines of text:
+/* Handles a call of type AC_RUNS_TYPE for a shard that the thread leads. Access control must have
+ * set `by` to the name of the caller's token, and `position` to lines of text:
  *
- *   Open, Poll        the token's feed permissions; none allows all events
- *   Send              "N PERMISSION" for each message, from 0, that lacks this permission; "N+" stands
- *                     for all messages from N on
+ *   Open, Poll        the token's feed permissions; no lines allow all events
+ *   Send              "N PERMISSION" for each message N, from 0, that lacks this permission;
+ *                     "N+" stands for all messages from N on
  *   calls with an Ask the token's permissions, if it may see only the runs of some entities
- */
+ *
+ * The call always gets a response. */
 void ac_runs_call(struct ac_runs *runs, struct ac_shard *shard, struct ac_call *call);
 /* Drops each process manager's last error, which may quote a value that a sweep removes. */
 void ac_runs_forget_errors(struct ac_runs *runs);

@@ -1,4 +1,4 @@
-/* runs_state.h - the private constants and types of actors/consumer/runs/. Include runs_core.h instead. */
+/* runs_state.h - private constants and types of this directory. Include runs_core.h instead. */
 #ifndef ACTORS_CONSUMER_RUNS_RUNS_STATE_H
 #define ACTORS_CONSUMER_RUNS_RUNS_STATE_H
 
@@ -20,20 +20,20 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/random.h"
 
-#define AC_RUN_STALL_MS    5000u  /* an operation that has failed for so long is reported */
-#define AC_RUN_EVICT_MS    10000u /* a run that waits for longer leaves its worker */
-#define AC_RUN_HOLDER_MS   10000u /* the least time for which an unheard worker keeps its attempts */
+#define AC_RUN_STALL_MS    5000u  /* an operation that keeps failing this long is reported */
+#define AC_RUN_EVICT_MS    10000u /* a run that must wait longer is evicted from its worker */
+#define AC_RUN_HOLDER_MS   10000u /* least time that a silent worker keeps its attempts */
 #define AC_RUN_KEEP_MS     (UINT64_C(24) * 60 * 60 * 1000)
 #define AC_SESSION_RUNS    2048u
-#define AC_SESSIONS_MAX    128u /* of one process manager */
+#define AC_SESSIONS_MAX    128u /* for each process manager */
 #define AC_PERMIT_LEASE_MS 5000u
-#define AC_WINDOW_RUNS     1024u          /* after the checkpoint of one shard */
-#define AC_PAGE_RUNS       256u           /* that one load reads */
-#define AC_OUTCOME_MAX     (512u * 1024u) /* so that the row of an operation fits into a record */
+#define AC_WINDOW_RUNS     1024u          /* most runs after one shard's checkpoint */
+#define AC_PAGE_RUNS       256u           /* most runs that one load reads */
+#define AC_OUTCOME_MAX     (512u * 1024u) /* so that an operation's row fits into a record */
 #define AC_RUN_TEXT        1000u
-#define AC_RUN_PASSED_MAX  10000u /* offsets of other events after which a checkpoint is written */
-#define AC_RUN_LOSSES_MAX  3u     /* a run halts when so many workers in a row have died with it */
-#define AC_WATCH_FILTER    64u    /* bytes */
+#define AC_RUN_PASSED_MAX  10000u /* write a checkpoint after this many records without runs */
+#define AC_RUN_LOSSES_MAX  3u     /* a run halts after this many worker deaths in a row */
+#define AC_WATCH_FILTER    64u    /* size in bytes */
 
 #define AC_OP(name)      TROUPE__RUNS__TO_NODE_KIND__TO_NODE_##name
 #define AC_TELL(name)    TROUPE__RUNS__TO_WORKER_KIND__TO_WORKER_##name
@@ -68,40 +68,40 @@ struct ac_run_shard;
 TAILQ_HEAD(ac_run_list, ac_run);
 
 struct ac_op {
-	Troupe__Rows__Op row; /* type, id, name and entry are in `bytes`; it owns the rest */
+	Troupe__Rows__Op row; /* type, id, name and entry point into `bytes`; the rest is owned */
 	struct ac_run *run;
-	struct rt_bytes packed; /* the row as it is in the head; empty if it has changed since */
+	struct rt_bytes packed; /* `row` serialized for the head; empty if it has changed since */
 	bool is_changed;
-	/* The operation may start, or its outcome be reported as final, once this offset is committed.
-	 * UINT64_MAX until its row is written. */
+	/* The operation may start, or its outcome be reported as final, once this offset is
+	 * committed. It is UINT64_MAX until the row is written. */
 	uint64_t gate;
 	struct ac_request *request;
-	uint32_t failures; /* of `request`, in a row */
+	uint32_t failures; /* consecutive failures of `request` */
 	uint64_t sent_ms, retry_ms, failing_ms;
 	bool has_warned;
-	/* Of a command: the cluster's time since which it may have taken effect unnoticed, or 0. */
+	/* For a command: the cluster time since which it may have taken effect unnoticed, or 0. */
 	uint64_t doubt_ms;
-	bool is_remembered; /* its target has just confirmed that it would recognize a repeat */
+	bool is_remembered; /* the target has just confirmed that it would deduplicate a repeat */
 
-	/* These belong to the execution in the worker. */
+	/* State of the current execution in the worker. */
 	bool claimed, delivered, attempted;
 	bool overdue; /* the replay has stopped waiting for this foreign operation */
 	uint32_t number;
-	Troupe__Journal__Entry *entry; /* of a command, once it has been compared */
+	Troupe__Journal__Entry *entry; /* a command's form for comparisons; made on first use */
 	Troupe__Journal__Entry
-		*similar; /* of the command that has claimed it without being equal */
-	char *note;       /* what it waits for, or why its request has failed; not stored */
+		*similar; /* the similar, but unequal, command that has claimed this one */
+	char *note;       /* what the operation waits for, or its request's error; not stored */
 
-	/* Of a step. */
-	Troupe__Runs__StepOptions *options; /* NULL if it has none */
-	uint64_t forgets;           /* the worker that has yet to forget the attempt, or 0 */
-	struct ac_permits *permits; /* set while it has or wants a permit */
+	/* Fields for a step. */
+	Troupe__Runs__StepOptions *options; /* NULL if the step has none */
+	uint64_t forgets;                   /* the worker that must still be sent FORGET, or 0 */
+	struct ac_permits *permits;         /* set while the step has or wants a permit */
 	TAILQ_ENTRY(ac_op) in_permits;
 	bool has_permit;
 
-	/* Of a wait. */
-	bool wants_watch; /* the history has no such event */
-	bool has_watch;   /* the watch of this round is stored */
+	/* Fields for a wait. */
+	bool wants_watch; /* the history lacks the event, so a watch must be stored */
+	bool has_watch;   /* the watch numbered row.round is stored */
 	bool reread;      /* the entity has changed during the read in flight */
 	bool is_last;     /* the read in flight began after the deadline */
 	uint8_t bytes[];
@@ -112,26 +112,25 @@ struct ac_run_entity {
 	struct ac_link link;
 	struct ac_partition *partition;
 	TAILQ_ENTRY(ac_run_entity) in_partition, in_changed, in_hungry;
-	struct ac_run_list
-		holders;      /* the runs that hold back later ones, in the order of the log */
-	uint32_t runs;        /* in memory */
-	uint32_t queued_rows; /* those of them whose row is in the queue of queued runs */
-	/* With `backlog`, queued runs after the place `loaded` may be only on disk. */
+	struct ac_run_list holders; /* runs that block later runs, in log order */
+	uint32_t runs;              /* number of the entity's runs in memory */
+	uint32_t queued_rows;       /* how many of these have a row in AC_RUN_QUEUE_QUEUED */
+	/* With `backlog`, queued runs with an ac_run_place above `loaded` may be only on disk. */
 	bool backlog;
 	uint64_t loaded;
-	uint64_t begun; /* the last place of a holder that had begun before it came into memory */
+	uint64_t begun; /* highest ac_run_place of a holder that was loaded already started */
 	bool has_row, is_changed, is_hungry;
-	bool has_redo; /* one of its runs came into memory with Head.redo */
+	bool has_redo; /* one of the entity's runs was loaded with Head.redo */
 	struct rt_bytes pid;
 	uint8_t bytes[];
 };
 
-/* An operation of the execution in the worker, by its number. */
+/* An operation that the current execution has requested. run->claims is indexed by its number. */
 struct ac_claim {
 	struct ac_op *op;
-	bool is_held; /* `op` is not in the journal yet, and belongs to the claim */
+	bool is_held; /* `op` is not in run->ops yet, so the claim owns it */
 	bool is_cancelled;
-	uint64_t held_ms; /* since when it has been in conflict with the journal; or 0 */
+	uint64_t held_ms; /* since when `op` has conflicted with a stored operation, or 0 */
 };
 
 struct ac_run {
@@ -140,13 +139,12 @@ struct ac_run {
 	struct ac_run_entity *entity;
 	uint64_t offset;
 	uint32_t index;
-	Troupe__Rows__Head head; /* owns event, error and result; has no `ops` */
+	Troupe__Rows__Head head; /* owns its event, error and result; its `ops` is unused */
 	struct ac_op **ops;
 	uint32_t op_count, op_cap;
 	uint32_t commands, steps, next_slot;
-	bool is_damaged; /* the row of an operation is missing */
-	struct rt_bytes
-		page; /* the trigger as an EventPage; empty if it is not needed or is gone */
+	bool is_damaged;      /* the row of an operation is missing */
+	struct rt_bytes page; /* the triggering event as an EventPage; empty if unneeded or gone */
 	struct pr_event trigger; /* points into `page` */
 	size_t bytes;
 
@@ -155,46 +153,45 @@ struct ac_run {
 		in_session;
 	bool is_in_window, is_holder, is_due, is_dirty, is_ready, is_committing, is_retiring;
 	struct rt_timer timer;
-	uint64_t next_ms; /* while the run advances: when it has to do so again */
-	uint64_t read_ms; /* when it came into memory, or first to a worker */
+	uint64_t next_ms; /* during ac_run_advance: when to advance again */
+	uint64_t read_ms; /* when the run entered memory, or first went to a worker */
 
-	enum ac_run_queue stored; /* where its row is */
+	enum ac_run_queue stored; /* the queue that the run's row is in */
 	uint64_t stored_due_ms;
-	uint64_t write_ms; /* while it is dirty: until when its row may wait for the function */
-	uint64_t written,
-		awaited; /* offsets of its last record, and of the one that it waits for */
-	uint32_t apart;  /* the operations below this index have rows of their own */
+	uint64_t write_ms;         /* while the run is dirty: how late its row may be written */
+	uint64_t written, awaited; /* offsets of its last record, and of the commit it waits for */
+	uint32_t apart;            /* the operations below this index have rows of their own */
 	uint32_t last_order;
-	bool is_spilled; /* it was queued, and may leave the memory */
+	bool is_spilled; /* its row is queued, so the run may leave memory */
 
 	bool needs_function; /* the function has something to do */
-	bool is_finishing;   /* the function has returned, and commands are undecided */
+	bool is_finishing;   /* the function has returned, but commands may be pending */
 	bool newest_only;    /* an older release has ignored the event */
-	bool has_no_handler; /* it has ended without a worker */
-	bool goes_to_owner;  /* the next replay is not for an older release */
-	bool is_unserved;    /* it was read only to be listed, is due, and has no worker */
+	bool has_no_handler; /* the run has ended without going to a worker */
+	bool goes_to_owner;  /* the next replay must use the newest release */
+	bool is_unserved;    /* only in listings: the run is due, but has no worker */
 	bool is_adopted;     /* "$journal" has been read */
 	uint32_t halts;
-	uint64_t keep_ms;   /* as the worker's END asks */
-	uint64_t retry_ms;  /* after a halt */
-	uint64_t holder_ms; /* until when a worker without a session keeps the attempts; or 0 */
+	uint64_t keep_ms;   /* retention time from the worker's END */
+	uint64_t retry_ms;  /* when to retry after a halt */
+	uint64_t holder_ms; /* until when a disconnected worker keeps its attempts, or 0 */
 	struct ac_adoption *adoption;
 
 	/* The execution in a worker. */
 	struct ac_run_session *session;
 	uint64_t ticket;
-	struct ac_job *job; /* of a module's function, once that has sent a command */
+	struct ac_job *job; /* set once a module's function has sent a command */
 	struct ac_claim *claims;
 	uint32_t claim_count, claim_cap;
 	uint32_t unclaimed, held, sent;
-	bool is_idle, is_strict; /* the function has seen all `sent` outcomes, and waits */
+	bool is_idle, is_strict; /* is_idle: the function has seen all `sent` outcomes, and waits */
 	uint64_t grace_ms;    /* since when the replay has waited for a foreign operation; or 0 */
 	uint64_t moved_ms;    /* when the function last got an outcome, or sent a message */
 	char *retrying;       /* what a relayed worker says that it retries, or NULL */
-	uint64_t retrying_ms; /* since when */
+	uint64_t retrying_ms; /* since when `retrying` has been set */
 };
 
-/* Orders the runs of a shard. */
+/* Returns the run's "place": a key that sorts the runs of a shard in log order. */
 static inline uint64_t ac_run_place(const struct ac_run *run)
 {
 	return ps_ticket(run->offset, run->index);
@@ -202,7 +199,7 @@ static inline uint64_t ac_run_place(const struct ac_run *run)
 
 enum ac_partition_state {
 	AC_PARTITION_NEW,
-	AC_PARTITION_LOADING, /* it has its checkpoint, and reads the open runs */
+	AC_PARTITION_LOADING, /* the checkpoint is read, and the open runs are being read */
 	AC_PARTITION_RUNNING
 };
 
@@ -214,24 +211,24 @@ struct ac_partition {
 	enum ac_partition_state state;
 	Troupe__Rows__Checkpoint checkpoint;
 	bool has_checkpoint, is_changed;
-	bool is_placed; /* the checkpoint is to be written even if it has not moved */
-	/* For a module: the name under which its code has handled events. It then gets none. */
+	bool is_placed; /* the checkpoint must be written even if it has not moved */
+	/* For a renamed module: its old name. While this is set, the partition gets no events. */
 	char copy_of[AC_PROCESS_NAME_MAX + 1];
 	uint64_t durable;  /* the last checkpoint that is known to be committed */
 	uint64_t followed; /* the offset in process/NAME, if that was ahead of the checkpoint */
-	uint64_t written;  /* offset of the last record */
-	uint64_t settled;  /* offset of the last record that a Status has asked for */
-	uint64_t read;     /* each trigger up to this offset has a run, or has ended */
-	uint64_t flush_ms; /* when the dirty runs are written; UINT64_MAX if there are none */
-	/* No row of a queue lies before its front, unless its run is in memory. */
+	uint64_t written;  /* offset of the partition's last record */
+	uint64_t settled;  /* offset of the last record that a Status call has flushed */
+	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
+	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
+	/* The read position in each queue. Rows before it belong to runs that are in memory. */
 	struct ps_due fronts[AC_RUN_QUEUE_ENDED + 1];
 
-	struct ac_run_list runs;   /* all that are in memory */
-	struct ac_run_list window; /* those after the checkpoint, in the order of the log */
+	struct ac_run_list runs;   /* all runs in memory */
+	struct ac_run_list window; /* the runs after the checkpoint, in log order */
 	struct ac_run_list dirty, ready, committing, retiring;
 	uint32_t window_count, ready_count, backlogs;
 	TAILQ_HEAD(, ac_run_entity) entities, changed, hungry;
-	struct pr_shard_offset *causes; /* of the outcomes that are not written yet */
+	struct pr_shard_offset *causes; /* records that the unwritten outcomes depend on */
 	uint32_t cause_count, cause_cap;
 };
 
@@ -248,36 +245,37 @@ struct ac_module {
 	Troupe__Consumers__Join join; /* points into the module */
 	struct ac_projection_page page;
 	uint64_t refused;
-	uint64_t likeness; /* see ac_module_likeness */
+	uint64_t likeness; /* code hash, from ac_module_likeness */
 };
 
 /* One process manager on this thread. */
 struct ac_manager {
 	struct ac_runs *runs;
-	struct ac_module *module; /* NULL if it runs in workers */
+	struct ac_module *module; /* NULL if the process manager runs in workers */
 	TAILQ_ENTRY(ac_manager) in_runs;
 	char name[AC_PROCESS_NAME_MAX + 1];
 	uint32_t key;
-	struct ac_partition **partitions; /* by shard; NULL where the thread does not lead */
+	struct ac_partition **partitions; /* by shard; NULL for shards not led here */
 
 	Troupe__Consumer__Registration *registration; /* NULL if the registry has none */
-	Troupe__Process__Progress *progress;          /* NULL until all three have been read */
-	Troupe__Consumer__Finished **finished;        /* by shard; NULL until it has been read */
+	/* NULL until it, the registration and `finished` are read */
+	Troupe__Process__Progress *progress;
+	Troupe__Consumer__Finished **finished; /* by shard; NULL until read */
 	struct ac_request *request;
 	/* A refresh reads the registration, and then the progress. These count the refreshes. */
 	uint64_t begun, refreshed, wanted;
-	uint64_t registry_ms, progress_ms; /* when each is read again */
+	uint64_t registry_ms, progress_ms; /* when to read each again */
 	struct ac_run_selection selection;
 
 	TAILQ_HEAD(, ac_run_session) sessions;
 	uint32_t session_count;
-	struct ac_run_session *owners[AC_SESSIONS_MAX]; /* they divide the shards */
+	struct ac_run_session *owners[AC_SESSIONS_MAX]; /* the workers that get new runs */
 	uint32_t owner_count;
-	bool is_stale; /* the owners have to be chosen again */
+	bool is_stale; /* `owners` must be chosen again */
 	bool was_read_only;
 
 	uint64_t created_ms, used_ms;
-	uint64_t logged_ms; /* limits the lines about halts */
+	uint64_t logged_ms; /* rate-limits log lines about halts */
 	uint32_t run_count, window_count, adoptions;
 	size_t bytes;
 	uint64_t done, commands;
@@ -297,7 +295,7 @@ struct ac_run_session {
 
 	struct ac_run_list runs;
 	uint32_t run_count;
-	uint32_t starts;      /* in the next Work */
+	uint32_t starts;      /* number of runs that the next Work starts */
 	struct pr_buffer out; /* messages for the next Work */
 	struct rt_bytes work; /* the last Work, kept until a Poll confirms it */
 	uint64_t number, received;
@@ -307,22 +305,22 @@ struct ac_run_session {
 
 /* ---- loads.c ---- */
 
-/* The rows of a run, or a backlog row, as they were read. */
+/* The rows of a run, or a backlog row, that a load has read. */
 struct ac_found {
 	struct ac_found *next;
 	struct rt_bytes entity;
 	struct ac_run_name name;
 	enum ac_run_queue queue;
 	uint64_t due_ms, ticket;
-	Troupe__Rows__Head *head; /* NULL for a backlog */
-	Troupe__Rows__Op **ops;   /* from rows of their own, by index; some may be NULL */
+	Troupe__Rows__Head *head; /* NULL for a backlog row */
+	Troupe__Rows__Op **ops;   /* operations with their own rows, by index; may have NULLs */
 	uint32_t op_count;
-	struct rt_bytes page; /* the trigger */
+	struct rt_bytes page; /* the triggering event, as an EventPage */
 };
 
 struct ac_run_load;
-/* One kind of read. `prepare` and `finish` run on the shard's thread, and `work` on a reader thread,
- * where it may use only the load. */
+/* One kind of disk read. `prepare` and `finish` run on the shard's thread. `work` runs on a reader
+ * thread, and may use only `load`. */
 struct ac_load_kind {
 	/* Returns false if the shard needs no such read now. */
 	bool (*prepare)(struct ac_run_shard *shard, struct ac_run_load *load);
@@ -330,8 +328,8 @@ struct ac_load_kind {
 	void (*finish)(struct ac_run_shard *shard, struct ac_run_load *load);
 };
 
-/* No run of the shard leaves the memory while a load exists, and the load waits until the index has the
- * rows of all runs that have left. So a row whose run is not in memory is current. */
+/* A disk read. No run of the shard leaves memory while a load exists, and the load waits until the
+ * rows of all runs that have left are indexed. So a row is current unless its run is in memory. */
 struct ac_run_load {
 	struct ps_job job; /* must be first */
 	const struct ac_load_kind *kind;
@@ -346,7 +344,7 @@ struct ac_run_load {
 	rt_err err;
 	struct rt_errinfo info;
 
-	void *owner, *request; /* for the kind; `request` is in the arena */
+	void *owner, *request; /* private to `kind`; `request` is in the arena */
 	struct ac_ask
 		*ask; /* the call that the load is for; NULL if there is none, or it has ended */
 	struct rt_bytes process;
@@ -357,7 +355,7 @@ struct ac_run_load {
 	uint32_t count;
 	size_t bytes;
 	bool more;
-	struct ps_due next; /* after ac_load_queue: the first row that was left, or AC_QUEUE_END */
+	struct ps_due next; /* after ac_load_queue: the first unread row, or AC_QUEUE_END */
 };
 
 #define AC_QUEUE_END ((struct ps_due){UINT64_MAX, UINT64_MAX})
@@ -365,14 +363,14 @@ struct ac_run_load {
 /* ---- watches.c ---- */
 struct ac_watches {
 	bool is_loaded, is_used; /* `is_used`: there may be watches */
-	bool has_new;            /* a call Watch waits to be written */
+	bool has_new;            /* a Watch call waits to be written */
 	uint8_t filter[AC_WATCH_FILTER];
-	uint64_t matched, saved; /* Watched.offset, now and in the row */
-	uint64_t hit;            /* the last committed record that passes the filter */
+	uint64_t matched, saved; /* offset up to which events are matched: now, and as stored */
+	uint64_t hit;            /* offset of the last committed record that passes the filter */
 	uint64_t written;
-	char cursor[PS_TIMER_NAME_MAX + 1]; /* the last watch that record `matched` + 1 has woken */
+	char cursor[PS_TIMER_NAME_MAX + 1]; /* last watch woken by record `matched` + 1 */
 	struct ps_due front;
-	uint64_t added_ms; /* the first due time of the watches that the last load has not seen */
+	uint64_t added_ms;      /* earliest expiry of the watches added since the last load began */
 	struct ac_wakes *wakes; /* the Wake calls that are not confirmed yet, or NULL */
 };
 
@@ -380,15 +378,15 @@ struct ac_run_shard {
 	struct ac_runs *runs;
 	struct ac_shard *shard;
 	uint32_t index;
-	uint32_t rank; /* among the shards that the thread leads */
+	uint32_t rank; /* position among the shards that the thread leads */
 	bool is_led, is_awake;
 	TAILQ_ENTRY(ac_run_shard) in_led, in_awake;
-	uint32_t epoch; /* changes when runs are dropped, which makes a load useless */
+	uint32_t epoch; /* changes when runs are dropped, which invalidates a load in flight */
 	uint64_t led_ms;
 	TAILQ_HEAD(, ac_partition) partitions;
 	TAILQ_HEAD(ac_ask_list, ac_ask) asks, loading_asks, due_asks;
 
-	uint64_t freed; /* the runs that have left the memory have no rows after this offset */
+	uint64_t freed; /* highest offset at which a run that left memory wrote a row */
 	struct ac_run_load *load;
 	uint32_t turn; /* the kind of load that is tried first */
 	uint64_t load_retry_ms;
@@ -409,12 +407,12 @@ struct ac_runs {
 	bool is_stopped, is_posted, is_ticking;
 	struct rt_post post;
 	struct rt_timer tick;
-	int64_t lead_ms; /* the cluster's time minus the monotonic time, when last looked at */
+	int64_t lead_ms; /* cluster time minus monotonic time, at the last check */
 
 	struct ac_request_port requests; /* queues its calls in `outgoing` */
 	struct ac_calls outgoing;
 
-	struct ac_run_shard **shards; /* by index; NULL if the thread has never led it */
+	struct ac_run_shard **shards; /* by shard; NULL if the thread has never led the shard */
 	TAILQ_HEAD(, ac_run_shard) led, awake;
 	TAILQ_HEAD(, ac_manager) managers;
 	uint32_t led_count, manager_count, ask_count;
@@ -431,7 +429,7 @@ struct ac_runs {
 	struct pr_buffer scratch;
 	struct ac_codec codec;
 	struct ac_run_load *spare;
-	struct rt_arena arena; /* for the message that is being handled */
+	struct rt_arena arena; /* scratch memory for the message that is being handled */
 };
 
 /* A call that has no response yet. */
@@ -440,14 +438,14 @@ struct ac_ask {
 	struct ac_run_shard *shard;
 	TAILQ_ENTRY(ac_ask) in_shard, in_loading, in_due;
 	struct ac_call *call;
-	/* Returns false while the call has to wait. It runs again when `is_due`, and at each tick. */
+	/* Returns false while the call must wait. Runs again when `is_due`, and at each tick. */
 	bool (*handle)(struct ac_ask *ask);
 	void *message;
 	struct ac_manager *manager; /* NULL if the call names none */
-	uint64_t offset;            /* the runs at this offset stay in memory; or 0 */
+	uint64_t offset;            /* the runs at this offset are pinned in memory; 0 if none */
 	uint64_t until_ms, refresh;
-	const struct ac_load_kind *load; /* the read that it waits for, or NULL */
-	uint32_t loaded;                 /* the shard's epoch plus 1 when its read was done; or 0 */
+	const struct ac_load_kind *load; /* the read that the call waits for, or NULL */
+	uint32_t loaded;                 /* 1 + the shard's epoch when the read finished, or 0 */
 	uint32_t stage;
 	bool is_due, is_done, waits_for_commit;
 	uint64_t trigger_ms; /* the time of the record at `offset`, once that has been read */

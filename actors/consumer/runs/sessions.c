@@ -1,4 +1,4 @@
-/* sessions.c - the sessions of workers with one thread: the calls Open, Poll and Send, and the leases. */
+/* sessions.c - workers' sessions with one thread: the calls Open, Poll and Send, and leases. */
 #include <stdio.h>
 
 #include "actors/call/fair_share.h"
@@ -14,11 +14,11 @@
 #define LEASE_MAX_MS 3600000u
 #define POLL_MS      1000u
 #define POLL_MAX_MS  5000u
-#define WORK_BYTES   (384u * 1024u) /* one message may exceed it */
+#define WORK_BYTES   (384u * 1024u) /* soft limit; the last message may exceed it */
 #define WORK_STARTS  128u           /* so that a slow worker polls again within its lease */
 #define ALL_STARTS   384u
 
-enum { /* fields of Work */
+enum { /* field numbers of the Work message */
 	WORK_NUMBER = 1,
 	WORK_MESSAGE,
 	WORK_SHARD,
@@ -233,7 +233,8 @@ bool ac_run_session_open(struct ac_ask *ask)
 		return true;
 	}
 	struct ac_run_session *session = ac_manager_session(manager, open->worker);
-	/* A Join may have changed the registration. A known worker goes on without the meta group. */
+	/* A Join may have changed the registration, so reread it. A known worker skips this, and so
+	 * does not depend on the meta group. */
 	if (session == NULL && ask->refresh == 0) {
 		ask->refresh = ac_manager_refresh(manager);
 	}
@@ -269,8 +270,8 @@ void ac_run_session_tell(struct ac_run_session *session, const Troupe__Runs__ToW
 	ac_runs_wake(session->manager->runs);
 }
 
-/* A worker has a session with every thread of the cluster. So that its turn through all of them does
- * not grow with the cluster, a thread starts only its share of ALL_STARTS. */
+/* A worker has a session with every thread of the cluster. Each thread starts only its share of
+ * ALL_STARTS runs, so that the time to serve all sessions once does not grow with the cluster. */
 bool ac_run_session_has_capacity(const struct ac_run_session *session)
 {
 	const struct ac_runs *runs = session->manager->runs;
@@ -368,7 +369,7 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 	struct ac_run_session *session =
 		poll != NULL ? session_find(runs, poll->session, call) : NULL;
 	if (session != NULL && !rt_bytes_equal(session->permissions, call->in.position)) {
-		run_session_fail_ended(call); /* Another token has the name now. */
+		run_session_fail_ended(call); /* Another token now has the same name. */
 		session = NULL;
 	}
 	if (session == NULL) {
@@ -376,7 +377,7 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 		return;
 	}
 	if (session->poll != NULL) {
-		run_session_answer_poll(session); /* The worker has given it up. */
+		run_session_answer_poll(session); /* The worker has abandoned its earlier poll. */
 	}
 	const uint32_t wait_ms = poll->wait_ms != 0 ? poll->wait_ms : POLL_MS;
 	const uint64_t until_ms =
@@ -405,8 +406,8 @@ struct ac_run *ac_run_session_run(const struct ac_run_session *session, uint64_t
 	return run != NULL && run->session == session && run->ticket == ticket ? run : NULL;
 }
 
-/* Returns the permission that access control has found missing for this message, or nothing. The
- * lines are in the order of the messages, and *denials moves past those that are used. */
+/* Returns the permission that access control found missing for this message; empty if none. The
+ * lines of *denials are in message order, and are consumed as they are used. */
 static struct rt_bytes session_denial(struct rt_bytes *denials, size_t message)
 {
 	const uint8_t *end = denials->size > 0 ? memchr(denials->data, '\n', denials->size) : NULL;
@@ -429,7 +430,7 @@ static struct rt_bytes session_denial(struct rt_bytes *denials, size_t message)
 	return rt_bytes_of(at, (size_t)(end - at));
 }
 
-/* A relayed worker retries by itself, and its text says what. The note may precede all operations. */
+/* Records what a relayed worker says that it is retrying. This may arrive before any operation. */
 static void session_take_retrying(struct ac_run *run, const char *text)
 {
 	if (run->retrying == NULL) {
@@ -523,7 +524,7 @@ void ac_run_session_send(struct ac_run_shard *shard, struct ac_call *call)
 	struct ac_run_session *session =
 		send != NULL ? session_find(runs, send->session, call) : NULL;
 	if (session != NULL && send->n_messages > 0 && send->number > session->received + 1) {
-		ac_run_session_end(session, AC_SESSION_DROPPED); /* Messages are missing. */
+		ac_run_session_end(session, AC_SESSION_DROPPED); /* An earlier Send was lost. */
 		run_session_fail_ended(call);
 	} else if (session != NULL) {
 		struct ac_manager *manager = session->manager;

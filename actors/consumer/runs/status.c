@@ -1,13 +1,13 @@
-/* status.c - the call Status: sums up a process manager's runs in all shards that this thread leads. */
+/* status.c - the call Status: sums up a process manager's runs in the shards this thread leads. */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 
-#define SETTLE_MS 500u /* for which the call waits for reads and commits that are in flight */
+#define SETTLE_MS 500u /* how long the call waits for reads and commits in flight */
 
 struct sum {
 	struct ac_runs *runs;
 	Troupe__Runs__Status status;
-	const struct ac_run *halted, *retrying; /* the oldest of each */
+	const struct ac_run *halted, *retrying; /* the oldest run of each kind */
 	uint64_t time_ms, oldest_ms;
 };
 
@@ -21,8 +21,8 @@ static void sum_add_due(struct sum *sum, uint64_t due_ms)
 	}
 }
 
-/* Returns true unless the operation only waits for a time or an event. A step that retries without end
- * and without a backoff of its own does not count as waiting. */
+/* Returns true if the operation is busy, and false if it only waits for a time or an event. A step
+ * that retries forever with the default backoff counts as busy. */
 static bool sum_add_op(struct sum *sum, const struct ac_op *op)
 {
 	const Troupe__Rows__Op *row = &op->row;
@@ -172,8 +172,8 @@ static void status_reply(const struct ac_manager *manager, struct ac_call *call)
 	ac_reply_message(call, &status->base);
 }
 
-/* Returns true if the partition is not about to change by itself. Rows that would be written soon are
- * written now, so that the checkpoint has all runs that have ended. */
+/* Returns true if the partition is loaded and its flush is committed. With `flushes`, first writes
+ * the pending rows, so that the checkpoint covers all runs that have ended. */
 static bool status_is_settled(struct ac_partition *partition, bool flushes)
 {
 	if (flushes && partition->flush_ms != UINT64_MAX) {

@@ -1,9 +1,9 @@
 /*
  * steps.c - starts the attempts of steps, and retries them.
  *
- * An attempt starts only when the journal names its worker, the holder. So any later leader gives the
- * run to that worker, which attaches it to the attempt that is running. Another worker gets the step
- * only after the holder has not been heard of for a while (run.c).
+ * An attempt starts only after its worker, the "holder", is committed in the step's row. So any
+ * later leader gives the run to that worker, which reattaches it to the running attempt. Another
+ * worker gets the step only after the holder has been silent for a while (run.c).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,8 +15,8 @@
 #define BACKOFF_CAP_MS (AC_RUN_NEVER_MS / 4)
 #define RESULT_MAX     (240u * 1024u)
 
-/* The event's time is part of the key: after a restore, or in another cluster, a different event may
- * stand in the same place. Receivers have stored these keys, so this must never change. */
+/* Builds the step's idempotency key. It includes the event's time, since another event may have the
+ * same position after a restore or in another cluster. Never change it: receivers store keys. */
 static void step_key(const struct ac_op *op, uint8_t out[AC_RUN_STEP_KEY])
 {
 	uint8_t id[AC_RUN_COMMAND_ID];
@@ -60,7 +60,7 @@ bool ac_step_is_bounded(const struct ac_op *op)
 	return op->row.timeout_ms != 0 || (op->options != NULL && op->options->tries != 0);
 }
 
-/* A deploy may be meant to end a step that keeps failing, so the newest options count. */
+/* The newest code's options win, because a deploy may be meant to end a step that keeps failing. */
 void ac_step_take_options(struct ac_op *op, struct ac_op *now)
 {
 	if (op->row.holder != 0 ||
@@ -116,7 +116,7 @@ void ac_step_fail(struct ac_op *op, struct rt_bytes error, bool is_final)
 	ac_run_wake(op->run);
 }
 
-/* The first result wins, even that of an attempt which was taken for lost. */
+/* The first result wins, even if it comes from an attempt that was presumed lost. */
 void ac_step_attempted(struct ac_op *op, const Troupe__Runs__ToNode *message)
 {
 	if (op->row.kind != AC_OP(STEP) || message->payload.len > RESULT_MAX) {
@@ -159,7 +159,7 @@ void ac_step_run(struct ac_op *op)
 		}
 		return;
 	}
-	/* A permit is of no use to a step that no worker can start. */
+	/* Give up the permit if no worker can start the step now. */
 	if (session != NULL ? (run->is_idle && !op->claimed) ||
 				      (session->is_leaving && manager->owner_count > 0)
 			    : run->head.failures > 0 || !ac_manager_is_active(manager)) {

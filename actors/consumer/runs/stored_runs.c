@@ -1,12 +1,12 @@
-/* stored_runs.c - brings a partition's runs from their rows into memory: the open ones when the thread
- * begins to lead, and the others when their time or their turn has come. */
+/* stored_runs.c - loads a partition's runs from their rows: the open runs when the thread begins to
+ * lead, and the others when they are due or next in their entity's queue. */
 #include "actors/consumer/runs/runs_core.h"
 
 #define BACKLOG_RUNS    32u
-/* A worker that reads the feed itself may have begun events up to so many offsets after it was seen. */
+/* A worker that reads the feed itself may have begun events this far past the committed offset. */
 #define FOREIGN_OFFSETS 65536u
 
-/* ---- the first reads ---- */
+/* ---- loading a partition ---- */
 
 void ac_partition_follow_progress(struct ac_partition *partition)
 {
@@ -40,7 +40,7 @@ void ac_partition_follow_progress(struct ac_partition *partition)
 struct start_read {
 	bool is_first;
 	const struct ac_registry *registry;
-	uint64_t likeness; /* of a module, or 0 */
+	uint64_t likeness; /* a module's code hash, or 0 */
 	char copy_of[AC_PROCESS_NAME_MAX + 1];
 	Troupe__Rows__Checkpoint *checkpoint;
 	struct ps_due from, fronts[AC_RUN_QUEUE_ENDED + 1];

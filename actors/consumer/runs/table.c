@@ -1,4 +1,4 @@
-/* table.c - a hash table with chains, which doubles when it has as many items as buckets. */
+/* table.c - a chained hash table, which doubles when it has as many items as buckets. */
 #include "actors/consumer/runs/table.h"
 
 #include <stdlib.h>

@@ -14,7 +14,7 @@ struct ac_link {
 	uint64_t hash;
 };
 
-struct ac_table { /* zeroed, it is empty */
+struct ac_table { /* a zeroed struct is an empty table */
 	struct ac_link **buckets;
 	size_t size, count; /* `size` is 0 or a power of two */
 };

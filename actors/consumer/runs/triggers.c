@@ -1,16 +1,17 @@
-/* triggers.c - makes a run of each event that a partition follows: from a record that has just been
- * committed or, if the partition is behind, from a read of the log. */
+/* triggers.c - creates a run for each event that a partition selects. The events come from records
+ * that have just been committed or, if the partition is behind, from a read of the log. */
 #include "actors/call/copy_command.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/page.h"
 #include "proto/field.h"
 
-#define ALL_WINDOW_RUNS 8192u /* of a process manager; an empty window may always read */
+/* limit for all windows of a process manager; an empty one is exempt */
+#define ALL_WINDOW_RUNS 8192u
 #define READ_RECORDS    20000u
 #define READ_BYTES      (256u * 1024u)
 
-/* The checkpoint passes no run before the log is read up to it. So the runs that a new leader has loaded
- * cannot make room in the window by themselves. */
+/* Returns true if the window can take more runs. Runs that a new leader has loaded must not block
+ * reading, because the checkpoint cannot pass them until the log is read up to them. */
 static bool partition_has_room(const struct ac_partition *partition, uint32_t runs)
 {
 	return partition->window_count == 0 ||
@@ -28,7 +29,7 @@ static bool partition_may_read(const struct ac_partition *partition)
 	       partition_has_room(partition, 1);
 }
 
-/* A nearly full window waits, so that it is filled by few reads. */
+/* Reading waits until the window has capacity for a whole page, to avoid many small reads. */
 bool ac_partition_is_reading(const struct ac_partition *partition, uint64_t offset)
 {
 	return partition->read < offset && offset <= partition->shard->shard->committed &&
@@ -40,8 +41,8 @@ uint64_t ac_partition_keep_ms(const struct ac_partition *partition)
 	return partition->checkpoint.keep_ms != 0 ? partition->checkpoint.keep_ms : AC_RUN_KEEP_MS;
 }
 
-/* Makes a run of each event in the page. Events that `troupe restore --only` has copied have happened
- * before. */
+/* Creates a run for each event in the page. Skips the events that `troupe restore --only` has
+ * copied, because they are not new. */
 static void partition_take_page(struct ac_partition *partition, struct rt_bytes page)
 {
 	const struct ac_manager *manager = partition->manager;
@@ -49,7 +50,7 @@ static void partition_take_page(struct ac_partition *partition, struct rt_bytes 
 	struct pr_event event;
 	for (const uint8_t *at = page.data; pr_field_next(&page, &field) > 0; at = page.data) {
 		const bool is_read = pr_event_read(field.bytes, &event);
-		RT_ASSERT(is_read); /* This node has packed it. */
+		RT_ASSERT(is_read); /* This node built the page. */
 		if (event.offset <= partition->read || ac_copy_is_by(event.by) ||
 			ac_adoption_has_finished(manager, event.shard, event.offset) ||
 			ac_partition_find_at(partition, event.offset, event.index) != NULL) {
@@ -87,7 +88,7 @@ void ac_partition_record(
 		const rt_err err = partition_add_record(selection, &page,
 			&partition->manager->runs->codec,
 			&(struct ac_page_row){partition->shard->index, offset, record, {0}});
-		RT_ASSERT(err != RT_E_CORRUPT); /* It has been decoded. */
+		RT_ASSERT(err != RT_E_CORRUPT); /* The record was decoded before. */
 		partition_take_page(partition, rt_bytes_of(page.bytes, page.size));
 		ac_page_done(&page);
 	}

@@ -1,19 +1,20 @@
 /*
- * waits.c - finds the event that a run waits for. The wait asks about the entity's history, so an event
+ * waits.c - finds the event that a run waits for. A wait searches the entity's history, so an event
  * that came early is not missed. tests/spin/ has a model.
  *
  *   read the history --none--> store a watch (watches.c) --> read again --none--> watching
  *   watching --Wake with the event--> outcome
  *            --Wake without one, or the deadline--> read the history
  *
- * Only the run's journal decides, so a wait has one outcome. An event counts by its own time.
+ * Only the run's stored operation decides, so a wait has exactly one outcome. An event's own
+ * timestamp says whether it met the deadline.
  */
 #include "actors/call/sweep_calls.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/field.h"
 #include "runtime/base/text.h"
 
-#define WATCH_MAX_MS   (90 * AC_RUN_KEEP_MS) /* after which a watch is renewed */
+#define WATCH_MAX_MS   (90 * AC_RUN_KEEP_MS) /* a watch is renewed after this time */
 #define WATCH_SLACK_MS 3600000u
 #define DELETED        "the entity was deleted"
 
@@ -30,7 +31,7 @@ bool ac_wait_names_have(const char *names, struct rt_bytes name)
 static void wait_take_event(struct ac_op *op, const struct pr_event *event, struct rt_bytes page)
 {
 	ac_partition_add_cause(op->run->partition, event->shard, event->offset);
-	/* Before the deadline every event is in time, even one that a wrong clock has stamped. */
+	/* Until the deadline, accept any event, even if a wrong clock has stamped it as late. */
 	if (op->row.deadline_ms != 0 && pr_event_logged_ms(event) > op->row.deadline_ms &&
 		ac_runs_time(ac_run_engine(op->run))->earliest_ms >= op->row.deadline_ms) {
 		ac_op_settle(op, AC_OUTCOME(TIMEOUT));
@@ -162,7 +163,7 @@ static void wait_watch_stored(void *owner, const struct ac_call *call)
 	}
 	wait_succeeded(op);
 	op->has_watch =
-		!op->reread; /* A Wake that has overtaken this response has used the watch up. */
+		!op->reread; /* A Wake that overtook this response has consumed the watch. */
 	op->wants_watch = false;
 	op->row.shard = call->out.shard;
 	op->row.offset = call->out.offset;
@@ -201,8 +202,8 @@ void ac_wait_run(struct ac_op *op)
 
 /* ---- Wake ---- */
 
-/* The entity's shard removes the watch once this call has succeeded. Only a wait that has been watching
- * knows that the event is the first. */
+/* Handles a Wake, after which the entity's shard removes the watch. Only a wait that was `watching`
+ * can be sure that the event is the first match. Any other wait rereads the history. */
 static void wait_take_wake(struct ac_op *op, const Troupe__Runs__Watch *watch)
 {
 	struct rt_bytes page = ac_bytes(watch->event);
@@ -231,7 +232,7 @@ static struct ac_partition *wake_partition(
 	return partition != NULL && partition->state == AC_PARTITION_RUNNING ? partition : NULL;
 }
 
-/* Copies only the watches whose runs are not in memory. */
+/* Prepares to load the runs that the Wake names and that are not in memory. */
 static bool wake_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 {
 	const Troupe__Runs__Wake *wake = load->ask->message;

@@ -1,10 +1,11 @@
 /*
- * watches.c - stores the watches for this shard's entities, and wakes their runs in any shard.
+ * watches.c - stores the watches on this shard's entities, and wakes their runs in any shard.
  *
- * A watch is a row, and takes no memory. The leader keeps only a filter of the types and event names that
- * watches have had. When a committed record passes it, the leader reads the log from `matched` on, and
- * looks up the watches of each such record. It sends them to their runs, and when all have been
- * confirmed it removes them and moves `matched`, in one record. A new leader starts from that record.
+ * A watch is a row on disk. In memory, the leader keeps only a filter of the watched types and
+ * event names. When a committed record passes the filter, the leader starts a "round": it reads the
+ * log from `matched` on, looks up the watches of the passing records, and sends Wake calls to their
+ * runs. When all calls are confirmed, one record removes the watches and advances `matched`. A new
+ * leader resumes from that record.
  */
 #include <stdio.h>
 
@@ -15,7 +16,8 @@
 
 #define ROUND_WATCHES 256u
 #define ROUND_BYTES   (128u * 1024u)
-#define EVENT_MAX     (64u * 1024u) /* a run reads a larger event itself */
+/* a Wake omits a larger event, which the run then reads itself */
+#define EVENT_MAX     (64u * 1024u)
 #define READ_RECORDS  20000u
 #define RETRY_MS      20u
 #define RETRY_MAX_MS  1000u
@@ -27,10 +29,10 @@ struct wake {
 	Troupe__Runs__Wake message;
 	struct ac_request *request;
 	uint64_t retry_ms;
-	uint64_t confirmed; /* the offset at which the runs' shard has noted it; 0 until then */
+	uint64_t confirmed; /* offset at which the runs' shard recorded the Wake; 0 until then */
 };
 
-/* One round. All of it is in `arena`. */
+/* The Wake calls of one round. The calls are allocated in `arena`. */
 struct ac_wakes {
 	struct ac_run_shard *shard;
 	struct rt_arena arena;
@@ -152,8 +154,8 @@ static void watches_lower_front(struct ac_watches *watches)
 	}
 }
 
-/* The watches that come in one pass of the loop share a record. A watch goes only after the record that
- * made it useless, so that no restore has a wait without its watch. */
+/* Writes the pending Watch calls in one record. The removal of a watch depends on the record that
+ * ended its wait, so that no restore yields a wait without its watch. */
 static void watches_store_all(struct ac_run_shard *shard)
 {
 	struct ac_watches *watches = &shard->watches;
@@ -170,7 +172,7 @@ static void watches_store_all(struct ac_run_shard *shard)
 			is_changed |= watches_filter_add(
 				watches, watch->type, rt_bytes_str(PS_DELETED_EVENT));
 		}
-		if (is_changed) { /* It comes first, in case the rows need several records. */
+		if (is_changed) { /* Write the filter first, in case the rows span records. */
 			watches_put_position(shard);
 			is_changed = false;
 		}
@@ -260,7 +262,7 @@ static bool watches_keep(struct watches_read *read, Troupe__Runs__Watch *watch, 
 	return !read->is_full;
 }
 
-/* Returns the record's first event that the watch is for, as a page. Returns false if there is none. */
+/* Sets watch->event to the record's first matching event. Returns false if there is none. */
 static bool watches_find_event(const struct watches_read *read, Troupe__Runs__Watch *watch)
 {
 	struct rt_bytes rest = read->record->events;
@@ -389,7 +391,7 @@ static void watches_start(struct ac_run_shard *shard, const struct watches_read 
 	}
 }
 
-/* Sorts the watches by the shards of their runs, and keeps their order otherwise. */
+/* Groups the watches by the shards of their runs, and keeps their order within each group. */
 static struct ac_wakes *wakes_new(struct ac_run_shard *shard, const struct watches_read *read)
 {
 	struct ac_wakes *wakes = RT_MUST(calloc(1, sizeof(*wakes)));
@@ -429,7 +431,7 @@ static void watches_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		watches->front = read->front;
 		watches_lower_front(watches);
 	}
-	/* Records that pass no filter may have moved `matched` during a read of expired watches. */
+	/* Records that fail the filter may have advanced `matched` during the read. */
 	const uint64_t matched =
 		read->matched > watches->matched ? read->matched : watches->matched;
 	if (read->count == 0) {

@@ -20,7 +20,7 @@ struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter)
 	return consumer;
 }
 
-/* Returns a Join that the caller owns. `given` has the fields that belong to the session. */
+/* Builds an outlet's Join, which the caller owns. `given` supplies the session's fields. */
 static Troupe__Consumers__Join *outlet_join_new(
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *given)
 {
@@ -55,8 +55,8 @@ static bool outlet_is_position(const struct ac_consumers *host, const char *text
 	return valid;
 }
 
-/* Validates what ac_consumer_check_join does not, and puts the outlet's start into the Join. Returns
- * false, with the call failed, if a field is invalid. */
+/* Validates the fields that ac_consumer_check_join does not, and puts the outlet's start into the
+ * Join. Returns false, with the call failed, if a field is invalid. */
 static bool outlet_check(const struct ac_consumer_waiter *waiter,
 	const Troupe__Consumers__Outlet *outlet, Troupe__Consumers__Join *join)
 {
@@ -129,7 +129,7 @@ static bool outlet_is_same(
 	return same;
 }
 
-/* Add is answered when the outlet's start is fixed and its entry is durable. */
+/* Returns true once Add has failed, or the outlet's start is fixed and its entry is durable. */
 static bool outlet_register(struct ac_consumer_waiter *waiter,
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *join)
 {

@@ -40,7 +40,7 @@ static struct position_key position_key_of(const Troupe__Consumer__Registration 
 
 /* ---- writing ---- */
 
-/* Clears the row if `what` is empty. */
+/* Writes the row, or clears it if `what` is empty. Returns the offset, or 0 if it cannot write. */
 static uint64_t position_rows_append(
 	struct ac_consumers *host, const struct position_key *key, struct rt_bytes what)
 {
@@ -179,7 +179,7 @@ const char *ac_position_rows_take(const struct ac_consumer *consumer)
 	return NULL;
 }
 
-/* Such a row is left if leadership changed between a removal from the registry and the row's end. */
+/* An unused row remains if the leader changed after a consumer's removal, before it was cleared. */
 void ac_position_rows_prune(struct ac_consumers *host)
 {
 	for (const struct ac_position_row *row = host->rows.list; row != NULL; row = row->next) {

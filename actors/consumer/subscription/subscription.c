@@ -2,9 +2,9 @@
  * subscription.c - keeps the position of a projection that has no database: a subscription in
  * workers, or an outlet.
  *
- * The consumer's entry in memory has the present position. A home saves it as a row of its shard
- * (position_rows.c), and the meta group's instance saves the whole entry. Either is a record, so saves
- * are spaced out, and a new leader repeats the deliveries since the last one.
+ * The consumer's registry entry in memory has the current position. A home shard saves it as a row
+ * (position_rows.c), while the meta group saves the whole entry. Each save writes a record, so
+ * saves are spaced out, and a new leader repeats the deliveries since the last save.
  */
 #include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
@@ -12,11 +12,11 @@
 #include "runtime/base/clock_skip.h"
 #include "runtime/base/text.h"
 
-#define COPIED      "copy" /* replaces the cluster's id after a start from a copy */
-#define SAVE_MS     5000u  /* between saves while events are delivered */
-#define PASSED_MS   60000u /* between saves while the position only passes other events */
-/* A save is itself a record that all positions pass. So that an idle cluster's logs stay as they are,
- * a home saves a position that has passed only a few records much more rarely. */
+#define COPIED      "copy" /* stored as the cluster id after a start from a copied directory */
+#define SAVE_MS     5000u  /* interval between saves while events are delivered */
+#define PASSED_MS   60000u /* interval between saves while all events are filtered out */
+/* A save is itself a record, which advances all positions. To keep an idle cluster's logs from
+ * growing, a home shard rarely saves a position that has advanced by only a few records. */
 #define FEW_RECORDS 1000u
 #define FEW_MS      3600000u
 
@@ -56,7 +56,8 @@ bool ac_subscription_check(
 	return true;
 }
 
-/* "Now" is the moment at which the first version started, so that a later version misses nothing. */
+/* Returns where an earlier version started, or "". A later version that starts "now" begins there
+ * too, so that it misses no event. */
 static const char *subscription_earlier_origin(const struct ac_consumer *consumer)
 {
 	const struct ac_consumer *other;
@@ -69,7 +70,7 @@ static const char *subscription_earlier_origin(const struct ac_consumer *consume
 	return "";
 }
 
-/* Returns a time after the last start from a copy, whatever the clock says. */
+/* Returns the current time, but never one before the last start from a copied data directory. */
 static uint64_t subscription_adoption_ms(const struct ac_consumer *consumer)
 {
 	const uint64_t now_ms = rt_clock_wall_ms(), copied_ms = consumer->host->options.copied_ms;
@@ -117,8 +118,8 @@ void ac_subscription_resume(struct ac_consumer *consumer)
 		ac_consumer_projection_set_position(consumer, &join, kept->position);
 		return;
 	}
-	/* The receiver may have events that a restore has lost, and would take new events with the
-	 * same sequence numbers for repeats. */
+	/* The receiver may have events that a restore has lost. It would drop new events with the
+	 * same sequence numbers as duplicates. */
 	char *why =
 		strcmp(kept->cluster, COPIED) == 0
 			? rt_text_format("the node has started from a copy of its data directory, "
@@ -178,7 +179,7 @@ const char *ac_subscription_saved_position(const struct ac_consumer *consumer)
 	return position != NULL ? position : "";
 }
 
-/* Notes that the entry's position is durable once the home's log is committed up to `offset`. */
+/* Notes that the position is durable once the home shard has committed `offset`. */
 static void subscription_note_written(struct ac_consumer *consumer, uint64_t offset)
 {
 	char *saved = RT_MUST(strdup(ac_subscription_saved_position(consumer)));
@@ -189,8 +190,8 @@ static void subscription_note_written(struct ac_consumer *consumer, uint64_t off
 	consumer->subscription.written_offset = offset;
 }
 
-/* A row is valid only for the entry with its `created_ms`, so it waits until that entry is durable.
- * Otherwise a crash during a rebuild would leave the old entry without its row. */
+/* Writes the position row, but only once the entry is durable. A row is valid only for the entry
+ * with its `created_ms`, so a crash during a rebuild could leave the old entry without a row. */
 static bool subscription_write_row(struct ac_consumer *consumer)
 {
 	const uint64_t offset =
@@ -220,7 +221,7 @@ void ac_subscription_run(struct ac_consumer *consumer, bool now)
 	}
 }
 
-/* A row overrides the position in the entry, so it must not be older. */
+/* Rewrites the row, which overrides the position in the entry and so must not be older. */
 void ac_subscription_note_saved(struct ac_consumer *consumer)
 {
 	if (consumer->entry->subscription == NULL || !ac_consumers_is_home(consumer->host)) {
@@ -270,7 +271,7 @@ void ac_subscription_load(struct ac_consumer *consumer)
 bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struct ac_call *call)
 {
 	Troupe__Consumer__Subscription *kept = consumer->entry->subscription;
-	/* Kafka has an outlet's position too, and would move it forward again. */
+	/* An outlet cannot be rebuilt: Kafka has its position too, and would advance it again. */
 	const bool rebuilds = strcmp(verb, "rebuild") == 0 && !ac_consumer_is_outlet(consumer);
 	if (!rebuilds && strcmp(verb, "take-over") != 0) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_REFUSED,
@@ -282,7 +283,7 @@ bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struc
 	if (rebuilds) {
 		ac_stream_close(consumer);
 		subscription_set_text(&kept->position, kept->origin);
-		/* From now on it counts as free of what was erased or deleted earlier. */
+		/* The receiver now counts as free of data that was erased or deleted earlier. */
 		consumer->entry->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 		consumer->entry->since_ms = 0;
 		consumer->entry->has_skipped = false;
