@@ -16,7 +16,7 @@
 #include "runtime/base/assert.h"
 
 #define LOSSES_MAX 3u
-#define TEXT_BYTES 400u /* of what a worker says for people */
+#define TEXT_BYTES 400u /* size limit of a worker's error text */
 
 enum {
 	RESULT_OUTCOME = 1,
@@ -31,14 +31,14 @@ enum {
 	OUTCOME_ERROR
 };
 
-/* The fields 1 to 4 of a message: the last of each, and how many there are. */
+/* Fields 1 to 4 of a message: the last value of each, and how often each occurs. */
 struct fields {
 	struct pr_field at[5];
 	uint32_t count[5];
-	bool plans; /* it is an Outcome with timers or effects */
+	bool plans; /* the message is an Outcome with timers or effects */
 };
 
-/* number: the field that is one; the others are bytes. */
+/* Returns false if `packed` is malformed. Field `number` must be a varint, the others bytes. */
 static bool result_read_fields(struct rt_bytes packed, uint32_t number, struct fields *out)
 {
 	struct pr_field field;
@@ -58,7 +58,7 @@ static bool result_read_fields(struct rt_bytes packed, uint32_t number, struct f
 	return got == 0;
 }
 
-/* As much as fits, in whole characters; '?' for a byte that is none. */
+/* Copies as many whole UTF-8 characters as fit into `out`. An invalid byte becomes '?'. */
 static const char *result_text(struct rt_bytes said, char *out, size_t capacity)
 {
 	size_t size = 0;
@@ -72,8 +72,9 @@ static const char *result_text(struct rt_bytes said, char *out, size_t capacity)
 	return out;
 }
 
-/* ---- what is checked ---- */
-/* descriptor NULL: JSON. The bytes are the turn's own, and are tidied in place. */
+/* ---- validation ---- */
+/* Validates a payload, as JSON if `descriptor` is NULL. JSON is compacted to one line in place,
+ * which is safe because the turn owns the bytes. */
 static rt_err result_check_payload(const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes *payload, size_t most, struct rt_errinfo *info)
 {
@@ -194,7 +195,7 @@ static rt_err result_read_reply(const struct ac_proxy *proxy, const struct ac_ca
 }
 
 /* ---- outcomes ---- */
-/* Writes or answers, as decide.c does for an aggregate in the node. */
+/* Writes the decision's record or responds, as decide.c does for an aggregate in the node. */
 static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	const struct ac_decision *decision, struct rt_errinfo *info)
 {
@@ -211,7 +212,7 @@ static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	}
 	if (cannot_delete != NULL ||
 		ac_carry_has_more_than_events(call, deletes, decision->timers.size > 0)) {
-		ac_proxy_unassign(proxy); /* The worker has applied the events. */
+		ac_proxy_unassign(proxy); /* The worker's state has the discarded events. */
 		ac_proxy_answer(proxy, call, false);
 		return RT_OK;
 	}
@@ -230,7 +231,7 @@ static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	return RT_OK;
 }
 
-/* An error: the worker did what it must not, and the call is still the caller's. */
+/* Returns an error if the worker broke a rule. The caller must then respond to the call. */
 static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	struct rt_bytes packed, struct rt_errinfo *info)
 {
@@ -288,7 +289,7 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	return result_carry_out(proxy, call, &decision, info);
 }
 
-/* The first call fails; the others are asked again, of a state that is made anew. */
+/* Fails the first call because of a worker's bug. The others are resent, on a rebuilt state. */
 static void result_defect(struct ac_proxy *proxy, const char *what)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(proxy->assignment.type);
@@ -313,13 +314,13 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 {
 	struct rt_bytes packed;
 	struct rt_errinfo info;
-	/* A defect, and an answer that drops the shard, leave nothing asked. */
+	/* proxy->asked becomes empty after a defect, or if a response drops the shard. */
 	while (proxy->asked.count > 0 && pr_item_next(&result, RESULT_OUTCOME, &packed) == 1) {
 		struct ac_call *call = ac_calls_take(&proxy->asked);
 		proxy->losses = 0;
 		proxy->full = false;
 		if (ac_decision_is_outdated(call)) {
-			/* The worker has applied what it decided, so its state is of no use. */
+			/* The worker's state includes the discarded decision, so it is unusable. */
 			ac_proxy_unassign(proxy);
 			ac_proxy_answer(proxy, call, false);
 		} else if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {
@@ -343,7 +344,7 @@ static struct ac_carry_event result_last_event(
 		proxy->seq + fields.count[OUTCOME_EVENT], proxy->time_ms};
 }
 
-/* Takes the outcomes of a carry command and of the two requests for the state around it. */
+/* Handles a turn's three outcomes: the state before, a carry command, and the state after. */
 static void result_take_carry(struct ac_proxy *proxy, struct rt_bytes result)
 {
 	struct rt_bytes outcomes[3], from_command = {0};
@@ -360,7 +361,7 @@ static void result_take_carry(struct ac_proxy *proxy, struct rt_bytes result)
 		   ac_carry_changes_state(proxy->asked.first, before.at[OUTCOME_REPLY].bytes,
 			   after.at[OUTCOME_REPLY].bytes, result_last_event(proxy, outcomes[1]))) {
 		struct ac_call *call = ac_calls_take(&proxy->asked);
-		ac_proxy_unassign(proxy); /* The worker has applied the events. */
+		ac_proxy_unassign(proxy); /* The worker's state has the discarded events. */
 		ac_proxy_answer(proxy, call, false);
 	} else {
 		result_take_outcomes(proxy, from_command);
@@ -381,7 +382,8 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	ac_proxy_broken(proxy, why);
 }
 
-/* The version is read first, so that a state from before a retirement never gets the later one. */
+/* Keeps the worker's snapshot. Reads the snapshot version before the retirement count, so that a
+ * state from before snapshots were retired is never stored under the newer version. */
 static void result_take_state(struct ac_proxy *proxy, const struct fields *fields)
 {
 	const struct ac_proxies *proxies = &proxy->shard->host->proxies;
@@ -430,7 +432,7 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 	}
 }
 
-/* Nobody waits for a state check, so it is not worth the risk of losing another worker. */
+/* Fails the state checks. No client waits for them, so a retry is not worth another worker. */
 static void result_fail_checks(struct ac_proxy *proxy)
 {
 	for (uint32_t left = proxy->calls.count; left > 0; left--) {
@@ -458,8 +460,8 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 			"three workers ended or hung while running this call; nothing was written");
 		return;
 	}
-	/* Many workers may be killed at once, through no fault of a call. The last try waits until
-	 * the polls that they left are gone. */
+	/* Many workers may be killed at once, through no fault of the call. So the last attempt
+	 * waits until the polls of those dead workers have expired. */
 	if (proxy->losses == LOSSES_MAX - 1) {
 		proxy->backoff_until_ms = now_ms + AC_POLL_MS + AC_POLL_MS / 5;
 	}

@@ -14,11 +14,11 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define PAGE_BYTES    (256u * 1024u)  /* of history in one read */
-#define TURN_BYTES    (1024u * 1024u) /* the call that reaches it is the last */
-#define EVENTS_A_CALL 8u              /* so many of the history weigh as much as a call */
-#define LOAD_EVENTS   256u            /* that any turn of a load may have */
-#define CHECK_EVENTS  128u            /* in a turn of a state check, which other calls wait for */
+#define PAGE_BYTES    (256u * 1024u)  /* most bytes of history in one read */
+#define TURN_BYTES    (1024u * 1024u) /* a turn ends with the call that reaches this size */
+#define EVENTS_A_CALL 8u              /* this many replayed events cost as much as one call */
+#define LOAD_EVENTS   256u            /* events that a turn may replay at any batch limit */
+#define CHECK_EVENTS  128u            /* events per turn of a state check; it delays other calls */
 
 enum {
 	TURN_KEY = 1,
@@ -42,11 +42,11 @@ enum {
 };
 
 struct ac_history {
-	struct ac_read read;    /* first */
-	struct ac_proxy *proxy; /* NULL: disowned while a reader has it */
+	struct ac_read read;    /* must be first, for casts */
+	struct ac_proxy *proxy; /* NULL if the proxy gave up the read while it was in flight */
 	size_t cursor;          /* the page's first record that has not been sent in full */
 	bool has_rest;          /* the next turn continues this page */
-	uint64_t sent_count;    /* of events */
+	uint64_t sent_count;    /* number of events sent so far */
 };
 
 static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
@@ -118,8 +118,8 @@ static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 	}
 }
 
-/* Will proxy_passes hold when the worker comes to the call? moving: commands go before it, so
- * the sequence number may be higher by then. */
+/* Returns true if the call may join the turn, because proxy_passes will hold when the worker
+ * reaches it. `moving` means that commands precede the call, and may raise the sequence number. */
 static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
@@ -148,7 +148,8 @@ static bool turn_check_shape(
 	return true;
 }
 
-/* Returns false if the call has failed. */
+/* Validates the call's payload, and sets *out to the bytes to send. Returns false, with the call
+ * failed, if the payload is invalid. */
 static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	const struct ac_fit *fit, struct rt_bytes *out)
 {
@@ -170,8 +171,8 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 		}
 	}
 	struct rt_errinfo info;
-	/* No text of PostgreSQL can hold it. What timers and process managers pass on is stored
-	 * already. */
+	/* Reject NUL characters, which PostgreSQL's text cannot hold. Timers and process managers
+	 * are exempt, because the data that they pass on is already stored. */
 	if (signature.message == NULL && call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 		call->firing == NULL && !ac_call_is_of_process(call) &&
 		pr_json_check_nul(*out, PR_NUL_ANYWHERE, &info) != RT_OK) {
@@ -184,8 +185,9 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	return turn_check_shape(proxy, call, *out);
 }
 
-/* A part that takes a lock ends its turn, because later calls would be decided on its events. A carry has
- * a turn of its own, on a state that was replayed. */
+/* Returns true if no more calls may join the turn. A transaction's part that takes a lock ends the
+ * turn, because later calls would be decided on its events. A carry command gets a turn of its own,
+ * on a state that was replayed without a snapshot. */
 static bool turn_has_ended(const struct ac_proxy *proxy)
 {
 	const struct ac_part *part = proxy->asked.count > 0 ? proxy->asked.last->part : NULL;
@@ -202,7 +204,8 @@ static void turn_put_state_ask(const struct ac_proxy *proxy, struct pr_buffer *t
 	}
 }
 
-/* The first calls, up to one that the node has to look at when the others are decided. */
+/* Adds waiting calls to the turn. Stops at a call that the node can check only after the earlier
+ * calls are decided. */
 static void turn_put_asks(struct ac_proxy *proxy, struct pr_buffer *text)
 {
 	struct ac_codec *codec = &proxy->shard->host->codec;
@@ -243,7 +246,7 @@ void ac_proxy_ask(struct ac_proxy *proxy)
 }
 
 /* ---- history ---- */
-/* False: this worker misreads the event, and the entity looks for one that does. */
+/* Returns false if this worker's release would misread the event; the proxy then seeks another. */
 static bool turn_put_event(struct ac_proxy *proxy, struct pr_buffer *text,
 	const struct ps_record *record, const struct ps_event *event)
 {
@@ -298,7 +301,7 @@ static bool turn_put_record(
 	return true;
 }
 
-/* The entity learns from its history where it is, and when a snapshot is due. */
+/* Updates the entity's position and snapshot counters from the history that was just sent. */
 static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, uint64_t offset)
 {
 	struct ac_entity *entity = proxy->entity;
@@ -332,8 +335,8 @@ static bool history_skip(struct ac_proxy *proxy, uint64_t first_seq)
 	return true;
 }
 
-/* Returns the sequence number at which the next turn ends at the latest. The batch limit may have been
- * reached with cheaper work than this `evolve`, so the turns of a load begin small and at most double. */
+/* Returns the last sequence number that the next turn may replay. The batch limit may stem from
+ * cheaper work than this `evolve`, so the turns of a load begin small and at most double. */
 static uint64_t history_turn_end(const struct ac_proxy *proxy)
 {
 	const uint64_t fitting =
@@ -436,7 +439,8 @@ static void history_page_read(struct ac_read *read)
 		}
 		ac_proxy_answer_deleted(proxy, &deleted);
 	} else if (!ac_catalog_mark_is_reached(proxy->shard)) {
-		ac_proxy_unassign(proxy); /* A follower gets new records while it reads. */
+		/* A follower may get records of an unknown release mid-read. */
+		ac_proxy_unassign(proxy);
 	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
 						      read->load.snapshot.version)) {
 		proxy->phase = AC_PROXY_READING;

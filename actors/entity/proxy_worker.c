@@ -11,13 +11,13 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define WAIT_MS 5000u /* that calls wait for a worker */
+#define WAIT_MS 5000u /* how long calls wait for a worker */
 
-/* Something in the history that a release could not read. There is one for each release at most. */
+/* A part of the entity's history that a release could not read; at most one for each release. */
 struct ac_need {
 	struct ac_need *next;
-	const struct ac_type *broken; /* its code failed on the history; `why` is what it said */
-	struct ac_message event;      /* else: the event that it misreads */
+	const struct ac_type *broken; /* the release whose code failed, with its error in `why` */
+	struct ac_message event;      /* if `broken` is NULL: the event that was misread */
 	char why[RT_ERRINFO_TEXT];
 	uint8_t bytes[];
 };
@@ -52,12 +52,12 @@ static struct ac_need *proxy_add_need(struct ac_proxy *proxy, size_t size)
 	return need;
 }
 
-/* "release 1 lacks field fee of event Paid; start a worker of release 2" */
+/* Appends a reason like "release 1 lacks field fee of event Paid; start a worker of release 2". */
 static void proxy_describe(const struct ac_type *reader, const struct ac_message *message,
 	const struct ac_fit *fit, struct pr_buffer *out)
 {
 	struct ac_misread why = fit->why;
-	why.renamed = NULL; /* That guess is for whoever writes the next release. */
+	why.renamed = NULL; /* The hint about a rename is only for the next release's author. */
 	pr_buffer_printf(out, "release %u ", ac_release_number(reader));
 	ac_schema_describe(message, &why, out);
 	if (fit->writer != NULL) {
@@ -88,7 +88,7 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	pr_buffer_clear(&text);
 	snprintf(unfit, sizeof(unfit), "it does not read %s", what);
 	ac_session_unfit(proxy->assignment.session, pid, unfit);
-	proxy->replays = false; /* The snapshot may be one of the next worker's. */
+	proxy->replays = false; /* The next worker may be able to use the snapshot. */
 	ac_proxy_unassign(proxy);
 }
 
@@ -113,10 +113,10 @@ void ac_proxy_forget_needs(struct ac_proxy *proxy)
 struct search {
 	const struct ac_proxy *proxy;
 	const struct ac_call *call;
-	const struct ac_need *unread; /* by one of the workers */
-	const struct ac_type *reader; /* the newest that reads the history, and not the call */
-	struct ac_fit fit;            /* why not */
-	bool later;                   /* such a one reads a later call */
+	const struct ac_need *unread; /* a part of the history that some worker cannot read */
+	const struct ac_type *reader; /* newest release that reads the history but not the call */
+	struct ac_fit fit;            /* why `reader` cannot read the call */
+	bool later;                   /* a release that reads the history reads a later call */
 };
 
 static bool proxy_fits(void *arg, const struct ac_type *type)
@@ -179,8 +179,9 @@ static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 	uint32_t before = proxy->calls.count;
 	for (uint32_t left = all ? before : 1; left > 0 && proxy->calls.count > 0; left--) {
 		const struct ac_call *call = proxy->calls.first;
-		/* Early, so that the reason reaches a caller who gives up at the deadline. A timer
-		 * is retried anyway, and would keep the other timers of its shard waiting. */
+		/* Fail before the deadline, so that the caller still gets the reason. A timer's
+		 * call fails at once: it is retried anyway, and would block the shard's other
+		 * timers. */
 		if (over || call->firing != NULL ||
 			(call->deadline_ms != 0 &&
 				call->deadline_ms < now_ms + 2 * AC_PROXY_SWEEP_MS)) {
@@ -195,7 +196,7 @@ static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 	}
 }
 
-/* A worker reads the history, but none reads the first call as well. */
+/* Handles the case that some worker can read the history, but none can also read the first call. */
 static void proxy_without_reader(
 	struct ac_proxy *proxy, const struct search *search, const char *type)
 {
@@ -213,7 +214,7 @@ static void proxy_without_reader(
 		search->unread != NULL ? " and the entity's history" : "");
 	proxy_describe(search->reader, &message, &search->fit, &why);
 	pr_buffer_add(&why, "", 1);
-	/* It does not hold up calls that can be served. */
+	/* Fail the call at once if waiting would block calls that can be served. */
 	if (search->later || proxy->full) {
 		proxy_fail_first(proxy, why.data);
 	} else {
@@ -234,7 +235,7 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 	if (search->reader != NULL) {
 		proxy_without_reader(proxy, search, name);
 	} else if (search->unread != NULL && search->unread->broken != NULL) {
-		/* The entity is not kept in quarantine: the next program may do better. */
+		/* The entity does not stay quarantined, because the next release may succeed. */
 		snprintf(why, sizeof(why), "%s", search->unread->why);
 		ac_proxy_forget_needs(proxy);
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
@@ -313,7 +314,7 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 		ac_proxy_restart_state(proxy);
 	}
 	proxy->retirements = retirements;
-	/* A carry makes the state permanent, so it must not rest on a snapshot that no check has seen. */
+	/* A carry command makes the state permanent, so avoid snapshots, which may be unchecked. */
 	if (ac_carry_is_command(search.call) && (proxy->had_snapshot || !proxy->begun)) {
 		proxy->replays = true;
 		if (proxy->had_snapshot) {

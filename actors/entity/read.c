@@ -9,11 +9,11 @@
 #include "runtime/base/assert.h"
 
 struct ac_read_patches {
-	uint64_t hash, applied; /* of the entity; the patches after this sweep are pending */
+	uint64_t hash, applied; /* the entity's hash, and the last sweep that was applied */
 	struct ps_offsets unindexed;
 	bool loaded;
 	struct ps_patches list;
-	struct rt_arena arena; /* of the page's changed records */
+	struct rt_arena arena; /* holds the patched copies of the page's records */
 };
 
 /* ---- pending patches ---- */
@@ -55,13 +55,14 @@ static rt_err read_load_patches(struct ac_read *read, struct ps_store *store)
 	const rt_err err =
 		ps_patches_read(&patches->list, store, load->shard, &indexed, &load->info);
 	free(indexed.at);
-	/* A snapshot may be from before the patches. */
+	/* Skip snapshots if there are patches, because a snapshot may predate them. */
 	load->want_snapshot = load->want_snapshot && patches->list.count == 0;
 	return err;
 }
 
-/* A patch that the read does not know must not be mixed in. A sweep may have applied it to only some
- * pages, and an event that follows it does not fit the events from before it. */
+/* Applies pending patches to the page. Returns RT_E_AGAIN if a patch that is newer than the read
+ * may affect it: a sweep may have applied that patch to only some pages, and events written after
+ * the patch do not fit the unpatched ones. */
 static rt_err read_apply_patches(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;
@@ -141,8 +142,8 @@ static void read_newest(struct ac_read *read, struct ps_store *store)
 	read->tail_read = kept;
 }
 
-/* Was the snapshot taken by read->at_time_ms? It has no time, but the record it was taken after
- * has. */
+/* Returns true if the snapshot was taken by read->at_time_ms. A snapshot has no timestamp, so this
+ * uses that of the last record it covers. */
 static bool is_of_then(
 	const struct ac_read *read, struct ps_store *store, const struct ps_snapshot *snapshot)
 {
@@ -174,7 +175,7 @@ static void skip_to_time(struct ac_read *read, struct ps_store *store)
 
 /* ---- tombstones ---- */
 
-/* Returns true if the record is the entity's and has events. It is then taken for its last one. */
+/* If the record is the entity's and has events, notes it as the last record and returns true. */
 static bool read_take_last(struct ac_read *read, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_record record;
@@ -199,7 +200,7 @@ static rt_err read_get_last(
 	return RT_OK;
 }
 
-/* Looks at the entity's last record, for a page that need not have it. */
+/* Reads the entity's last record separately, for a page that may not include it. */
 static rt_err read_look_up_end(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;
@@ -223,14 +224,14 @@ static rt_err read_look_up_end(struct ac_read *read, struct ps_store *store)
 	return err;
 }
 
-/* The usual load reads up to the entity's end, and needs no further read for this. */
+/* Finds the entity's last record. An ordinary load has read it already, and needs no extra read. */
 static void read_find_end(struct ac_read *read, struct ps_store *store)
 {
 	struct ps_load *load = &read->load;
 	const bool is_whole = load->err == RT_OK && !load->more && load->upto_seq == UINT64_MAX &&
 			      (load->record_count > 0 || load->from_seq == 1 ||
 				      load->has_snapshot || read->covered != 0);
-	/* The tail was listed before the index was read, so the page may end with a newer record. */
+	/* The tail was listed before the index was read, so the page may be newer than it. */
 	const uint64_t indexed = load->err == RT_OK && load->record_count > 0
 					 ? load->offsets[load->record_count - 1]
 					 : 0;
@@ -296,11 +297,11 @@ static void read_finish(struct ps_job *job)
 
 _Static_assert(offsetof(struct ac_read, load.job.post) == 0, "refused() casts");
 
-/* A full queue of the readers ends in done too, as a post, so that it never runs inside start. */
+/* Reports a full read queue. It is posted, so that `done` never runs inside ac_read_start. */
 static void read_refused(struct rt_thread *thread, struct rt_post *post)
 {
 	(void)thread;
-	struct ac_read *read = (struct ac_read *)post; /* The post is the first thing in the job. */
+	struct ac_read *read = (struct ac_read *)post; /* The post is the struct's first member. */
 	read->done(read);
 }
 
@@ -323,7 +324,7 @@ uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq)
 	struct rt_bytes bytes;
 	size_t cursor = 0;
 	uint64_t offset;
-	/* After an import the record may be in the tail, behind records without events. */
+	/* After an import, the first event may be in the tail, behind records without events. */
 	while (ac_read_next(read, &cursor, &offset, &bytes) &&
 		ps_record_decode(bytes, &first) == RT_OK) {
 		if (first.event_count > 0) {

@@ -28,12 +28,12 @@ struct ac_read {
 	/* If not 0, only this many events are read: the newest ones up to load.upto_seq. The first
 	 * page sets load.from_seq to the first of them, and lowers load.upto_seq to the last. */
 	uint32_t newest_count;
-	uint64_t last_seq; /* of the entity, once its end has been looked up; 0 without events */
+	uint64_t last_seq; /* the entity's last sequence number, once looked up; 0 without events */
 	/* Set with the first page. If the entity is deleted, the page is not to be used. */
 	struct ac_deleted deleted;
 	bool end_is_known;       /* `deleted` has been looked up */
 	uint64_t swept, patched; /* the shard's newest sweep and patch when the read began */
-	uint64_t committed;      /* and its newest record */
+	uint64_t committed;      /* the shard's last committed offset when the read began */
 	struct ac_read_patches *patches; /* NULL if the entity can have no pending patch */
 	void (*done)(struct ac_read *read);
 };
@@ -49,8 +49,8 @@ void ac_read_start(struct ac_read *read, struct ac_host *host);
  * *cursor set to 0. Returns false at the end. */
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,
 	struct rt_bytes *out_record);
-/* Returns the first sequence number of the page if it begins anew, later than after event `seq`,
- * because the events in between have expired. Otherwise returns 0. */
+/* If the page's history begins with a gap after event `seq`, because events have expired, returns
+ * the first sequence number after the gap. Otherwise returns 0. */
 uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq);
 /* Frees the current page, and starts reading the page that begins at `from_seq`, without a
  * snapshot. */

@@ -12,7 +12,7 @@
 #include "runtime/base/log.h"
 
 struct recovery {
-	struct ac_read read; /* first */
+	struct ac_read read; /* must be first, for casts */
 	struct ac_entity *entity;
 };
 
@@ -121,7 +121,7 @@ void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid
 	}
 }
 
-/* An empty state again, after a snapshot that could not be restored, or only in part. */
+/* Resets the state to empty, after a snapshot could not be restored, or only in part. */
 static void renew_state(struct ac_entity *entity)
 {
 	ac_state_done(entity->aggregate, ac_entity_pid(entity), entity->state);
@@ -212,13 +212,14 @@ static void page_read(struct ac_read *read)
 	} else {
 		recovery_free(recovery);
 		ac_count(&host->count.recoveries, 1);
-		ac_snapshot_if_due(entity); /* The next load is faster, even if no command comes. */
+		/* This speeds up the next load, even without commands. */
+		ac_snapshot_if_due(entity);
 		ac_entity_resume(entity);
 	}
 }
 
-/* Begins with a state that another node sent (host->known). True: only later events are to be
- * read. */
+/* Restores a state that another node sent (host->known). Returns true if it did, so that only the
+ * later events must be read. */
 static bool restore_known(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;

@@ -19,7 +19,7 @@
 #include "runtime/base/instant.h"
 
 struct repeat {
-	struct ps_lookup lookup; /* first */
+	struct ps_lookup lookup; /* must be first, for casts */
 	struct ac_entity *entity;
 	struct ac_call *call;
 };
@@ -27,8 +27,8 @@ struct repeat {
 static void repeat_read(
 	struct ac_entity *entity, struct ac_call *call, uint64_t offset, uint64_t below);
 
-/* NULL: there is none of that name. The worker that has the entity may be older than the one that
- * decided. */
+/* Returns the type of the call's command, or NULL if the name is unknown. The entity's current
+ * worker may run an older release than the one that decided the original command. */
 static const struct troupe_command_type *repeat_command_of(
 	const struct ac_entity *entity, const struct ac_call *call)
 {
@@ -39,14 +39,14 @@ static const struct troupe_command_type *repeat_command_of(
 	return index < 0 ? NULL : &ac_type_aggregate(type)->commands[index];
 }
 
-/* Sets call->content. False: the payload is malformed, and the call has failed. */
+/* Sets call->content. Returns false, with the call failed, if the payload is malformed. */
 static bool repeat_compute_content(
 	struct ac_entity *entity, struct ac_call *call, const struct troupe_command_type *command)
 {
 	struct ac_codec *codec = &entity->shard->host->codec;
 	struct rt_bytes payload;
-	/* Since an upgrade there may be no command of this name: then only a named content is
-	 * known. */
+	/* An upgrade may have removed the command. Then the content hash is known only if the
+	 * caller supplied one. */
 	call->content = call->in.content != 0 ? ac_content_of_hash(&call->in, 0) : 0;
 	bool good = true;
 	if (command != NULL) {
@@ -60,7 +60,7 @@ static bool repeat_compute_content(
 	return good;
 }
 
-/* The record's answer, as the first caller got it. */
+/* Rebuilds the original response from the command's stored record. */
 static void answer_from(struct repeat *repeat, const struct troupe_command_type *command,
 	const struct ps_record *record)
 {
@@ -77,7 +77,8 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	}
 	ac_reply_put(call, command == NULL ? NULL : command->reply, record->answer,
 		refused ? why : NULL);
-	/* An empty reply would be misread. A process manager or schedule needs the outcome to go on. */
+	/* Report an erased reply, since an empty one would be misread. Process managers and
+	 * schedules are exempt, because they need the outcome to continue. */
 	if (record->stripped == PS_STRIPPED_REPLY && !refused && !call->in.settled) {
 		ac_call_fail(call, TROUPE__CODE__CODE_GONE,
 			"the command has taken effect, but its reply was erased since");
@@ -85,8 +86,9 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	ac_count(&repeat->entity->shard->host->count.repeated, 1);
 }
 
-/* The command id belongs to the first part of a transaction. The record of a later part has it too, but
- * only that transaction finds the record. `stored` is NULL for the record of a single command. */
+/* Compares the call with a stored record that has its command id. A transaction's id belongs to its
+ * first part; the records of later parts match only that same transaction. `stored` is NULL for the
+ * record of a single command. */
 static enum ac_sender_match repeat_compare(const struct ac_call *call,
 	const struct ps_record *record, const struct ps_together *stored)
 {
@@ -106,12 +108,12 @@ static enum ac_sender_match repeat_compare(const struct ac_call *call,
 		       : match;
 }
 
-/* Returns true if the call has its response. False: the record is another sender's. */
+/* Returns true if the call's response is set, and false if the record is another sender's. */
 static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 {
 	struct ac_entity *entity = repeat->entity;
 	struct ac_call *call = repeat->call;
-	/* The table in memory knows hashes only, and a caller can make those collide. */
+	/* The dedupe table in memory has only hashes, and a caller can make them collide. */
 	if (!rt_bytes_equal(record->pid, ac_entity_pid(entity)) ||
 		!rt_bytes_equal(record->command_id, call->in.command_id)) {
 		return false;
@@ -140,7 +142,8 @@ static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 	return match != AC_SENDER_OTHER;
 }
 
-/* True: an older record is being read, and the entity stays paused. */
+/* Handles a finished lookup. Returns true if it now reads an older record, with the entity still
+ * paused. */
 static bool repeat_take(struct repeat *repeat)
 {
 	struct ac_entity *entity = repeat->entity;
@@ -151,7 +154,7 @@ static bool repeat_take(struct repeat *repeat)
 	bool found = lookup->err == RT_OK && lookup->found &&
 		     ps_record_decode(lookup->record, &record) == RT_OK;
 	if (found && repeat_match(repeat, &record)) {
-		/* The record is committed, so this is the answer whichever node leads by now. */
+		/* The record is committed, so the response is valid even under a new leader. */
 		ac_answer(host, call);
 	} else if (entity->leaving || entity->status != AC_PAUSED) {
 		ac_hand_back(host, call);
@@ -164,7 +167,7 @@ static bool repeat_take(struct repeat *repeat)
 	} else if (lookup->err == RT_OK && !lookup->found) {
 		RT_ASSERT(
 			lookup->offset == 0); /* A committed record stays while this node leads. */
-		/* The call goes before later ones. */
+		/* The command id is new. Requeue the call ahead of later calls. */
 		call->id_is_new = true;
 		ac_calls_add_first(&entity->waiting, call);
 	} else {

@@ -55,7 +55,7 @@ void *ac_payload_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *
 	return message;
 }
 
-/* The number of a field that the message, or one in it, does not know; 0: there is none. */
+/* Returns the number of an unknown field, at any depth of the message, or 0 if there is none. */
 static uint32_t reply_unknown_field(const ProtobufCMessage *message)
 {
 	const ProtobufCMessageDescriptor *descriptor = message->descriptor;

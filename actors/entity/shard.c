@@ -17,7 +17,7 @@
 #include "runtime/base/hash.h"
 
 #define TRIM_TRIES 64u
-#define STOP_WORK  32768u /* entities, and KiB of their states, that a thread saves at a stop */
+#define STOP_WORK  32768u /* a thread's budget for snapshots at shutdown, in entities plus KiB */
 
 void ac_host_init(struct ac_host *host)
 {
@@ -84,7 +84,7 @@ void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms)
 	while (entity != NULL && tries++ < 4096 &&
 		entity->used_ms + host->passivate_after_ms <= now_ms) {
 		struct ac_entity *next = TAILQ_PREV(entity, ac_uses, use);
-		/* A large state may be saved, which takes as long as several small ones. */
+		/* Passivation may save the state, so a large state uses up more of the budget. */
 		tries += entity->snapshots.events > 0 ? entity->snapshots.size / 1024 : 0;
 		(void)ac_entity_passivate(entity);
 		entity = next;
@@ -193,7 +193,7 @@ bool ac_call_reads_store(const struct ac_call *call)
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call)
 {
 	const struct ac_type *type = ac_registry_known(shard->host->codec.registry, call->in.type);
-	RT_ASSERT(type != NULL); /* sh_calls_check */
+	RT_ASSERT(type != NULL); /* sh_calls_check has rejected unknown types. */
 	ac_stream_call(shard, type, call);
 }
 
@@ -242,7 +242,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 		return;
 	}
 	const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
-	RT_ASSERT(type != NULL); /* sh_calls_check */
+	RT_ASSERT(type != NULL); /* sh_calls_check has rejected unknown types. */
 	uint8_t at[PS_PID_MAX];
 	struct rt_bytes pid = ac_call_pid(call, at);
 	struct ac_entity *entity = ac_entity_find(shard, call->hash, pid);
@@ -300,7 +300,7 @@ uint64_t ac_shard_append(
 	uint32_t entry;
 	uint8_t *at = ps_round_add(round, shard->index, ps_record_size(head, events), &entry);
 	if (at == NULL) {
-		shard->catalog_term = 0; /* The next record must have the mark. */
+		shard->catalog_term = 0; /* The next record must carry the catalog marker. */
 		return 0;
 	}
 	ps_record_encode(at, head, events);
@@ -358,8 +358,8 @@ void ac_shard_note_patch(struct ac_shard *shard, uint64_t offset, const struct p
 	ac_unindexed_add(&shard->patches, offset, rt_hash(record->pid.data, record->pid.size));
 }
 
-/* Tells `unindexed` of all committed records before the first answer leaves, because an answer may
- * lead to a drop of the shard or to another commit. */
+/* Adds the newly committed records to `unindexed`. This must precede the first response, because a
+ * response may drop the shard or cause another commit. */
 static void note_committed(struct ac_shard *shard)
 {
 	for (uint32_t i = 0; i < shard->pending_count; i++) {
@@ -405,7 +405,7 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 			ac_repeat_lookup(entity, item.call, item.offset);
 			break;
 		}
-		entity->pending--; /* Not earlier: confirm may drop the shard. */
+		entity->pending--; /* Only now, because host->confirm may drop the shard. */
 		ac_entity_update(entity);
 	}
 	forget_indexed(shard);
@@ -426,7 +426,7 @@ static void drop_pending(struct ac_shard *shard, struct ac_calls *dropped, uint6
 			item.entity->pending--;
 		}
 		may_commit |= item.kind == AC_PENDING_RECORD && item.offset <= kept_upto;
-		/* Of the records of an import, only the last has the call. */
+		/* An import writes several records, and only the last holds the call. */
 		if (item.call != NULL) {
 			ac_calls_add(may_commit ? unknown : dropped, item.call);
 			may_commit = false;
@@ -476,7 +476,7 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 	shard->hold = (struct ac_hold){0};
 	forget_passivated(shard);
 	ac_dedupe_cut(&shard->dedupe, shard->committed + 1);
-	/* The calls leave last: whatever their owners do then finds nothing of the lost state. */
+	/* Release the calls last, so that their callbacks see nothing of the dropped state. */
 	while ((call = ac_calls_take(&unknown)) != NULL) {
 		call->out.events = 0;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN, "%s", why);

@@ -60,8 +60,8 @@ struct ac_proxies {
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
 	struct rt_timer sweep; /* retries the parked proxies; runs only while there are some */
 	struct pr_buffer turn; /* scratch buffer in which a turn is built */
-	/* If set, it sees each entity with events that has had a turn, and each single read with
-	 * its call, which is otherwise NULL. */
+	/* Optional hook for state checks. It is called after each turn of an entity with events
+	 * (`read` is NULL), and for each single read of a state (`read` is its call). */
 	void (*sample)(void *arg, struct ac_proxy *proxy, const struct ac_call *read);
 	void *sample_arg;
 	bool given;   /* true if turns were enqueued and wait for ac_sessions_flush */
@@ -158,7 +158,8 @@ struct ac_hold {
 	uint64_t hash;
 	uint64_t until; /* if not 0, the hold ends when this offset is committed */
 	struct ac_calls calls;
-	/* A borrowed, encoded patch that is not in the log, which reads of the entity apply; or empty. */
+	/* A patch that is being tested and is not in the log yet, or empty. Reads of the entity
+	 * apply it. The bytes are encoded and borrowed. */
 	struct rt_bytes trial;
 };
 
@@ -177,7 +178,7 @@ struct ac_shard {
 	uint64_t timers_offset;
 	struct ac_timers *timers; /* the shard's timers, for use by host->planned */
 	uint64_t secret[2]; /* secret key for ac_decision_random; set it before the shard leads */
-	/* The last catalog mark that was written here, and its record's term (catalog_mark.h). */
+	/* The last catalog marker written to this log, and its record's term (catalog_mark.h). */
 	struct ac_catalog_need catalog_need;
 	uint64_t catalog_term;
 
@@ -248,7 +249,8 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
 /* Serves a query, or a read of state or events, from the records that are committed here. */
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call);
-/* Returns true for a read of state or events. Only one by AC_HELD_STATE_BY goes to an entity. */
+/* Returns true for a read of state or events. The store serves these, except that a read whose `by`
+ * is AC_HELD_STATE_BY may go to the entity. */
 bool ac_call_reads_store(const struct ac_call *call);
 #define AC_OFFSET_WAIT_MS 5000u
 /* Adds a record, of an entity or of the shard itself, to the open round. Returns its offset, or 0
@@ -296,8 +298,8 @@ void ac_shard_committed(struct ac_shard *shard, uint64_t upto);
  * filled from the store again; the result of a fill that began earlier must be discarded. */
 void ac_shard_reset(struct ac_shard *shard);
 
-/* Holds a call until `offset` is committed. `call` is NULL for a record of an entity if the next record
- * that is held has the call of both. */
+/* Holds a call until `offset` is committed. If one call writes several records of an entity, pass
+ * NULL as `call` for all but the last record. */
 void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t offset,
 	struct ac_entity *entity, struct ac_call *call);
 /* Delivers the call's response through host->answered. Use it also to complete a call that

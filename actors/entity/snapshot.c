@@ -7,19 +7,19 @@
 #include "actors/module/module_code.h"
 #include "runtime/base/log.h"
 
-/* When a shard is handed to another node: entities used in this time are likely to be used
- * there. */
+/* Before a leadership transfer, entities used this recently get a snapshot, because the new leader
+ * will probably need them. */
 #define HOT_USED_MS  1000u
-#define HOT_MAX      256u  /* entities of a shard */
-#define HOT_SCAN_MAX 4096u /* most recently used entities of the thread, in all its shards */
+#define HOT_MAX      256u  /* most such snapshots for one shard */
+#define HOT_SCAN_MAX 4096u /* most entities of the thread's LRU list to scan, across its shards */
 
-/* A passivated entity gets a snapshot after this share of the usual number of events. */
+/* Passivation takes a snapshot once there are snapshot_every / PASSIVATION_SHARE new events. */
 #define PASSIVATION_SHARE 25u
-/* Loading an event costs about as much as writing so many bytes of a state, because each event is in
- * another compressed block. */
+/* Loading an event costs about as much as writing this many bytes of state, because each event is
+ * in a different compressed block. */
 #define EVENT_COST_BYTES  4096u
 
-#define AWAITS_RELEASE UINT64_MAX /* as the offset of a snapshot */
+#define AWAITS_RELEASE UINT64_MAX /* a snapshot's offset until its entity is unlocked */
 
 bool ac_snapshot_encode(struct ac_entity *entity)
 {
@@ -37,7 +37,8 @@ bool ac_snapshot_encode(struct ac_entity *entity)
 	return true;
 }
 
-/* size: of the state. The next one is due when its events are as large. */
+/* Resets the counters. The next snapshot needs at least `size` (the state's) bytes of new
+ * events. */
 static void snapshot_count_anew(struct ac_entity *entity, size_t size)
 {
 	entity->snapshots.size = (uint32_t)size;
@@ -84,7 +85,7 @@ static void snapshot_take(struct ac_entity *entity)
 		ac_snapshot_keep(entity, ac_out_piece(out, &out->reply),
 			ac_type_snapshot_version(entity->type));
 	} else {
-		/* Not retried at every command: saving a large state takes time. */
+		/* Postpone the next attempt, because saving a large state is slow. */
 		snapshot_count_anew(entity, AC_STATE_BYTES);
 	}
 }

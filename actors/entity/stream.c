@@ -19,11 +19,11 @@
 #include "runtime/base/instant.h"
 
 #define WAIT_MAX_MS 60000u
-#define FUTURE_MS   60000u /* that clocks may differ by */
+#define FUTURE_MS   60000u /* tolerated clock skew for a read as of a time */
 
 /* One read of an entity that is in progress. It is in the shard's list of waiters. */
 struct ac_waiter {
-	struct ac_read read; /* first */
+	struct ac_read read; /* must be first, for casts */
 	struct ac_shard *shard;
 	const struct ac_type *type;
 	struct ac_call *call;
@@ -31,20 +31,20 @@ struct ac_waiter {
 	uint64_t from_seq, upto_seq;
 	uint32_t wait_ms;
 	uint64_t started_ms;
-	uint64_t term; /* of the shard when reading began */
+	uint64_t term; /* the shard's term when the read began */
 	uint32_t resets;
-	bool backwards;     /* KIND_EVENTS: the newest events up to upto_seq, newest first */
+	bool backwards;     /* KIND_EVENTS: return the last events up to upto_seq, newest first */
 	bool stale;         /* served by a shard that does not lead */
-	bool waiting, wake; /* wake: an event came while it was reading */
+	bool waiting, wake; /* `wake`: an event was committed during the read */
 	struct rt_timer timer;
 	LIST_ENTRY(ac_waiter) place;
-	/* KIND_STATE, KIND_QUERY */
+	/* These fields are for KIND_STATE and KIND_QUERY. */
 	void *state;
-	struct ac_proxy *proxy; /* instead, of a type that workers run */
+	struct ac_proxy *proxy; /* replaces `state` for an aggregate that runs in workers */
 	uint64_t seq;
-	uint64_t at_time_ms; /* KIND_STATE as of a time: looks for upto_seq first; 0: it is known */
+	uint64_t at_time_ms; /* the time of a past state to read; 0 once upto_seq is known */
 	uint64_t first_ms;   /* time of the first event that was looked at */
-	bool looking;        /* some of its pages were looked at */
+	bool looking;        /* the search for at_time_ms has seen a record */
 };
 
 static void stream_start(struct ac_waiter *waiter);
@@ -75,7 +75,7 @@ static void make_state(struct ac_waiter *waiter)
 	ac_state_init(aggregate, ac_call_pid(waiter->call, pid), id, waiter->state);
 }
 
-/* Ends the request. The call is the caller's. */
+/* Frees the waiter and returns its call, which the caller must complete. */
 static struct ac_call *stream_end(struct ac_waiter *waiter)
 {
 	struct ac_call *call = waiter->call;
@@ -96,7 +96,7 @@ static void stream_fail(struct ac_waiter *waiter, uint32_t code, const char *tex
 	ac_answer(host, stream_end(waiter));
 }
 
-/* Sends the answer: a stale one at once, else once this node surely still leads. */
+/* Sends the response: at once for a stale read, otherwise after leadership is confirmed. */
 static void stream_finish(struct ac_waiter *waiter)
 {
 	struct ac_shard *shard = waiter->shard;
@@ -114,9 +114,9 @@ static void finish_events(struct ac_waiter *waiter)
 	stream_finish(waiter);
 }
 
-/* True: the shard was dropped while the store was read, and the call was handed back. Another
- * leader may have answered with something newer since, even if this node leads again. A stale read
- * is handed back only when the log was replaced: the offset that it had to see may be gone. */
+/* Returns true, with the call handed back, if the shard was dropped during the read. Another leader
+ * may have served newer data since, even if this node leads again. A stale read is handed back only
+ * if the log was replaced, because the offset that it had to see may be gone. */
 static bool is_overtaken(struct ac_waiter *waiter)
 {
 	struct ac_shard *shard = waiter->shard;
@@ -128,8 +128,8 @@ static bool is_overtaken(struct ac_waiter *waiter)
 	return true;
 }
 
-/* A backward page is read forwards, and then reversed. If its events are too large, the newest ones
- * are missing, and fewer events are read instead. */
+/* A backward page is read forwards, and then reversed. If the page fills up before it has the
+ * newest events, the read restarts with a lower limit. */
 static void finish_backwards(struct ac_waiter *waiter, bool is_full)
 {
 	struct ac_page *page = &waiter->page;
@@ -160,7 +160,7 @@ static void events_read(struct ac_waiter *waiter)
 	while (has_space && ac_read_next(read, &cursor, &offset, &record)) {
 		struct ps_record head;
 		if (ps_record_decode(record, &head) != RT_OK) {
-			continue; /* The reader checked it. */
+			continue; /* The reader thread has validated the record. */
 		}
 		struct ac_page_row row = {
 			.shard = waiter->shard->index, .offset = offset, .record = &head};
@@ -259,7 +259,7 @@ void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes js
 	}
 }
 
-/* The state as JSON, from the snapshot message of the aggregate. */
+/* Responds with the state as JSON, converted from the aggregate's snapshot message. */
 static void answer_state(struct ac_waiter *waiter)
 {
 	struct ac_host *host = waiter->shard->host;
@@ -328,7 +328,7 @@ static void not_yet(struct ac_waiter *waiter)
 	stream_finish(waiter);
 }
 
-/* False: the snapshot could not be restored, and all events are read instead. */
+/* Restores the page's snapshot, if any. If that fails, rereads from event 1 and returns false. */
 static bool use_snapshot(struct ac_waiter *waiter)
 {
 	struct ac_read *read = &waiter->read;
@@ -395,7 +395,8 @@ static void look_for_time(struct ac_waiter *waiter)
 	}
 	while (ac_read_next(&waiter->read, &cursor, &offset, &bytes)) {
 		if (ps_record_decode(bytes, &record) != RT_OK) {
-			continue; /* The reader checked it; replay says what is wrong. */
+			/* The reader thread validated it; the replay reports any error. */
+			continue;
 		}
 		if (!waiter->looking) {
 			waiter->first_ms = record.time_ms;
@@ -435,7 +436,8 @@ static void stream_page_read(struct ac_read *read)
 		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
 	} else if (read->deleted.time_ms != 0) {
 		ac_deletion_fail(waiter->call, &read->deleted);
-		waiter->call->out.offset = read->deleted.offset; /* A run that waits rests on it. */
+		/* A waiting run records this offset as a cause. */
+		waiter->call->out.offset = read->deleted.offset;
 		stream_finish(waiter);
 	} else if (waiter->at_time_ms != 0) {
 		time_read(waiter);
@@ -463,7 +465,7 @@ static void stream_ask_worker(struct ac_waiter *waiter)
 	ac_proxy_add(waiter->proxy, waiter->call);
 }
 
-/* Reads from from_seq on, with the newest records as the shard knows them now. */
+/* Starts or restarts the read at from_seq, including the records that are committed by now. */
 static void stream_start(struct ac_waiter *waiter)
 {
 	struct ac_shard *shard = waiter->shard;

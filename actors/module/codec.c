@@ -23,7 +23,7 @@ void ac_codec_done(struct ac_codec *codec)
 	ac_out_done(&codec->scratch);
 }
 
-/* Runs the upcasters from the stored version up; *payload ends as the newest version's bytes. */
+/* Runs the chain of upcasters from the stored version, and sets *payload to the result. */
 static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_type *type,
 	const struct ps_event *stored, struct rt_bytes *payload, struct rt_errinfo *info)
 {

@@ -10,9 +10,9 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-/* Each witness reads the fields that were set for it. */
+/* What this thread is running. Each witness_* function reads only the fields set for it. */
 static _Thread_local struct {
-	const char *name; /* of the aggregate or reader; lies in its module */
+	const char *name; /* aggregate or consumer name; its address identifies the module */
 	const struct pr_call *call;
 	const struct ps_record *record;
 	const struct ps_event *stored;
@@ -21,7 +21,7 @@ static _Thread_local struct {
 } context;
 static void (*_Atomic reporter)(struct ac_crash *crash);
 
-/* ---- keys; they are stored, and compared between nodes ---- */
+/* ---- quarantine keys, which are stored and compared between nodes ---- */
 
 static uint64_t blame_key(uint64_t key, struct rt_bytes one, struct rt_bytes other)
 {
@@ -42,8 +42,9 @@ static uint64_t blame_call_key(const struct pr_call *call)
 	return blame_key(blame_words_key(call), call->type, call->id);
 }
 
-/* A route may also generate a new entity id each time. Requests without a body and parameters are
- * too alike to be recognized. */
+/* Returns a key without the entity id, since a route may generate a new id for each attempt.
+ * Returns 0 for an existing entity, and for requests without body or parameters, which look
+ * alike. */
 static uint64_t blame_request_key(const struct pr_call *call, uint64_t seq)
 {
 	return call->content > AC_CONTENT_GIVEN && seq == 0
@@ -131,7 +132,7 @@ static void witness_upcast(struct rt_crash_text *text)
 	blame_report(text, &crash);
 }
 
-/* ---- before the function ---- */
+/* ---- before application code runs ---- */
 
 static void blame_begin(const char *what, const char *name, struct rt_bytes whose,
 	void (*witness)(struct rt_crash_text *text))

@@ -4,11 +4,11 @@
  * crashed a node twice (crashes.h).
  *
  * Call ac_blame_call, _entity, _replay, _event or _upcast before running the application's
- * function, whose name is `what`, and call rt_crash_done afterwards. These functions only store
+ * function, whose name is `what`, and call rt_crash_leave afterwards. These functions only store
  * pointers; the crash report and its keys are computed in the signal handler.
  *
  * Threads: any thread; each thread has its own record of what it is running.
- * Memory:  the arguments are borrowed until rt_crash_done.
+ * Memory:  the arguments are borrowed until rt_crash_leave.
  */
 #ifndef ACTORS_MODULE_CRASH_BLAME_H
 #define ACTORS_MODULE_CRASH_BLAME_H

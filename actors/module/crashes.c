@@ -15,7 +15,7 @@
 _Static_assert(TEXT_AT + RT_CRASH_TEXT == AC_CRASH_BYTES, "the size of a note is stored and sent");
 
 _Atomic bool ac_crashes_any_quarantined;
-static _Atomic bool suspects[SUSPECTS]; /* by key; spares nearly all other keys the lock */
+static _Atomic bool suspects[SUSPECTS]; /* filter by key, so that most lookups skip the lock */
 static pthread_mutex_t crashes_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct ac_crash crashes[AC_CRASHES_MAX]; /* the newest first */
 static uint32_t crash_count;
@@ -75,7 +75,7 @@ static bool crash_is_newer(const struct ac_crash *one, const struct ac_crash *ot
 					      : one->instance > other->instance;
 }
 
-/* False: it is known, or older than all of a full list. */
+/* Returns false if the note is already listed, or if the list is full of newer notes. */
 static bool crashes_insert(const struct ac_crash *crash)
 {
 	uint32_t at = 0;

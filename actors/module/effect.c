@@ -12,7 +12,7 @@
 #include "runtime/base/assert.h"
 
 #define URL_MAX        2048u
-#define HOST_MAX       (PS_QUEUE_MAX - 6u) /* and ":65535" */
+#define HOST_MAX       (PS_QUEUE_MAX - 6u) /* leaves space for ":65535" */
 #define METHOD_MAX     16u
 #define HEADERS_MAX    64u
 #define WITHIN_MS      TROUPE_DAYS(1)
@@ -25,15 +25,16 @@
 #define ALPHANUMS  CAPITALS "abcdefghijklmnopqrstuvwxyz" DIGITS
 #define TOKEN      ALPHANUMS "!#$%&'*+-.^_`|~" /* RFC 9110, 5.6.2 */
 #define JSON_TYPE  "Content-Type: application/json"
-#define TYPE_CHARS 13u /* of that, with the colon */
+#define TYPE_CHARS 13u /* length of "Content-Type:" */
 
-/* protobuf-c only reads what it packs. */
+/* Casts away const, which is safe because protobuf-c only reads what it packs. NULL becomes "". */
 static char *effect_text(const char *text)
 {
 	return (char *)(uintptr_t)(text != NULL ? text : "");
 }
 
-/* The author's, and the type of a JSON body unless they have one; malloc'd. */
+/* Returns a malloc'd array of the effect's headers. Adds a Content-Type if a JSON body lacks
+ * one. */
 static char **effect_headers(const struct troupe_effect *effect, size_t *out_count)
 {
 	size_t count = 0;
@@ -109,7 +110,7 @@ static rt_err effect_check_url(const char *url, struct rt_errinfo *info)
 				 "url: expected http:// or https:// at the start");
 }
 
-/* Of a name, or an address of IPv6 with its brackets; 0: neither. */
+/* Returns the length of the leading host name or bracketed IPv6 address, or 0 if there is none. */
 static size_t effect_host_size(const char *host)
 {
 	if (host[0] != '[') {

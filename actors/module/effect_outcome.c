@@ -18,7 +18,7 @@ enum fill_kind {
 
 struct fill {
 	const char *name;
-	enum fill_kind kind; /* FILL_NONE: the command has no place for it */
+	enum fill_kind kind; /* FILL_NONE if the command has no matching field */
 	uint64_t number;
 	struct rt_bytes text;
 };
@@ -78,7 +78,7 @@ static bool outcome_fits(const Troupe__Work__Shape *shape, const struct fill *fi
 	       (type == PROTOBUF_C_TYPE_DOUBLE && fill->kind == FILL_NUMBER);
 }
 
-/* The next member of an object that was checked, from the quote of its name on; size 0: none. */
+/* Takes the next "name":value member of a validated JSON object. Returns size 0 at the end. */
 static struct rt_bytes outcome_next_member(struct rt_bytes *rest)
 {
 	const uint8_t *end = rest->data + rest->size;

@@ -1,4 +1,4 @@
-/* module_code.c - hashes the loaded sections of a module's ELF file, or the layout of its machine code. */
+/* module_code.c - hashes a module's loaded ELF sections, or the layout of its machine code. */
 #include "actors/module/module_code.h"
 
 #include <dlfcn.h>
@@ -16,7 +16,7 @@ static bool image_has(struct rt_bytes image, uint64_t offset, uint64_t size)
 	return offset <= image.size && size <= image.size - offset;
 }
 
-/* Returns false if the file has no such section, or no sound table of sections. */
+/* Returns false if the file has no such section, or no valid section table. */
 static bool image_section(struct rt_bytes image, size_t index, ElfW(Shdr) * out)
 {
 	ElfW(Ehdr) header = {0};
@@ -29,7 +29,7 @@ static bool image_section(struct rt_bytes image, size_t index, ElfW(Shdr) * out)
 	return true;
 }
 
-/* A file without a sound table of sections counts whole. */
+/* Hashes the loaded sections, or the whole file if its section table is invalid. */
 static uint64_t image_digest(struct rt_bytes image)
 {
 	ElfW(Shdr) section;
@@ -83,8 +83,8 @@ rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info
 	return RT_OK;
 }
 
-/* Hashes the size of the section that holds a function, and the function's place in it. Returns 0 if
- * there is no such section. */
+/* Hashes the size of the section that holds a function, and the function's offset in it. Returns 0
+ * if there is no such section. */
 static uint64_t function_layout(uintptr_t function)
 {
 	struct rt_errinfo info = {0};

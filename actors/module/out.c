@@ -84,7 +84,7 @@ static bool out_pack(
 	return true;
 }
 
-/* Index of the event type with this descriptor, or -1. */
+/* Returns the index of the event type with this descriptor, or -1. */
 static int event_index(const struct troupe_aggregate *aggregate, const void *descriptor)
 {
 	for (int i = 0; aggregate->events[i].name != NULL; i++) {

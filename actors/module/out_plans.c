@@ -7,7 +7,7 @@
 #include "proto/work.pb-c.h"
 #include "runtime/base/array.h"
 
-#define ITEM_HEAD 6u /* tag and length */
+#define ITEM_HEAD 6u /* most bytes of a protobuf field's tag and length */
 
 /* Returns space for an item of the Outcome. Returns NULL, and records a defect, over the limit. */
 static uint8_t *out_plan_reserve(struct troupe_out *out, unsigned field, size_t size)

@@ -1,4 +1,4 @@
-/* parts.c - packs and checks the parts that C applications send together. */
+/* parts.c - packs and validates the parts of a C application's transaction. */
 #include "actors/module/parts.h"
 
 #include <stdlib.h>
@@ -69,7 +69,7 @@ struct pr_call ac_parts_first(struct rt_bytes payload)
 	if (pr_parts_read(payload, 1, &parts, &info) == RT_OK) {
 		return pr_part_call(&parts.at[0]);
 	}
-	(void)pr_batch_next(&payload, &given); /* The node will say what is wrong. */
+	(void)pr_batch_next(&payload, &given); /* The node will reject the payload. */
 	return given;
 }
 

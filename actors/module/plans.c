@@ -25,7 +25,7 @@ struct reading {
 	const struct ac_planning *planning;
 	struct rt_arena *arena;
 	struct rt_errinfo *info;
-	uint32_t index; /* of the plan */
+	uint32_t index; /* index of the timer or effect that is being read */
 };
 
 bool ac_timer_name_is_good(struct rt_bytes name)
@@ -35,7 +35,7 @@ bool ac_timer_name_is_good(struct rt_bytes name)
 	       pr_utf8_valid(name);
 }
 
-/* For messages: nothing of a text that is none. */
+/* Returns how many bytes of `text` an error may quote: 0 if it is too long or not UTF-8. */
 static int plans_shown(struct rt_bytes text)
 {
 	return text.size <= 2 * AC_TIMER_NAME_MAX && pr_utf8_valid(text) ? (int)text.size : 0;
@@ -47,7 +47,8 @@ static rt_err plans_too_large(const struct reading *reading)
 		"the timers and effects are too large for a log record");
 }
 
-/* A process manager in another language has JSON for an aggregate with protobuf. */
+/* Converts JSON to protobuf. A process manager in another language may give JSON although the
+ * aggregate uses protobuf. */
 static rt_err plans_pack_json(const struct reading *reading,
 	const ProtobufCMessageDescriptor *message, struct rt_bytes *payload)
 {
@@ -59,7 +60,8 @@ static rt_err plans_pack_json(const struct reading *reading,
 	return payload->data == NULL ? plans_too_large(reading) : RT_OK;
 }
 
-/* What is wrong is found now, and not in three days. */
+/* Validates the timer's command now, so that a mistake does not surface days later when it
+ * fires. */
 static rt_err plans_check_command(const struct reading *reading, struct ps_timer *timer)
 {
 	const struct ac_type *type = reading->planning->type;
@@ -144,8 +146,8 @@ static rt_err plans_read_timer(
 				      (const char *)name.data);
 }
 
-/* It follows from the command and not from the place of its record: one that is decided again after
- * a restore has the key that the receiver has seen. */
+/* Derives an effect's idempotency key from the command, not from its record's offset. So a command
+ * that is decided again after a restore gets the key that the receiver has already seen. */
 static const char *plans_make_key(const struct reading *reading, struct rt_bytes request)
 {
 	const struct ac_planning *planning = reading->planning;
@@ -185,7 +187,7 @@ static rt_err plans_read_effect(
 	return timer->name.data == NULL ? plans_too_large(reading) : RT_OK;
 }
 
-/* The next timer or effect. 1: one; 0: the end; -1: malformed. */
+/* Reads the next timer or effect. Returns 1 if there is one, 0 at the end, and -1 if malformed. */
 static int plans_next(struct rt_bytes *outcome, struct pr_field *out)
 {
 	int got;

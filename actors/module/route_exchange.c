@@ -333,7 +333,7 @@ static bool rows_of(struct troupe_http *http, const struct troupe_http_answer *a
 	return true;
 }
 
-/* Adds the first of the rows. Members that are null are left out, as in the JSON of a message. */
+/* Appends the first row. Null members are omitted, as in the JSON of a protobuf message. */
 static void exchange_add_row(struct pr_buffer *text, struct rt_bytes row)
 {
 	static const char none[] = ":null";
@@ -380,7 +380,7 @@ void troupe_http_respond_rows(
 	}
 }
 
-/* ---- what is wrong with a request ---- */
+/* ---- validation errors ---- */
 static void exchange_add_field(struct troupe_http *http, const char *field, const char *message)
 {
 	pr_buffer_str(&http->text, "\"field\":");
@@ -402,7 +402,7 @@ void ac_exchange_invalid(struct troupe_http *http, const char *field, const char
 		pr_buffer_str(text, head);
 		exchange_add_field(http, field, message);
 	} else {
-		text->size -= http->invalid == 2 ? 1 : 2; /* without the closing brackets */
+		text->size -= http->invalid == 2 ? 1 : 2; /* Remove the closing brackets. */
 		if (http->invalid == 2) {
 			size_t size = text->size - strlen(head);
 			const char *first =

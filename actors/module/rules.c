@@ -14,10 +14,10 @@
 struct rules_state {
 	const struct troupe_rules *rules;
 	struct ac_heap heap;
-	ProtobufCMessage message[]; /* one, of its descriptor's size */
+	ProtobufCMessage message[]; /* a single message, of the size that its descriptor gives */
 };
 
-/* ---- memory for the function that runs ---- */
+/* ---- allocation inside decide, evolve and answer ---- */
 static _Thread_local struct ac_heap *running;
 
 static struct ac_heap *rules_heap(void)
@@ -98,7 +98,7 @@ static bool rules_evolve(void *state, const struct troupe_event *event)
 {
 	struct rules_state *own = state;
 	struct troupe_event kept = *event;
-	/* Before evolve, not after it: a test finds the pointers as evolve left them. */
+	/* Collect before evolve, not after, so that tests see the pointers that evolve left. */
 	if (ac_heap_is_due(&own->heap)) {
 		ac_heap_collect(&own->heap, own->message);
 	}
@@ -133,7 +133,7 @@ const char *ac_rules_stray(const struct troupe_aggregate *aggregate, void *state
 
 /* ---- the version of snapshots ---- */
 struct rules_shape {
-	const ProtobufCMessageDescriptor **messages; /* each once, as they are met */
+	const ProtobufCMessageDescriptor **messages; /* distinct types, in order of discovery */
 	size_t count, cap;
 };
 
@@ -211,7 +211,7 @@ static rt_err rules_check_events(const struct troupe_rules *rules, struct rt_err
 	return RT_OK;
 }
 
-/* A message and a service are mixed up easily, and compilers only warn of it. */
+/* Message and service descriptors are easily mixed up, and compilers only warn about that. */
 static bool rules_is_message(const ProtobufCMessageDescriptor *message)
 {
 	return message != NULL && message->magic == PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC;
@@ -250,7 +250,7 @@ static struct troupe_event_type rules_event(
 			return *at;
 		}
 	}
-	/* Not short_name, which protoc-c respells. */
+	/* Use the full name, because protoc-c changes the spelling of short_name. */
 	const char *dot = strrchr(message->name, '.');
 	return (struct troupe_event_type){dot == NULL ? message->name : dot + 1, 1, message, NULL};
 }

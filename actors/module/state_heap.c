@@ -7,7 +7,7 @@
 #include "proto/json.h"
 #include "runtime/base/hash.h"
 
-#define SLACK_BYTES 192u /* the smallest block, and garbage that is not worth a collection */
+#define SLACK_BYTES 192u /* minimum block size; less garbage than this is not collected */
 #define LIST_SHORT  8u   /* a shorter list has no spare capacity, and is copied to grow */
 #define STACK_BYTES (1u << 20)
 
@@ -99,8 +99,8 @@ static char *heap_pointer_at(const void *field)
 	return pointer;
 }
 
-/* A collection leaves spare capacity too. Otherwise the next item would copy the list, and that
- * would make the next collection due. */
+/* Copies a list to a new array with spare capacity. A collection must leave spare capacity too, or
+ * the next append would copy the list again and so trigger the next collection. */
 static void heap_move_list(
 	struct ac_heap *heap, void *field, size_t count, size_t wanted, size_t item_size)
 {
@@ -118,7 +118,7 @@ static void heap_move_list(
 
 void ac_heap_grow(struct ac_heap *heap, void *field, size_t count, size_t item_size)
 {
-	/* An emptied list starts over, because another field may have taken its items. */
+	/* An emptied list gets a new array, because another field may now own the old one. */
 	if (heap->lists != NULL && count > 0) {
 		const struct heap_list *list = heap_slot(heap->lists, field);
 		uintptr_t items = (uintptr_t)heap_pointer_at(field);
@@ -144,7 +144,7 @@ static size_t heap_value_count(
 static char *heap_string(
 	struct ac_heap *heap, const ProtobufCFieldDescriptor *field, const char *text)
 {
-	/* protobuf-c takes the address of the default for "not set". */
+	/* protobuf-c treats a pointer to the default value as "not set", so keep that pointer. */
 	bool is_set = field->label == PROTOBUF_C_LABEL_REPEATED;
 	if (!is_set && (text == NULL || text == field->default_value)) {
 		return (char *)(uintptr_t)field->default_value;
@@ -170,7 +170,7 @@ static void heap_adopt_values(
 	}
 }
 
-/* Points the message's fields to copies. */
+/* Deep-copies the message's fields into the heap, and drops its unknown fields. */
 static void heap_adopt(struct ac_heap *heap, ProtobufCMessage *message)
 {
 	const ProtobufCMessageDescriptor *descriptor = message->descriptor;
@@ -214,7 +214,7 @@ bool ac_heap_is_due(const struct ac_heap *heap)
 	return heap->used_bytes > 2 * heap->live_bytes + SLACK_BYTES;
 }
 
-/* ---- pointers that will not last ---- */
+/* ---- detection of pointers that will dangle ---- */
 static bool heap_holds(const struct ac_heap *heap, const void *pointer)
 {
 	const struct ac_heap_block *block = heap->block;

@@ -1,5 +1,5 @@
-/* describe.c - the second half of a plan: says for each record whether it goes or is stripped,
- * and which of its timers stay. */
+/* describe.c - the second phase of a sweep's plan: decides for each record whether it is removed or
+ * stripped of its reply, and which of its timers stay. */
 #include <stdio.h>
 
 #include "actors/call/call.h"
@@ -8,12 +8,12 @@
 #include "persistence/index/timer_rows.h"
 #include "persistence/sweep/patch.h"
 
-#define PENDING_MAX 32768u /* tickets in one range, so that it fits into a record */
+#define PENDING_MAX 32768u /* most pending timers in one range, so that it fits into a record */
 
 struct describing {
 	struct ac_plan *plan;
 	struct ps_sweep_range range;
-	bool changes; /* the range has more to do than earlier sweeps have done */
+	bool changes; /* the range changes something that earlier sweeps have not */
 };
 
 /* ---- timers ---- */
@@ -32,8 +32,9 @@ static bool describe_visit_timer(void *arg, const struct ps_timer_row *row)
 	return false;
 }
 
-/* A timer that has ended never comes back, so it does not matter that the rows are newer than the
- * plan. The timers of a deleted entity end with its history, but its effects belong to the shard. */
+/* Checks whether a timer is still pending. The rows may be newer than the plan, which is harmless
+ * because an ended timer never comes back. A deleted entity's timers end with its history, but its
+ * effects belong to the shard. */
 static rt_err describe_find_timer(
 	struct ac_plan *plan, struct rt_bytes owner, struct timer_search *search)
 {
@@ -66,7 +67,7 @@ static rt_err describe_timers(
 
 /* ---- records ---- */
 
-/* Returns true if a timer sent the record's command. Such a command is never looked up by its id. */
+/* Returns true if a timer sent the record's command, which is then never looked up by id. */
 static bool describe_is_fired(const struct ac_plan *plan, const struct ps_record *record)
 {
 	char prefix[32];
@@ -79,7 +80,8 @@ static bool describe_is_fired(const struct ac_plan *plan, const struct ps_record
 	return rt_bytes_has_prefix(record->command_id, prefix);
 }
 
-/* A record without events is needed only for its pending timers, and to recognize a retry. */
+/* Returns true if the record is obsolete. A record without events is needed only for its pending
+ * timers, and to recognize a retry. */
 static bool describe_is_waste(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
@@ -93,26 +95,25 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	uint64_t offset, const struct ps_record *record)
 {
 	if (offset == entity->ends) {
-		/* A projection that was rebuilt since the deletion has read the tombstone's events. */
+		/* A projection rebuilt since the deletion has read this record's other events. */
 		if (record->event_count > 1) {
 			ac_removals_note_type(plan, entity->pid, false);
 		}
 		plan->frees_ids = true;
-		/* `troupe sweep --free` asks about one id. */
+		/* With `troupe sweep --free`, only the requested entity counts. */
 		plan->counts.tombstones +=
 			!plan->request->frees || rt_bytes_is(entity->pid, plan->request->entity);
 	} else if (entity->seq != 0) {
 		*(entity->ends != 0 ? &plan->counts.deleted : &plan->counts.expired) += 1;
-		entity->seq = 0; /* It is counted once. */
+		entity->seq = 0; /* Count each entity only once. */
 		if (entity->ends != 0) {
 			ac_removals_note_type(plan, entity->pid, false);
 		}
 	}
 }
 
-/* The tombstone's values may belong to somebody whom only its history names, and other entities may
- * still name a copy. Call it before the record
- * is counted. */
+/* Logs who owns a tombstone's personal data, as the history is removed. Only that history may name
+ * the owner, and other entities may still name a copy. Call this before describe_count_entity. */
 static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset,
 	const struct ps_record *record)
 {
@@ -131,7 +132,8 @@ static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity,
 	}
 }
 
-/* The node cannot tell which replies and refusals of a patched entity repeat what it has replaced. */
+/* Strips the reply or refusal from a patched entity's record. The node cannot tell which of them
+ * repeat a value that the patch has replaced. */
 static void describe_strip(
 	struct describing *describing, uint64_t offset, const struct ps_record *record)
 {
@@ -174,8 +176,8 @@ static rt_err describe_command(
 	const enum ps_sweep_effect effect =
 		ps_sweep_range_effect(&describing->range, offset, record);
 	describing->changes = describing->changes || effect != PS_SWEEP_KEEPS;
-	/* A tombstone outlives the sweep that ends the entity's timers. One that is due would otherwise
-	 * create the entity again. */
+	/* Keep the tombstone during the sweep that ends the entity's timers. Otherwise a due timer
+	 * would create the entity again. */
 	if (is_cut && effect != PS_SWEEP_KEEPS && offset < entity->ends) {
 		entity->cut = entity->cut > entity->ends ? entity->ends : entity->cut;
 	}
@@ -184,8 +186,8 @@ static rt_err describe_command(
 	return describing->range.pending.count < PENDING_MAX ? RT_OK : RT_E_FULL;
 }
 
-/* A patch stays as long as a record that it has changed, for replicas that were away and for
- * restores. Like a tombstone, it also stays for projections that are behind. */
+/* Removes a patch if it is obsolete. It stays as long as a record that it changed, for lagging
+ * replicas and for restores. Like a tombstone, it also stays for projections that are behind. */
 static rt_err describe_patch(
 	struct describing *describing, uint64_t offset, const struct ps_record *record)
 {

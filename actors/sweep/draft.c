@@ -1,4 +1,4 @@
-/* draft.c - decides whose each personal value is, chooses its stand-in, and builds the Patch. */
+/* draft.c - finds the owner of each personal value, chooses its stand-in, and builds the Patch. */
 #include "actors/sweep/draft.h"
 
 #include <inttypes.h>
@@ -13,11 +13,11 @@
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
-#define PATCH_BYTES (512u << 10) /* of its records and their sequence numbers */
-#define NAMES_BYTES (256u << 10) /* of its subjects and the names of its fields */
+#define PATCH_BYTES (512u << 10) /* limit for a patch's records and sequence numbers */
+#define NAMES_BYTES (256u << 10) /* limit for a patch's subjects and field names */
 #define SEQ_BYTES   20u
 #define SWEEP_SPACE 64   /* bytes by which sweeps may make a patched record longer */
-#define KEYS_BYTES  200u /* of the keys of metadata that a report names */
+#define KEYS_BYTES  200u /* limit for the metadata keys that a report lists */
 #define TEXT_BASES  1000000u
 #define ERASED      "erased-"
 
@@ -30,7 +30,7 @@ enum {
 
 struct draft_text {
 	struct rt_bytes key; /* a hash of the text */
-	uint64_t numbers[2]; /* of its stand-in */
+	uint64_t numbers[2]; /* the two numbers in its stand-in, "erased-N-M" */
 };
 
 struct draft_name {
@@ -44,29 +44,30 @@ struct ac_draft {
 	const struct ac_type *type;
 	struct ac_personal personal;
 	struct rt_bytes pid;
-	uint64_t id_hash, original_hash; /* of its id, and of the one that it is a copy of */
+	/* hashes of the entity's id and, for a copy, of the original's */
+	uint64_t id_hash, original_hash;
 	uint64_t number, seq;
-	uint64_t first_offset;       /* of its first record */
-	bool has_expired;            /* that record is a carry, and earlier ones are gone */
-	struct pr_metadata metadata; /* of the current record */
-	/* For each mark: whom the entity's events have named first and last. */
+	uint64_t first_offset;       /* offset of the entity's first record with events */
+	bool has_expired;            /* the events before that record were removed */
+	struct pr_metadata metadata; /* metadata of the current record */
+	/* For each personal field: the first and the last owner that the entity's events name. */
 	struct draft_owner {
 		const struct ac_subject *first, *last;
-		bool known, missed; /* `missed`: a value came before anybody was named */
+		bool known, missed; /* `missed`: a value came before any owner was named */
 	} * owners;
 	struct ps_pid_table texts, names;
 	struct ac_splices splices;
 	struct pr_buffer old, insert;
 	struct draft_record {
 		struct rt_bytes packed;
-		struct pr_buffer seqs; /* of its changed events, each after a comma */
+		struct pr_buffer seqs; /* sequence numbers of the changed events, as ",1,2" */
 		uint32_t events;
 	} * records;
-	size_t first, count, cap, bytes; /* the records before `first` are left out */
+	size_t first, count, cap, bytes; /* the patch omits the records before `first` */
 	bool redacted;
 };
 
-/* The values of one mark or replacement in one event. */
+/* A visit to the values of one personal or redacted field in one event. */
 struct draft_visit {
 	struct ac_draft *draft;
 	const struct ps_event *event;
@@ -154,7 +155,7 @@ static uint64_t *draft_numbers_of(struct ac_draft *draft, uint64_t hash)
 }
 
 /* Equal texts get the same stand-in, so that a text which is a key in the state still replays. The
- * second number counts from the clock, because a restored cluster uses offsets again. */
+ * second number is based on the clock, because a restored cluster reuses offsets. */
 static void draft_put_stand_in(
 	struct ac_draft *draft, const struct ac_value *value, struct rt_bytes text)
 {
@@ -169,7 +170,7 @@ static void draft_put_stand_in(
 	ac_value_put_text(value, stand_in, &draft->insert);
 }
 
-/* Returns true if the value of the record's metadata at this index changes. */
+/* Replaces the record's metadata value at `index` by a stand-in. Returns true if it changes. */
 static bool draft_replace_metadata(struct ac_draft *draft, uint32_t index)
 {
 	const struct rt_bytes text = draft->metadata.values[index];
@@ -185,7 +186,7 @@ static bool draft_replace_metadata(struct ac_draft *draft, uint32_t index)
 	return true;
 }
 
-/* Returns true if the value changes. */
+/* Replaces a value in an event. Returns true if the value changes. */
 static bool draft_replace(struct draft_visit *visit, const struct ac_value *value)
 {
 	struct ac_draft *draft = visit->draft;
@@ -236,7 +237,7 @@ static rt_err draft_search(struct draft_visit *visit, struct ac_fields message,
 
 /* ---- an erasure ---- */
 
-/* Returns true if the mark's `by` is itself a personal field, so that no notice may show it. */
+/* Returns true if the field mark->by is itself personal, so that a notice must omit it. */
 static bool draft_hides_id(const struct ac_draft *draft, const Troupe__Work__Personal *mark)
 {
 	for (size_t i = 0; mark->by[0] != '\0' && i < draft->personal.count; i++) {
@@ -248,7 +249,8 @@ static bool draft_hides_id(const struct ac_draft *draft, const Troupe__Work__Per
 	return false;
 }
 
-/* Returns the subject whose the value of this mark is, or NULL. `beside` has the fields beside it. */
+/* Returns the subject who owns a value of this personal field, or NULL if the owner is not being
+ * erased. `beside` holds the value's sibling fields. */
 static const struct ac_subject *draft_find_owner(
 	struct ac_draft *draft, size_t mark_index, struct ac_fields beside)
 {
@@ -316,7 +318,7 @@ static void draft_erase_metadata(struct ac_draft *draft, const struct ps_record 
 	}
 }
 
-/* The operator is told of these keys, since nobody has said whether they are personal. */
+/* Collects the metadata keys that stay. The operator is told, because they might be personal. */
 static void draft_note_kept_keys(struct ac_draft *draft)
 {
 	struct pr_buffer *keys = &draft->plan->kept_keys;
@@ -331,14 +333,15 @@ static void draft_note_kept_keys(struct ac_draft *draft)
 	}
 }
 
-/* The first record, or for a tombstone the log of removals, says whom the events before it had named. */
+/* Loads the owners that the entity's removed events had named. They are stored in its first
+ * remaining record or, for a tombstone, in the log of removals. */
 static void draft_take_owners(struct ac_draft *draft, const struct ps_record *first)
 {
 	const struct ac_plan_touched *entity = ps_pid_table_find(&draft->plan->touched, draft->pid);
 	const struct rt_bytes owners =
 		entity != NULL && entity->owners.size > 0 ? entity->owners : first->owners;
 	uint64_t id_hash;
-	/* The reply in a tombstone may repeat a value of the history that went. */
+	/* The reply in a tombstone may repeat a value of the removed history. */
 	draft->has_expired =
 		first->first_seq > 1 &&
 		(first->boundary == PS_BOUNDARY_BEGINS ||
@@ -354,8 +357,8 @@ static void draft_take_owners(struct ac_draft *draft, const struct ps_record *fi
 	}
 }
 
-/* Projections may have the values of expired events, so they get a notice although nothing changes,
- * unless they have got one since. */
+/* Projections may still hold values of expired events. So they get a notice of the erasure although
+ * no record changes, unless they have had one since the events expired. */
 static void draft_note_expired(struct ac_draft *draft)
 {
 	const struct ac_plan_touched *entity = ps_pid_table_find(&draft->plan->touched, draft->pid);
@@ -375,8 +378,8 @@ static void draft_note_expired(struct ac_draft *draft)
 	}
 }
 
-/* Values from before an entity names anybody, as in a guest's cart, belong to the first whom it names.
- * Returns RT_E_AGAIN if that is a subject. */
+/* Tracks the owners that an event names. Earlier values without an owner, as in an anonymous cart,
+ * belong to the first owner. Returns RT_E_AGAIN, to start over, if that is a subject. */
 static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message)
 {
 	bool again = false;
@@ -431,7 +434,7 @@ static void draft_redact_value(void *arg, const struct ac_value *value)
 	(void)draft_replace(visit, value);
 }
 
-/* In protobuf an empty value is absent, so a redaction that is run again finds none. */
+/* Protobuf omits empty values, so a repeated redaction may find no value. That is not an error. */
 static rt_err draft_redact(struct draft_visit visit, struct ac_fields message)
 {
 	const Troupe__Sweeps__Redaction *redaction = visit.draft->plan->request->redaction;
@@ -478,7 +481,7 @@ static ptrdiff_t draft_add_record(struct ac_draft *draft, uint64_t offset,
 	const struct ps_record *record, struct draft_record changed)
 {
 	ptrdiff_t growth;
-	/* An older replica could not change single keys. */
+	/* Until the feature is on, drop all metadata: older replicas cannot change single keys. */
 	changed.packed = ac_splices_pack(&draft->splices, offset, record,
 		draft->plan->request->redaction == NULL && !draft->plan->logs, &growth);
 	draft_note_kept_keys(draft);
@@ -565,9 +568,9 @@ rt_err ac_draft_take(
 				 record.first_seq);
 }
 
-/* ---- records that have their patches ---- */
+/* ---- records that are already patched ---- */
 
-/* The values of one mark: first those before the patches, and then the same ones after them. */
+/* Pairs the original values of one personal field with the stand-ins that patches gave them. */
 struct draft_lesson {
 	struct ac_draft *draft;
 	uint64_t *hashes;
@@ -605,7 +608,8 @@ static void draft_learn_event(struct ac_draft *draft, const struct ps_event *eve
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
 		struct draft_lesson lesson = {.draft = draft};
 		const struct ac_subject *named;
-		/* A redaction may have corrected the id, and an erasure replaces one that is personal. */
+		/* Use the patched id, which a redaction may have corrected, unless the id is itself
+		 * personal and so was erased. */
 		if (mark->by[0] != '\0' &&
 			ac_subjects_read_owner(&draft->plan->subjects, mark,
 				draft_hides_id(draft, mark) ? before : after, &named)) {

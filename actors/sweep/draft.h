@@ -1,9 +1,9 @@
 /*
- * draft.h - computes the patch of one entity from its history: for an erasure, or for a redaction.
+ * draft.h - computes the patch that erases or redacts values in one entity's history.
  *
  * Threads: one thread at a time.
- * Limits:  a patch must fit into a record. If it does not, it leaves out the oldest events, which a
- *          further patch can still attribute.
+ * Limits:  a patch must fit into a record. If it does not, it leaves out the oldest events, whose
+ *          owners a later patch can still determine.
  */
 #ifndef ACTORS_SWEEP_DRAFT_H
 #define ACTORS_SWEEP_DRAFT_H
@@ -12,8 +12,8 @@
 
 struct ac_draft;
 
-/* `offset` is the end of the shard's log. It makes the stand-ins differ from those of all other patches.
- * The draft borrows `pid`. */
+/* Creates a draft, which borrows `pid`. `offset` is the end of the shard's log; it makes this
+ * patch's stand-ins (replacement values) differ from those of all other patches. */
 struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t offset);
 void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL */
 
@@ -22,15 +22,15 @@ void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL *
 RT_NODISCARD rt_err ac_draft_take(
 	struct ac_draft *draft, uint64_t offset, struct rt_bytes bytes, struct rt_errinfo *info);
 
-/* Takes an earlier record of the entity that is not to be changed, before and after its patches. The draft
- * learns whom it names, and reuses its stand-ins. */
+/* Takes an earlier record that needs no change, as it was `before` and `after` its patches. The
+ * draft learns which people the record names, and reuses its stand-ins. */
 void ac_draft_learn(struct ac_draft *draft, uint64_t offset, const struct ps_record *before,
 	const struct ps_record *after);
 
 struct ac_drafted {
 	struct rt_bytes patch; /* a malloc'd Patch; empty if nothing has to change */
-	uint64_t events;       /* that it changes */
-	uint64_t seq;          /* of the entity's last event */
+	uint64_t events;       /* number of events that the patch changes */
+	uint64_t seq;          /* sequence number of the entity's last event */
 	bool partial;
 };
 RT_NODISCARD rt_err ac_draft_finish(

@@ -33,7 +33,7 @@ bool ac_fields_of(const struct ac_registry *registry, const struct ac_type *type
 	return out->descriptor != NULL;
 }
 
-/* Takes a number off the path's start, if there is one. */
+/* Removes a leading list index from *path and returns it. Returns NO_INDEX if there is none. */
 static size_t fields_take_index(struct rt_bytes *path)
 {
 	struct rt_bytes rest = *path;
@@ -56,7 +56,7 @@ static struct rt_bytes fields_after(struct rt_bytes bytes, size_t size)
 	return rt_bytes_of(bytes.data + size, bytes.size - size);
 }
 
-/* Takes the next key or value off the inside of an object or list. It is empty at the end. */
+/* Takes the next key or value from the contents of an object or list. Returns size 0 at the end. */
 static struct rt_bytes fields_take_json(struct rt_bytes *inside)
 {
 	bool quoted = false;
@@ -90,7 +90,7 @@ static void fields_unquote(struct rt_bytes string, struct pr_buffer *out)
 		(const char *)string.data, string.size, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
 	if (json_is_string(text)) {
 		pr_buffer_add(out, json_string_value(text), json_string_length(text));
-	} else { /* It has half a surrogate pair. */
+	} else { /* The string has an unpaired surrogate, so keep its escapes. */
 		pr_buffer_add(out, (const char *)string.data + 1, fields_inside(string).size);
 	}
 	json_decref(text);
@@ -108,7 +108,7 @@ static bool fields_key_is(struct rt_bytes key, struct rt_bytes name)
 	return same;
 }
 
-/* The node has limited how deeply a stored payload is nested. */
+/* The recursion is bounded, because the node limits the nesting of stored payloads. */
 static void fields_find_json(
 	struct ac_value value, struct rt_bytes path, const struct ac_fields_search *search)
 {
@@ -152,7 +152,7 @@ bool ac_fields_declare(struct ac_fields message, const char *name)
 	return fields_named(message, rt_bytes_str(name)) != NULL;
 }
 
-/* Advances past the further items of a repeated field, which encoders write in one piece. */
+/* Skips the remaining items of a repeated field, which encoders write consecutively. */
 static void fields_skip_items(struct rt_bytes *rest, uint32_t number)
 {
 	struct pr_field next;

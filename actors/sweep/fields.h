@@ -22,17 +22,18 @@ struct ac_fields {
 /* Returns false if the event is protobuf, and this node does not know its message. */
 bool ac_fields_of(const struct ac_registry *registry, const struct ac_type *type,
 	const struct ps_event *event, struct ac_fields *out);
-/* Returns true for a protobuf message that declares the field, which is absent if it is empty. */
+/* Returns true if the message is protobuf and declares the field, even if it omits an empty
+ * value. */
 bool ac_fields_declare(struct ac_fields message, const char *name);
 
 struct ac_value {
-	struct rt_bytes encoded; /* with protobuf it includes the tag */
+	struct rt_bytes encoded; /* the value's stored bytes, including a protobuf tag */
 	struct ac_fields parent;
 	const ProtobufCFieldDescriptor *field; /* NULL for JSON */
-	struct pr_field wire;                  /* of protobuf */
+	struct pr_field wire;                  /* set only for protobuf */
 };
 struct ac_fields_search {
-	bool whole; /* a list at the path's end is one value; otherwise each item is */
+	bool whole; /* visit a list at the path's end as one value, not item by item */
 	void (*visit)(void *arg, const struct ac_value *value);
 	void *arg;
 };
@@ -46,9 +47,11 @@ enum ac_value_kind {
 	AC_VALUE_NUMBER,
 	AC_VALUE_OTHER
 };
-/* Replaces the content of `out` by the value if it is a text, or a number in decimal. */
+/* Returns the value's kind. Sets `out` to the text, or the number in decimal; otherwise empties
+ * it. */
 enum ac_value_kind ac_value_read(const struct ac_value *value, struct pr_buffer *out);
-/* Appends what replaces value->encoded to give the field this text, which needs no escapes. */
+/* Appends the bytes that replace value->encoded to set the field to `text`, which must need no
+ * escapes. */
 void ac_value_put_text(const struct ac_value *value, const char *text, struct pr_buffer *out);
 /* Like ac_value_put_text, for a whole field and any JSON value. Returns RT_E_INVAL if that is not
  * JSON, or does not fit a protobuf field. */

@@ -16,7 +16,7 @@ enum {
 };
 
 struct freed_page {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be first, for casts */
 	struct ac_host *host;
 	struct ac_call *call;
 	uint32_t shard;

@@ -1,6 +1,6 @@
 /*
- * freed.h - the query Deleted (proto/sweeps.proto), by which an import learns of the entities that were
- * deleted and whose tombstones are gone.
+ * freed.h - the query Deleted (proto/sweeps.proto), by which an import learns of deleted entities
+ * whose tombstones are gone.
  *
  * Threads: the shard's thread.
  */
@@ -9,7 +9,7 @@
 
 #include "actors/entity/shard.h"
 
-/* Reads the next rows of the shard's log of removals on a reader thread, and responds to the call. */
+/* Reads the next rows of the shard's log of removals on a reader thread, and responds. */
 void ac_freed_call(struct ac_shard *shard, struct ac_call *call);
 
 #endif

@@ -1,4 +1,4 @@
-/* holders.c - finds the records that process managers, outlets, subscriptions and projections still need. */
+/* holders.c - finds the records that process managers and other consumers still need. */
 #include "actors/call/call.h"
 #include "actors/call/copy_command.h"
 #include "actors/sweep/plan.h"
@@ -38,8 +38,9 @@ static bool process_gets_event(
 	return false;
 }
 
-/* The checkpoint of runs also passes those that have not ended. Such a run may have sent a command
- * since `answered` was read, so that says nothing about the records that were committed later. */
+/* Returns true if the process manager has stored the outcome of the command at `offset`. Its
+ * checkpoint also passes runs that have not ended. Such a run may have sent a command since
+ * `answered` was read, so `answered` says nothing about records that were committed later. */
 static bool process_has_outcome(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
 	uint64_t offset, struct pr_shard_offset trigger)
 {
@@ -57,8 +58,9 @@ static bool process_has_sent(const Troupe__Sweeps__Process *process, const struc
 	       ps_get_u32(record->command_id.data) == ac_process_key(process->name);
 }
 
-/* A process manager repeats an event's commands until its checkpoint has passed the event and it has
- * stored their outcomes, and needs the first responses then. Its command ids begin with its key. */
+/* Returns true if the process manager may resend the record's command, and so needs its original
+ * response. It may until its checkpoint has passed the triggering event and it has stored the
+ * outcome. Its command ids begin with its key. */
 static bool process_may_repeat(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
 	uint64_t offset, const struct ps_record *record)
 {
@@ -179,7 +181,7 @@ void ac_plan_spare_for(
 		kind, holder->name, command);
 }
 
-/* A projection that is overtaken stops by itself, and says so. */
+/* Projections are not reported, because one that misses events stops and reports that itself. */
 void ac_plan_note_missed(struct ac_plan *plan, struct rt_bytes type)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {

@@ -1,4 +1,4 @@
-/* journals.c - finds the runs that pin an entity, and those that may hold what an erasure has changed. */
+/* journals.c - finds the runs that pin an entity, and the runs that may hold erased values. */
 #include "actors/sweep/journals.h"
 
 #include "actors/sweep/plan.h"
@@ -8,15 +8,15 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* The Bloom filters of all shards must fit into one call. With eight bytes for each entity, one in
- * 10^10 other entities matches. */
+/* The Bloom filters of all shards must fit into one call. With eight bytes for each entity, the
+ * false positive rate is 1 in 10^10. */
 #define FILTERS_BYTES (128u << 10)
 #define FILTER_LEAST  64u
 #define ENTITY_BYTES  8u
 #define FILTER_PROBES 16u
 
 struct journals_run {
-	struct rt_bytes name; /* of its Head */
+	struct rt_bytes name; /* name of the run's Head row */
 	bool has_ended;
 };
 
@@ -113,7 +113,7 @@ static size_t filter_bit(const ProtobufCBinaryData *filter, uint64_t hash, uint3
 	return rt_hash_mix(rt_hash_mix(hash) + probe) % (8 * filter->len);
 }
 
-/* Returns the report of the entity's shard if that has changed the entity, or else NULL. */
+/* Returns the report of the entity's shard if it lists the entity as changed, or else NULL. */
 static const Troupe__Sweeps__Changed *journals_find_change(
 	const struct ac_plan *plan, struct rt_bytes pid)
 {
@@ -138,8 +138,8 @@ bool ac_journals_have_changed(const struct ac_plan *plan, struct rt_bytes pid)
 	return journals_find_change(plan, pid) != NULL;
 }
 
-/* An entity that could not be changed yet counts too, so that its runs are listed at once. So does one
- * that a restore has erased, which leaves no patch. */
+/* Builds the Bloom filter of changed entities. It includes entities that could not be changed yet,
+ * so that their runs are listed at once, and those that a restore erased without a patch. */
 static void journals_report_changed(struct ac_plan *plan)
 {
 	Troupe__Sweeps__Changed *changed = &plan->journals.changed;
@@ -169,7 +169,8 @@ static void journals_report_changed(struct ac_plan *plan)
 
 /* ---- runs that may hold old values ---- */
 
-/* The clocks of two leaders may differ, so the position of an outcome counts as well as the time. */
+/* Returns true if the operation predates the change of one of its targets. The clocks of two
+ * leaders may differ, so this compares the outcome's offset as well as the time. */
 static bool journals_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op *op)
 {
 	struct ac_op_targets targets;
@@ -196,7 +197,7 @@ static bool journals_row_holds(const struct ac_plan *plan, const struct ac_store
 	return holds;
 }
 
-/* Returns true if the run has ended, and nothing but that is kept, as after a skip. */
+/* Returns true if the run has ended and stores no operations, result or error, as after a skip. */
 static bool journals_head_is_bare(const Troupe__Rows__Head *head)
 {
 	return head != NULL && head->state == TROUPE__ROWS__STATE__STATE_ENDED &&
@@ -226,7 +227,8 @@ static void journals_take_row(
 	}
 }
 
-/* In a record that a sweep has changed, an old version of a row looks like one that clears it. */
+/* Ignores clears in a record that a sweep has changed, where an old version of a row looks like a
+ * row that is cleared. */
 void ac_journals_take(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;

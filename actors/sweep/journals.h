@@ -1,15 +1,16 @@
 /*
- * journals.h - what a plan learns from the rows of runs (actors/system/run_rows.h).
+ * journals.h - finds the runs of process managers that a sweep must take into account
+ * (actors/system/run_rows.h).
  *
- * A run that has not ended reads its trigger again at each replay, so it pins its entity's records
- * from the trigger on. A watch pins the events that it may still have to report.
+ * A run that has not ended rereads its triggering event at each replay, so it pins its entity's
+ * records from that event on. A watch pins the events that it may still have to report.
  *
- * A journal holds the payloads and replies of commands, the results of steps and awaited events, and
- * may be in any shard. So an erasure has two sweeps. In the first, each shard reports the entities that
- * it has changed. The second gets all these reports. It removes the old rows of the runs that have to do
- * with those entities, and lists the runs that still have rows.
+ * A run's stored operations hold commands' payloads and replies, steps' results and awaited events,
+ * and may be in any shard. So an erasure has two sweeps. In the first, each shard reports the
+ * entities that it has changed. The second gets all these reports. It removes the old rows of the
+ * runs that involve those entities, and lists the runs that still have rows.
  *
- * Threads: those of the plan's steps.
+ * Threads: whichever thread runs the plan's current step.
  */
 #ifndef ACTORS_SWEEP_JOURNALS_H
 #define ACTORS_SWEEP_JOURNALS_H
@@ -23,27 +24,28 @@
 
 struct ac_plan;
 
-/* The earliest run of an entity that has not ended, or a run that waits for the entity. */
+/* The run that pins an entity's records: its earliest unfinished run, or a run that waits for
+ * it. */
 struct ac_pin {
-	uint64_t offset; /* of its trigger; 0 if there is no such run */
+	uint64_t offset; /* offset of the run's triggering event; 0 if there is no such run */
 	uint32_t shard;
 	char process[AC_PROCESS_NAME_MAX + 1];
 };
 
-struct ac_journals {              /* zeroed at first */
+struct ac_journals {              /* must be zeroed before use */
 	bool has_rows;            /* the shard has had runs or watches */
 	bool has_copies;          /* some row in the log may hold a changed value */
-	struct ps_pid_table runs; /* the runs of those rows, unless they are cleared */
+	struct ps_pid_table runs; /* the runs that own such rows and are not cleared yet */
 
-	/* For the shard's report. */
+	/* These fields go into the shard's report. */
 	Troupe__Sweeps__Changed changed;
 	Troupe__Sweeps__Holder holders[AC_JOURNALS_NAMED], *named[AC_JOURNALS_NAMED];
 	char names[AC_JOURNALS_NAMED][AC_PROCESS_NAME_MAX + 1];
 	size_t named_count;
 };
 
-/* These three read rows, and block on the disk. The second finds a run whose trigger lies below the
- * offset `before`. The third finds a watch for events below the sequence number `before_seq`. */
+/* These three functions block on the disk. _find_run finds an unfinished run that was triggered
+ * below the offset `before`. _find_watch finds a watch for events below `before_seq`. */
 RT_NODISCARD rt_err ac_journals_load(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_journals_find_run(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out);
@@ -52,7 +54,7 @@ RT_NODISCARD rt_err ac_journals_find_watch(
 
 /* Returns true if the first sweep of the erasure has reported the entity. */
 bool ac_journals_have_changed(const struct ac_plan *plan, struct rt_bytes pid);
-/* Looks at the rows that a record sets or clears, in the second sweep of an erasure. */
+/* Examines the rows of runs that a record sets or clears, in the second sweep of an erasure. */
 void ac_journals_take(struct ac_plan *plan, const struct ps_record *record);
 /* Fills in the fields for the report and the count of runs, once the plan is complete. */
 void ac_journals_conclude(struct ac_plan *plan);

@@ -1,4 +1,5 @@
-/* marks.c - merges the marks of a type's releases when a sweep first needs them. */
+/* marks.c - merges the personal-field markers of a type's releases when a sweep first needs
+ * them. */
 #include "actors/sweep/marks.h"
 
 #include "actors/catalog/declared.h"
@@ -7,7 +8,7 @@
 #include "runtime/base/assert.h"
 
 struct marks_entry {
-	struct ac_marked_type marked; /* first */
+	struct ac_marked_type marked; /* must be first: it begins with the table's key */
 	bool is_merged, is_looked_up, is_owner;
 };
 
@@ -44,7 +45,7 @@ void ac_marks_done(struct ac_marks *marks)
 static void marks_merge(const struct ac_marks *marks, struct ac_marked_type *out)
 {
 	struct ac_personal *all = &out->personal;
-	/* An older release of a worker may run again, so only dropping it ends its marks. */
+	/* An older release of a worker may run again, so its markers count until it is dropped. */
 	const bool is_module = ac_release_newest(marks->registry, out->name) == NULL;
 	size_t kept = 0;
 	ac_personal_merge(all, ac_type_personal(out->type), is_module);
@@ -101,7 +102,7 @@ bool ac_marks_follow_deletion(struct ac_marks *marks, struct rt_bytes type)
 						    rt_bytes_is(type, personal.marks[k]->subject));
 		}
 	}
-	entry = ps_pid_table_put(&marks->types, type); /* It may have moved. */
+	entry = ps_pid_table_put(&marks->types, type); /* The entry may have moved. */
 	entry->is_looked_up = true;
 	entry->is_owner = is_owner;
 	return is_owner;

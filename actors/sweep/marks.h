@@ -1,8 +1,8 @@
 /*
- * marks.h - the marks of personal fields that count for a sweep.
+ * marks.h - the markers that declare event fields as personal data, as a sweep sees them.
  *
- * The events stay when a release loses a mark, so the marks of all releases count until an operator drops
- * the release. For a module, the request brings the marks of its earlier builds.
+ * Stored events remain when a new release drops a marker, so a release's markers count until an
+ * operator drops that release. For a module, the request supplies the markers of earlier builds.
  *
  * Threads: one thread at a time.
  */
@@ -23,14 +23,15 @@ struct ac_marks {
 
 struct ac_marked_type {
 	struct rt_bytes name;
-	const struct ac_type *type; /* NULL if the node does not know it */
+	const struct ac_type *type; /* NULL if the node does not know the type */
 	struct ac_personal personal;
 };
 
 void ac_marks_init(struct ac_marks *marks, const struct ac_registry *registry,
 	const Troupe__Sweeps__Start *request);
 void ac_marks_done(struct ac_marks *marks);
-/* The result is valid until ac_marks_done. */
+/* Returns the type with the markers of all its releases. The result is valid until
+ * ac_marks_done. */
 struct ac_marked_type ac_marks_of(struct ac_marks *marks, struct rt_bytes type);
 /* Returns true if deleting an entity of this type erases fields of other entities. */
 bool ac_marks_follow_deletion(struct ac_marks *marks, struct rt_bytes type);

@@ -64,7 +64,7 @@ bool ac_pending_may_be_copy(struct ac_plan *plan, const struct ps_timer *row)
 		       (row->to.size > 0 && pending_has_mark(plan, row, false)));
 }
 
-/* Sets *out to whether the entity itself has written the row since its newest patch. */
+/* Sets *out to true if the entity itself wrote the row after its newest patch. */
 static rt_err pending_is_newer(struct ac_plan *plan, const struct ps_timer_row *row,
 	const struct ac_plan_touched *entity, bool *out)
 {
@@ -81,8 +81,8 @@ static rt_err pending_is_newer(struct ac_plan *plan, const struct ps_timer_row *
 	return RT_OK;
 }
 
-/* Sets *out to whether the history that requested the effect is gone, so that nobody can tell whose it
- * is. The id may have been used again since. */
+/* Sets *out to true if the history that requested the effect is gone, so that the owner of its data
+ * is unknown. The entity's id may have been reused since. */
 static rt_err pending_is_orphan(struct ac_plan *plan, const struct ps_timer *effect, bool *out)
 {
 	struct ps_offsets first = {.max = 1};
@@ -148,8 +148,8 @@ static rt_err pending_walk_rows(struct ac_plan *plan, struct rt_bytes pid)
 	return own.err;
 }
 
-/* A schedule may be for an entity of any shard, so only the second sweep of an erasure can judge it. The
- * timers of a deleted entity end with its history. */
+/* A schedule may address an entity of any shard, so only an erasure's second sweep checks
+ * schedules. A deleted entity's timers are skipped, because they end with its history. */
 rt_err ac_pending_survey(struct ac_plan *plan)
 {
 	const struct ac_plan_touched *entity;

@@ -1,4 +1,4 @@
-/* plan.c - reads the log in steps for the two halves of a plan. */
+/* plan.c - reads the log in steps for a plan's two phases, survey and describe. */
 #include "actors/sweep/plan.h"
 
 #include <inttypes.h>

@@ -24,38 +24,36 @@
 #include "proto/sweeps.pb-c.h"
 
 #define AC_PLAN_BYTES  (32u << 20)
-/* An entity gets the carry command when it has an event that is older than this part of `keep`. */
+/* An entity gets the carry command once it has an event older than keep_ms / AC_CARRY_SHARE. */
 #define AC_CARRY_SHARE 4u
 
-/* What the survey has found of an entity. */
+/* What the survey has found out about an entity that is deleted or has a retention rule. */
 struct ac_plan_entity {
 	struct rt_bytes pid;
-	const Troupe__Sweeps__Rule *rule; /* NULL if its type has none */
-	uint64_t seq;                     /* of its last event */
+	const Troupe__Sweeps__Rule *rule; /* NULL if its type has no retention rule */
+	uint64_t seq;                     /* sequence number of its last event */
 	uint64_t cut;           /* its records below this offset are to be removed; 0 if none is */
 	uint64_t cut_seq;       /* the first event that stays, if `cut` is the offset of a carry */
 	uint64_t ends;          /* the offset of its tombstone, or 0 */
 	uint64_t first_ms;      /* time of its oldest event after its last carry, or 0 */
 	uint64_t last_ms;       /* time of its last event that is not a carry, or 0 */
-	struct rt_bytes owners; /* malloc'd: whom its events have named last (owners.h) */
-	bool is_awaited;        /* a run keeps records that were due to go */
+	struct rt_bytes owners; /* malloc'd: the latest owners of its personal data (owners.h) */
+	bool is_awaited;        /* a run pins records that were due for removal */
 };
 
 /* An entity that has a recent patch, or that the request is about. */
 struct ac_plan_touched {
 	struct rt_bytes pid;
 	uint64_t patched, patched_ms; /* offset and time of its newest patch, or 0 */
-	uint64_t
-		named; /* its last record with events, once one of them has named a subject; or 0 */
-	uint64_t checked;   /* its records up to this offset need no further patch */
-	struct ac_pin *pin; /* malloc'd if it has a run that has not ended; or NULL */
-	struct rt_bytes
-		owners;  /* malloc'd, if only the log of removals says whose its tombstone is */
-	bool is_ours;    /* one of its patches is for this request's subjects or entity */
-	uint64_t events; /* that this sweep changes */
-	uint64_t told;   /* the offset of the newest patch that is for this request */
+	uint64_t named;         /* its last offset with events, if it has named a subject; or 0 */
+	uint64_t checked;       /* its records up to this offset need no further patch */
+	struct ac_pin *pin;     /* malloc'd if it has a run that has not ended; or NULL */
+	struct rt_bytes owners; /* malloc'd: its tombstone's owners, from the log of removals */
+	bool is_ours;           /* one of its patches is for this request's subjects or entity */
+	uint64_t events;        /* number of its events that this sweep changes */
+	uint64_t told;          /* the offset of the newest patch that is for this request */
 	bool is_changed, is_spared;
-	bool was_changed; /* one of its records that name a subject has had some patch */
+	bool was_changed; /* a record of it that names a subject has been patched before */
 };
 
 struct ac_plan {
@@ -67,13 +65,12 @@ struct ac_plan {
 	const Troupe__Sweeps__Start *request;
 	uint64_t now_ms;
 	uint64_t committed; /* the last offset to look at */
-	size_t bytes_max;   /* for the entities; 0 means AC_PLAN_BYTES */
+	size_t bytes_max;   /* memory limit for `entities`; 0 means AC_PLAN_BYTES */
 
 	uint64_t next; /* the offset at which the next step begins; 0 before the first */
 	uint64_t upto; /* the last record that is old enough to be swept */
 	struct ps_pid_table entities;
-	uint64_t
-		mask; /* only entities whose hash agrees with the request's id in these bits count */
+	uint64_t mask; /* hash bits that must match the request's id for an entity to be swept */
 	/* For each process manager: the first record with an event that it has not handled, and the
 	 * first with a command that it may send again; 0 if there is none. */
 	struct ac_plan_stop {
@@ -84,68 +81,68 @@ struct ac_plan {
 	char *missed_by; /* see Shard.missed_by; points into the request, or is NULL */
 	struct ac_subjects subjects;
 	struct ps_pid_table touched;
-	uint64_t patched; /* the newest patch that is for this request */
+	uint64_t patched; /* offset of the newest patch that is for this request */
 	bool is_partial;  /* the sweep or its counts leave out some entities or events */
-	bool logs;        /* the feature of the log of removals is on */
+	bool logs;        /* AC_FEATURE_REMOVALS is on, so removals are logged */
 	struct ac_removals removals;
-	/* The log has rows that have ended and may have the subjects' values, although no entity does. */
+	/* True if ended rows in the log may hold the subjects' values, even if no entity does. */
 	bool has_old_rows;
 	struct pr_buffer kept_keys;  /* Shard.metadata; it outlives ac_plan_done */
-	char *copies[AC_COPIES_MAX]; /* Shard.copies, malloc'd; they outlive it too */
+	char *copies[AC_COPIES_MAX]; /* Shard.copies, malloc'd; they outlive ac_plan_done */
 	size_t copy_count;
 	char pending_why[RT_ERRINFO_TEXT];
 	struct ac_replaced replaced;
 	Troupe__Sweeps__Counts counts;
 	char spared_why[RT_ERRINFO_TEXT];
-	bool frees_ids;         /* a tombstone is removed */
+	bool frees_ids;         /* the sweep removes a tombstone */
 	struct rt_bytes packed; /* a SweepRange for the caller to take and free; or empty */
 	struct rt_errinfo info;
 };
 
-/* Each does one step, and returns RT_E_AGAIN while there are more. */
+/* Each call does one step of its phase, and returns RT_E_AGAIN while steps remain. */
 RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
-/* Lets a finished survey go on up to the offset `committed`. */
+/* Extends a finished survey up to the offset `committed`. */
 void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
-/* Frees all but what the shard's report shows, which includes plan->journals. */
+/* Frees everything except the data for the shard's report, such as plan->journals. */
 void ac_plan_done(struct ac_plan *plan);
 
-/* Return the name of a process manager that has not handled the record's events yet, or that may
- * send its command again; or NULL. */
+/* Return the name of a process manager that has not handled the record's events yet (_reader), or
+ * that may resend the record's command (_sender). Return NULL if there is none. */
 const char *ac_plan_find_reader(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 const char *ac_plan_find_sender(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
-/* Returns true if a subscription, an outlet or a projection has not come to this tombstone or patch. Those
- * that the sweep passes over count only with `by_anybody`. */
+/* Returns true if a subscription, an outlet or a projection has not read this tombstone or patch
+ * yet. Consumers with `passed_over` set count only if `by_anybody` is true. */
 bool ac_plan_is_unread_notice(
 	const struct ac_plan *plan, uint64_t offset, struct rt_bytes pid, bool by_anybody);
-/* Returns true for an entry in "$journal" whose process manager has finished the event. */
+/* Returns true for a "$journal" record whose process manager has finished the triggering event. */
 bool ac_plan_is_old_journal(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Returns true if the entity is deleted, and the sweep removes its history. */
 bool ac_plan_ends_history(const struct ac_plan *plan, struct rt_bytes pid);
 
-/* Counts an entity that the sweep leaves alone although something is due, and keeps the first
- * reason. */
+/* Counts an entity that the sweep skips although work is due. Keeps the first reason for the
+ * report. */
 void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* ---- for the two steps ---- */
+/* ---- for survey.c and describe.c ---- */
 
 /* Notes in plan->stops which consumers need the record. */
 void ac_plan_note_stops(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
-/* Returns a consumer that may need the records of this type so far, or NULL. It looks either at those
- * that the sweep passes over, or at the others. */
+/* Returns a consumer that may still need this type's records surveyed so far, or NULL. Considers
+ * only the consumers whose field `passed_over` equals the argument. */
 const Troupe__Sweeps__Process *ac_plan_find_holder(
 	const struct ac_plan *plan, struct rt_bytes type, bool passed_over);
 void ac_plan_spare_for(
 	struct ac_plan *plan, struct rt_bytes pid, const Troupe__Sweeps__Process *holder);
-/* Notes a subscription that misses events of this type, if there is one. */
+/* Sets plan->missed_by if a subscription has not read events of this type that are removed. */
 void ac_plan_note_missed(struct ac_plan *plan, struct rt_bytes type);
 /* Passes the next records from plan->next up to `upto` to `take`, and advances plan->next. A gap of
- * removed records comes as one placeholder at its last offset. `take` may return RT_E_FULL to end the
- * step after its record. */
+ * removed records comes as one placeholder at its last offset. `take` may return RT_E_FULL to end
+ * the step after its record. */
 typedef rt_err ac_plan_take_fn(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record);
 RT_NODISCARD rt_err ac_plan_read(

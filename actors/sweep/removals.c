@@ -1,4 +1,4 @@
-/* removals.c - builds the horizons and entries of the log of removals, and the notes for the meta group. */
+/* removals.c - builds the rows of the log of removals, and the notes for the meta group. */
 #include "actors/sweep/removals.h"
 
 #include <inttypes.h>
@@ -10,11 +10,12 @@
 #include "persistence/sweep/patch.h"
 #include "proto/buffer_fields.h"
 
-#define ENTRY_BYTES   (256u << 10) /* after which the next row begins */
-#define PATCHES_BYTES (16u << 20)  /* of entries, after which a sweep removes no further patches */
+#define ENTRY_BYTES   (256u << 10) /* an entry of this size is closed, and a new row begins */
+#define PATCHES_BYTES (16u << 20)  /* with more bytes of entries, no more patches are removed */
 #define KEY_BYTES     (PS_PID_MAX + 40u)
-#define ROW_SHARE     3u /* of AC_OWNERS_MAX: with few shards, a row must still fit into one call */
-#define HORIZON       1u /* the field of Horizons */
+/* lowers a shard's share of AC_OWNERS_MAX, so that a row fits in one call even with few shards */
+#define ROW_SHARE     3u
+#define HORIZON       1u /* field number in the message Horizons */
 
 enum {
 	ENTRY_TIME = 1,
@@ -23,7 +24,7 @@ enum {
 };
 
 struct removals_horizon {
-	struct rt_bytes key; /* the loss as a digit, and the type */
+	struct rt_bytes key; /* the kind of loss as a digit, followed by the type */
 	uint64_t offset, time_ms;
 };
 
@@ -81,7 +82,8 @@ void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool chang
 	note->table = AC_REMOVALS_ID;
 }
 
-/* Messages that follow each other are read as one, so each entity adds a whole Subjects but for its kind. */
+/* Protobuf merges concatenated messages, so each entity appends a Subjects. Only the first has
+ * `kind`. */
 static void removals_add_owner(struct ac_plan *plan, struct rt_bytes type, struct rt_bytes id)
 {
 	Troupe__Sweeps__Subjects added = TROUPE__SWEEPS__SUBJECTS__INIT;
@@ -158,7 +160,7 @@ static void removals_move_items(struct pr_buffer *entry, unsigned field, struct 
 	pr_buffer_clear(items);
 }
 
-/* Ends the entry if it has at least so many bytes. */
+/* Closes the current entry, and adds it as a row, if it has at least `least` bytes. */
 static void removals_end_entry(struct ac_plan *plan, size_t least)
 {
 	struct ac_removals *removals = &plan->removals;
@@ -175,7 +177,7 @@ static void removals_end_entry(struct ac_plan *plan, size_t least)
 	removals_add_row(removals, name, &removals->entry);
 }
 
-/* Messages that follow each other are read as one. */
+/* Appends `part` to the current entry. Protobuf merges concatenated messages. */
 static void removals_extend_entry(struct ac_plan *plan, const Troupe__Removals__Entry *part)
 {
 	const struct rt_bytes packed = pr_pack(&part->base);
@@ -184,7 +186,8 @@ static void removals_extend_entry(struct ac_plan *plan, const Troupe__Removals__
 	removals_end_entry(plan, ENTRY_BYTES);
 }
 
-/* These items stay for ever, so they share the heads of their fields. */
+/* These items are kept forever, so they go into packed fields, which need only one tag and
+ * length. */
 static void removals_add_deleted(struct ac_plan *plan, uint64_t hash, uint64_t offset)
 {
 	uint8_t item[10];
@@ -246,7 +249,7 @@ bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct p
 	}
 	Troupe__Patch *patch = ps_patch_unpack(record);
 	removals_raise(plan, TROUPE__REMOVALS__LOSS__LOSS_PATCH, record->pid, offset);
-	/* One without records counts too: a restore holds the timers of its entity. */
+	/* Log even a patch without records, because a restore suspends the timers of its entity. */
 	if (patch != NULL && !patch->follows_deletion) {
 		bare.records = patch->records;
 		bare.n_records = patch->n_records;

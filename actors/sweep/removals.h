@@ -17,12 +17,13 @@
 struct ac_plan;
 
 struct ac_removals {
-	struct ps_pid_table horizons;      /* by loss and type */
-	bool has_moved;                    /* a horizon is new or higher */
-	struct pr_buffer entry;            /* the fields of the next Entry, but for these two */
-	struct pr_buffer deleted, offsets; /* their packed items */
+	struct ps_pid_table horizons; /* struct removals_horizon, by kind of loss and type */
+	bool has_moved;               /* a horizon is new or higher */
+	/* the next Entry, encoded, without the two lists below */
+	struct pr_buffer entry;
+	struct pr_buffer deleted, offsets; /* packed items of Entry.deleted and Entry.offsets */
 	struct rt_byte_list rows;          /* the `timers` of records for the shard's log */
-	size_t bytes;                      /* of the entries that have ended */
+	size_t bytes;                      /* total size of the finished entries */
 	uint32_t owner_count;              /* deleted entities that are noted as owners */
 	struct ps_pid_table notes;         /* struct ac_removal_note */
 };
@@ -31,25 +32,26 @@ struct ac_removals {
 struct ac_removal_note {
 	struct rt_bytes key;
 	const char *table;
-	struct pr_buffer value; /* empty for the time at which the row is stored */
+	struct pr_buffer value; /* if empty, the current time is stored as the value */
 };
 
-/* Reads the shard's horizons. Blocks on the disk. */
+/* Reads the shard's horizons: how far earlier removals have reached. Blocks on the disk. */
 RT_NODISCARD rt_err ac_removals_load(struct ac_plan *plan);
 void ac_removals_done(struct ac_removals *removals);
 
-/* Notes that the sweep removes or changes data of the entity's type, by which projections that were not
- * told are found. */
+/* Notes that the sweep removes or changes data of the entity's type. The note is used to find
+ * projections that were not notified. */
 void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool changed);
-/* Notes a deleted entity whose fields in other entities are to be erased, if there can be any. Pass the
- * tombstones in order. Returns true while the tombstone is needed for that. */
+/* Notes a deleted entity whose personal fields in other entities must be erased, if there can be
+ * any. Pass tombstones in offset order. Returns true while that erasure needs the tombstone. */
 bool ac_removals_note_owner(struct ac_plan *plan, uint64_t offset, struct rt_bytes pid);
-/* Notes that the record's events go. `is_history` if the tombstone that follows them stays. */
+/* Logs the removal of the record's events. `is_history` means that they are a deleted entity's. */
 void ac_removals_add_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, bool is_history);
-/* Notes whose the tombstone at this offset is, as its history goes. */
+/* Logs the owners of the tombstone at this offset, because the history that names them is
+ * removed. */
 void ac_removals_add_owners(struct ac_plan *plan, uint64_t offset, struct rt_bytes owners);
-/* Notes that a patch goes. Returns false if it has to wait for the next sweep. */
+/* Logs the removal of a patch. Returns false if the patch must stay until the next sweep. */
 bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Completes plan->removals.rows. */
 void ac_removals_conclude(struct ac_plan *plan);

@@ -34,7 +34,7 @@ static void intervals_add(struct ac_intervals *set, struct ac_interval added)
 	set->at[first] = added;
 }
 
-/* Returns the smallest interval that encloses what the set lacks of `wanted`. */
+/* Returns the smallest interval that encloses all offsets of `wanted` that are not in the set. */
 static struct ac_interval intervals_lack(const struct ac_intervals *set, struct ac_interval wanted)
 {
 	const size_t low = intervals_search(set, wanted.from);
@@ -56,7 +56,7 @@ rt_err ac_replaced_load(struct ac_replaced *replaced, struct ps_store *store, ui
 {
 	struct ps_offsets found = {.max = SIZE_MAX};
 	struct ac_intervals later = {0};
-	uint64_t first = UINT64_MAX; /* of the nearest later sweep that is complete */
+	uint64_t first = UINT64_MAX; /* first offset of the nearest later sweep that is complete */
 	rt_err err =
 		ps_store_tagged(store, shard, rt_bytes_str(PS_SWEEP_TAG), 1, upto, &found, info);
 	RT_TRY(err);
@@ -109,7 +109,7 @@ enum ac_replaced_verdict ac_replaced_judge(
 	if (lacked.from > lacked.upto) {
 		return AC_REPLACED_ALREADY;
 	}
-	/* A range ends before its own record, so the open range has all of it from open_from on. */
+	/* An old range ends before its record, so the open range covers it from open_from on. */
 	*(lacked.from >= open_from ? &replaced->kept_unless_written : &replaced->kept) = offset;
 	return lacked.from >= open_from ? AC_REPLACED_IF_WRITTEN : AC_REPLACED_NOT;
 }

@@ -1,9 +1,9 @@
 /*
  * replaced.h - finds the records of earlier sweeps that a sweep may remove.
  *
- * A replica that was away needs every description of its records that no later one has replaced. So a
- * SweepRange goes only when complete later sweeps describe all its offsets, and a SweepEnd when its
- * ranges have gone. The ranges of a sweep that was never completed are of no use.
+ * A replica that was offline needs every SweepRange that no later one has superseded. So a
+ * SweepRange is removed only when complete later sweeps describe all its offsets, and a SweepEnd
+ * when its ranges are gone. The ranges of a sweep that was never completed are useless.
  *
  * Threads: one thread at a time, which may block.
  */
@@ -12,7 +12,7 @@
 
 #include "persistence/sweep/sweep_range.h"
 
-/* Offsets, as ascending and separate intervals. */
+/* A set of offsets, as ascending, disjoint intervals. */
 struct ac_intervals {
 	struct ac_interval {
 		uint64_t from, upto;
@@ -23,12 +23,12 @@ struct ac_intervals {
 struct ac_replaced {
 	struct ac_old_sweep {
 		uint64_t offset;
-		uint64_t first; /* of a SweepEnd: its first record; 0 for a SweepRange */
-		/* Encloses the offsets that no later sweep describes; from > upto if there are none. */
+		uint64_t first; /* for a SweepEnd, its sweep's first offset; 0 for a SweepRange */
+		/* Encloses the offsets that no later sweep describes; from > upto if none. */
 		struct ac_interval needed;
-	} * records; /* ascending */
+	} * records; /* in offset order */
 	size_t count;
-	struct ac_intervals described; /* by the ranges of the new sweep so far */
+	struct ac_intervals described; /* offsets that the new sweep's ranges cover so far */
 	/* The last SweepRange that stays in any case, and the last that stays unless the open range
 	 * is written. */
 	uint64_t kept, kept_unless_written;
@@ -41,14 +41,15 @@ void ac_replaced_done(struct ac_replaced *replaced);
 
 enum ac_replaced_verdict {
 	AC_REPLACED_NOT,
-	AC_REPLACED_IF_WRITTEN, /* by the open range, which need not be written for that alone */
+	/* superseded if the open range is written; not a reason to write it */
+	AC_REPLACED_IF_WRITTEN,
 	AC_REPLACED_ALREADY
 };
-/* Judges the sweep record at `offset`. Call it in the order of offsets. The new sweep's open range
- * begins at open_from, and contains the record. */
+/* Returns whether the sweep record at `offset` is superseded. Call it in offset order. The new
+ * sweep's open range begins at open_from, and contains the record. */
 enum ac_replaced_verdict ac_replaced_judge(
 	struct ac_replaced *replaced, uint64_t offset, uint64_t open_from);
-/* Closes the open range, which is written or dropped. */
+/* Closes the open range. `written` says whether it goes into the log or is dropped. */
 void ac_replaced_end_range(
 	struct ac_replaced *replaced, const struct ps_sweep_range *range, bool written);
 

@@ -107,7 +107,8 @@ bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__St
 
 /* ---- erasures and redactions ---- */
 
-/* Returns true if some field is personal data of this kind. Lists all kinds in `kinds`. */
+/* Returns true if some field is personal data of this kind of subject. Otherwise `kinds` lists all
+ * kinds. */
 static bool requests_has_kind(struct ac_marks *marks, struct rt_bytes kind, struct pr_buffer *kinds)
 {
 	const struct ac_type *type;

@@ -1,4 +1,5 @@
-/* retention.c - checks, carries and deletes the surveyed entities, a few at a time. */
+/* retention.c - checks the surveyed entities a few at a time, and sends carry and delete
+ * commands. */
 #include "actors/sweep/retention.h"
 
 #include <inttypes.h>
@@ -11,8 +12,8 @@
 #include "runtime/base/container.h"
 
 #define TASKS        16u
-#define LOOKS_MAX    4096u /* entities that one turn of the thread looks at */
-/* After so many calls in a row that nobody could serve, a type's other entities are not tried. */
+#define LOOKS_MAX    4096u /* most entities to examine before yielding the thread */
+/* After this many consecutive UNAVAILABLE responses, the type's remaining entities are skipped. */
 #define UNSERVED_MAX TASKS
 
 enum task_stage {
@@ -26,7 +27,7 @@ struct task {
 	struct ac_plan_entity *entity; /* NULL if the task is free */
 	enum task_stage stage;
 	struct ac_request *request;
-	json_t *state; /* as all events give it */
+	json_t *state; /* the state that replaying all events gives */
 	bool deletes;
 };
 
@@ -37,7 +38,7 @@ struct ac_retention {
 	void *arg;
 	struct rt_timer timer;
 	size_t cursor;
-	uint32_t *unserved; /* for each rule */
+	uint32_t *unserved; /* for each rule: number of consecutive UNAVAILABLE responses */
 	struct task tasks[TASKS];
 };
 
@@ -171,7 +172,8 @@ static void task_take_outcome(struct task *task, const struct ac_call *call)
 static void task_begin(struct task *task, struct ac_plan_entity *entity)
 {
 	const struct ac_plan *plan = task->retention->plan;
-	/* The carry of the meta group's entities is made from their state, which may be too large to read. */
+	/* Skip the check in the meta group: there a carry is built from the state itself, and the
+	 * state may be too large to read. */
 	const bool checks =
 		entity->cut != 0 && entity->cut_seq != 0 && plan->shard < plan->shard_count;
 	task->entity = entity;

@@ -1,6 +1,5 @@
 /*
- * retention.h - what a sweep does to the entities that have a retention rule, between the two halves
- * of its plan.
+ * retention.h - applies retention rules to entities, between the two phases of a sweep's plan.
  *
  * It deletes idle entities, and sends the carry command to those with old events. Before old events
  * are removed, it reads the entity's state with them and without them, and keeps them if the two

@@ -14,7 +14,7 @@
 
 #define POLL_MS    1u
 #define RETRY_MS   20u
-#define PATIENT_MS 30000u /* for an entity to become idle, and to be read */
+#define PATIENT_MS 30000u /* timeout for an entity to become idle and be read */
 #define PAGE_BYTES (256u * 1024u)
 
 enum rewrite_stage {
@@ -27,15 +27,15 @@ enum rewrite_stage {
 };
 
 struct rewrite_read {
-	struct ac_read read;          /* first */
-	struct ac_rewrites *rewrites; /* NULL if they were freed meanwhile */
+	struct ac_read read;          /* must be first, for casts */
+	struct ac_rewrites *rewrites; /* NULL if it was freed during the read */
 };
 
 struct ac_rewrites {
 	struct ac_rewrites_options options;
 	struct rt_timer timer;
 	size_t cursor;
-	struct rt_bytes unserved; /* the last type for which no worker has tried a patch */
+	struct rt_bytes unserved; /* the last type for which no worker could test a patch */
 
 	enum rewrite_stage stage;
 	struct ac_plan_touched *entity;
@@ -43,7 +43,7 @@ struct ac_rewrites {
 	struct rt_bytes trial;
 	uint64_t written; /* offset of the last patch */
 	struct rewrite_read *reading;
-	uint64_t offset; /* of the last record that was read */
+	uint64_t offset; /* offset of the last record that was read */
 	struct ac_draft *draft;
 	struct ac_drafted drafted;
 	struct ac_request *request;
@@ -65,7 +65,7 @@ static void rewrite_clear(struct ac_rewrites *rewrites)
 	rewrites->trial = rewrites->options.shard->hold.trial = (struct rt_bytes){0};
 }
 
-/* A call that the hold lets go may drop the shard, which frees `rewrites`. */
+/* End the hold last: a call that it releases may drop the shard, which frees `rewrites`. */
 static void rewrite_end(struct ac_rewrites *rewrites)
 {
 	rewrites->entity->checked = rewrites->options.shard->tail;
@@ -129,9 +129,10 @@ static void rewrite_write(struct ac_rewrites *rewrites)
 	}
 }
 
-/* ---- the trial ---- */
+/* ---- testing the patch by a replay ---- */
 
-/* A state that is too large to be shown has been computed all the same. */
+/* TOO_LARGE counts as success: the history has replayed, and only the state is too large to
+ * send. */
 static void rewrite_tried(void *owner, const struct ac_call *call)
 {
 	struct ac_rewrites *rewrites = owner;
@@ -192,7 +193,7 @@ static rt_err rewrite_take_page(struct ac_rewrites *rewrites, struct ac_read *re
 	uint64_t offset;
 	RT_TRY(read->load.err == RT_E_AGAIN ? RT_E_FULL : read->load.err);
 	for (size_t cursor = 0; ac_read_next(read, &cursor, &offset, &bytes);) {
-		if (offset > rewrites->offset) { /* The tail may repeat what the index has. */
+		if (offset > rewrites->offset) { /* The tail may repeat indexed records. */
 			rewrites->offset = offset;
 			RT_TRY(ac_draft_take(rewrites->draft, offset, bytes, &read->load.info));
 		}

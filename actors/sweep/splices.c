@@ -1,4 +1,4 @@
-/* splices.c - orders replacements, and adds those of the lengths that enclose them. */
+/* splices.c - sorts replacements, and corrects the lengths of the protobuf fields around them. */
 #include "actors/sweep/splices.h"
 
 #include <ctype.h>
@@ -10,7 +10,7 @@
 #include "proto/pack.h"
 #include "runtime/base/array.h"
 
-#define PAYLOAD_DEPTH 2u /* within the record's events and within an event */
+#define PAYLOAD_DEPTH 2u /* nesting depth of a payload: in an event, in the record's events */
 
 void ac_splices_done(struct ac_splices *splices)
 {
@@ -60,7 +60,7 @@ void ac_splices_drop_tags(
 
 /* ---- packing ---- */
 
-/* An outer replacement comes before those within it, and of equal ones the first that was added. */
+/* Sorts by position. An outer replacement precedes those inside it; equal ones keep their order. */
 static int splices_compare(const void *one, const void *other)
 {
 	const struct ac_splice *a = one, *b = other;
@@ -84,8 +84,7 @@ static void splices_sort(struct ac_splices *splices)
 
 struct splices_walk {
 	struct ac_splices *splices;
-	size_t next,
-		end; /* the replacements that are left; those of lengths are added after them */
+	size_t next, end; /* range of unvisited replacements; length fixes go after `end` */
 };
 
 static bool splices_begin_before(const struct splices_walk *walk, const uint8_t *end)
@@ -99,7 +98,8 @@ static ptrdiff_t splices_take(struct splices_walk *walk)
 	return (ptrdiff_t)splice->size - (ptrdiff_t)splice->old.size;
 }
 
-/* Returns how much longer the message gets. */
+/* Corrects the length of each field that contains a replacement. Returns the message's growth in
+ * bytes. */
 static ptrdiff_t splices_fix_lengths(
 	struct splices_walk *walk, struct rt_bytes message, uint32_t depth)
 {

@@ -1,6 +1,6 @@
 /*
- * splices.h - collects replacements within the events of one record, and turns them into a RecordPatch
- * (persistence/sweep/sweep.proto).
+ * splices.h - collects replacements within the events of one record, and turns them into a
+ * RecordPatch (persistence/sweep/sweep.proto).
  *
  * Threads: one thread at a time.
  */
@@ -10,18 +10,19 @@
 #include "persistence/record.h"
 #include "proto/json.h"
 
-/* Zeroed, it is empty. */
+/* A list of byte replacements. A zeroed struct is an empty list. */
 struct ac_splices {
 	struct ac_splice {
-		struct rt_bytes old; /* within the record */
-		size_t at, size;     /* of the new bytes, in `inserted` */
+		struct rt_bytes old; /* the bytes to replace; points into the record */
+		size_t at, size;     /* where the new bytes are in `inserted` */
 	} * list;
 	size_t count, cap;
 	struct pr_buffer inserted;
 };
 void ac_splices_done(struct ac_splices *splices);
 
-/* Replaces a JSON value, a whole protobuf field, or a value of the record's metadata. Within another replacement it has no effect. */
+/* Replaces a JSON value, a whole protobuf field, or a value of the record's metadata. A replacement
+ * that lies inside another one is ignored. */
 void ac_splices_add(struct ac_splices *splices, struct rt_bytes old, struct rt_bytes insert);
 /* Removes the event's tags that contain the text as a whole word. */
 void ac_splices_drop_tags(

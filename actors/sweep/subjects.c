@@ -5,7 +5,7 @@
 #include "actors/call/copy_command.h"
 #include "actors/call/owners.h"
 
-/* The kind alone is a key too, of an entry that is no subject. */
+/* Builds a key of `by_key`. That table also has a placeholder entry under each bare kind. */
 static struct rt_bytes subjects_key(struct ac_subjects *subjects, struct rt_bytes kind, uint64_t id)
 {
 	struct pr_buffer *key = &subjects->key;
@@ -147,7 +147,7 @@ static void subjects_visit_field(void *arg, const struct ac_value *value)
 	}
 }
 
-/* Returns true unless the mark has the same owner as the one before it. */
+/* Returns true unless the marker at `index` has the same `by` and `subject` as the previous one. */
 static bool subjects_is_new_owner(struct ac_personal personal, size_t index)
 {
 	const Troupe__Work__Personal *mark = personal.marks[index];
@@ -177,7 +177,8 @@ static bool subjects_event_names(struct ac_subjects *subjects, const struct ac_m
 	return search.owner != NULL;
 }
 
-/* Looks at everything but the events. */
+/* Returns true if the record's entity id, metadata or `owners` name a subject. Ignores the
+ * events. */
 static bool subjects_record_names(struct ac_subjects *subjects, const Troupe__Work__Personal *mark,
 	const struct ps_record *record)
 {
@@ -231,7 +232,8 @@ struct rt_bytes ac_subjects_find_original(
 	}
 	ac_pid_split(record->pid, &type, &id);
 	const struct ac_personal personal = ac_marks_of(&subjects->marks, type).personal;
-	/* The type itself is the kind of the owners of unique values. */
+	/* The last iteration uses the type itself, which is the kind of the owners of unique
+	 * values. */
 	for (size_t i = 0; i <= personal.count; i++) {
 		const Troupe__Work__Personal *mark = i < personal.count ? personal.marks[i] : NULL;
 		const struct rt_bytes kind = mark != NULL ? rt_bytes_str(mark->subject) : type;

@@ -1,5 +1,6 @@
 /*
- * subjects.h - the people that a sweep erases, and which records name them.
+ * subjects.h - the "subjects" of an erasure, which are the people whose data it erases, and the
+ * search for records that name them.
  *
  * Threads: one thread at a time.
  */
@@ -11,45 +12,45 @@
 #include "proto/token.h"
 
 struct ac_subject {
-	struct rt_bytes key;  /* the kind, and the hash of the id */
+	struct rt_bytes key;  /* the kind, such as "customer", and the hash of the id */
 	struct rt_bytes name; /* such as "customer/42"; empty if only the hash is known */
-	size_t index;         /* in the request, if it has a name */
+	size_t index;         /* index in the request; set only if `name` is */
 	uint64_t until_ms;
-	uint8_t hash[PR_TOKEN_HASH_BYTES]; /* of the name */
+	uint8_t hash[PR_TOKEN_HASH_BYTES]; /* SHA-256 of `name` */
 };
 
 struct ac_subjects {
 	struct ac_marks marks;
 	struct ps_pid_table by_key, hashes;
-	uint64_t record_ms;       /* when the record that is being looked at was written */
-	struct pr_buffer key, id; /* scratch */
+	uint64_t record_ms;       /* Unix time at which the current record was written */
+	struct pr_buffer key, id; /* scratch buffers */
 	/* A bit for each subject that a lookup has found. It outlives ac_subjects_done. */
 	uint8_t named[AC_SUBJECTS_MAX / 8];
 };
 
-/* It borrows the request's names. */
+/* `subjects` borrows the names in the request. */
 void ac_subjects_init(struct ac_subjects *subjects, const struct ac_registry *registry,
 	const Troupe__Sweeps__Start *request);
 void ac_subjects_add(struct ac_subjects *subjects, const Troupe__Sweeps__Subjects *hashed);
 void ac_subjects_done(struct ac_subjects *subjects);
 
 bool ac_subjects_have_hash(struct ac_subjects *subjects, struct rt_bytes hash);
-/* Returns true if some subject is of the mark's kind. */
+/* Returns true if some subject is of the kind in mark->subject, such as "customer". */
 bool ac_subjects_have_kind(struct ac_subjects *subjects, const Troupe__Work__Personal *mark);
-/* Returns the subject of the mark's kind whose id has this hash, or NULL if it is not erased. */
+/* Returns the subject of kind mark->subject with this id hash, or NULL if there is none. */
 const struct ac_subject *ac_subjects_find(
 	struct ac_subjects *subjects, const Troupe__Work__Personal *mark, uint64_t id_hash);
-/* Returns true if the message has the mark's field `by`. *out is then the subject that it names, or
- * NULL for anybody else. */
+/* Returns true if the message has the field mark->by. *out is then the subject that this field
+ * names, or NULL if it names anybody else. */
 bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Personal *mark,
 	struct ac_fields message, const struct ac_subject **out);
 /* Returns true if the record names one of the subjects, or if this node cannot tell. */
 bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record *record);
-/* If the record is of a copy whose original's id is a subject's, and whose own id is not, returns the kind
- * of that subject. Otherwise the result is empty. */
+/* If the record belongs to a copy of an entity, and the original's id is a subject's but the copy's
+ * is not, returns that subject's kind. Otherwise returns empty bytes. */
 struct rt_bytes ac_subjects_find_original(
 	struct ac_subjects *subjects, const struct ps_record *record);
-/* Updates a malloc'd list of owners (actors/call/owners.h) by the ids in the record's events. */
+/* Updates a malloc'd list of owners (actors/call/owners.h) with the ids in the record's events. */
 void ac_subjects_note_owners(
 	struct ac_subjects *subjects, const struct ps_record *record, struct rt_bytes *owners);
 

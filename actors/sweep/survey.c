@@ -1,5 +1,5 @@
-/* survey.c - the first half of a plan: finds how far the sweep reaches, what process managers still
- * need, where each entity's history may be cut, and which entities an erasure concerns. */
+/* survey.c - the first phase of a plan: finds how far the sweep reaches, what process managers
+ * still need, where each entity's history may be cut, and which entities an erasure concerns. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -28,7 +28,7 @@ static bool survey_is_only(const struct ac_plan *plan, struct rt_bytes pid)
 	return rt_bytes_is(pid, plan->request->entity);
 }
 
-/* The entity that a sweep is for belongs to every part. */
+/* Returns true if the entity is in the subset that plan->mask selects, or the request names it. */
 static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
 {
 	return plan->mask == 0 || survey_is_only(plan, pid) ||
@@ -36,7 +36,8 @@ static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
 		       0;
 }
 
-/* Keeps half of the entities. The ids of the daily sweeps are consecutive, and select all parts in turn. */
+/* Halves the set of entities to save memory. Daily sweeps have consecutive ids, so they select
+ * every subset in turn. */
 static void survey_halve(struct ac_plan *plan)
 {
 	struct ps_pid_table all = plan->entities;
@@ -68,8 +69,8 @@ static const Troupe__Sweeps__Rule *survey_rule_of(const struct ac_plan *plan, st
 	return NULL;
 }
 
-/* A schedule would create the entity again. The id of an idle entity is meant to be used again, so its
- * tombstone only waits for the consumers. */
+/* Returns true if the tombstone may be removed. It stays if a schedule would recreate the entity.
+ * The id of an idle entity is meant to be reused, so its tombstone only waits for the consumers. */
 static bool survey_frees_id(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *tombstone)
 {
@@ -91,12 +92,12 @@ static bool survey_frees_id(
 			       rt_compare_u64) == NULL);
 }
 
-/* Returns the offset below which the record lets the entity's records go, or 0. */
+/* Returns the offset below which this record makes the entity's records removable, or 0. */
 static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_entity *entity,
 	uint64_t offset, const struct ps_record *record)
 {
 	if (offset != plan->upto) {
-		return 0; /* It is too young. */
+		return 0; /* The record is too recent. */
 	}
 	if (record->boundary == PS_BOUNDARY_ENDS) {
 		return offset + survey_frees_id(plan, offset, record);
@@ -107,7 +108,8 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 	return expires ? offset : 0;
 }
 
-/* An erasure does not fail for a deleted entity of somebody else. */
+/* Counts an entity that a run pins. Erasures skip this, so that an unrelated deleted entity does
+ * not fail them. */
 static void survey_count_awaited(
 	struct ac_plan *plan, struct rt_bytes pid, const struct ac_pin *pin)
 {
@@ -124,7 +126,7 @@ static void survey_count_awaited(
 		RT_BYTES_ARG(type), RT_BYTES_ARG(id), pin->process, pin->shard, pin->offset);
 }
 
-/* Moves the entity's cut up to this record, unless somebody needs an earlier one. */
+/* Moves the entity's cut up to this record, unless a consumer or a run needs an earlier record. */
 static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t cut,
 	const struct ps_record *record)
 {
@@ -155,8 +157,9 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	return RT_OK;
 }
 
-/* Returns false for a carry that would not tell an erasure whose the entity is, so that it must be sent
- * again: the owner has changed since the last survey, or its mark is newer. */
+/* Tracks the entity's owners. Returns false for a carry from which an erasure could not tell them,
+ * because the owner changed since the last survey or the field was declared personal later. The
+ * carry command must then be sent again. */
 static bool survey_note_owners(
 	struct ac_plan *plan, struct ac_plan_entity *entity, const struct ps_record *record)
 {
@@ -272,7 +275,7 @@ static void survey_note_copy(struct ac_plan *plan, const struct ps_record *recor
 	char *name = rt_text_format("%.*s/%.*s", RT_BYTES_ARG(kind), RT_BYTES_ARG(id));
 	for (size_t i = 0; i < plan->copy_count; i++) {
 		if (strcmp(plan->copies[i], name) == 0) {
-			free(name); /* Each carry repeats the owners. */
+			free(name); /* Already listed; each carry repeats the owners. */
 			return;
 		}
 	}
@@ -300,7 +303,7 @@ static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals
 	return err;
 }
 
-/* Looks at the tombstones whose owners only the log of removals knows. */
+/* Checks the tombstones whose owners are recorded only in the log of removals. */
 static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
@@ -316,7 +319,8 @@ static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *
 	return err;
 }
 
-/* The entity of an older patch has been stripped by now, unless no sweep has run since. */
+/* Tracks a patched entity. An old, applied patch of another request is skipped, because a sweep has
+ * stripped that entity's replies by now. */
 static rt_err survey_note_patch(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {

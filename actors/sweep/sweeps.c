@@ -1,8 +1,9 @@
 /*
- * sweeps.c - takes a shard's plan through its stages, and reports on it.
+ * sweeps.c - takes a shard's plan through its stages, and reports on it. WAITING lasts until the
+ * log is indexed and earlier sweeps are applied.
  *
- *   WAITING --indexed, earlier sweeps applied--> READING --> CHECKING --> PLANNING --> NOTING --> ENDED
- *      ^---------patches were written--- REWRITING <--'  (an erasure or a redaction)
+ *   WAITING ------------------------------> READING --> CHECKING --> PLANNING --> NOTING --> ENDED
+ *      ^--patches were written-- REWRITING <--'  (an erasure or a redaction)
  */
 #include "actors/sweep/sweeps.h"
 
@@ -25,7 +26,7 @@
 
 #define POLL_MS      50u
 #define CALL_MS      30000u
-#define ROUNDS_MAX   8u /* of patches, while new events keep naming the subjects */
+#define ROUNDS_MAX   8u /* most rounds of patching, if new events keep naming the subjects */
 #define FINDINGS_MAX 100u
 
 enum run_stage {
@@ -39,24 +40,24 @@ enum run_stage {
 };
 
 struct run {
-	struct ps_job job;        /* first */
-	struct ac_sweeps *sweeps; /* NULL if the run was dropped while a reader has it */
+	struct ps_job job;        /* must be first, for casts */
+	struct ac_sweeps *sweeps; /* NULL if the sweep was dropped while a step was in flight */
 	struct ac_shard *shard;
 	TAILQ_ENTRY(run) queued;
 	Troupe__Sweeps__Start *request;
 	enum run_stage stage;
 	bool reading; /* a reader thread owns `plan` and `result` */
 	struct ac_plan plan;
-	rt_err result;                   /* of the last step */
-	uint64_t step_ms, step_commands; /* when that step began */
+	rt_err result;                   /* result of the last step */
+	uint64_t step_ms, step_commands; /* time and command count when that step began */
 	struct ac_catalog_need catalog;
 	struct ac_rewrites *rewrites;
 	uint32_t rounds;
-	uint64_t hurried; /* the offset for which the indexer was last hurried */
+	uint64_t hurried; /* the offset for which indexing was last forced */
 	struct ac_retention *retention;
 	struct ac_request *noting;
 	size_t noted;        /* a cursor in plan.removals */
-	uint64_t first, end; /* offsets of the first record that it wrote, and of its SweepEnd */
+	uint64_t first, end; /* offsets of the sweep's first record and of its SweepEnd */
 	uint32_t percent;
 	Troupe__Sweeps__Finding *findings[FINDINGS_MAX]; /* malloc'd */
 	size_t finding_count;
@@ -67,11 +68,12 @@ struct ac_sweeps {
 	struct ac_request_port port;
 	struct rt_timer timer;
 	struct ps_barrier barrier; /* in flight while its `thread` is set */
-	TAILQ_HEAD(, run) queue;   /* the first one is at work */
+	TAILQ_HEAD(, run) queue;   /* only the first is active */
 	struct shard_sweeps {
 		struct run *run; /* the newest, or NULL */
-		/* Entities that the last real sweep spared, or 1 if it failed. The second is that of the
-		 * last sweep for deleted owners. */
+		/* Number of entities that the last sweep skipped, or 1 if it failed; dry runs do
+		 * not count. [1] is for sweeps that erase the fields of deleted owners, [0] for
+		 * others. */
 		uint64_t missed[2];
 	} shards[];
 };
@@ -197,7 +199,8 @@ static void sweeps_indexed(struct rt_thread *thread, struct rt_post *post)
 	}
 }
 
-/* The indexer collects records for seconds, and the thread's shards would each wait for it in turn. */
+/* Makes the indexer flush now. It batches records for seconds, and each of the thread's shards
+ * would wait that long in turn. */
 static void run_hurry_indexer(struct run *run)
 {
 	struct ac_sweeps *sweeps = run->sweeps;
@@ -212,7 +215,7 @@ static void run_hurry_indexer(struct run *run)
 	}
 }
 
-/* A plan describes the log as all earlier sweeps have left it. */
+/* Planning waits until earlier sweeps are applied, because it describes the log as they left it. */
 static bool run_may_begin(struct run *run)
 {
 	struct ac_host *host = run->shard->host;
@@ -224,7 +227,7 @@ static bool run_may_begin(struct run *run)
 	       ac_catalog_meets(run->plan.registry, run->catalog);
 }
 
-/* A timer in memory would create the entity again. */
+/* Keeps the tombstone of an entity with a timer in memory, which would create the entity again. */
 static void run_keep_tombstone(void *arg, struct rt_bytes pid)
 {
 	struct ac_plan_entity *entity = ps_pid_table_find(&((struct ac_plan *)arg)->entities, pid);
@@ -251,8 +254,8 @@ static void run_check(struct run *run)
 	run->retention = ac_retention_start(&run->plan, &run->sweeps->port, run_checked, run);
 }
 
-/* An event may have copied personal data while the entities were patched, so the survey goes on until
- * it finds nothing. */
+/* A new event may have copied personal data during the patching, so the survey is repeated until it
+ * finds nothing. */
 static void run_rewritten(void *arg, bool has_written)
 {
 	struct run *run = arg;
@@ -291,7 +294,8 @@ static void run_surveyed(struct run *run)
 static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes answer)
 {
 	struct ac_shard *shard = run->shard;
-	/* A replica that has a new entity with such an id must not serve the old one's tombstone. */
+	/* A replica with a new entity under a freed id must not serve the old entity's
+	 * tombstone. */
 	const bool frees_ids = kind == PS_KIND_SWEEP_END && run->plan.frees_ids;
 	const struct ps_record record = {.term = shard->term,
 		.kind = kind,
@@ -303,7 +307,7 @@ static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes a
 	return offset;
 }
 
-/* Writes what the last step has described. */
+/* Appends the SweepRange that the last step has produced, if any. */
 static rt_err run_write_range(struct run *run)
 {
 	const struct rt_bytes packed = run->plan.packed;
@@ -317,7 +321,8 @@ static rt_err run_write_range(struct run *run)
 	return offset != 0 ? RT_OK : RT_E_NOMEM;
 }
 
-/* No reader follows the meta group's log, so its removals need no entry. */
+/* Appends the rows of the log of removals. The meta group needs none, since no consumer reads its
+ * log. */
 static rt_err run_write_removals(struct run *run)
 {
 	const struct rt_byte_list *rows = &run->plan.removals.rows;
@@ -489,7 +494,7 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 	ac_call_reply(call, &report.base);
 }
 
-/* Takes ownership of the request. A shard that is at work finishes that first. */
+/* Takes ownership of the request. Ignores it if the shard is still sweeping, or has run this id. */
 static void sweeps_start(
 	struct ac_sweeps *sweeps, struct ac_shard *shard, Troupe__Sweeps__Start *request)
 {
@@ -537,7 +542,7 @@ void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_
 		ac_freed_call(shard, call);
 		return;
 	}
-	/* Only the daily sweep has the meta group, and only its own node sends it there. */
+	/* Only the daily sweep covers the meta group, and only the node itself may request that. */
 	if ((shard->index >= sweeps->options.shard_count &&
 		    !rt_bytes_is(in->by, AC_RETENTION_BY)) ||
 		in->json || (request == NULL && !asks)) {

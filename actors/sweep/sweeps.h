@@ -2,8 +2,8 @@
  * sweeps.h - plans the sweeps of the shards that one thread leads, and writes them to their logs.
  * docs/removing.md describes what a sweep removes, and docs/storage.md how it is applied.
  *
- * One shard is planned at a time. If its leadership ends, the plan is dropped; the records that it has
- * written then have no effect.
+ * One shard is planned at a time. If its leadership ends, the plan is dropped; the records that it
+ * has written then have no effect.
  *
  * Threads: call ac_sweeps_new and ac_sweeps_free while the shard thread is not running, and
  *          everything else on that thread.
@@ -28,7 +28,7 @@ struct ac_sweeps_options {
 };
 
 struct ac_sweeps *ac_sweeps_new(const struct ac_sweeps_options *options);
-/* Every shard must have been left. Does nothing if `sweeps` is NULL. */
+/* Call ac_sweeps_leave for every shard first. Does nothing if `sweeps` is NULL. */
 void ac_sweeps_free(struct ac_sweeps *sweeps);
 
 /* Handles the command Start or the query Status for a shard that this node leads. The response is a
@@ -37,8 +37,8 @@ void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_
 /* Drops the shard's plan, because this node no longer leads it. */
 void ac_sweeps_leave(struct ac_sweeps *sweeps, const struct ac_shard *shard);
 
-/* Returns how many entities the shards' last sweeps have spared, plus the number of those that have
- * failed. */
+/* Returns the number of entities that each shard's last sweep has skipped, plus the number of those
+ * sweeps that have failed. */
 uint64_t ac_sweeps_missed(const struct ac_sweeps *sweeps);
 
 #endif

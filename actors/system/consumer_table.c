@@ -58,7 +58,8 @@ static void consumer_table_done(void *state)
 	troupe_free(table->rows);
 }
 
-/* Storing a row again changes nothing, and neither does removing one that is not there. */
+/* Emits every row again, so that older events can be removed. An empty table emits the removal of
+ * an absent row. Neither changes the state. */
 static bool consumer_table_carry(const struct consumer_table *table, struct troupe_out *out)
 {
 	const Troupe__Consumer__Row nothing = TROUPE__CONSUMER__ROW__INIT;

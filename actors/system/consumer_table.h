@@ -22,11 +22,11 @@
 #define AC_CONSUMERS_REREAD     "reread"
 #define AC_CONSUMERS_CURRENT    "current"
 #define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
-/* A runner says what the token of a projection's worker may do (docs/security.md). The node puts it into
- * the field `permissions` of a Join: 0 without a token, or else these flags below a hash of the token's
- * permissions. */
-#define AC_RUNNER_IS_NAMED      1u /* it has the permission `projection NAME` */
-#define AC_RUNNER_WORKS         2u /* it has `work` for each type of the Join */
+/* A "runner" value encodes the permissions of a projection worker's token (docs/security.md). The
+ * node puts it into Join.permissions. It is 0 without a token; otherwise these flags are its low
+ * bits, and the rest is a hash of the token's permissions. */
+#define AC_RUNNER_IS_NAMED      1u /* the token has the permission `projection NAME` */
+#define AC_RUNNER_WORKS         2u /* the token has `work` for each type of the Join */
 #define AC_RUNNER_FLAGS         3u
 /* The error of a running consumer whose Registration has `scope_has_changed`. */
 #define AC_CONSUMER_SCOPE_CHANGED                                                             \
@@ -38,7 +38,8 @@
 #define AC_CONSUMERS_NO_DETAILS  "none"
 #define AC_CONSUMER_TABLE_TYPE   "troupe.consumers"
 #define AC_CONSUMER_REGISTRY_ID  "registry" /* the table of Registrations */
-/* The `database` under which these consumers are registered. */
+/* Subscriptions and outlets have no database, and are registered with these values of
+ * `database`. */
 #define AC_SUBSCRIPTION_DATABASE "subscription"
 #define AC_OUTLET_DATABASE       "outlet"
 /* Size limit of a table's keys and values, so that a whole table fits in one response. */
@@ -49,9 +50,9 @@ static inline bool ac_consumers_is_call(const struct pr_call *in)
 	return rt_bytes_is(in->type, AC_CONSUMERS_TYPE);
 }
 
-/* The node that receives a call to the service chooses the group that serves it. Other nodes must
- * follow that choice, although they learn of an upgrade at other times. So it travels in the call's
- * field `after`, as this number plus the group's, which is beyond all offsets. */
+/* The node that receives a call to the service chooses the Raft group that serves it. Other nodes
+ * must follow that choice, although they may learn of an upgrade at other times. So the call's
+ * field `after` carries this constant, which exceeds all offsets, plus the group's number. */
 #define AC_CONSUMERS_GROUP_0 (UINT64_C(1) << 62)
 
 /* Returns the shard that serves the call, or `shard_count` for the meta group. */

@@ -1,5 +1,5 @@
-/* erasures.c - the built-in aggregate with the receipts (removal_log.h). Each command becomes an event, and
- * there is no state. */
+/* erasures.c - the built-in aggregate that records erasures and their outcomes (removal_log.h).
+ * Each command becomes an event, and there is no state. */
 #include <string.h>
 
 #include "actors/system/removal_log.h"
@@ -24,7 +24,7 @@ static bool erasures_evolve(void *state, const struct troupe_event *event)
 	return true;
 }
 
-/* An empty snapshot spares a node the whole history when the entity wakes. */
+/* Saves an empty snapshot, so that loading the entity need not read its whole history. */
 static void erasures_save(const void *state, struct troupe_out *out)
 {
 	const Troupe__Sweeps__Cursor nothing = TROUPE__SWEEPS__CURSOR__INIT;

@@ -46,7 +46,7 @@ struct skip {
 struct progress {
 	uint64_t *offsets;
 	uint32_t count;
-	struct skip *skips; /* beyond the offsets */
+	struct skip *skips; /* skips that the checkpoint has not passed yet */
 	uint32_t skip_count;
 	struct fork_point {
 		uint64_t *offsets;
@@ -154,7 +154,7 @@ static bool decide_skip(
 	return true;
 }
 
-/* ---- places ---- */
+/* ---- checkpoints ---- */
 static bool is_place_list(size_t shards, size_t offsets, const uint32_t *shard)
 {
 	bool good = shards == offsets && shards <= AC_PROGRESS_SHARDS;

@@ -1,10 +1,11 @@
 /*
  * removal_log.h - the permanent log of removals (docs/storage.md).
  *
- * A tombstone or a patch is the entry of its removal for as long as it stays. The sweep that removes it
- * first copies what is not personal into a row of the same shard (removal_log.proto). These rows are
- * timers that never fire, so replicas, backups and recoveries have them like any record. One row says how
- * far the removals have reached, by which the feed stops a reader that has missed events.
+ * While a tombstone or a patch exists, it is itself the record of its removal. The sweep that
+ * removes it first copies its non-personal data into a row of the same shard (removal_log.proto).
+ * These rows are timers that never fire, so they are replicated, backed up and recovered like any
+ * record. One row, the "horizons", says how far removals have reached; the feed uses it to stop a
+ * reader that has missed events.
  *
  * The erasures themselves, with their outcomes, are the events of one entity in the meta group.
  *
@@ -22,7 +23,7 @@
 #define AC_REMOVAL_LOG_PID   "$removals|all"
 #define AC_REMOVAL_LOG_QUEUE "$removals"
 #define AC_HORIZONS_ROW      "horizons"
-/* How the error of a feed read begins if the reader has missed events. */
+/* The prefix of a feed read's error if the reader has missed events. */
 #define AC_MISSED_EVENTS     "events were removed before they were read"
 
 #define AC_ERASURES_TYPE "troupe.removals"
@@ -34,7 +35,8 @@ extern const struct troupe_aggregate ac_erasures_aggregate;
 /* Sets *out to the shard's horizons, which the caller frees with protobuf-c. */
 RT_NODISCARD rt_err ac_horizons_read(struct ps_store *store, uint32_t shard,
 	Troupe__Removals__Horizons **out, struct rt_errinfo *info);
-/* Returns the row's Entry, which the caller frees with protobuf-c, or NULL if the row is none. */
+/* Returns the row's Entry, which the caller frees with protobuf-c, or NULL if it has no valid
+ * Entry. */
 Troupe__Removals__Entry *ac_removal_entry_of(const struct ps_timer *row);
 
 #endif

@@ -3,19 +3,20 @@
  *
  *   row         persistence id   name                           queue
  *   Checkpoint  $runs|all        PROCESS                        $runs
- *   Head        $run|TYPE|ID     PROCESS/OFFSET.INDEX           $runs/PROCESS/open, waiting, queued or ended
+ *   Head        $run|TYPE|ID     PROCESS/OFFSET.INDEX           $runs/PROCESS/STATE
  *   Op          $run|TYPE|ID     PROCESS/OFFSET.INDEX/OP        $runs
  *   backlog     $run|TYPE|ID     PROCESS                        $runs/PROCESS/open
  *   Watched     $runs|all        $watched                       $runs
  *   Watch       $watch|TYPE|ID   PROCESS/OFFSET.INDEX/OP/S.R    $runs/$watches
  *
- * Numbers are in hex and have fixed widths, so names sort in the order of the log. A backlog row is
- * empty, and says that the entity has queued runs. A leader keeps all open runs in memory, and every
- * run after the checkpoint is open. The due time of a waiting run is when it wakes, that of an ended run
- * when it expires, and that of a queued run is its offset.
+ * STATE is open, waiting, queued or ended. Numbers are in hex and have fixed widths, so names sort
+ * in the order of the log. A backlog row is empty, and says that the entity has queued runs. A
+ * leader keeps all open runs in memory, and every run after the checkpoint is open. The due time of
+ * a waiting run is when it wakes, that of an ended run when it expires, and that of a queued run is
+ * its offset.
  *
- * The records that set these rows belong to AC_RUNS_PID, and have no events. Their `depends_on` has the
- * positions of the commands and awaited events whose outcomes they record.
+ * The records that set these rows belong to AC_RUNS_PID, and have no events. Their `depends_on` has
+ * the positions of the commands and awaited events whose outcomes they record.
  *
  * Threads: any thread.
  */
@@ -28,7 +29,8 @@
 #include "proto/wire.h"
 
 #define AC_RUNS_TYPE        "$runs"
-#define AC_RUNS_ALL         "all" /* the id of a call to all shards; all other ids are shard numbers */
+/* the id that addresses all shards; other ids are shard numbers */
+#define AC_RUNS_ALL         "all"
 #define AC_RUNS_PAYLOAD_MAX (320u * 1024u)
 #define AC_RUNS_PID         AC_RUNS_TYPE "|" AC_RUNS_ALL
 #define AC_RUN_PID_PREFIX   "$run|"
@@ -60,8 +62,8 @@ static inline bool ac_runs_is_call(const struct pr_call *in)
 	return rt_bytes_is(in->type, AC_RUNS_TYPE);
 }
 
-/* Returns true for all rows of this file, and for the positions of consumers. None of them is a
- * timer. */
+/* Returns true for the persistence ids of the rows above, and of consumers' positions. These rows
+ * are stored as timers, but are not real timers. */
 static inline bool ac_runs_own_row(struct rt_bytes pid)
 {
 	return rt_bytes_has_prefix(pid, "$run") || rt_bytes_has_prefix(pid, AC_WATCH_PID_PREFIX) ||
@@ -73,18 +75,18 @@ struct rt_bytes ac_run_pid(const char *prefix, struct rt_bytes entity, char at[P
 struct rt_bytes ac_run_name_print(const struct ac_run_name *name, char at[PS_TIMER_NAME_MAX]);
 struct rt_bytes ac_run_queue_print(
 	struct rt_bytes process, enum ac_run_queue queue, char at[PS_QUEUE_MAX]);
-/* Returns true if the name of a process manager or a limit may be a part of a row's name. */
+/* Returns true if the name of a process manager or a limit is valid inside a row's name. */
 bool ac_run_process_is_good(struct rt_bytes name);
 /* Returns false if the name is malformed. */
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
-/* Returns AC_RUN_QUEUE_NONE for the queues of other rows than heads and backlogs. */
+/* Returns AC_RUN_QUEUE_NONE unless `text` is the queue of a Head or a backlog row. */
 enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
 
-/* The error of a run that a restore holds. It is stored, and the engine knows such a run by it. */
+/* The error of a run that a restore has suspended. It is stored, and identifies such runs. */
 #define AC_RUN_HELD_FOR_ERASURE                                                               \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"
-/* Begins the error of such a run if it has gone on, and differs from its journal. */
+/* The prefix of the error if such a run has continued, and differs from its stored operations. */
 #define AC_RUN_HAS_STAND_INS "the run's event has stand-ins for erased values"
 
 #endif

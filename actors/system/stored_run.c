@@ -46,7 +46,7 @@ void ac_stored_row_done(struct ac_stored_row *row)
 	*row = (struct ac_stored_row){0};
 }
 
-/* An id that is too long for a persistence id names no entity. */
+/* Adds "type|id" to the targets, unless it is too long to be any entity's persistence id. */
 static void targets_add(struct ac_op_targets *targets, struct rt_bytes type, struct rt_bytes id)
 {
 	if (type.size + 1 + id.size <= PS_PID_MAX) {

@@ -1,6 +1,6 @@
 /*
- * stored_run.h - decodes the Head and Op rows of runs (run_rows.h) for those who read them from a log
- * without the engine: sweeps, restores and recoveries.
+ * stored_run.h - decodes the Head and Op rows of runs (run_rows.h) for code that reads them
+ * directly from a log: sweeps, restores and recoveries.
  *
  * Threads: any thread.
  * Memory:  a decoded row borrows the timer's bytes, and owns its messages.
@@ -16,14 +16,14 @@
 struct ac_stored_row {
 	struct ac_run_name name;
 	struct rt_bytes run;      /* the name of the run's Head */
-	struct rt_bytes entity;   /* the trigger's persistence id */
+	struct rt_bytes entity;   /* persistence id of the entity whose event began the run */
 	Troupe__Rows__Head *head; /* NULL for an Op row, and for a row that is cleared */
 	Troupe__Rows__Op **ops;   /* the operations in this row */
 	size_t op_count;
-	Troupe__Rows__Op *own; /* of an Op row */
+	Troupe__Rows__Op *own; /* the single operation of an Op row */
 };
 
-/* Fills in the first three fields. Returns false unless the timer sets or clears a Head or an Op. */
+/* Fills in `name`, `run` and `entity`. Returns false unless the row is a Head or an Op. */
 bool ac_stored_row_peek(const struct ps_timer *timer, struct ac_stored_row *out);
 /* Fills in the other fields after ac_stored_row_peek. Returns false if the row is malformed. */
 bool ac_stored_row_unpack(const struct ps_timer *timer, struct ac_stored_row *row);
@@ -38,7 +38,8 @@ struct ac_op_targets {
 /* A wait or a command has one target, a transaction several, and other operations have none. */
 void ac_op_find_targets(const Troupe__Rows__Op *op, struct ac_op_targets *out);
 
-/* Writes one item of Head.unjournaled: the number in a command's id, and a hash of its entity. */
+/* Head.unjournaled lists commands that took effect but whose stored operations are lost. Each item
+ * is the number in the command's id and a hash of its entity. */
 #define AC_UNJOURNALED_BYTES 10u
 static inline void ac_unjournaled_put(
 	uint8_t at[AC_UNJOURNALED_BYTES], uint32_t slot, struct rt_bytes pid)

@@ -90,7 +90,7 @@ const struct ac_stored_kind ac_stored_kinds[] = {
 	KIND(FILE, "outvoted*", DROPS, KEEPS, NOTHING), KIND(FILE, "scrub*", DROPS, KEEPS, NOTHING),
 	KIND(FILE, "loads", DROPS, KEEPS, NOTHING), {0}};
 
-/* A lone "*" is for users' names, so it does not hide a name of the node's that has no row. */
+/* A lone "*" matches only users' names, so that an internal "$" name without a row is noticed. */
 static bool stored_matches(const char *pattern, struct rt_bytes name)
 {
 	const size_t size = strlen(pattern);

@@ -1,9 +1,9 @@
 /*
- * stored_state.h - the table of everything that a node stores, and of what becomes of it.
- * docs/storage.md has the same table with the reasons.
+ * stored_state.h - a table of every kind of data that a node stores, and of how recoveries, sweeps
+ * and erasures treat it. docs/storage.md has the same table with the reasons.
  *
- * Calls are routed to the meta group by this table, a recovery or restore copies what it says, and the
- * daily sweep compacts what it says. `troupe verify --kinds` fails for data that has no row.
+ * The table decides which calls go to the meta group, what a recovery or restore copies, and what
+ * the daily sweep compacts. `troupe verify --kinds` fails for data that has no row.
  *
  * Threads: any thread.
  */
@@ -22,37 +22,37 @@ enum ac_place {
 	AC_PLACE_FILE        /* an entry of the data directory */
 };
 
-/* What a restore or a recovery does. */
+/* What a restore or a recovery does with the data. */
 enum ac_recovery_fate {
-	AC_RECOVERY_KEEPS,   /* in a shard up to the restore point, and in the meta group whole */
-	AC_RECOVERY_ROWS,    /* the last row of each key of a table */
-	AC_RECOVERY_ADJUSTS, /* it is compared with the logs, by code of its own */
-	AC_RECOVERY_DROPS    /* it is built again, or describes the old cluster */
+	AC_RECOVERY_KEEPS,   /* kept: up to the restore point in a shard, whole in the meta group */
+	AC_RECOVERY_ROWS,    /* the last row for each key of the table is kept */
+	AC_RECOVERY_ADJUSTS, /* dedicated code reconciles the data with the logs */
+	AC_RECOVERY_DROPS    /* dropped, because it is rebuilt or describes the old cluster */
 };
 
 enum ac_sweep_fate {
 	AC_SWEEP_KEEPS,
-	AC_SWEEP_BY_RULE,    /* it goes with its entity, or by a retention rule */
-	AC_SWEEP_WHEN_ENDED, /* it goes once it has ended or was replaced */
-	AC_SWEEP_COMPACTS,   /* the entity gets the command "Carry", and its older events go */
-	AC_SWEEP_FOLLOWS     /* it is derived from the logs */
+	AC_SWEEP_BY_RULE,    /* removed with its entity, or by a retention rule */
+	AC_SWEEP_WHEN_ENDED, /* removed once it has ended or was replaced */
+	AC_SWEEP_COMPACTS,   /* the entity gets the command "Carry", and older events are removed */
+	AC_SWEEP_FOLLOWS     /* derived from the logs, so it changes with them */
 };
 
 enum ac_erasure_fate {
-	AC_ERASURE_NOTHING, /* it has no values of users */
+	AC_ERASURE_NOTHING, /* the data has no values of users */
 	AC_ERASURE_CHANGES,
-	AC_ERASURE_NAMES /* the erasure is not complete while it may have the values */
+	AC_ERASURE_NAMES /* reported: the erasure is incomplete while the values may remain */
 };
 
 struct ac_stored_kind {
 	enum ac_place place;
-	const char *name; /* a "*" at its end stands for any text */
+	const char *name; /* a trailing "*" matches any text */
 	enum ac_recovery_fate recovery;
 	enum ac_sweep_fate sweep;
 	enum ac_erasure_fate erasure;
 };
 
-/* It ends with a row whose name is NULL. */
+/* The table ends with a row whose name is NULL. */
 extern const struct ac_stored_kind ac_stored_kinds[];
 
 /* Returns the first row that matches, or NULL. */

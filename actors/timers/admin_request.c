@@ -46,7 +46,7 @@ bool ac_ask_covers(
 		ac_effect_read(effect->what, arena, &read, &(struct rt_errinfo){0}) != RT_OK) {
 		return false;
 	}
-	/* A host alone stands for all its ports. */
+	/* A host without a port matches all its ports. */
 	return size == 0 ||
 	       (read.queue.size >= size && memcmp(read.queue.data, ask->destination, size) == 0 &&
 		       (read.queue.size == size || read.queue.data[size] == ':'));
@@ -87,7 +87,7 @@ static bool ask_is_entity(const char *text)
 	       ac_id_is_good(rt_bytes_str(text + size + 1));
 }
 
-/* The node gives the timers that deliver outcomes names that begin with '$'. */
+/* Timers that deliver outcomes have internal names that begin with '$'. */
 static bool ask_is_name(enum ac_ask_verb verb, const char *name)
 {
 	return (verb == AC_ASK_CLEAR || verb == AC_ASK_TIMERS || verb == AC_ASK_RETRY) &&

@@ -120,7 +120,7 @@ void ac_timer_cache_return(struct ac_timer *timer, uint64_t at_ms)
 
 void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms)
 {
-	/* For effects, again_ms is when one expires. */
+	/* Effects are exempt: their again_ms is an expiry time, not the end of a backoff. */
 	if (queue->kind != AC_OF_EFFECTS && queue->again_ms > time_ms + AC_BACKOFF_MAX_MS) {
 		queue->again_ms = time_ms;
 	}

@@ -25,8 +25,8 @@
 
 #define AC_NOWHERE ((struct ps_due){UINT64_MAX, UINT64_MAX})
 
-/* Names of the built-in queues. The queue of entities' timers has an empty name, and each queue of
- * effects is named after its destination. */
+/* A queue's name determines its kind. The queue of entities' timers has an empty name, and each
+ * queue of effects is named after its destination. */
 
 enum ac_queue_kind {
 	AC_OF_TIMERS,
