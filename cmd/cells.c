@@ -26,13 +26,15 @@ static int read_digits(const char **at, size_t most, size_t *out_count)
 	return number;
 }
 
-/* Nothing, or what makes a fraction of a whole number. ".000" would be thousands elsewhere. */
+/* Returns true if the rest of a number is "", ".0" or ".00". Rejects ".000", which means thousands
+ * in some locales. */
 static bool ends_whole(const char *at)
 {
 	return strcmp(at, "") == 0 || strcmp(at, ".0") == 0 || strcmp(at, ".00") == 0;
 }
 
-/* As spreadsheets and statistics write numbers: 1.01E+02. 1E2 could be another thing. */
+/* Parses scientific notation as spreadsheets and statistics programs write it: 1.01E+02. Requires
+ * the "+", because 1E2 could mean something else. */
 static bool read_exponent(const char *text, uint32_t *out)
 {
 	char *end = NULL;
@@ -76,7 +78,7 @@ bool cmd_cell_time(const char *text, uint16_t *out)
 
 /* ---- days ---------------------------------------------------------------------------------- */
 
-/* The number of a month, by the first three letters of its English name; -1. */
+/* Reads a three-letter English month name, and returns 1 to 12. Returns -1 if there is none. */
 static int read_month(const char **at)
 {
 	static const char months[] = "JANFEBMARAPRMAYJUNJULAUGSEPOCTNOVDEC";
@@ -88,14 +90,15 @@ static int read_month(const char **at)
 	return month < 12 ? month + 1 : -1;
 }
 
-/* Spreadsheets and databases keep a time with each date. */
+/* Returns true if the date ends here, or with a time of midnight, as spreadsheets and databases
+ * write dates. */
 static bool ends_day(const char *at)
 {
 	return *at == '\0' ||
 	       ((*at == ' ' || *at == 'T') && strspn(at + 1, "0:.Z") == strlen(at + 1));
 }
 
-/* What may stand between the parts of a date; the same twice. */
+/* Skips the date's separator `mark` ('\0' for none). Returns false if it is missing. */
 static bool skip_mark(const char **at, char mark)
 {
 	bool there = mark != '\0' && **at == mark;

@@ -36,7 +36,7 @@ static void event_json_add_tags(struct pr_buffer *line, const struct pr_event *e
 	pr_buffer_str(line, event->tags.size > 0 ? "]" : "");
 }
 
-/* The stored text may have line breaks between its members, so it is not copied as a whole. */
+/* Appends the metadata member by member, because the stored JSON may contain line breaks. */
 static void event_json_add_metadata(struct pr_buffer *line, struct rt_bytes text)
 {
 	struct pr_metadata metadata;

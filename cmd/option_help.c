@@ -5,7 +5,8 @@
 
 #define COLUMNS 100
 
-/* A default stays on the line of its label, so that grep finds both. */
+/* Returns the length of the next word. "(default: VALUE" counts as one word, so that it is never
+ * wrapped and grep finds the label and the value on one line. */
 static int option_help_word(const char *text)
 {
 	const size_t label = strncmp(text, "(default: ", 10) == 0 ? 10 : 0;

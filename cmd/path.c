@@ -12,7 +12,7 @@
 
 #define NAME_CHARS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
 
-/* Whether the path exists as far as the component in which `at` stands. */
+/* Returns true if the path exists up to and including the component that `at` points into. */
 static bool path_exists_through(const char *path, const char *at)
 {
 	char part[PATH_MAX];
@@ -20,8 +20,8 @@ static bool path_exists_through(const char *path, const char *at)
 	return access(part, F_OK) == 0;
 }
 
-/* As for scp, rsync and rclone, a colon before the first slash ends the name of a host. The
- * exception is a time of day, as in shop-2026-11-29T12:00:00. */
+/* Returns true if the path names another machine. As in scp, rsync and rclone, a colon before the
+ * first slash ends a host name, unless it is in a time of day: shop-2026-11-29T12:00:00. */
 static bool path_is_remote(const char *path)
 {
 	const size_t size = strcspn(path, ":/");
@@ -42,8 +42,8 @@ static bool path_is_of_windows(const char *path)
 	       path[0] == '\\' || strncmp(path, ".\\", 2) == 0 || strncmp(path, "..\\", 3) == 0;
 }
 
-/* $NAME, ${NAME}, $(command), `command`, %NAME% or {{ name }}. A format of date(1), %Y%m, has too
- * short a name to be told from a URL's escapes, and passes. */
+/* Returns true if $NAME, ${NAME}, $(command), `command`, %NAME% or {{ name }} starts at `at`. A
+ * date(1) format such as %Y%m does not count: it cannot be distinguished from URL escapes. */
 static bool path_is_variable(const char *at)
 {
 	if (at[0] == '$') {
@@ -56,7 +56,8 @@ static bool path_is_variable(const char *at)
 	return at[0] == '`' || strncmp(at, "{{", 2) == 0;
 }
 
-/* In the middle of a path, a directory that exists may well have such a name. */
+/* Returns true if the path contains an unexpanded variable. After the start of the path, the name
+ * of an existing directory does not count, even if it looks like a variable. */
 static bool path_has_variable(const char *path)
 {
 	for (const char *at = path; *at != '\0'; at++) {

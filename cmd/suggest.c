@@ -13,7 +13,7 @@ static unsigned suggest_least(unsigned a, unsigned b)
 	return a < b ? a : b;
 }
 
-/* Optimal string alignment with three rows. */
+/* Returns the edit distance (optimal string alignment), keeping only three rows of the matrix. */
 static unsigned suggest_distance(const char *a, size_t a_size, const char *b, size_t b_size)
 {
 	unsigned rows[3][WORD_MAX + 1];

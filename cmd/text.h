@@ -89,8 +89,8 @@ static inline json_t *cmd_json_take(struct pr_buffer *text)
 	return parsed;
 }
 
-/* Returns the list of shard threads in a node's status, or NULL if the status lacks it. Nodes before
- * 0.9.0 have the list only under the name "workers". */
+/* Returns the list of shard threads in a node's status, or NULL if the status lacks it. Nodes
+ * before 0.9.0 have the list only under the name "workers". */
 static inline json_t *cmd_status_threads(const json_t *status)
 {
 	json_t *threads = json_object_get(status, PR_FIELD(threads));

@@ -16,8 +16,8 @@ struct cmd_text_file {
 	gzFile file;
 	bool letters, ended, limited;
 	enum rt_text_encoding order;
-	uint32_t held;        /* bytes 0x1A that may be the last ones */
-	struct rt_bytes rest; /* of the piece */
+	uint32_t held;        /* number of 0x1A bytes held back because they may end the file */
+	struct rt_bytes rest; /* the unread part of `piece` */
 	uint8_t piece[PIECE_BYTES];
 };
 
@@ -26,7 +26,8 @@ static bool text_file_is_too_large(const struct cmd_text_file *source)
 	return source->limited && gztell(source->file) > CMD_TEXT_FILE_MAX;
 }
 
-/* A character may lie across two pieces. False: nothing is left. */
+/* Refills the buffer, and keeps a character that is split between two reads. Returns false at the
+ * end of the file. */
 static bool text_file_fill(struct cmd_text_file *source)
 {
 	size_t left = source->rest.size;
@@ -45,7 +46,7 @@ static void text_file_skip(struct cmd_text_file *source, size_t bytes)
 	source->rest = rt_bytes_of(source->rest.data + bytes, source->rest.size - bytes);
 }
 
-/* Of a character in UTF-8. Those of latin-1 keep their number. */
+/* Maps a UTF-8 character to one byte: its code if it is in Latin-1, and otherwise 0xff. */
 static char one_byte(const char *letter, size_t size)
 {
 	unsigned first = (unsigned char)letter[0];
@@ -55,8 +56,8 @@ static char one_byte(const char *letter, size_t size)
 			      : 0xff);
 }
 
-/* The next character; its bytes are not skipped yet. How many it has in the file; 0: half of
- * one. */
+/* Copies the next character to `letter` as UTF-8, without consuming it. Returns its size in the
+ * file, or 0 if only half of a character is left. */
 static size_t text_file_take(const struct cmd_text_file *source, char letter[4], size_t *out_size)
 {
 	struct rt_bytes text = source->rest;
@@ -70,7 +71,7 @@ static size_t text_file_take(const struct cmd_text_file *source, char letter[4],
 	return *out_size;
 }
 
-/* Most of it is plain. */
+/* Fast path: copies a run of plain ASCII, which is most of a file, and returns its length. */
 static size_t copy_plain(struct cmd_text_file *source, char *out, size_t capacity)
 {
 	size_t most = source->rest.size < capacity ? source->rest.size : capacity;
@@ -103,7 +104,7 @@ size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capaci
 		}
 		if (letter[0] == DOS_END) {
 			source->held++;
-		} else if (source->held > 0) { /* it was not the end */
+		} else if (source->held > 0) { /* the held 0x1A bytes did not end the file */
 			out[size++] = DOS_END;
 			source->held--;
 			continue;
@@ -118,7 +119,7 @@ size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capaci
 	return size;
 }
 
-/* Marks at the beginning, and files that are something else. */
+/* Detects the encoding, and skips a byte order mark. Rejects workbooks and zip archives. */
 static rt_err text_file_begin(struct cmd_text_file *source, struct rt_errinfo *info)
 {
 	static const char mark[] = "\xef\xbb\xbf";
@@ -177,8 +178,8 @@ rt_err cmd_text_file_check(const struct cmd_text_file *source, struct rt_errinfo
 	int code = Z_OK;
 	const char *text = gzerror(source->file, &code);
 	const char *cause = strncmp(text, "<fd:", 4) == 0 ? strchr(text, ' ') : NULL;
-	text = cause != NULL ? cause + 1
-			     : text; /* zlib's name for a stream tells the user nothing. */
+	/* Drop zlib's "<fd:N>" prefix, which tells the user nothing. */
+	text = cause != NULL ? cause + 1 : text;
 	if (text_file_is_too_large(source)) {
 		return rt_errinfo_set(info, RT_E_TOOLARGE, "the file is larger than 1 GiB");
 	}

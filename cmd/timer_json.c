@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <jansson.h>
 
-/* It is not printed anew, so that its numbers keep their digits. One that the node has cut, or
- * cannot read, is text. */
+/* Appends the payload without reformatting it, so that its numbers keep their digits. A payload
+ * that the node has truncated or cannot decode is appended as the string "payloadText". */
 static void timer_json_add_payload(struct pr_buffer *text, const char *payload)
 {
 	json_t *whole = json_loads(payload, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);

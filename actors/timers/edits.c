@@ -10,7 +10,7 @@ static bool edits_visit_one(void *arg, const struct ps_timer_row *row)
 	return false;
 }
 
-/* Reads the row of that name. If there is none, the scan may get another row. */
+/* Reads the timer row with this name. If no such row exists, the scan may get another row. */
 static rt_err edits_read_named(
 	struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes name)
 {
@@ -40,14 +40,15 @@ void ac_edits_answer(struct ac_scan *scan, uint64_t changed, Troupe__Timers__Ite
 	ac_timers_answer_later(scan->timers, scan->call);
 }
 
-/* ---- a timer ---- */
+/* ---- editing one timer ---- */
 static rt_err edits_read_timer(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
 	uint8_t pid[PS_PID_MAX];
 	return edits_read_named(walk, ac_ask_pid(scan->ask, pid), rt_bytes_str(scan->ask->name));
 }
 
-/* Clears the timer or, for Retry, sets it again without the error with which a restore has held it. */
+/* Clears the timer. For Retry, sets the timer again instead, without the error by which a restore
+ * from backup has kept it from firing. */
 static void edits_change_timer(struct ac_scan *scan)
 {
 	uint8_t pid[PS_PID_MAX];
@@ -70,15 +71,15 @@ static void edits_change_timer(struct ac_scan *scan)
 	ac_timers_answer_later(scan->timers, scan->call);
 }
 
-/* ---- many timers ---- */
+/* ---- clearing many timers ---- */
 struct clearing {
 	struct ac_scan *scan;
-	bool by_due;  /* the order of the rows */
-	bool untried; /* some that are due may still turn out to fail */
+	bool by_due;  /* true if the rows are visited in order of due time */
+	bool untried; /* true if some due timers have not failed yet, but still may */
 };
 
-/* The outcome of an effect is delivered by a timer with a name of the node's. Such a timer is
- * cleared only by its name, or because it is failing. */
+/* Collects the timers to clear. Internal timers, whose names begin with '$', deliver the outcomes
+ * of effects; they are cleared only if the request names them or selects failing timers. */
 static bool edits_visit_selected(void *arg, const struct ps_timer_row *row)
 {
 	struct clearing *clearing = arg;
@@ -118,7 +119,7 @@ static void edits_clear_selected(struct ac_scan *scan)
 	struct ps_timer *ends = RT_MUST(calloc(scan->count + 1, sizeof(*ends)));
 	uint32_t count = 0;
 	for (const struct ac_timer *row = scan->rows; row != NULL; row = row->next) {
-		/* One that has fired or was set anew since its row was written is left alone. */
+		/* Skip a timer that has fired or was set again since its row was written. */
 		const struct ac_timer *newer =
 			ac_timer_cache_find(&timers->cache, row->pid, row->name);
 		if (newer == NULL || newer->due.ticket == row->due.ticket) {
@@ -132,7 +133,7 @@ static void edits_clear_selected(struct ac_scan *scan)
 	ac_edits_answer(scan, count, NULL);
 }
 
-/* ---- effects ---- */
+/* ---- retrying and dropping effects ---- */
 static bool edits_visit_parked(void *arg, const struct ps_timer_row *row)
 {
 	struct ac_scan *scan = arg;

@@ -15,21 +15,21 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-#define AGAIN_MS        50u  /* doubles */
-#define FAILING_MAX     256u /* of a shard in memory */
-#define FAILURES_LOGGED 6u   /* about 3 s */
+#define AGAIN_MS        50u  /* first retry backoff; doubles with each failure */
+#define FAILING_MAX     256u /* most failing timers that a shard keeps in memory */
+#define FAILURES_LOGGED 6u   /* log a warning at this many failures, after about 3 s */
 #define CALL_MS         30000u
 
 struct firing {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first */
 	struct ac_firing firing;
 	struct ac_timers *timers;
 	struct ac_timer *timer;
 	char id[PR_COMMAND_ID_MAX];
 };
 
-/* Evicts a failing timer because too many fail. It is read again after a backoff, with all later
- * timers. */
+/* Evicts a failing timer from memory because too many timers are failing. After a backoff, the
+ * timer and all later timers are read from the store again. */
 static void fire_put_off(struct ac_timers *timers, struct ac_timer *timer, uint64_t time_ms)
 {
 	struct ac_queue *queue = timer->queue;
@@ -118,7 +118,8 @@ static bool fire_saw_worker(void *arg, const struct ac_type *type)
 	return false;
 }
 
-/* A call would wait seconds for a worker, and keep the timers of other types waiting. */
+/* Returns true if a module or a connected worker serves the type. Without this check, a call would
+ * wait seconds for a worker, and delay the timers of other types. */
 static bool fire_is_served(const struct ac_host *host, struct rt_bytes name)
 {
 	const struct ac_type *type = ac_registry_known(host->codec.registry, name);
@@ -134,7 +135,8 @@ void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer)
 	const struct ps_timer set = ac_timer_decode(timer);
 	struct rt_bytes type, id;
 	ac_pid_split(timer->pid, &type, &id);
-	if (set.error.size > 0) { /* A restore holds it for the operator. */
+	if (set.error.size > 0) {
+		/* A restore from backup has put the timer on hold until an operator releases it. */
 		ac_fire_failed(timers, timer, set.error);
 		return;
 	}

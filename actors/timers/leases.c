@@ -1,6 +1,6 @@
-/* leases.c - leases due effects to the nodes that send them, and writes the attempts that these
- * nodes report: a retry with backoff, an outcome, or parking (the dead-letter queue). Leases live
- * only in memory, so a new leader hands out all effects again. */
+/* leases.c - leases due effects (outgoing HTTP requests) to the nodes that send them, and records
+ * the result of each reported attempt: a retry with backoff, an outcome, or parking (the
+ * dead-letter queue). Leases live only in memory, so a new leader leases all effects again. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -21,12 +21,12 @@
 #define SENDERS_MAX  256u
 #define TASKS_MAX    256u
 #define TASKS_BYTES  (256u * 1024u)
-#define TRIES_MAX    256u  /* of a report */
-#define PAUSE_MS     1000u /* doubles */
+#define TRIES_MAX    256u  /* most attempts in one Report */
+#define PAUSE_MS     1000u /* first retry backoff; doubles with each attempt */
 #define PAUSE_MAX_MS 600000u
 
 #define STATUS_CONFLICT  409u
-#define CONFLICT_RETRIES 8u /* their pauses add up to three minutes or more */
+#define CONFLICT_RETRIES 8u /* retries after a 409; their backoffs add up to 3 minutes or more */
 
 /* Field numbers of troupe.timers.Tasks, which is built task by task up to a size limit. */
 #define TASKS_TASK   1u
@@ -60,7 +60,7 @@ bool ac_leases_have_sender(const struct ac_timers *timers)
 	       (timers->taken_ms != 0 && ac_timers_now_ms(timers) < timers->taken_ms + SERVED_MS);
 }
 
-/* ---- out ---- */
+/* ---- leasing effects to senders ---- */
 static void leases_put_task(struct ac_timers *timers, const struct ac_timer *timer,
 	uint64_t time_ms, struct pr_buffer *out)
 {
@@ -132,7 +132,8 @@ static void leases_end_poll(
 	ac_answer(ac_timers_host(timers), call);
 }
 
-/* Keeps in memory only the queues that a waiting sender wants. */
+/* Applies the skips (skips.h) of the waiting senders: evicts from memory each queue of effects that
+ * all of them skip. */
 static void leases_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 {
 	struct ac_queue *queue;
@@ -157,7 +158,7 @@ static void leases_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 	}
 }
 
-/* The effect's sender is gone, and may have sent it. */
+/* Notes that the effect's sender is gone, and may have sent the effect without reporting it. */
 static void leases_note_unreported(struct ac_timers *timers, const struct ac_timer *timer)
 {
 	if (timer->due.ticket >= timers->unreported) {
@@ -192,8 +193,8 @@ uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 	return next_ms == UINT64_MAX ? next_ms : next_ms - now_ms;
 }
 
-/* Renews the sender's leases. An effect that the sender does not name was leased in a response that
- * it never got. */
+/* Renews the sender's leases. If the poll does not list a leased effect, the sender never got the
+ * response that leased it, so the effect goes back into its queue. */
 static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 {
 	if (take->n_holds > 1) {
@@ -215,7 +216,7 @@ static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 	}
 }
 
-/* Returns false if the call has failed. */
+/* Registers the call as a sender's waiting poll. Returns false if the call has failed. */
 static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Take *take)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers);
@@ -279,7 +280,7 @@ void ac_leases_end(struct ac_timers *timers)
 	}
 }
 
-/* ---- back ---- */
+/* ---- recording the senders' reports ---- */
 void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome)
 {
@@ -289,7 +290,8 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	char name[PS_TIMER_NAME_MAX + 1];
 	if (effect->command.size > 0) {
 		ac_pid_split(effect->to, &type, &id);
-		/* A resent effect may have its second outcome before the first is delivered. */
+		/* The offset makes the timer's name unique: a resent effect may have its second
+		 * outcome before the first is delivered. */
 		snprintf(name, sizeof(name), "$%.*s.%" PRIu64, RT_BYTES_ARG(effect->name),
 			timers->shard->tail + 1);
 		list[1] = (struct ps_timer){.name = rt_bytes_str(name),
@@ -305,7 +307,8 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	ac_timers_write(timers, list, 1 + (effect->command.size > 0));
 }
 
-/* Random jitter keeps effects that failed together from being retried together. */
+/* Returns the backoff before the next attempt, which is at least the receiver's Retry-After
+ * (`asked_ms`). Jitter keeps effects that failed together from being retried together. */
 static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_ms)
 {
 	uint64_t pause_ms = rt_backoff_ms(effect->tries - 1, PAUSE_MS, PAUSE_MAX_MS);
@@ -316,7 +319,7 @@ static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_
 					   : AC_TIME_MAX_MS;
 }
 
-/* Returns true if the effect is to be retried; its due time is then that of the retry. */
+/* Returns true if the effect must be retried. effect->due_ms is then the time of the retry. */
 static bool leases_schedule_retry(
 	struct ac_timers *timers, struct ps_timer *effect, const Troupe__Timers__Try *attempt)
 {
@@ -326,7 +329,8 @@ static bool leases_schedule_retry(
 		(request->tries != 0 && effect->tries >= request->tries)) {
 		return false;
 	}
-	/* If clocks differ, the effect is neither retried nor given up too soon. */
+	/* The nodes' clocks may differ. Use the latest possible time for the retry and the earliest
+	 * for the deadline, so that the effect is neither retried nor given up too soon. */
 	const struct ac_time *time = ac_host_time(host);
 	uint64_t pause_ms = leases_backoff_ms(effect, attempt->retry_after_ms);
 	effect->due_ms = time->latest_ms + pause_ms;
@@ -347,16 +351,16 @@ static bool leases_is_handled(
 	return false;
 }
 
-/* True if the receiver may still be working on the request: it was sent, and no response came, or
- * a gateway says that none came. A status of 3xx is that of a redirect before the failure. */
+/* Returns true if the receiver may still be working on the request: it was sent, but no response
+ * came, or a gateway says so. A 3xx status is from a redirect that preceded the failure. */
 static bool leases_is_unanswered(const Troupe__Timers__Try *attempt)
 {
 	return attempt->verdict == TROUPE__TIMERS__VERDICT__VERDICT_AGAIN && !attempt->not_sent &&
 	       (attempt->status < 400 || attempt->status == 502 || attempt->status == 504);
 }
 
-/* A receiver answers 409 while it works on an earlier request with the same Idempotency-Key.
- * Returns true if this response may mean that, and keeps count in effect->conflict_retries. */
+/* A receiver responds with 409 while it works on an earlier request with the same Idempotency-Key.
+ * Returns true if this attempt may have got such a 409, and updates effect->conflict_retries. */
 static bool leases_may_be_in_progress(const struct ac_timers *timers, const struct ac_timer *timer,
 	const Troupe__Timers__Try *attempt, struct ps_timer *effect)
 {

@@ -1,6 +1,6 @@
 /* listing.c - the queries Timers, Effects and Schedules for one shard. A reader thread builds the
- * items from rows, and the shard's thread then adds what only memory knows. The `place` of an item
- * is a text that sorts across all shards. */
+ * items from stored rows, and the shard's thread then adds the state that exists only in memory. An
+ * item's `place` is a string that serves as its sort key across all shards. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -12,10 +12,10 @@
 
 #define PAYLOAD_SHOWN 4096u
 #define ANSWER_BYTES  (512u * 1024u)
-#define ANSWER_FIELDS 30000u /* what a reader's validation accepts */
+#define ANSWER_FIELDS 30000u /* stays below the limit of protobuf validation, PR_FIELDS_MAX */
 #define ITEM_FIELDS   20u
-#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* of the rule, and one about an Add */
-#define PLACE_CHARS   36u                    /* due, ticket and shard in hex */
+#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* the rule's warnings, and one about an Add */
+#define PLACE_CHARS   36u                    /* due time, ticket and shard, in hex */
 #define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
 
 struct gathering {
@@ -23,9 +23,10 @@ struct gathering {
 	const struct ps_timer_walk *walk;
 	Troupe__Timers__Item **items; /* has capacity for twice the limit, plus two */
 	uint32_t count;
-	const char *beyond; /* no item at or after this place is needed; may be NULL */
+	/* items whose `place` is at or after this are not needed; may be NULL */
+	const char *beyond;
 	struct ps_due from;
-	uint32_t of_queue; /* items so far */
+	uint32_t of_queue; /* number of items taken from the current queue */
 	struct rt_arena scratch;
 	rt_err err;
 };
@@ -41,7 +42,7 @@ static char *listing_word(struct ac_scan *scan, const char *word)
 	return listing_text(scan, rt_bytes_str(word));
 }
 
-/* ---- an item ---- */
+/* ---- building one item ---- */
 static char *listing_payload(
 	struct ac_scan *scan, const struct ps_timer *timer, struct rt_bytes pid)
 {
@@ -169,7 +170,7 @@ static int listing_compare(const void *left, const void *right)
 	return strcmp((*a)->place, (*b)->place);
 }
 
-/* One more than the limit shows that there are more. */
+/* Sorts the items and keeps the first limit + 1. The extra item shows that another page follows. */
 static void gathering_trim(struct gathering *gathering)
 {
 	uint32_t most = gathering->scan->ask->limit + 1;
@@ -185,7 +186,8 @@ static Troupe__Timers__Item *gathering_add(
 {
 	struct ac_scan *scan = gathering->scan;
 	Troupe__Timers__Item *item = ac_listing_item(scan, timer);
-	if (scan->failures != NULL) { /* Also one that has left memory, and its error with it. */
+	if (scan->failures != NULL) {
+		/* Set the state here, because an evicted timer has no error in memory. */
 		item->state = listing_word(scan, "failing");
 	}
 	gathering->items[gathering->count++] = item;

@@ -1,5 +1,5 @@
 /* scans.c - runs reads of a shard's timer rows, one at a time. Each scan waits until the index has
- * everything that was committed when the scan was requested, and makes the indexer hurry. */
+ * everything that was committed when the scan was requested, and asks the indexer to catch up. */
 #include "actors/timers/timers_core.h"
 #include "persistence/sweep/sweep.h"
 #include "runtime/base/assert.h"
@@ -71,7 +71,7 @@ void ac_scans_add(struct ac_scan *scan)
 	ac_timers_wake(scan->timers);
 }
 
-/* ---- one after the other ---- */
+/* ---- running scans one at a time ---- */
 static void scan_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_scan *scan = (struct ac_scan *)job;
@@ -124,7 +124,8 @@ static void scan_is_read(struct ps_job *job)
 	} else if (scan->err != RT_OK) {
 		scan_fail(scan);
 	} else if (scan->call == NULL && scan->swept != scans_swept(timers)) {
-		scan_forget_rows(scan); /* They may be timers of deleted entities. */
+		/* A sweep ran meanwhile, so the rows may be timers of deleted entities. */
+		scan_forget_rows(scan);
 		ac_scans_add(scan);
 	} else {
 		scan->done(scan);
@@ -140,7 +141,8 @@ static void scans_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_timers_wake(timers);
 }
 
-/* A page needs no newer rows than the survey had, so it does not wait behind a scan that does. */
+/* Returns the first queued scan whose offset the index has reached, or NULL. A page scan needs no
+ * newer rows than the initial survey did, so it may overtake scans that wait for the indexer. */
 static struct ac_scan *scans_first_ready(struct ac_timers *timers)
 {
 	struct ac_scans *scans = &timers->scans;
@@ -209,7 +211,7 @@ void ac_scans_end(struct ac_timers *timers)
 	}
 }
 
-/* ---- the fronts of all queues ---- */
+/* ---- the survey: finding the first row of each queue ---- */
 struct front {
 	struct front *next;
 	struct rt_bytes queue;
@@ -275,7 +277,7 @@ void ac_scans_recount(struct ac_timers *timers)
 	ac_scans_add(scan);
 }
 
-/* ---- a page of one ---- */
+/* ---- reading a page of one queue ---- */
 static bool scans_visit_page(void *arg, const struct ps_timer_row *row)
 {
 	struct ac_scan *scan = arg;
@@ -293,7 +295,8 @@ static rt_err scans_read_page(struct ac_scan *scan, struct ps_timer_walk *walk)
 	return ps_timers_due(walk, page->queue, page->from);
 }
 
-/* The front may have moved since the page was asked for; it does not while that is read. */
+/* Takes the page's start position just before the read. The queue's front may have moved since the
+ * page was requested, but does not move during the read. */
 static void scans_begin_page(struct ac_scan *scan)
 {
 	struct page *page = scan->result;
@@ -311,7 +314,7 @@ static void scans_take_page(struct ac_scan *scan)
 		scan->rows = row->next;
 		ac_timer_cache_load(cache, queue, row);
 	}
-	/* The others come first the next time. */
+	/* Move the queue to the end, so that the other queues get their pages first. */
 	TAILQ_REMOVE(&cache->queues, queue, place);
 	TAILQ_INSERT_TAIL(&cache->queues, queue, place);
 }

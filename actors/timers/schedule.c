@@ -11,8 +11,8 @@
 #include "runtime/base/hash.h"
 #include "runtime/calendar/rule.h"
 
-/* The longest that a run waits for clocks to agree: one that was missed, and one that must not
- * be. */
+/* How long a run waits at most for the nodes' clocks to agree: if the run is already missed, and if
+ * it is still on time and must not become missed. */
 #define DEFER_MISSED_MS 600000u
 #define DEFER_DUE_MS    45000u
 #define DEFER_STEP_MS   1000u
@@ -20,7 +20,7 @@
 #define CAUSE_CHARS     32u
 
 struct sending {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first */
 	struct ps_job job;
 	struct ac_firing firing;
 	struct ac_timers *timers;
@@ -28,16 +28,19 @@ struct sending {
 	struct ac_timer *timer;
 	struct ps_timer set;
 	uint64_t time_ms;
-	uint64_t ahead_ms; /* the time by a clock that may be right too; 0: the clocks agree */
-	bool ambiguous;    /* that clock would lead to another decision */
-	uint64_t following_ms, next_ms; /* of the rule: after the one that is due; after time_ms */
+	/* time by a clock that is ahead but may be right; 0 if the clocks agree */
+	uint64_t ahead_ms;
+	bool ambiguous; /* true if ahead_ms would lead to a different decision than time_ms */
+	/* the rule's next time after set.due_ms, and after time_ms */
+	uint64_t following_ms, next_ms;
 	rt_err err;
 	struct rt_errinfo info;
 	char id[PR_COMMAND_ID_MAX];
 };
 
-/* The record depends on the command's record, which is in another log. Otherwise a restore that had
- * only this record would never send the command. */
+/* Stores the schedule's next due time, or clears the schedule if it has none. This record depends
+ * on the command's record, which is in another shard's log. Otherwise a restore that included only
+ * this record would never send the command. */
 static void sending_write(struct sending *sending)
 {
 	const struct pr_answer *out = &sending->call.out;
@@ -51,7 +54,7 @@ static void sending_write(struct sending *sending)
 		rt_bytes_str(cause));
 }
 
-/* Ends the run. If `why` is empty the run succeeded, and the schedule is stored as `set`. */
+/* Ends the run. An empty `why` means success, and sending->set is then stored as the schedule. */
 static void sending_end(struct sending *sending, struct rt_bytes why)
 {
 	struct ac_timers *timers = sending->timers;
@@ -60,7 +63,7 @@ static void sending_end(struct sending *sending, struct rt_bytes why)
 		why = rt_bytes_str("disk space is low");
 	}
 	if (!ac_fire_is_back(timers, sending->timer)) {
-		/* An operator has changed it, or another node leads. */
+		/* An operator has changed the schedule, or another node now leads the shard. */
 	} else if (why.size > 0) {
 		ac_fire_failed(timers, sending->timer, why);
 	} else {
@@ -84,12 +87,13 @@ static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 	sending->timers->fired += !out->repeated;
 	sending->set.error = ac_timers_truncate(out->error, AC_TIMER_ERROR_MAX);
 	sending->set.since_ms = out->repeated ? sending->set.due_ms : sending->time_ms;
-	/* A repeat was sent before the outage, and does not stand for what was missed since. */
+	/* A repeated command was first sent before the outage, so it does not make up for the runs
+	 * that were missed since then. */
 	sending->set.due_ms = out->repeated ? sending->following_ms : sending->next_ms;
 	sending_end(sending, (struct rt_bytes){0});
 }
 
-/* Any thread. */
+/* Runs on any thread, and posts the response to the shard's thread. */
 static void sending_answered(struct ac_call *call)
 {
 	call->post = (struct rt_post){.run = sending_take_answer};
@@ -111,8 +115,9 @@ static void sending_send(struct sending *sending)
 		.by = set->by,
 		.metadata = set->metadata,
 		.settled = true,
-		.content =
-			AC_CONTENT_GIVEN, /* It may have been added anew, with another payload. */
+		/* The content hash is constant, because the schedule may have been added again
+		 * with another payload. */
+		.content = AC_CONTENT_GIVEN,
 		.trace.maker = PR_TRACE_NODE};
 	ac_pid_split(set->to, &call->in.type, &call->in.id);
 	call->deadline_ms = ac_timers_now_ms(timers) + CALL_MS;
@@ -120,11 +125,12 @@ static void sending_send(struct sending *sending)
 	timers->port->submit(timers->shard, call);
 }
 
-/* After an outage a leader may know just two clocks, of which one has not been set yet. A schedule
- * that caught up by the one that is behind would catch up again once that is corrected, and one
- * that skips would send a run that was missed. Going by the one that is ahead could lose runs. So
- * such a run waits for a third clock or for the correction, unless the rule is so frequent that
- * waiting would itself miss runs. The same holds for a middle clock that no other confirms. */
+/* Returns true if the run should wait because the nodes' clocks disagree. After an outage a leader
+ * may know only two clocks, one of which is not set yet. By the slow clock, a schedule would catch
+ * up now and again after the correction, or would send a missed run that it should skip. By the
+ * fast clock, runs could be lost. So the run waits for a third clock or for the correction, unless
+ * the rule is so frequent that waiting would itself miss runs. The same holds for a median clock
+ * that no other clock confirms. */
 static bool sending_is_ambiguous(const struct sending *sending, const struct rt_rule *rule)
 {
 	return sending->ahead_ms != 0 &&
@@ -148,7 +154,7 @@ static void sending_read_rule(struct ps_job *job, struct ps_store *store)
 	rt_rule_free(rule);
 }
 
-/* Returns true if the run has been put back, to be looked at again in a moment. */
+/* Returns true, and frees `sending`, if the run is postponed briefly because clocks disagree. */
 static bool sending_defer(struct sending *sending, bool late)
 {
 	struct ac_timers *timers = sending->timers;

@@ -12,11 +12,11 @@
 #include "runtime/base/instant.h"
 #include "runtime/calendar/rule.h"
 
-/* What the reader's thread has worked out. */
+/* An edit of a schedule, as prepared by the reader thread. */
 struct edit {
-	struct ps_timer schedule; /* as it is to be, but for a pause */
+	struct ps_timer schedule; /* the schedule after the edit; a Pause is applied later */
 	Troupe__Timers__Item *item;
-	uint64_t ticket; /* of the row that it was made of; 0: there is none */
+	uint64_t ticket; /* ticket of the schedule's stored row; 0 if there is no row */
 	uint8_t to[PS_PID_MAX];
 };
 
@@ -65,8 +65,9 @@ static bool schedule_is_unchanged(const struct ps_timer *added, const struct ps_
 	       added->skips == old->skips && rt_bytes_equal(added->metadata, old->metadata);
 }
 
-/* An Add replaces the definition of a schedule, and keeps its progress: the pause, the last run,
- * and a run that is due. That run keeps its time, and with it its command id. */
+/* Merges an added schedule with the old one of the same name. An Add replaces the definition, but
+ * keeps the paused state, the last run, and a run that is due. The due run keeps its time, and
+ * therefore its command id. */
 static struct ps_timer schedule_merge(
 	struct ps_timer added, const struct ps_timer *old, uint64_t now_ms)
 {
@@ -105,7 +106,8 @@ static rt_err edit_add(struct ac_scan *scan, struct edit *edit, const struct rt_
 				: schedule_merge(*schedule, &old, scan->now_ms);
 	}
 	edit->item = ac_listing_item(scan, &shown);
-	edit->item->n_warnings = 0; /* The rule as it was typed tells more than the stored one. */
+	/* Replace the warnings: the rule as typed gives better ones than the stored rule. */
+	edit->item->n_warnings = 0;
 	for (uint32_t i = 0; rt_rule_warning(rule, i) != NULL; i++) {
 		ac_listing_warn(scan, edit->item, rt_rule_warning(rule, i));
 	}
@@ -136,7 +138,7 @@ static rt_err edit_resume(struct ac_scan *scan, struct ps_timer *schedule)
 					       "the schedule's rule never fires again");
 }
 
-/* A schedule and its runs, whose names follow its own. */
+/* Collects the rows of a schedule and of its extra runs, whose names sort right after its name. */
 static bool edit_visit(void *arg, const struct ps_timer_row *row)
 {
 	struct ac_scan *scan = arg;
@@ -181,7 +183,8 @@ static void edit_write(struct ac_scan *scan, struct edit *edit)
 		schedule.queue = rt_bytes_str(AC_QUEUE_PAUSED);
 		ac_listing_pause(scan, edit->item);
 		break;
-	case AC_ASK_RUN: /* A repeat has the same name, and so has its command the same id. */
+	/* A retried Run request gives the run the same name, and so the same command id. */
+	case AC_ASK_RUN:
 		snprintf(run, sizeof(run), "%s%c%016" PRIx64, scan->ask->name, AC_RUN_MARK,
 			rt_hash(id.data, id.size));
 		schedule.name = rt_bytes_str(run);
@@ -204,7 +207,7 @@ static void edit_write(struct ac_scan *scan, struct edit *edit)
 	ac_edits_answer(scan, 1, edit->item);
 }
 
-/* Says what an Add that replaces `old` does to a pause, or to a run that is due. */
+/* Adds a warning that says what replacing `old` does to its pause, or to its due run. */
 static void edit_warn(
 	struct ac_scan *scan, struct edit *edit, const struct ps_timer *old, uint64_t now_ms)
 {
@@ -224,7 +227,8 @@ static void edit_warn(
 	}
 }
 
-/* The merge is made anew, since the schedule may have fired after its row was read. */
+/* Replaces an existing schedule. Merges with it again, because the schedule may have fired since
+ * the reader thread read its row. */
 static void edit_replace(struct ac_scan *scan, struct edit *edit, const struct ac_timer *now)
 {
 	const struct ps_timer old = ac_timer_decode(now);
@@ -254,7 +258,7 @@ static void edit_done(struct ac_scan *scan)
 		ac_call_fail(scan->call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no schedule \"%s\"", scan->ask->name);
 	} else if (verb != AC_ASK_ADD && now->due.ticket != edit->ticket) {
-		/* It has fired, or was changed, since its row was written. */
+		/* The schedule has fired or changed since its row was written, so start over. */
 		ac_timers_call(scan->timers, scan->call);
 		return;
 	} else if (ac_timers_may_write(scan->timers, scan->call)) {
@@ -264,7 +268,8 @@ static void edit_done(struct ac_scan *scan)
 	ac_timers_answer_later(scan->timers, scan->call);
 }
 
-/* The schedule keeps JSON, which outlives changes of the message. */
+/* Validates the entity type, command and payload of an Add. Returns false, with the call failed, if
+ * any is invalid. The payload is stored as JSON, which survives changes to the message type. */
 static bool edit_check_command(struct ac_scan *scan, struct rt_bytes *out_payload)
 {
 	struct ac_codec *codec = &ac_timers_host(scan->timers)->codec;

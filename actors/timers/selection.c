@@ -17,9 +17,9 @@ struct ac_failures {
 	struct known *known; /* the timers in memory that are due */
 	size_t count;
 	bool sorted;
-	/* A timer between these that is not in memory has left it because it failed (fire.c). */
+	/* A timer in this range that is not in memory was evicted because it failed (fire.c). */
 	struct ps_due from, to;
-	uint64_t due_ms; /* no later timer counts */
+	uint64_t due_ms; /* timers that are due after this time are not selected */
 };
 
 static void selection_note_failures(struct ac_scan *scan)

@@ -1,5 +1,4 @@
-/* skips.c - matches effects against the skips of sending nodes, and passes over the skipped
- * ones. */
+/* skips.c - finds and passes over the effects that a sending node currently does not want. */
 #include "actors/timers/skips.h"
 
 #include <stdlib.h>
@@ -23,7 +22,7 @@ struct effect_facts {
 	uint64_t since_ms, expires_ms;
 };
 
-/* Reads only the fields that are needed: unpacking would copy the body. */
+/* Reads only an effect's URL path and times, because unpacking all of it would copy the body. */
 static struct effect_facts skips_read_effect(const struct ac_timer *timer)
 {
 	struct ps_timer effect = ac_timer_decode(timer);
@@ -97,7 +96,7 @@ bool ac_skips_cover_queue(struct ac_skips skips)
 	return skips.count > 0 && skips.items[0].path.size == 0 && !skips.items[0].exact;
 }
 
-/* Returns a skip that covers the path, one with an open breaker if there is any; else NULL. */
+/* Returns a skip that covers the path, or NULL. Prefers a skip whose circuit breaker is open. */
 static const struct ac_skip *skips_find(struct ac_skips skips, struct rt_bytes path)
 {
 	const struct ac_skip *found = NULL;
@@ -127,14 +126,14 @@ static uint64_t skips_hash(struct ac_skips skips)
 	return hash;
 }
 
-/* The queue is read again when the effect expires, so that it is parked. Effects that have waited
- * long may be parked up to a minute late: else a backlog that expires would be read all the
- * time. */
+/* Evicts a skipped effect from memory. The queue is read again when the effect expires, so that the
+ * effect gets parked. An old effect may be parked up to a minute late; otherwise an expiring
+ * backlog would be read continuously. */
 static void skips_pass_over(struct ac_timer_cache *cache, struct ac_timer *timer,
 	const struct effect_facts *facts, uint64_t time_ms)
 {
 	struct ac_queue *queue = timer->queue;
-	if (timer->unindexed) { /* It has no row yet, so it must stay in memory. */
+	if (timer->unindexed) { /* The effect has no stored row yet, so it must stay in memory. */
 		ac_timer_cache_return(ac_timer_cache_take(cache, queue), time_ms + RECHECK_MS);
 		return;
 	}
@@ -196,7 +195,7 @@ void ac_skips_unload(struct ac_timer_cache *cache, struct ac_queue *queue, uint6
 	if (!ps_due_before(queue->front, first->due) || expires_ms < queue->skipped_until_ms) {
 		queue->skipped_until_ms = expires_ms;
 	}
-	/* A removal reorders the heap. An effect that is missed for that goes in the next turn. */
+	/* A removal reorders the heap, so this loop may miss an effect. The next pass evicts it. */
 	for (uint32_t i = queue->count; i-- > 0;) {
 		struct ac_timer *timer = queue->heap[i];
 		if (!timer->unindexed) {

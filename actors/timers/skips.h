@@ -33,10 +33,10 @@ struct ac_skips ac_skips_of(struct ac_skips all, const struct ac_queue *queue);
 /* In the functions below, `skips` is a result of ac_skips_of. */
 bool ac_skips_cover_queue(struct ac_skips skips);
 bool ac_skips_cover_effect(struct ac_skips skips, const struct ac_timer *effect);
-/* Passes over skipped effects. Returns true if the queue's first effect may be handed out now. */
+/* Passes over the skipped effects. Returns true if the queue's first effect may be leased now. */
 bool ac_skips_advance(struct ac_skips skips, struct ac_timer_cache *cache, struct ac_queue *queue,
 	uint64_t time_ms);
-/* Schedules a new read of the effects that were passed over, if the skips have changed since. */
+/* If the skips have changed since effects were passed over, schedules a new read of the effects. */
 void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t time_ms);
 /* Evicts a queue's effects from memory until the first of them expires. No scan of the shard may be
  * in flight. */

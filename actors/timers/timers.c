@@ -10,24 +10,24 @@
 #include "runtime/base/container.h"
 
 #define RECORD_PID    AC_TIMERS_TYPE "|" AC_TIMERS_ALL
-#define FIRINGS       4096u /* of all shards together */
+#define FIRINGS       4096u /* most timer commands in flight, for all shards together */
 #define FIRINGS_LEAST 32u
-#define FIRINGS_MOST  512u /* of one: they may all be for one entity's mailbox */
+#define FIRINGS_MOST  512u /* cap per shard, because all may go to one entity's mailbox */
 #define SENDINGS_MOST 64u
-#define STEPS         256u /* timers of one run: others have their turn too */
-#define KEPT          256u /* of a queue, once they have rows */
-#define FEW           64u  /* timers in a queue: the next page is read */
+#define STEPS         256u /* most timers fired per queue and pass, so that other work can run */
+#define KEPT          256u /* indexed timers that each queue keeps in memory */
+#define FEW           64u  /* the next page is read when a queue has fewer timers in memory */
 #define FEW_EFFECTS   8u
-#define PAUSE_MS      20u /* while leadership moves, or the time is not known */
-#define STEP_MS       100 /* of the clock: it was set */
+#define PAUSE_MS      20u /* poll interval while leadership moves or the time is unknown */
+#define STEP_MS       100 /* a clock jump of more than this means that the clock was set */
 #define UNSERVED_MS   30000u
 #define WARN_MS       60000u
 
-/* ---- what is to be done next ---- */
+/* ---- the loop that fires timers and reads ahead ---- */
 struct timers_turn {
 	struct ac_timers *timers;
-	uint64_t time_ms;  /* the earliest that it can be */
-	uint64_t after_ms; /* the next one */
+	uint64_t time_ms;  /* lower bound of the current time */
+	uint64_t after_ms; /* delay until the next pass; UINT64_MAX if none is needed */
 };
 
 static void timers_wake_at(struct timers_turn *turn, uint64_t time_ms)
@@ -56,7 +56,8 @@ static void timers_fire_due(struct timers_turn *turn, struct ac_queue *queue)
 	}
 }
 
-/* Timers that failed are read again once all other due timers have been read. */
+/* Starts to read the queue's next page if it is needed soon. Timers that failed and were evicted
+ * are read again only after all other due timers have been read. */
 static void timers_read_ahead(struct timers_turn *turn, struct ac_queue *queue)
 {
 	struct ac_timers *timers = turn->timers;
@@ -92,7 +93,7 @@ static void timers_age(struct ac_timers *timers)
 	}
 }
 
-/* A due timer that cannot fire now waits for the next ac_timers_wake. */
+/* Serves each queue once. A due timer that cannot fire now waits for the next ac_timers_wake. */
 static void timers_turn_queues(struct timers_turn *turn)
 {
 	struct ac_timers *timers = turn->timers;
@@ -314,7 +315,7 @@ static bool timers_is(const struct ac_call *call, uint32_t kind, const char *nam
 	return call->in.kind == kind && rt_bytes_is(call->in.name, name);
 }
 
-/* Returns false if the call has failed. */
+/* Queues a scan for an operator's request. Returns false if it has failed the call instead. */
 static bool timers_take_ask(struct ac_timers *timers, struct ac_call *call)
 {
 	enum ac_timers_reach reach;
@@ -339,7 +340,7 @@ void ac_timers_call(struct ac_timers *timers, struct ac_call *call)
 {
 	call->out.shard = timers->shard->index;
 	if (rt_clock_skipped_ms() != 0 && llabs(timers_lead_ms(timers) - timers->lead_ms) > 1) {
-		/* A test has moved the clock and lists the timers, so it need not wait for the next tick. */
+		/* A test has moved the clock, and should not have to wait for the next tick. */
 		ac_timers_wake(timers);
 	}
 	if (timers_is(call, TROUPE__KIND__KIND_QUERY, "Take")) {
@@ -376,7 +377,7 @@ void ac_timers_status(struct ac_timers *timers, struct ac_timers_status *sum)
 		       ac_timers_now_ms(timers) >= timers->led_ms + UNSERVED_MS;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 struct ac_timers *ac_timers_open(
 	struct ac_shard *shard, uint32_t shard_count, const struct ac_timers_port *port)
 {
@@ -408,7 +409,7 @@ void ac_timers_lead(struct ac_timers *timers)
 	timers->led_ms = timers->agreed_ms = ac_timers_now_ms(timers);
 	timers->taken_ms = 0;
 	timers->unreported = ps_ticket(shard->tail + 1, 0);
-	/* What it wrote as a leader before may have been cut off. */
+	/* Records from this node's earlier terms may have been truncated from the log. */
 	shard->timers_offset =
 		shard->timers_offset < shard->tail ? shard->timers_offset : shard->tail;
 	timers->inherited = timers->committed = shard->timers_offset;

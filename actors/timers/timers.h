@@ -3,9 +3,9 @@
  * docs/timers.md and docs/effects.md describe their guarantees. Effects are a transactional outbox
  * for HTTP requests.
  *
- * All three are rows in the store (persistence/index/timer_rows.h). Memory holds only those that are due
- * within seconds, read a page at a time, and those whose records are not indexed yet. Every change
- * to a timer is a record in the log, so the next leader needs nothing from this one.
+ * All three are rows in the store (persistence/index/timer_rows.h). Memory holds only the rows that
+ * are due within seconds, read a page at a time, and those whose records are not indexed yet. Every
+ * change to a timer is a record in the log, so the next leader needs nothing from this one.
  *
  * Threads: call ac_timers_open and ac_timers_free while the shard's thread is not running, and
  *          everything else on that thread.
@@ -34,7 +34,7 @@ struct ac_timers *ac_timers_open(
 void ac_timers_free(struct ac_timers *timers); /* does nothing if `timers` is NULL */
 
 /* Start and stop the timers when leadership changes. Call ac_timers_lead after ac_shard_lead. Call
- * ac_timers_leave after ac_shard_drop; it hands waiting calls back. */
+ * ac_timers_leave after ac_shard_drop; it hands waiting calls back to be routed again. */
 void ac_timers_lead(struct ac_timers *timers);
 void ac_timers_leave(struct ac_timers *timers);
 /* Ends the long polls and stops all firing, because the node is shutting down. */
@@ -45,12 +45,11 @@ void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_rec
 /* Tells the timers of a leading shard that all records up to `upto` are committed and staged for
  * the indexer. */
 void ac_timers_committed(struct ac_timers *timers, uint64_t upto);
-/* Call periodically. Frees the memory of indexed timers, and detects that the clock has been
- * set. */
+/* Call periodically. Evicts indexed timers from memory, and detects jumps of the clock. */
 void ac_timers_tick(struct ac_timers *timers);
 
-/* Calls `each` with the owner of every timer that is in memory, and may therefore still fire although
- * a sweep has ended it. */
+/* Calls `each` with the persistence id of every timer that is in memory. Such a timer may still
+ * fire even though a sweep has removed it from the store. */
 void ac_timers_each_owner(
 	const struct ac_timers *timers, void (*each)(void *arg, struct rt_bytes pid), void *arg);
 

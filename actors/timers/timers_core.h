@@ -19,7 +19,8 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/work.pb-c.h"
 
-/* Follows a schedule's name in the name of an extra run, which has no rule. */
+/* Separates the schedule's name from a suffix in the timer name of an extra run, which an operator
+ * starts with Run and which has no rule. */
 #define AC_RUN_MARK        ' '
 #define AC_AHEAD_MS        2000u  /* a timer is read into memory this long before it is due */
 #define AC_MISSED_MS       60000u /* a schedule's run counts as missed if it is later than this */
@@ -64,7 +65,7 @@ struct ac_scan {
 struct ac_scans {
 	TAILQ_HEAD(, ac_scan) waiting;
 	struct ps_barrier barrier;
-	bool reading, barred;      /* whether a scan is in flight, and whether `barrier` is */
+	bool reading, barred;      /* true while a scan, or `barrier`, is in flight */
 	bool pages;                /* true while a scan for a page is queued or in flight */
 	uint64_t backoff_until_ms; /* no scan starts before this time, after a failed read */
 };
@@ -126,7 +127,7 @@ static inline uint64_t ac_timers_now_ms(const struct ac_timers *timers)
 {
 	return rt_thread_now_ms(timers->shard->host->thread);
 }
-/* If no majority settles which clock is right, returns the time by a clock that is more than
+/* If no majority of the clocks agrees on the time, returns the time by a clock that is more than
  * AC_MISSED_MS ahead of the clock that timers fire by. Returns 0 otherwise. */
 static inline uint64_t ac_timers_ahead_ms(const struct ac_time *time)
 {
@@ -137,8 +138,8 @@ static inline uint64_t ac_timers_ahead_ms(const struct ac_time *time)
 }
 /* Schedules a pass of the timers' loop, because there may be work. */
 void ac_timers_wake(struct ac_timers *timers);
-/* Returns false if records cannot be written now because disk space is low. `call`, if it is not
- * NULL, has then failed. */
+/* Returns false if records cannot be written now because disk space is low. In that case it also
+ * fails `call`, unless `call` is NULL. */
 bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call);
 /* Appends a record that sets or clears the listed timers and belongs to no entity. Frees the cached
  * timers that it replaces, and resets the host's arena. */
@@ -207,9 +208,9 @@ enum ac_ask_verb {
 	AC_ASK_REMOVE,
 	AC_ASK_VERBS
 };
-/* Returns AC_ASK_VERBS if the call is no operator's request. */
+/* Returns the verb of an operator's request, or AC_ASK_VERBS for any other call. */
 enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in);
-/* Returns true for a Retry that names a timer, and no effects. */
+/* Returns true if the request is a Retry of one named timer rather than of effects. */
 static inline bool ac_ask_releases(enum ac_ask_verb verb, const Troupe__Timers__Ask *ask)
 {
 	return verb == AC_ASK_RETRY && ask->name[0] != '\0' && ask->key[0] == '\0' &&
@@ -234,7 +235,7 @@ void ac_selection_begin(struct ac_scan *scan);
  * reader thread. */
 enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_row *row);
 
-/* ---- listing.c, edits.c, schedule_edits.c: they fill in read and done ---- */
+/* ---- listing.c, edits.c, schedule_edits.c: set a scan's `read` and `done` ---- */
 void ac_listing_begin(struct ac_scan *scan);
 /* Builds the listing item for a timer, in the scan's arena. Any thread may call this. */
 Troupe__Timers__Item *ac_listing_item(struct ac_scan *scan, const struct ps_timer *timer);

@@ -1,12 +1,13 @@
-/* chain.c - sends the rest of a chain until it has a verdict, and then releases the lock. A lock never
- * ends in any other way, because the last part may have committed. */
+/* chain.c - sends a transaction's remaining parts to the next entity, retries until a verdict
+ * (commit or abort) comes back, and then releases this part's lock. A lock never ends in any other
+ * way, because the last part may have committed. */
 #include "actors/together/together_core.h"
 #include "proto/field.h"
 #include "runtime/base/backoff.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
-#define RETRY_MS     10u /* doubles */
+#define RETRY_MS     10u /* first retry backoff; doubles with each attempt */
 #define RETRY_MAX_MS 500u
 
 uint32_t ac_chain_shard_of(const struct ac_together *together, const struct pr_part *part)
@@ -46,8 +47,9 @@ void ac_chain_set_unreachable(struct ac_txn *txn, bool is_unreachable)
 	txn->is_unreachable = is_unreachable;
 }
 
-/* A process manager needs the same result again, so its first part stores the refusal. The reason stays
- * with the part that gave it, where erasing that entity reaches it. */
+/* Builds the record that releases the lock of an aborted part. A process manager must get the same
+ * result on a retry, so its first part stores that there was a refusal. The reason is stored only
+ * with the part that refused, so that erasing that entity also erases the reason. */
 static struct ps_record chain_discard(const struct ac_txn *txn, const struct ps_record *prepared)
 {
 	struct ps_record record = {.kind = PS_KIND_COMMAND,
@@ -73,7 +75,7 @@ static void chain_release(struct ac_txn *txn, const struct pr_answer *from)
 	uint8_t packed[PS_TOGETHER_BYTES];
 	struct ps_record prepared;
 	const rt_err err = ps_record_decode(txn->prepared, &prepared);
-	RT_ASSERT(err == RT_OK); /* ac_chain_lock */
+	RT_ASSERT(err == RT_OK); /* ac_chain_lock has already decoded this record */
 	const bool fails = together.code != TROUPE__CODE__CODE_OK;
 	struct ps_record record = fails ? chain_discard(txn, &prepared) : prepared;
 	together.cause_shard = from->shard;
@@ -85,7 +87,8 @@ static void chain_release(struct ac_txn *txn, const struct pr_answer *from)
 	ac_lock_release(&txn->lock, &txn->call, &record, fails && prepared.event_count > 0);
 }
 
-/* Returns false if the response has no verdict of this transaction. */
+/* Copies the verdict and the later parts' responses from `from` into the transaction. Returns false
+ * if `from` has no verdict for this transaction. */
 static bool chain_take_verdict(struct ac_txn *txn, const struct pr_answer *from)
 {
 	struct ps_together *together = &txn->part.together, verdict;
@@ -117,7 +120,8 @@ static void chain_answered(void *owner, const struct ac_call *call)
 	}
 	const struct rt_bytes error = rt_text_truncate(call->out.error, sizeof(txn->error) - 1);
 	*rt_bytes_put(txn->error, error) = '\0';
-	txn->error[strcspn(txn->error, ";")] = '\0'; /* What follows is advice for a client. */
+	/* Drop the advice for clients that follows ';'. */
+	txn->error[strcspn(txn->error, ";")] = '\0';
 	txn->retry_ms = ac_together_now_ms(txn->home) +
 			rt_backoff_ms(txn->attempts++, RETRY_MS, RETRY_MAX_MS);
 }

@@ -1,7 +1,7 @@
 /*
  * load.c - reads a shard's locks and verdicts before it serves under a new leader.
  *
- * The rows in the store reflect the log up to the index watermark. The records after that are read as
+ * The rows in the store reflect the log up to the index watermark. The later records are read as
  * well, so that a change of leader does not wait for the indexer.
  */
 #include "actors/together/together_core.h"
@@ -24,10 +24,10 @@ struct ac_load {
 	struct ac_shard *shard;
 	uint32_t index, resets;
 	uint64_t upto;
-	uint64_t timers_upto; /* no later record has rows */
+	uint64_t timers_upto; /* no record after this offset has timer rows */
 	bool is_running, is_dropped;
 	uint64_t retry_ms, warned_ms;
-	/* These belong to the job while it runs. */
+	/* The reader thread owns these fields while the job runs. */
 	struct ps_pid_table rows;
 	rt_err err;
 	struct rt_errinfo info;
@@ -74,7 +74,8 @@ static bool load_visit_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* A sweep may change the records once the index has them, so the read starts again then. */
+/* Reads the indexed rows, and then the records that are not indexed yet. Starts over if the index
+ * advances meanwhile, because a sweep may rewrite records once they are indexed. */
 static void load_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_load *load = (struct ac_load *)job;
@@ -184,7 +185,8 @@ bool ac_load_tick(struct ac_together *together, struct ac_shard_txns *txns)
 	return load != NULL && load->retry_ms != 0;
 }
 
-/* A row is validated as a part of its record. What it holds was written by a node, under a checksum. */
+/* Restores a lock or a verdict from its row. The row was validated with its record, and a node
+ * wrote its contents under a checksum. */
 static void load_take_row(
 	struct ac_together *together, struct ac_shard *shard, const struct load_row *row)
 {

@@ -1,5 +1,5 @@
-/* part.c - gives a part to its entity, and writes what comes of it: a lock if the part is accepted and
- * others follow, and otherwise the verdict. */
+/* part.c - passes one part (command) of a transaction to its entity, and writes the result: a lock
+ * if the part is accepted and more parts follow, and otherwise the verdict. */
 #include "actors/catalog/declared.h"
 #include "actors/entity/reply.h"
 #include "actors/together/together_core.h"
@@ -11,8 +11,8 @@
 #define SHARD_BYTES_MAX (32u << 20)
 #define PART_BYTES_MAX  (256u << 10)
 #define PART_TOO_LARGE  "the record of a command that is sent together is over 256 KiB"
-/* A later part fails if its entity cannot start it within this time, since earlier entities are locked
- * meanwhile. */
+/* A later part fails if its entity cannot start it within this time, because the entities of the
+ * earlier parts are locked meanwhile. */
 #define PART_WAIT_MS    2000u
 
 /* ---- records ---- */
@@ -46,7 +46,8 @@ static struct rt_bytes part_pack_next(const struct ac_txn *txn)
 	return ac_step_pack(&next, 1);
 }
 
-/* Writes the lock. Its row holds `head`, the record that a single command would have written. */
+/* Writes the lock record. The lock's row holds `head`, the record that the command would have
+ * written outside a transaction. Returns NULL, or an error text. */
 static const char *part_prepare(struct ac_txn *txn, struct ac_entity *entity,
 	struct ps_record *head, const struct ac_decision *decision)
 {
@@ -112,8 +113,8 @@ static const char *part_write(struct ac_entity *entity, struct ac_call *call,
 	return wrong;
 }
 
-/* Every failure of a later part is stored before it is reported. Otherwise a second copy of the same
- * step could still be accepted, after the earlier parts have been discarded. */
+/* Stores the failure of a later part before the failure is reported. Otherwise a duplicate of the
+ * same "$Part" call could still be accepted after the earlier parts have been discarded. */
 static void part_write_failure(struct ac_txn *txn)
 {
 	struct ac_host *host = txn->shard->host;
@@ -137,9 +138,9 @@ static void part_write_failure(struct ac_txn *txn)
 	ac_shard_hold(txn->shard, AC_PENDING_RECORD, call->out.offset, NULL, call);
 }
 
-/* ---- what comes back ---- */
+/* ---- handling the entity's result ---- */
 
-/* The part has come back without a new record: it has failed, or it is a retry. */
+/* Handles a part for which the entity wrote no record, because the part failed or is a retry. */
 static void part_take_unwritten(struct ac_txn *txn)
 {
 	struct ps_together *together = &txn->part.together;
@@ -174,7 +175,8 @@ void ac_part_done(struct ac_call *call)
 	txn->is_out = false;
 	if (txn->is_left || txn->part.is_handed_back) {
 		RT_ASSERT(txn->is_left || txn->state == AC_TXN_DECIDING);
-		if (txn->caller != NULL) { /* Nothing was written for it. */
+		if (txn->caller != NULL) {
+			/* Nothing was written for this call, so it can be routed again. */
 			ac_hand_back(txn->shard->host, txn->caller);
 			txn->caller = NULL;
 		}
@@ -188,10 +190,10 @@ void ac_part_done(struct ac_call *call)
 	}
 }
 
-/* ---- on the way to the entity ---- */
+/* ---- passing a part to its entity ---- */
 
-/* Returns a shard of a later part that an earlier transaction has failed to reach, or UINT32_MAX. No
- * more entities are locked for such a shard. */
+/* Returns the shard of a later part if another transaction has failed to reach that shard, and
+ * otherwise UINT32_MAX. No more entities are locked to wait for an unreachable shard. */
 static uint32_t part_find_unreachable(const struct ac_txn *txn)
 {
 	for (uint32_t i = 1; i < txn->step.parts.count; i++) {
@@ -203,7 +205,7 @@ static uint32_t part_find_unreachable(const struct ac_txn *txn)
 	return UINT32_MAX;
 }
 
-/* Returns false if the part has failed. */
+/* Admission check: returns false, with txn->call failed, if the part cannot start now. */
 static bool part_may_start(struct ac_txn *txn)
 {
 	const struct ac_shard_txns *txns = &txn->home->shards[txn->shard->index];
@@ -256,8 +258,8 @@ void ac_part_decide(struct ac_txn *txn)
 
 /* ---- calls ---- */
 
-/* Returns the content hash that tells a retry from another call with the same id. It is never
- * AC_CONTENT_GIVEN, which marks the commands of process managers. */
+/* Returns the content hash that distinguishes a retry from a different call with the same id. The
+ * hash never equals AC_CONTENT_GIVEN, which identifies the commands of process managers. */
 static uint32_t part_hash_all(struct rt_arena *arena, const struct pr_parts *parts)
 {
 	uint64_t sum = 0;
@@ -301,7 +303,7 @@ void ac_part_begin_first(struct ac_together *together, struct ac_shard *shard, s
 				       .fingerprint = in->fingerprint,
 				       .trace = in->trace}};
 	const rt_err err = pr_parts_read(in->payload, PR_PARTS_MIN, &step.parts, &info);
-	RT_ASSERT(err == RT_OK); /* sh_calls_check */
+	RT_ASSERT(err == RT_OK); /* sh_calls_check has validated the payload */
 	if (in->content == 0) {
 		step.caller.content = part_hash_all(&shard->host->codec.arena, &step.parts);
 	}
@@ -315,7 +317,8 @@ void ac_part_begin_first(struct ac_together *together, struct ac_shard *shard, s
 	ac_part_decide(txn);
 }
 
-/* A part that is known already is never decided again. Returns false if it is new. */
+/* Handles a duplicate of a part that is running or has a verdict, so that no part is decided twice.
+ * Returns false if the part is new. */
 static bool part_take_known(struct ac_together *together, struct ac_shard *shard,
 	struct ac_call *call, const struct ps_together *of)
 {

@@ -2,9 +2,9 @@
  * response.c - responds to the previous part with a verdict, or to the caller with the responses of
  * all parts.
  *
- * Each record holds only its own entity's reply, so that deleting or erasing an entity reaches all its
- * replies. They travel back with the verdict. After a retry or a change of leader some are missing, and
- * the first part recalls them from their records.
+ * Each record holds only its own entity's reply, so that deleting or erasing an entity removes all
+ * its replies. The replies travel back with the verdict. After a retry or a change of leader some
+ * are missing, and the first part "recalls" them: it has them read from their records.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -79,7 +79,7 @@ void ac_response_verdict(struct ac_shard *shard, struct ac_call *call,
 	ac_answer(shard->host, call);
 }
 
-/* ---- the caller of the first part ---- */
+/* ---- responding to the transaction's caller ---- */
 
 static void response_send_all(struct ac_txn *txn, const struct pr_answer *answers)
 {
@@ -124,7 +124,8 @@ static void response_send_failure(struct ac_txn *txn, uint32_t position, struct 
 
 static void response_complete(struct ac_txn *txn);
 
-/* A process manager needs the outcome to go on, even if a reply has been removed. */
+/* Takes the stored response that another part has sent back. A process manager needs the outcome to
+ * continue, so it gets an empty reply if the stored reply has been removed. */
 static void response_recalled(void *owner, const struct ac_call *call)
 {
 	struct ac_txn *txn = owner;
@@ -169,7 +170,8 @@ static void response_recall(struct ac_txn *txn, uint32_t position)
 	rt_bytes_free(packed);
 }
 
-/* Returns the position of a response that the caller needs and that is missing, or 0. */
+/* Fills `answers` by part. Returns the position of the first missing response that the caller
+ * needs, or 0 if none is missing. */
 static uint32_t response_collect(const struct ac_txn *txn, struct pr_answer answers[PR_PARTS_MAX])
 {
 	const struct ps_together *together = &txn->part.together;
@@ -190,7 +192,7 @@ static void response_complete(struct ac_txn *txn)
 	struct pr_answer answers[PR_PARTS_MAX] = {0};
 	const uint32_t missing = txn->caller != NULL ? response_collect(txn, answers) : 0;
 	if (txn->caller == NULL) {
-		/* It has timed out. */
+		/* The caller has already timed out. */
 	} else if (missing != 0 &&
 		   (!fails || (txn->is_settled && together->code == TROUPE__CODE__CODE_REFUSED))) {
 		response_recall(txn, missing);

@@ -1,4 +1,4 @@
-/* row.c - encodes the row of a lock or a verdict as a timer of a record. */
+/* row.c - encodes a lock or a verdict as a timer row, which is how a record stores it. */
 #include "actors/together/together_core.h"
 
 struct rt_bytes ac_row_copy(struct rt_bytes bytes)
@@ -18,7 +18,7 @@ void ac_row_put(const struct ps_together *of, struct ps_timer row, struct pr_buf
 	row.pid = rt_bytes_str(PS_TOGETHER_PID);
 	if (row.what.size > 0) {
 		row.queue = rt_bytes_str(PS_TOGETHER_QUEUE);
-		row.due_ms = 1; /* Nothing in that queue fires. */
+		row.due_ms = 1; /* 0 would clear the row; timers in this queue never fire. */
 	}
 	const size_t size = ps_timer_size(&row);
 	uint8_t *packed = size <= sizeof(small) ? small : RT_MUST(malloc(size));

@@ -1,5 +1,5 @@
-/* step.c - encodes and decodes the message that carries the rest of a chain. It is a Batch with the
- * parts, and with three more fields. */
+/* step.c - encodes and decodes a step: the message that carries a transaction's remaining parts to
+ * the next entity. Its fields are a Batch with the parts, and three more. */
 #include "actors/together/together_core.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
@@ -10,7 +10,7 @@ enum {
 	STEP_TOGETHER,
 	STEP_RECALLS
 };
-#define HEADS_BYTES 32u /* of these fields */
+#define HEADS_BYTES 32u /* space for the tags and lengths of these fields */
 
 struct rt_bytes ac_step_pack(const struct ac_step *step, uint32_t skipped)
 {

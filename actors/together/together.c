@@ -1,5 +1,5 @@
-/* together.c - the life cycle of a thread's transactions: dispatch, timeouts and retries, changes of
- * leadership, and the status. */
+/* together.c - the life cycle of a thread's transactions: dispatch, timeouts and retries, changes
+ * of leadership, and the status. */
 #include <stdio.h>
 
 #include "actors/together/together_core.h"
@@ -7,8 +7,8 @@
 #include "runtime/base/container.h"
 
 #define TICK_MS    25u
-#define ATTEMPT_MS 3000u /* of one "$Part"; longer than a part may wait for its entity */
-#define LONG_MS    1000u /* a lock of this age is listed in the status */
+#define ATTEMPT_MS 3000u /* timeout of a "$Part" call; longer than a part may wait for its entity */
+#define LONG_MS    1000u /* locks at least this old are listed in the status */
 
 /* ---- one transaction ---- */
 
@@ -41,7 +41,7 @@ struct ac_txn *ac_txn_new(
 	return txn;
 }
 
-/* Takes the transaction out of its shard. */
+/* Removes the transaction from its shard, and drops its request, lock and verdict from memory. */
 static void txn_detach(struct ac_txn *txn)
 {
 	struct ac_shard_txns *txns = &txn->home->shards[txn->shard->index];
@@ -102,10 +102,11 @@ bool ac_together_has_callers(const struct ac_together *together, const struct ac
 	return false;
 }
 
-/* ---- time ---- */
+/* ---- timeouts and retries ---- */
 
-/* Calls end a little early, so that the reason reaches a caller who gives up at the deadline. While the
- * node is stopping, no step leaves it, so no call waits for one. */
+/* Resends the next part when its retry is due, and times out the calls that wait for this lock.
+ * Calls fail a little early, so that the reason reaches a caller who gives up at the deadline. A
+ * stopping node sends no parts, so the calls then fail at once. */
 static void txn_tick_locked(struct ac_txn *txn, uint64_t now_ms)
 {
 	const bool is_closing = txn->shard->host->proxies.closing;
@@ -134,7 +135,8 @@ static void txn_tick_locked(struct ac_txn *txn, uint64_t now_ms)
 	ac_lock_expire(&txn->lock, time_ms, now_ms >= txn->locked_ms + LONG_MS, why);
 }
 
-/* Failing the calls that wait for a lock may free their transactions, but never the one that has it. */
+/* Ticks a shard's transactions; returns true if more ticks are needed. The loop is safe: failing
+ * the calls that wait for a lock may free their transactions, but never the lock's owner. */
 static bool together_tick_shard(struct ac_together *together, struct ac_shard_txns *txns)
 {
 	const uint64_t now_ms = ac_together_now_ms(together);
@@ -184,7 +186,8 @@ void ac_together_lead(struct ac_together *together, struct ac_shard *shard)
 	ac_load_apply(together, shard);
 }
 
-/* The caller of a part that is still with its entity is handed back when that part is. */
+/* Ends the caller's wait because this node no longer leads the shard. If the first part is still at
+ * its entity, ac_part_done hands the caller back later, when the part returns. */
 static void txn_leave(struct ac_txn *txn)
 {
 	if (txn->caller != NULL && !ac_txn_is_first(txn)) {
@@ -270,7 +273,7 @@ void ac_together_add_status(const struct ac_together *together, struct pr_buffer
 	pr_buffer_str(out, "]}");
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct ac_together *ac_together_new(const struct ac_together_options *options)
 {

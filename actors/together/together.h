@@ -1,18 +1,18 @@
 /*
- * together.h - runs transactions: commands to several entities that take effect all or none.
+ * together.h - runs transactions: commands to several entities, of which all or none take effect.
  * docs/replication.md describes the protocol, and tests/spin/together.pml is its model.
  *
- * It is a linear two-phase commit without a coordinator. The parts form a chain in the order of their
- * entities, so no two transactions wait for each other. Each part but the last is decided and locked,
- * and then sends the rest of the chain on. The record of the last part is the commit. Its verdict
- * travels back, and releases the locks.
+ * The protocol is a linear two-phase commit without a coordinator. The commands ("parts") form a
+ * chain, sorted by entity, so transactions cannot deadlock. Each part but the last is decided,
+ * locks its entity, and sends the rest of the chain on. The record of the last part is the commit.
+ * The verdict (commit or abort) travels back along the chain, and releases the locks.
  *
  * Locks and verdicts are rows in the store (persistence/together.h), and a leader keeps all of its
  * shard's rows in memory.
  *
  * Threads: one struct for each shard thread. Call ac_together_new and ac_together_free while that
  *          thread is not running, and everything else on it.
- * Limits:  each shard has a bound on its transactions and on their bytes; past it they get BUSY.
+ * Limits:  each shard bounds the number and bytes of its transactions; further ones get BUSY.
  */
 #ifndef ACTORS_TOGETHER_TOGETHER_H
 #define ACTORS_TOGETHER_TOGETHER_H
@@ -26,39 +26,41 @@ struct ac_together_options {
 	struct ac_host *host;
 	uint32_t shard_count;
 	uint32_t (*shard_of)(uint64_t hash, uint32_t shard_count);
-	/* Returns false if leadership is about to move, so that no optional record may be written. */
+	/* Returns false if leadership is about to move; optional records must then wait. */
 	bool (*is_open)(const struct ac_shard *shard);
-	/* Called when ac_together_is_ready may have another result. */
+	/* Called when a shard's rows have been read: ac_together_is_ready may now be true. */
 	void (*loaded)(struct ac_shard *shard);
-	/* Submits a call to any shard of the cluster. Its `done` runs exactly once, on any thread. */
+	/* Submits a call to any shard. The call's `done` runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *call);
 	void *arg;
 };
 
 struct ac_together *ac_together_new(const struct ac_together_options *options);
-void ac_together_free(struct ac_together *together); /* does nothing if it is NULL */
+void ac_together_free(struct ac_together *together); /* does nothing if `together` is NULL */
 
-/* Returns true if the shard's rows up to `upto`, the end of its log, are in memory. Otherwise starts to
- * read them. The shard may not serve until this has returned true. */
+/* Returns true if the shard's rows up to `upto`, the end of its log, are in memory. Otherwise
+ * starts to read them. The shard must not serve until this has returned true. */
 bool ac_together_is_ready(struct ac_together *together, struct ac_shard *shard, uint64_t upto);
-/* Call ac_together_lead right after ac_shard_lead, and ac_together_leave right before ac_shard_drop. */
+/* Call ac_together_lead right after ac_shard_lead, and ac_together_leave right before
+ * ac_shard_drop. */
 void ac_together_lead(struct ac_together *together, struct ac_shard *shard);
 void ac_together_leave(struct ac_together *together, struct ac_shard *shard);
-/* Cancels the timer and the requests of the thread, whose shards have all left. */
+/* Cancels the thread's timer and requests. Call it after ac_together_leave for all its shards. */
 void ac_together_stop(struct ac_together *together);
 
 static inline bool ac_together_is_call(const struct pr_call *in)
 {
 	return pr_together_is_call(in) || ac_part_is_call(in) || ac_locks_is_call(in);
 }
-/* Handles such a call for a shard that this node leads. The call always gets a response. A "$Together"
- * must be valid, and addressed to its first part (sh_calls_check). */
+/* Handles a call that matches ac_together_is_call, for a shard that this node leads, and always
+ * responds. A "$Together" must be valid, and addressed to its first part (sh_calls_check). */
 void ac_together_call(struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
 /* Returns true if a transaction that began in this shard still owes its caller a response. */
 bool ac_together_has_callers(const struct ac_together *together, const struct ac_shard *shard);
 
 #define AC_LOCKS_LISTED 8u
-/* Appends a JSON object with the thread's counters, and its oldest locks of a second or more. */
+/* Appends a JSON object with the thread's counters, and the oldest of the locks that have been held
+ * for a second or more. */
 void ac_together_add_status(const struct ac_together *together, struct pr_buffer *out);
 
 #endif

@@ -1,10 +1,11 @@
 /*
- * verdicts.c - keeps the verdict of each later part until its source, the shard of the part before it,
- * has released its lock.
+ * verdicts.c - keeps the verdict of each part after the first until its "source", the shard of the
+ * previous part, has released its lock.
  *
- * The thread asks each source for its locks, and forgets the verdicts that no lock waits for. A copy of
- * such a step may still be in flight. So a step is in doubt unless its lock is newer than those of all
- * forgotten verdicts, and is then decided only if a new list still has its lock.
+ * The thread periodically asks each source for its locks, and forgets the verdicts that no lock
+ * waits for. A duplicate of a forgotten part may still be in flight. So an arriving part is "in
+ * doubt" unless its lock is newer than the locks of all forgotten verdicts. A part in doubt is
+ * decided only if a fresh list from the source still contains its lock.
  */
 #include <stdio.h>
 
@@ -13,14 +14,14 @@
 #include "runtime/base/array.h"
 
 #define BUCKETS_LEAST 64u
-/* A row that is cleared before the indexer comes to it is never written. */
+/* How often to forget verdicts. A row that is cleared before it is indexed is never written. */
 #define FORGET_MS     100u
-#define SOURCES_MAX   32u   /* in the causes of one record */
-#define FORGET_MAX    1024u /* verdicts in one record */
+#define SOURCES_MAX   32u   /* most source shards that one record may depend on */
+#define FORGET_MAX    1024u /* most verdicts that one record clears */
 
-/* ---- the table ---- */
+/* ---- the hash table of verdicts ---- */
 
-/* Ids are keyed hashes already. */
+/* Transaction ids are already keyed hashes, so they are not hashed again. */
 static struct ac_verdict_bucket *verdicts_bucket(
 	const struct ac_together *together, const uint8_t *id, uint32_t position)
 {
@@ -116,7 +117,7 @@ void ac_verdict_keep(struct ac_together *together, struct ac_verdict *verdict, u
 
 /* ---- the locks of a source ---- */
 
-/* The payload is the keys of the parts that the locks wait for, and `offset` is the committed one. */
+/* Responds with the keys of the parts that the shard's locks wait for, and the commit offset. */
 void ac_verdicts_list_locks(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call)
 {
@@ -135,7 +136,7 @@ void ac_verdicts_list_locks(
 	ac_shard_answer(shard, call);
 }
 
-/* Marks the verdicts that are older than the source's list, and that no lock in it waits for. */
+/* Flags as released each verdict that predates the query, and that no listed lock waits for. */
 static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 {
 	struct ac_verdict *verdict;
@@ -152,9 +153,9 @@ static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 	}
 }
 
-/* Clears the rows of the first verdicts, as far as they are of one shard and fit into one record, and
- * returns their number. The record depends on the sources' lists, so that no restore has it without the
- * releases. */
+/* Clears the rows of the leading verdicts in `all` that belong to one shard and fit into one
+ * record, and returns their number. The record depends on the offsets at which the sources listed
+ * their locks, so that no restore includes it without the releases of these locks. */
 static size_t verdicts_forget(struct ac_together *together, struct ac_verdict **all, size_t count)
 {
 	struct ac_shard *shard = all[0]->shard;
@@ -223,7 +224,8 @@ static void verdicts_forget_released(struct ac_together *together)
 	free(all);
 }
 
-/* Deciding a part may add verdicts to the end of the list, but removes no other. */
+/* Decides each part in doubt whose lock the source has confirmed, and fails the others. The loop is
+ * safe: deciding a part may append verdicts to the list, but removes no other verdict. */
 static void verdicts_end_doubts(struct ac_source *source, const struct pr_answer *list)
 {
 	for (struct ac_verdict *verdict = TAILQ_FIRST(&source->verdicts), *next;
@@ -233,7 +235,8 @@ static void verdicts_end_doubts(struct ac_source *source, const struct pr_answer
 		if (txn != NULL && verdict->is_locked) {
 			verdict->is_locked = false;
 			verdicts_unlist(source->home, verdict);
-			/* `troupe cluster recover` can bring a lock back that was released. */
+			/* Look the part up first, because `troupe cluster recover` can bring back a
+			 * lock that was released. */
 			txn->part.lookup = AC_PART_BY_TRANSACTION;
 			ac_part_decide(txn);
 		} else if (txn != NULL) {
@@ -297,9 +300,9 @@ void ac_verdicts_admit(struct ac_txn *txn)
 	verdicts_ask(source);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
-/* What earlier leaders of the shard have forgotten is not known. */
+/* Resets each source's `floor`: a new leader cannot know which verdicts earlier leaders forgot. */
 void ac_verdicts_lead(struct ac_together *together)
 {
 	for (uint32_t i = 0; i < together->options.shard_count; i++) {

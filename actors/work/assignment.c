@@ -7,8 +7,8 @@
 #include "runtime/base/clock.h"
 
 #define TURNS_FORGET 3u
-#define BUSY_MS      100u /* without a moment between batches */
-#define LOADED_TURNS 320u /* of `recent_turns`: about 200 a second */
+#define BUSY_MS      100u /* a worker is busy once it has had batches in flight for this long */
+#define LOADED_TURNS 320u /* `recent_turns` that count as load: about 200 turns a second */
 #define MOVE_EVENTS  50u  /* typical number of events after an entity's snapshot */
 
 static struct ac_served *assignment_served(struct ac_session *session, struct rt_bytes type)
@@ -60,7 +60,7 @@ static bool assignment_is_busy(const struct ac_session *session, uint64_t now_ms
 	return !STAILQ_EMPTY(&session->batches) && now_ms > session->busy_since_ms + BUSY_MS;
 }
 
-/* May the worker of a newer release have an entity that the older one can serve too? */
+/* Returns true if the newer release's worker may take an entity that the older can also serve. */
 static bool assignment_has_capacity(const struct ac_session *newer, const struct ac_session *older)
 {
 	uint64_t now_ms = rt_clock_now_ms();
@@ -74,7 +74,7 @@ static bool assignment_has_capacity(const struct ac_session *newer, const struct
 }
 
 struct candidate {
-	struct ac_session *session; /* NULL: none */
+	struct ac_session *session; /* NULL if there is no candidate */
 	struct ac_served *served;
 	uint32_t release;
 };
@@ -85,8 +85,8 @@ struct search {
 	void *arg;
 };
 
-/* Of the releases above one number and below another, the newest that fits; of its workers the one
- * that was chosen longest ago. */
+/* Finds the newest release that fits and whose number is strictly between `above` and `below`.
+ * Returns the least recently chosen worker of that release. */
 static struct candidate assignment_find(
 	struct ac_sessions *sessions, const struct search *search, int64_t above, int64_t below)
 {
@@ -129,7 +129,8 @@ struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_
 		older = assignment_find(sessions, &search, -1, best.release);
 	}
 	if (older.session != NULL && assignment_has_capacity(best.session, older.session)) {
-		best.session->replayed += MOVE_EVENTS; /* Many may come before a history is read. */
+		/* Charge now: many more entities may be assigned before a history is read. */
+		best.session->replayed += MOVE_EVENTS;
 	} else if (older.session != NULL) {
 		best = older;
 	}

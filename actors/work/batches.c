@@ -8,10 +8,10 @@
 
 #define POLLS_MAX       2u
 #define BATCH_LIMIT_MAX 256u
-#define BATCH_BYTES     (2u * 1024u * 1024u) /* the turn that reaches it is the last */
+#define BATCH_BYTES     (2u * 1024u * 1024u) /* a batch ends with the turn that reaches this size */
 #define RESULTS_MAX     (256u * 1024u * 1024u)
 
-/* Fields of work.proto. */
+/* Field numbers in work.proto. */
 enum {
 	WORK_SESSION = 1,
 	WORK_BATCH = 2,
@@ -28,8 +28,9 @@ struct work {
 	bool more;
 };
 
-/* ---- turns go home ---- */
-/* Neighbours of one thread go as one chain, so that it is woken once. */
+/* ---- returning turns to their threads ---- */
+/* Posts each turn back to its thread. Consecutive turns of one thread are posted as one chain, so
+ * that the thread is woken only once. */
 static void batches_post(struct ac_turns *turns, enum ac_turn_outcome outcome)
 {
 	struct ac_turn *first = STAILQ_FIRST(turns);
@@ -64,7 +65,7 @@ void ac_batches_return(struct ac_session *session, bool failed)
 	batches_post(&session->queue, AC_TURN_RETURNED);
 }
 
-/* ---- turns go out ---- */
+/* ---- sending turns ---- */
 void ac_session_enqueue(struct ac_session *session, struct ac_turn *turn)
 {
 	uv_mutex_lock(&session->sessions->mutex);
@@ -140,9 +141,9 @@ void ac_sessions_flush(struct ac_sessions *sessions)
 	ac_sessions_unlock(sessions);
 }
 
-/* ---- results come in ---- */
-/* A slow `decide` must not look like a worker that hangs, so batches stay small enough to take a
- * fraction of the worker's timeout. */
+/* ---- receiving results ---- */
+/* Adapts the batch limit so that a batch takes only a fraction of the turn timeout. Otherwise a
+ * slow `decide` would look like a hung worker. */
 static void batch_adapt(struct ac_session *session, const struct ac_batch *batch, uint64_t now_ms)
 {
 	uint32_t batch_limit = ac_session_batch_limit(session);
@@ -155,7 +156,8 @@ static void batch_adapt(struct ac_session *session, const struct ac_batch *batch
 	atomic_store_explicit(&session->batch_limit, batch_limit, memory_order_relaxed);
 }
 
-/* False: they are malformed, none, or more than the turns. */
+/* Gives each turn its result. Returns false if the results are malformed or empty, or if there are
+ * more results than turns. */
 static bool batch_share_out(struct ac_batch *batch, struct rt_bytes results)
 {
 	struct ac_turn *turn;
@@ -222,7 +224,8 @@ static bool batches_read_work(struct rt_bytes packed, struct work *out)
 	return good && got == 0;
 }
 
-/* Under the lock. NULL: the call has failed. */
+/* Parses the call into *work and returns its session. Returns NULL, with the call failed, if the
+ * payload is malformed or the session has ended. The caller holds the lock. */
 static struct ac_session *batches_session_of(
 	struct ac_sessions *sessions, struct ac_call *call, struct work *work)
 {
@@ -240,7 +243,7 @@ static struct ac_session *batches_session_of(
 	return NULL;
 }
 
-/* True: the call is kept as a poll. */
+/* Takes the call's results, if any. Returns true if the call is then kept as a long poll. */
 static bool batches_poll(struct ac_session *session, const struct work *work, struct ac_call *call)
 {
 	uint64_t now_ms = rt_clock_now_ms();

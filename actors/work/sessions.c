@@ -24,7 +24,7 @@ void ac_sessions_unlock(struct ac_sessions *sessions)
 	}
 }
 
-/* ---- the end of a session ---- */
+/* ---- ending a session ---- */
 void ac_session_free_if_unused(struct ac_session *session)
 {
 	if (session->ended && session->assignments == 0) {
@@ -77,8 +77,9 @@ void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection)
 	ac_sessions_unlock(sessions);
 }
 
-/* ---- time ---- */
-/* The node reads the histories for all workers, so those that replay share one budget. */
+/* ---- the periodic tick ---- */
+/* Returns each replaying session's share of AC_REPLAY_BUDGET. The sessions share one budget because
+ * the node reads the histories for all workers. */
 static uint64_t sessions_replay_share(const struct ac_sessions *sessions)
 {
 	const struct ac_session *session;
@@ -121,7 +122,7 @@ static void sessions_start_ticking(struct rt_thread *thread, struct rt_post *pos
 	sessions_tick(thread, &RT_CONTAINER(post, struct ac_sessions, start)->timer);
 }
 
-/* ---- all of them ---- */
+/* ---- life cycle and admission ---- */
 struct ac_sessions *ac_sessions_new(struct rt_thread *timer)
 {
 	struct ac_sessions *sessions = RT_MUST(calloc(1, sizeof(*sessions)));
@@ -185,7 +186,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	rt_log(RT_LOG_INFO, "work", "worker %s has connected", session->name);
 }
 
-/* Under the lock. */
+/* Like ac_sessions_admit, but the caller holds the lock. */
 static rt_err sessions_admit(
 	const struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info)
 {
@@ -243,7 +244,7 @@ void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed)
 	ac_sessions_unlock(sessions);
 }
 
-/* ---- for people ---- */
+/* ---- the status ---- */
 void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why)
 {
 	struct rt_bytes type, id;
@@ -256,7 +257,7 @@ void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const cha
 	session->unfit_why = RT_MUST(strdup(text));
 	ac_sessions_unlock(session->sessions);
 	if (first) {
-		/* The reason may quote a value, and no erasure reaches the log. */
+		/* The reason is not logged: it may quote user data, and logs are not erased. */
 		rt_log(RT_LOG_WARN, "work", "worker %s cannot serve %.*s/%.*s; the status says why",
 			session->name, RT_BYTES_ARG(type), RT_BYTES_ARG(id));
 	}

@@ -36,8 +36,7 @@ enum ac_turn_outcome {
 };
 
 struct ac_turn {
-	/* Must be first; whoever enqueues the turn sets `run`, which is called when the turn is
-	 * back. */
+	/* Must be first. The enqueuer sets `run`, which is called when the turn returns. */
 	struct rt_post post;
 	struct rt_thread *home;
 	void *owner;
@@ -72,8 +71,8 @@ struct ac_session_options {
 	const struct ac_type *const *types;
 	size_t type_count;
 };
-/* Checks whether the token named `by` may open another session now. Returns RT_E_FULL if it has
- * used its share. */
+/* Checks whether the token named `by` may open another session now. Returns RT_E_FULL if the token
+ * has used up its share of AC_SESSIONS_MAX. */
 RT_NODISCARD rt_err ac_sessions_admit(
 	struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info);
 /* Opens a session, and copies the options. Returns RT_E_FULL as ac_sessions_admit does, and
@@ -121,7 +120,8 @@ struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignmen
 /* Tells the worker to forget the entity's state, and empties the assignment. */
 void ac_assignment_release(struct ac_assignment *assignment);
 bool ac_session_has_ended(const struct ac_session *session);
-/* Returns the mismatches in calls that are left to this worker (actors/catalog/shapes.h). */
+/* Returns the ac_leniency flags (actors/catalog/shapes.h): the schema mismatches in calls that the
+ * node leaves to this worker instead of rejecting them. */
 uint32_t ac_session_leniency(const struct ac_session *session);
 /* Returns the largest batch, as a sum of turn weights, that this worker finishes well within its
  * timeout. */
@@ -136,16 +136,16 @@ void ac_sessions_waiting(
  * connected. ac_session_defect: a call failed because of a bug in the worker. */
 void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why);
 void ac_session_defect(struct ac_session *session, const struct ac_call *call);
-/* For actors/checks/state_checks.h. Returns true while the worker's budget for samples of this type
- * lasts. It takes no lock. */
+/* Returns true if the worker has budget left for sampling an entity's state, to check it against a
+ * replay (actors/checks/state_checks.h). Takes no lock. */
 bool ac_assignment_wants_sample(
 	const struct ac_assignment *assignment, bool has_snapshot, uint64_t now_ms);
-/* Charges that budget for a state with so many events. Returns false, and charges nothing, while
- * workers of several releases serve the type, because nothing can be checked then. */
+/* Charges the sampling budget for a state with `events` events. Returns false, and charges nothing,
+ * while workers of several releases serve the type, because nothing can be checked then. */
 bool ac_assignment_pay_sample(const struct ac_assignment *assignment, bool has_snapshot,
 	uint64_t events, uint64_t now_ms);
 uint64_t ac_assignment_worker(const struct ac_assignment *assignment);
-/* Returns true if that worker is still there, and all workers of the type run this release. */
+/* Returns true if `worker` is still connected, and all workers of the type run this release. */
 bool ac_sessions_run_only(
 	struct ac_sessions *sessions, const struct ac_type *type, uint64_t worker);
 void ac_sessions_note_difference(

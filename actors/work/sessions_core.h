@@ -15,8 +15,8 @@
 
 #define AC_BATCH_LIMIT_INITIAL 8u
 /* The number of history events that workers of newer releases may get in one tick of 50 ms, as long
- * as an older release could serve the load. A move counts twice, when it is decided and when it is
- * sent, so this allows 20,000 events a second. */
+ * as an older release could serve the load. Moving an entity to such a worker is charged twice,
+ * when it is decided and when the history is sent, so this allows 20,000 events a second. */
 #define AC_REPLAY_BUDGET       2000u
 #define AC_FATAL_MAX           1024u
 
@@ -42,7 +42,7 @@ struct ac_session {
 	_Atomic uint32_t batch_limit;
 	uint64_t assignments, last_key;
 	_Atomic bool outranked; /* another session has a newer release of one of its types */
-	uint64_t busy_since_ms; /* since this time the worker has always had a batch in flight */
+	uint64_t busy_since_ms; /* start of the period in which a batch has always been in flight */
 	/* History events sent to the worker; each tick subtracts its share of AC_REPLAY_BUDGET. */
 	uint64_t replayed;
 	uint64_t recent_turns; /* count of turns that decays by 1/32 with each tick */
@@ -52,8 +52,8 @@ struct ac_session {
 	struct ac_calls polls;           /* polls that wait for turns, until their held_until_ms */
 	STAILQ_HEAD(, ac_batch) batches; /* batches in flight, the oldest first */
 	uint64_t last_batch;
-	/* Since this time the worker owes the results of its oldest batch or, if it has no batch, a
-	 * poll. */
+	/* When the node began to wait for the results of the worker's oldest batch or, if the
+	 * worker has no batch, for a poll. */
 	uint64_t owes_since_ms;
 	/* Keys of states to forget, as packed fields of the next Turns message. */
 	struct pr_buffer forget;
@@ -66,7 +66,7 @@ struct ac_session {
 		const struct ac_type *type;
 		/* The value of sessions->choices when this session was last chosen for the type. */
 		uint64_t chosen;
-		_Atomic uint32_t sample_costs[2]; /* of the states without and with a snapshot */
+		_Atomic uint32_t sample_costs[2]; /* budget spent, indexed by has_snapshot */
 		_Atomic uint64_t sample_at_ms;    /* no sample is wanted before this time */
 	} types[];
 };
@@ -108,8 +108,8 @@ struct ac_sessions {
 
 /* ---- sessions.c ---- */
 void ac_sessions_unlock(struct ac_sessions *sessions);
-/* Ends the session, and may free it. The caller holds the lock. `failed` says that the session's
- * oldest batch may have caused the end. */
+/* Ends the session, and may free it. The caller holds the lock. `failed` is true if the session's
+ * oldest batch may have crashed or hung the worker. */
 void ac_session_end(struct ac_session *session, bool failed, const char *why);
 
 void ac_session_free_if_unused(struct ac_session *session); /* the caller holds the lock */

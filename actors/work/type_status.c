@@ -11,18 +11,21 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-#define RELEASES_SHOWN 16u    /* of a type in the status, beside those that have workers */
-#define BACKOFF_MS     60000u /* after a call has ended three workers; it doubles */
+/* most releases of a type in the status, besides those with workers */
+#define RELEASES_SHOWN 16u
+#define BACKOFF_MS     60000u /* first backoff of a call that has crashed three workers; doubles */
 #define BACKOFF_MAX_MS (64u * BACKOFF_MS)
 
-/* A worker has two budgets of replayed events for the samples of each type. One pays for 8 to 1,024
- * states that began with a snapshot, depending on their histories, and the other for 2 that did not. */
+/* Checking a sampled state costs a replay, so a worker has two budgets of replayed events for each
+ * type. One pays for 8 to 1,024 states that were loaded from a snapshot, depending on the length of
+ * their histories. The other pays for 2 states that were loaded without a snapshot. */
 #define SAMPLE_BUDGET   (1u << 18)
 #define SAMPLE_COST_MIN (SAMPLE_BUDGET / 1024)
 #define SAMPLE_COST_MAX (SAMPLE_BUDGET / 8)
-#define SAMPLE_RETRY_MS 250u /* after a sample was refused because several releases run */
+#define SAMPLE_RETRY_MS 250u /* delay after a sample was refused because several releases run */
 
-/* Under the lock. There is one for each published name at most. */
+/* Finds or creates the status of a type; there is at most one for each published type name. The
+ * caller holds the lock. */
 static struct ac_type_status *type_status_of(struct ac_sessions *sessions, struct rt_bytes type)
 {
 	struct ac_type_status *status = sessions->type_statuses;
@@ -84,7 +87,7 @@ void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, co
 void ac_session_defect(struct ac_session *session, const struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_STATE && call->in.trace.maker == PR_TRACE_NODE) {
-		return; /* Only the check of a state has failed, and no caller. */
+		return; /* An internal state check has failed, not a client's call. */
 	}
 	struct rt_bytes name = call->in.name.size > 0 ? call->in.name : rt_bytes_str("the state");
 	uv_mutex_lock(&session->sessions->mutex);
@@ -95,7 +98,7 @@ void ac_session_defect(struct ac_session *session, const struct ac_call *call)
 	ac_sessions_unlock(session->sessions);
 }
 
-/* ---- calls that end workers ---- */
+/* ---- calls that crash or hang workers ---- */
 static uint64_t type_status_key_of(const struct ac_call *call)
 {
 	return rt_hash_mix(
@@ -147,7 +150,8 @@ uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type
 }
 
 /* ---- the status ---- */
-/* Under the lock. release NULL: of any release with that name. */
+/* Counts the workers that run `release` or, if it is NULL, any release of the type `name`. The
+ * caller holds the lock. */
 static uint32_t type_status_count_workers(
 	const struct ac_sessions *sessions, const char *name, const struct ac_release *release)
 {

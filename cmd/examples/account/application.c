@@ -19,6 +19,6 @@ const struct troupe_application account_application = {.name = "account",
 	.processes = processes,
 	.routes = account_routes};
 
-/* `troupe erase account/ID` replaces the references of that account's deposits. */
+/* Personal data: `troupe erase account/ID` replaces the `ref` of that account's deposits. */
 const struct troupe_personal account_personal[] = {
 	{.type = "account", .event = "MoneyDeposited", .field = "ref", .subject = "account"}, {0}};

@@ -9,14 +9,14 @@
 #include "cmd/examples/calculator/commands.h"
 #include "runtime/base/bytes.h"
 
-#define EVENT_ID_SIZE 160u /* an entity's id, a colon, a number */
+#define EVENT_ID_SIZE 160u /* buffer size for "ENTITY_ID:SEQ" */
 
 enum {
 	CARRY_OUT,
 	SETTLE
 };
 
-/* NULL: another event. */
+/* Returns the event's message if it is a CommandSubmitted, and otherwise NULL. */
 static const Calculator__CommandSubmitted *submitted_of(const struct troupe_view_event *event)
 {
 	return event->message->descriptor == &calculator__command_submitted__descriptor
@@ -39,7 +39,7 @@ static void calculator_process_react(
 	}
 }
 
-/* ID:SEQ */
+/* Writes the event id, "ID:SEQ", to `out`. */
 static void name_event(const char *id, uint64_t seq, char out[EVENT_ID_SIZE])
 {
 	size_t size = strnlen(id, EVENT_ID_SIZE - sizeof(":18446744073709551615"));

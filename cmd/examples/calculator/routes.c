@@ -31,14 +31,15 @@ static bool read_uuid(const char *text, char out[UUID_SIZE])
 	return true;
 }
 
-/* A new value needs two ids, and a request has one: the other differs in its last digit. */
+/* Derives a new value's id by changing the last digit of the request's UUID. The UUID itself is
+ * already used as the command's id. */
 static void make_value_id(const char *uuid, char out[UUID_SIZE])
 {
 	memcpy(out, uuid, UUID_SIZE);
 	out[UUID_SIZE - 2] = uuid[UUID_SIZE - 2] == '0' ? '1' : '0';
 }
 
-/* ---- commands: they are accepted here, and carried out later -------------------------------- */
+/* ---- commands: accepted here, and executed later ---- */
 
 static void calculator_http_submit(const struct troupe_http_request *request,
 	struct troupe_http *http, const char *value_id, Calculator__Submit *command)
@@ -47,7 +48,7 @@ static void calculator_http_submit(const struct troupe_http_request *request,
 	troupe_http_command(http, "calculator_commands", value_id, "Submit", &command->base);
 }
 
-/* value_id NULL: it is known already. */
+/* Responds with 202, or 503 if the queue refused. value_id is NULL if the client already has it. */
 static void respond_submitted(
 	const struct troupe_http_request *request, struct troupe_http *http, char *value_id)
 {
@@ -111,7 +112,8 @@ static void show_command(const struct troupe_http_request *request, struct troup
 
 /* ---- values --------------------------------------------------------------------------------- */
 
-/* Asks the value itself: a client that saw its command accepted sees what it did. */
+/* Queries the entity rather than a view, so that a client whose command was accepted sees its
+ * effect (read-your-writes). */
 static void show_value(const struct troupe_http_request *request, struct troupe_http *http)
 {
 	char value_id[UUID_SIZE];

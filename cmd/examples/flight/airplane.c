@@ -7,7 +7,7 @@
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/flight.pb-c.h"
 
-#define ROTATION_ID_MAX 128u /* what an id may have */
+#define ROTATION_ID_MAX 128u /* maximum length of a rotation id, in bytes */
 
 enum {
 	CREATE,
@@ -31,8 +31,8 @@ enum {
 struct airplane {
 	bool created, removed;
 	uint32_t minutes;
-	char *registration; /* NULL: none */
-	char **rotations;   /* that it flies, the oldest first */
+	char *registration; /* NULL if the airplane has none */
+	char **rotations;   /* ids of the rotations that the airplane flies, oldest first */
 	uint32_t count, cap;
 };
 
@@ -41,9 +41,9 @@ static bool airplane_exists(const struct airplane *airplane)
 	return airplane->created && !airplane->removed;
 }
 
-/* ---- its rotations ------------------------------------------------------------------------- */
+/* ---- the list of rotations ---- */
 
-/* count: it does not fly it. */
+/* Returns the index of the rotation, or airplane->count if the airplane does not fly it. */
 static uint32_t airplane_find(const struct airplane *airplane, const char *rotation)
 {
 	uint32_t at = 0;
@@ -133,7 +133,7 @@ static bool check_rotation(const char *id, struct troupe_out *out)
 	       troupe_refuse(out, "rotationId must have 1 to %u bytes", ROTATION_ID_MAX);
 }
 
-/* What holds already is accepted again, without an event. */
+/* Accepts the command without an event if the airplane already flies only this rotation. */
 static bool decide_assign(const struct airplane *airplane,
 	const Flight__AssignRotationToAirplane *command, struct troupe_out *out)
 {
@@ -288,7 +288,7 @@ static bool airplane_evolve(void *state, const struct troupe_event *event)
 
 /* ---- queries and snapshots ----------------------------------------------------------------- */
 
-/* NULL: none, which protobuf-c packs as it does an empty text. */
+/* Returns the newest rotation's id, or NULL, which protobuf-c packs like an empty string. */
 static char *last_of(const struct airplane *airplane)
 {
 	return airplane->count > 0 ? airplane->rotations[airplane->count - 1] : NULL;

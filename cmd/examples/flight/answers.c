@@ -24,7 +24,7 @@ static void add_time(struct troupe_text *out, const char *name, int32_t minutes)
 	troupe_text_printf(out, "%s\"%sT%02d:%02d:00Z\"", name, day, of_day / 60, of_day % 60);
 }
 
-/* What the checks find in it, and between it and the next one. */
+/* Appends the names of the checks that the leg violates, alone or together with the next leg. */
 static void add_violations(const struct flight_schedule *schedule, const struct flight_leg *leg,
 	const char *designator, struct troupe_text *out)
 {
@@ -124,11 +124,12 @@ static enum troupe_model_answer answers_show_airplane(
 	return TROUPE_MODEL_OK;
 }
 
-/* After a rotation, or the first of a label, or the first of all. */
+/* Returns the rotation that follows `after`. If `after` is NULL, returns the first rotation at or
+ * after `label`, or the first of all if `label` is "". Returns NULL at the end of the list. */
 static const struct flight_rotation *next_listed(const struct flight_schedule *schedule,
 	const struct flight_rotation *after, const char *label)
 {
-	/* In front of all that have the label. */
+	/* With its empty id, this key sorts before all rotations that have the label. */
 	struct flight_rotation key = {
 		.id = (char *)(uintptr_t) "", .label = (char *)(uintptr_t)label};
 	const struct flight_node *node = flight_order_next(&schedule->all,

@@ -4,7 +4,7 @@
  */
 #include "cmd/examples/flight/diagnostic.h"
 
-#define CUT_AT 8u /* of a record: more is seen there */
+#define CUT_AT 8u /* most bytes of a record that a diagnostic quotes; the file shows the rest */
 
 static const struct {
 	const char *name, *text;

@@ -6,7 +6,7 @@
 #include "runtime/base/bytes.h"
 
 #define DAY         1440
-#define ELAPSED_MAX 2880 /* two days: less than that */
+#define ELAPSED_MAX 2880 /* a leg must take less than this many minutes (two days) */
 
 const char *const flight_field_rules[FLIGHT_FIELDS] = {
 	[FLIGHT_LEG_ID] = "must be a UUID in lower case",
@@ -57,7 +57,7 @@ static int64_t origin_of(const Flight__Leg *message)
 	return (int64_t)message->day_of_origin - day_of(message->departure);
 }
 
-/* A time so far away that an arrival or the next day would not fit. */
+/* Returns false for a time so extreme that adding a flight time or a day could overflow. */
 static bool is_time(int32_t minutes)
 {
 	return minutes > INT32_MIN + 16 * DAY && minutes < INT32_MAX - 16 * DAY;

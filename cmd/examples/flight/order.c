@@ -9,7 +9,8 @@
 
 #include "runtime/base/hash.h"
 
-/* A number that looks random and never changes: where the node lies. */
+/* Returns the node's treap priority: a hash of its address, which looks random and never
+ * changes. */
 static uint64_t rank_of(const struct flight_node *node)
 {
 	return rt_hash_mix((uint64_t)(uintptr_t)node);
@@ -21,7 +22,7 @@ void flight_order_add(struct flight_order *order, struct flight_node *node)
 	while (*slot != NULL && rank_of(*slot) >= rank_of(node)) {
 		slot = order->compare(node, *slot) < 0 ? &(*slot)->left : &(*slot)->right;
 	}
-	/* What hangs there is divided into what is before the node and what is after it. */
+	/* Split the subtree here into the nodes before the new node and the nodes after it. */
 	struct flight_node *at = *slot;
 	struct flight_node **before = &node->left;
 	struct flight_node **after = &node->right;

@@ -20,7 +20,7 @@ enum {
 struct registration {
 	uint32_t minutes;
 	uint32_t count, cap;
-	uint8_t (*airplanes)[16]; /* the oldest first */
+	uint8_t (*airplanes)[16]; /* UUIDs of the airplanes, oldest first */
 };
 
 bool flight_registration_valid(const char *text)
@@ -59,7 +59,8 @@ static bool registration_carries(const struct registration *registration, const 
 	return false;
 }
 
-/* Those that have to hear of new minutes, or none. */
+/* Replies with the minimum ground time and, if `airplanes` is set, with the ids of the airplanes,
+ * which the client must update when that time changes. */
 static void registration_reply(const struct registration *registration, uint32_t minutes,
 	bool airplanes, struct troupe_out *out)
 {
@@ -124,7 +125,7 @@ static bool registration_decide(
 
 /* ---- events -------------------------------------------------------------------------------- */
 
-/* The oldest is forgotten where there are too many. */
+/* Adds an airplane; a full list drops its oldest. Returns false for an invalid id. */
 static bool registration_add(struct registration *registration, const char *airplane_id)
 {
 	uint8_t id[16];

@@ -24,8 +24,8 @@ enum {
 struct rotation {
 	bool created, removed;
 	uint16_t count, cap;
-	char *label;             /* NULL: none */
-	struct flight_leg *legs; /* cap of them, then the filter of their ids */
+	char *label;             /* NULL if the rotation has no label */
+	struct flight_leg *legs; /* `cap` entries, followed by a Bloom filter of the leg ids */
 };
 
 static void rotation_done(void *state)
@@ -43,13 +43,13 @@ static bool rotation_exists(const struct rotation *rotation)
 	return rotation->created && !rotation->removed;
 }
 
-/* The first leg that ends after a moment, or count. */
+/* Returns the index of the first leg that arrives after `minute`, or rotation->count. */
 static uint32_t first_after(const struct rotation *rotation, int32_t minute)
 {
 	uint32_t low = 0;
 	uint32_t high = rotation->count;
 	if (high > 0 && flight_leg_arrival(&rotation->legs[high - 1]) <= minute) {
-		return high; /* legs mostly come in their order */
+		return high; /* fast path: legs are usually added in time order */
 	}
 	while (low < high) {
 		uint32_t middle = (low + high) / 2;
@@ -62,7 +62,7 @@ static uint32_t first_after(const struct rotation *rotation, int32_t minute)
 	return low;
 }
 
-/* How many legs from `first` on are in the way of this one. */
+/* Returns the number of legs, from index `first` on, that overlap `leg`. */
 static uint32_t count_overlaps(
 	const struct rotation *rotation, uint32_t first, const struct flight_leg *leg)
 {
@@ -73,8 +73,8 @@ static uint32_t count_overlaps(
 	return end - first;
 }
 
-/* A Bloom filter, a word for two legs: of 100 new legs 99 are known to be new without a look at all
- * the others. */
+/* The Bloom filter of leg ids has one 32-bit word for every two legs. It identifies 99 of 100 new
+ * ids as new without a scan of all legs. */
 static size_t rotation_filter_words(const struct rotation *rotation)
 {
 	return rotation->cap / 2u + 1u;
@@ -109,7 +109,7 @@ static void rotation_grow(struct rotation *rotation)
 	}
 }
 
-/* Index of the leg with this id, or count. */
+/* Returns the index of the leg with this id, or rotation->count if there is no such leg. */
 static uint32_t rotation_find(const struct rotation *rotation, const uint8_t id[16])
 {
 	uint32_t index = 0, bits = 0;
@@ -232,7 +232,7 @@ static bool rotation_decide(
 
 /* ---- events -------------------------------------------------------------------------------- */
 
-/* False: it does not fit between the others. */
+/* Inserts the leg in time order. Returns false on an overlap, or if the rotation is full. */
 static bool rotation_insert(struct rotation *rotation, const struct flight_leg *leg)
 {
 	uint32_t at = first_after(rotation, leg->departure);
@@ -305,7 +305,7 @@ static bool rotation_evolve(void *state, const struct troupe_event *event)
 
 /* ---- queries and snapshots ----------------------------------------------------------------- */
 
-/* Legs as messages, in one block. */
+/* A rotation's legs as protobuf messages, with the storage that the messages point into. */
 struct legs {
 	Flight__Leg **list;
 	Flight__Leg *messages;

@@ -12,16 +12,17 @@
 #include "runtime/base/date.h"
 
 #define DAY              1440
-#define OFFSET_HOURS_MAX 14 /* of a zone: Kiribati */
+#define OFFSET_HOURS_MAX 14 /* largest UTC offset of any time zone (Kiribati) */
 
 static char *flight_http_text(const char *borrowed)
 {
 	return (char *)(uintptr_t)borrowed;
 }
 
-/* ---- what every command ends with ---- */
+/* ---- helpers for all commands ---- */
 
-/* 404 for what is not there, 409 for what a rule refuses. True: it was. */
+/* If the command was refused, responds and returns true: with 404 if something does not exist, and
+ * with 409 if a business rule refused. */
 static bool flight_http_respond_refused(
 	const struct troupe_http_answer *answer, struct troupe_http *http)
 {
@@ -46,7 +47,7 @@ static void respond_done(const struct troupe_http_answer *answer, struct troupe_
 	}
 }
 
-/* One command to the entity that the path names, and its answer. */
+/* Sends a command to the entity that the path names (step 0), and then responds with the result. */
 static void flight_http_run(const struct troupe_http_request *request, struct troupe_http *http,
 	const char *type, const char *name, const ProtobufCMessage *command)
 {
@@ -111,7 +112,7 @@ static void flight_http_remove_leg(
 
 /* ---- legs ---- */
 
-/* Behind seconds that are 0, with a fraction or not, or that are not there. */
+/* Skips optional zero seconds, such as ":00" or ":00.000", and returns the text after them. */
 static const char *skip_seconds(const char *at)
 {
 	if (strncmp(at, ":00", 3) == 0) {
@@ -125,7 +126,7 @@ static const char *skip_seconds(const char *at)
 	return at;
 }
 
-/* Z, or the difference to UTC: +02:00, +0200, +02. */
+/* Parses a UTC offset: Z, +02:00, +0200 or +02. */
 static bool flight_http_read_offset(const char *at, int32_t *out_minutes)
 {
 	*out_minutes = 0;
@@ -143,7 +144,8 @@ static bool flight_http_read_offset(const char *at, int32_t *out_minutes)
 	return hours >= 0 && hours <= OFFSET_HOURS_MAX && minutes >= 0 && minutes < 60;
 }
 
-/* A time without a difference to UTC could be any, so it is none. */
+/* Parses an ISO 8601 time into UTC minutes since 1970. Rejects a time without a UTC offset, because
+ * it is ambiguous. */
 static bool flight_http_read_time(const char *time, int32_t *out_minutes)
 {
 	int32_t day;
@@ -164,7 +166,9 @@ static bool read_day(const char *day, int32_t *out_days)
 	return strlen(day) == 10 && rt_date_parse(day, out_days);
 }
 
-/* A bit for each field that cannot be read; what depends on it is not judged. */
+/* Converts the request body to a leg. Returns the mask of flight_leg_faults and, shifted left by
+ * FLIGHT_FIELDS, a mask of the times and dates that cannot be parsed. If any cannot be parsed, the
+ * rules between the times are not checked. */
 static uint32_t flight_http_read_leg(
 	const Flight__Http__NewLeg *body, const char *id, Flight__Leg *leg)
 {
@@ -189,7 +193,7 @@ static uint32_t flight_http_read_leg(
 	return faults | unreadable << FLIGHT_FIELDS;
 }
 
-/* Names every field that is wrong. False: one is. */
+/* Reports each invalid field in `faults` to the client. Returns true if there is none. */
 static bool check_leg(uint32_t faults, struct troupe_http *http)
 {
 	static const char *const names[FLIGHT_FIELDS] = {
@@ -280,8 +284,9 @@ static void create_airplane_now(
 	troupe_http_command(http, "airplane", request->uuid, "CreateAirplane", &command.base);
 }
 
-/* The registration hears of it first, as it is written and in capitals, so that minutes which are
- * set for it from then on reach the airplane; the answers have those that were set before. */
+/* Creates an airplane, after adding it to its registration both as written and in upper case. A
+ * minimum ground time that is set for the registration later then reaches the airplane; one that
+ * was set earlier comes back in the registration's reply. */
 static void flight_http_create_airplane(
 	const struct troupe_http_request *request, struct troupe_http *http)
 {
@@ -379,7 +384,7 @@ static void set_airport_minutes(const struct troupe_http_request *request, struc
 	}
 }
 
-/* ---- questions to the read model ---- */
+/* ---- queries to the read model ---- */
 static void flight_http_show(
 	const struct troupe_http_request *request, struct troupe_http *http, const char *query)
 {
@@ -445,7 +450,7 @@ static void flight_http_show_stats(
 	flight_http_show(request, http, "stats");
 }
 
-/* ---- all of them ---- */
+/* ---- the route table ---- */
 static const struct troupe_http_field check_parameters[] = {
 	{"limit", "maximum number of violations, up to 10000 (default: 100)"},
 	{"after", "cursor: \"next\" from the previous page"},

@@ -16,7 +16,7 @@ static uint32_t schedule_hash_of(const char *text)
 	return (uint32_t)rt_hash(text, strlen(text));
 }
 
-/* ---- orders -------------------------------------------------------------------------------- */
+/* ---- comparators ---- */
 
 static int compare_rotations(const struct flight_rotation *a, const struct flight_rotation *b)
 {
@@ -42,7 +42,7 @@ static int compare_ground(const struct flight_node *a, const struct flight_node 
 		RT_CONTAINER(b, struct flight_rotation, wrong[FLIGHT_GROUND]));
 }
 
-/* ---- pairs --------------------------------------------------------------------------------- */
+/* ---- pairs of consecutive legs ---- */
 
 static struct flight_airport *airport_of(const struct flight_schedule *schedule, const char *code)
 {
@@ -67,7 +67,8 @@ static uint8_t schedule_judge(const struct flight_schedule *schedule,
 	return (uint8_t)(!continues << FLIGHT_CONTINUITY | !enough << FLIGHT_GROUND);
 }
 
-/* What is found of the leg and the next one, instead of what was. */
+/* Sets the violation bits of the leg and its successor to `now`, and updates the counts and the
+ * sets of violating rotations. */
 static void schedule_mark(struct flight_schedule *schedule, struct flight_flown *flown, uint8_t now)
 {
 	struct flight_rotation *rotation = flown->rotation;
@@ -130,7 +131,8 @@ static void schedule_enter(struct flight_schedule *schedule, struct flight_flown
 	schedule->leg_count++;
 }
 
-/* Frees it; its rotation has forgotten it, and its mark is 0. */
+/* Removes the leg from the indexes and frees it. The caller clears the leg's violation bits first,
+ * and removes the leg from its rotation. */
 static void schedule_leave(struct flight_schedule *schedule, struct flight_flown *flown)
 {
 	*flown->slot_there = flown->next_there;
@@ -234,7 +236,7 @@ static bool schedule_create_rotation(struct flight_schedule *schedule,
 	return true;
 }
 
-/* Its name stays, so that a list can go on after it. */
+/* Removes the rotation, but keeps its id and label, so that a cursor that names it stays valid. */
 static bool schedule_remove_rotation(
 	struct flight_schedule *schedule, struct flight_rotation *rotation)
 {
@@ -296,7 +298,8 @@ static struct flight_airplane *need_airplane(struct flight_schedule *schedule, c
 	return airplane;
 }
 
-/* After an airplane of the rotation came, went or changed. */
+/* Recomputes the rotation's minimum ground time after one of its airplanes was added, removed or
+ * changed, and rechecks its legs if the minimum has changed. */
 static void schedule_require(struct flight_schedule *schedule, struct flight_rotation *rotation)
 {
 	uint32_t most = 0;
@@ -325,7 +328,7 @@ static bool begin_duty(
 	return true;
 }
 
-/* After the duty `before` of the airplane, or with NULL its first one. */
+/* Removes the airplane's assignment that follows `before`, or its first one if `before` is NULL. */
 static void end_duty(struct flight_schedule *schedule, struct flight_airplane *airplane,
 	struct flight_duty *before)
 {
@@ -464,7 +467,7 @@ bool flight_schedule_apply(void *state, const struct troupe_view_event *event)
 				  : apply_to_airport(schedule, airport, event->message);
 }
 
-/* ---- life ---------------------------------------------------------------------------------- */
+/* ---- life cycle ---- */
 
 void *flight_schedule_new(void)
 {
@@ -506,7 +509,7 @@ void flight_schedule_free(void *state)
 			struct flight_airplane *airplane =
 				RT_CONTAINER(link, struct flight_airplane, link);
 			link = link->next;
-			while (airplane->duties != NULL) { /* their rotations are gone */
+			while (airplane->duties != NULL) { /* the rotations are already freed */
 				struct flight_duty *duty = airplane->duties;
 				airplane->duties = duty->next_rotation;
 				troupe_free(duty);

@@ -12,7 +12,7 @@
 #define OFFSET_MAX   (14 * 60)
 #define NO_VARIATION (-2)
 
-/* A record while it is read. Columns count from 1, as in the manual. */
+/* The record that is being parsed. Columns count from 1, as in the SSIM manual. */
 struct reader {
 	const char *record;
 	struct flight_diagnostic *wrong;
@@ -23,7 +23,7 @@ static const char *series_at(const struct reader *reader, uint32_t column)
 	return reader->record + column - 1;
 }
 
-/* Always false, so that the caller can return it. */
+/* Sets the diagnostic. Always returns false, so that the caller can return the result. */
 static bool series_is_wrong(
 	const struct reader *reader, enum flight_code code, uint32_t column, size_t size)
 {
@@ -56,7 +56,7 @@ static bool series_read_carrier(const struct reader *reader, char out[4])
 	return true;
 }
 
-/* On the right of its four bytes, after blanks or zeros. */
+/* Parses the flight number: four bytes, right-aligned, padded with spaces or zeros. */
 static bool series_read_number(const struct reader *reader, uint16_t *out)
 {
 	const char *text = series_at(reader, 6);
@@ -94,7 +94,7 @@ static bool series_read_airport(const struct reader *reader, uint32_t column, ch
 	return true;
 }
 
-/* ---- on which days -------------------------------------------------------------------------- */
+/* ---- days of operation ---- */
 
 bool flight_date_parse(const char text[7], int32_t *out_days)
 {
@@ -114,7 +114,8 @@ bool flight_date_parse(const char text[7], int32_t *out_days)
 	return year >= 0 && rt_date_days(date, out_days);
 }
 
-/* open: what it means when it is left open, and what is expected where that is open too. */
+/* Parses the date at `column`. An open-ended date is replaced by `open`; if `open` is open-ended
+ * too, the record is rejected with the message `expected`. */
 static bool read_date(const struct reader *reader, uint32_t column, int32_t open,
 	const char *expected, int32_t *out)
 {
@@ -129,7 +130,7 @@ static bool read_date(const struct reader *reader, uint32_t column, int32_t open
 	return *out != FLIGHT_OPEN;
 }
 
-/* A digit n stands in the n-th byte or nowhere. */
+/* Parses the days of operation: byte n of the seven is either the digit n or a space. */
 static bool read_weekdays(const struct reader *reader, uint8_t *out)
 {
 	const char *text = series_at(reader, 29);
@@ -145,7 +146,8 @@ static bool read_weekdays(const struct reader *reader, uint8_t *out)
 	return days != 0 || series_is_wrong(reader, FLIGHT_E_DAYS, 29, 7);
 }
 
-/* Which weeks are the second ones is counted from the first day: it must stand in the record. */
+/* Parses the frequency. A fortnightly series counts its weeks from its first day, so the record's
+ * period must not be open-ended. */
 static bool read_frequency(const struct reader *reader, bool *out_fortnightly)
 {
 	char frequency = *series_at(reader, 36);
@@ -173,9 +175,9 @@ static bool read_period(
 	return series->from <= series->to || series_is_wrong(reader, FLIGHT_E_PERIOD, 22, 7);
 }
 
-/* ---- at what time --------------------------------------------------------------------------- */
+/* ---- times ---- */
 
-/* HHMM up to `last`, in minutes. */
+/* Parses HHMM into minutes since midnight, and rejects a result above `last`. */
 static bool series_read_time(const struct reader *reader, uint32_t column, int last, int *out)
 {
 	int number = rt_date_digits(series_at(reader, column), 4);
@@ -184,7 +186,7 @@ static bool series_read_time(const struct reader *reader, uint32_t column, int l
 	       series_is_wrong(reader, FLIGHT_E_TIME, column, 4);
 }
 
-/* In a block of UTC times it is there for people only. */
+/* Parses a UTC offset into minutes. The offset is ignored if the times are already UTC. */
 static bool series_read_offset(const struct reader *reader, uint32_t column, bool local, int *out)
 {
 	const char *text = series_at(reader, column);
@@ -197,7 +199,7 @@ static bool series_read_offset(const struct reader *reader, uint32_t column, boo
 	       series_is_wrong(reader, FLIGHT_E_OFFSET, column, 5);
 }
 
-/* Days after the flight's day of origin. */
+/* Parses a date variation: the number of days after the flight's day of origin. */
 static bool read_variation(const struct reader *reader, uint32_t column, int *out)
 {
 	char c = *series_at(reader, column);
@@ -213,7 +215,7 @@ static bool read_variation(const struct reader *reader, uint32_t column, int *ou
 	return true;
 }
 
-/* Departure, arrival and day of origin as they would be if the leg left on day 0. */
+/* Sets the leg's departure, arrival and day of origin as if the leg departed on day 0. */
 static bool read_times(
 	const struct reader *reader, const struct flight_block *block, struct flight_dated_leg *leg)
 {
@@ -238,7 +240,7 @@ static bool read_times(
 	if (arrival_days != NO_VARIATION) {
 		leg->arrival += (leg->day_of_origin + arrival_days) * DAY;
 	} else {
-		/* Then it arrives as soon as the clock there can show this. */
+		/* No arrival day is given, so assume the earliest one after the departure. */
 		int elapsed = ((leg->arrival - leg->departure) % DAY + DAY) % DAY;
 		leg->arrival = leg->departure + elapsed;
 	}
@@ -247,7 +249,7 @@ static bool read_times(
 	       series_is_wrong(reader, FLIGHT_E_ELAPSED, 58, 4);
 }
 
-/* ---- the whole ------------------------------------------------------------------------------ */
+/* ---- whole records ---- */
 
 bool flight_series_parse(const char record[FLIGHT_RECORD_BYTES], const struct flight_block *block,
 	struct flight_series *out, struct flight_diagnostic *out_wrong)

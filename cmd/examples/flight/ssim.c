@@ -11,8 +11,8 @@
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
 
-#define SERIAL_LAST 999999u /* 2 comes after it */
-#define SEEN_NEAR   8u      /* slots in which a hash may be */
+#define SERIAL_LAST 999999u /* the highest serial number; it wraps around to 2 */
+#define SEEN_NEAR   8u      /* number of entries of `seen` that are probed for a hash */
 #define SERIAL      195u
 #define CHECK       188u
 
@@ -36,7 +36,7 @@ static void ssim_say(struct flight_ssim *ssim, enum flight_code code, uint32_t c
 	ssim_report(ssim, flight_diagnose(code, ssim->record, column, size));
 }
 
-/* ---- what all records have ------------------------------------------------------------------ */
+/* ---- checks for all record types ---- */
 
 static void say_length(struct flight_ssim *ssim)
 {
@@ -45,7 +45,8 @@ static void say_length(struct flight_ssim *ssim)
 	ssim_report(ssim, diagnostic);
 }
 
-/* Editors take blanks away: from all records then, the first one too. */
+/* Pads a short record with spaces, but only if the file's first record was short too: an editor
+ * that strips trailing spaces strips them from all records. */
 static void add_blanks(struct flight_ssim *ssim)
 {
 	ssim->trimmed |= !ssim->header && !ssim->unbroken;
@@ -56,7 +57,7 @@ static void add_blanks(struct flight_ssim *ssim)
 	}
 }
 
-/* False: it is rejected. */
+/* Checks the record's length and characters. Returns false if the record is rejected. */
 static bool check_bytes(struct flight_ssim *ssim)
 {
 	uint32_t control = 0;
@@ -92,7 +93,8 @@ static uint32_t serial_after(uint32_t serial, uint32_t records)
 	return next <= SERIAL_LAST ? next : (next - 2) % (SERIAL_LAST - 1) + 2;
 }
 
-/* Records of zeros may be counted or not. A record without a good number has the one it should. */
+/* Warns about a gap in the serial numbers, which may or may not count all-zero filler records. A
+ * record without a valid serial number is assumed to have the expected one. */
 static void check_serial(struct flight_ssim *ssim, bool good)
 {
 	uint32_t next = serial_after(ssim->serial, 1);
@@ -151,10 +153,10 @@ static void ssim_read_carrier(struct flight_ssim *ssim)
 	ssim->in_block = true;
 }
 
-/* True if a record like this one, but for its serial number, was seen. */
+/* Remembers the record. Returns true if an earlier one differed only in its serial number. */
 static bool is_repeated(struct flight_ssim *ssim)
 {
-	uint64_t hash = rt_hash(ssim->record, CHECK + 6) | 1; /* never 0, an empty slot */
+	uint64_t hash = rt_hash(ssim->record, CHECK + 6) | 1; /* 0 marks an empty entry */
 	uint64_t *last = NULL;
 	for (uint32_t i = 0; i < SEEN_NEAR; i++) {
 		last = &ssim->seen[(hash >> 1 ^ i) % FLIGHT_SEEN_SLOTS];
@@ -169,7 +171,7 @@ static bool is_repeated(struct flight_ssim *ssim)
 	return false;
 }
 
-/* A flight's legs follow each other: 01, 02, ... */
+/* Warns unless the legs of a flight are numbered consecutively: 01, 02, ... */
 static void follow_flight(struct flight_ssim *ssim)
 {
 	char flight[sizeof(ssim->flight)];
@@ -221,7 +223,7 @@ static void ssim_read_leg(struct flight_ssim *ssim)
 	send_legs(ssim, &series);
 }
 
-/* What a segment says is of no use here, but it must belong to the leg before it. */
+/* Checks that a segment record belongs to the leg before it. The segment's data is not used. */
 static void read_segment(struct flight_ssim *ssim)
 {
 	if (memcmp(ssim->record + 1, ssim->flight, 10) != 0 ||
@@ -281,7 +283,7 @@ static void read_record(struct flight_ssim *ssim)
 
 /* ---- lines ---------------------------------------------------------------------------------- */
 
-/* Nothing but this character stands in the line. */
+/* Returns true if the line contains no character other than `c`. */
 static bool is_all(const struct flight_ssim *ssim, char c)
 {
 	uint32_t same = 0;
@@ -298,7 +300,7 @@ static void end_line(struct flight_ssim *ssim)
 	if (ssim->size > 0 && !rest && is_all(ssim, '0')) {
 		ssim->zeros++;
 		ssim->begun = true;
-	} else if (ssim->garbage || !is_all(ssim, ' ')) { /* and not empty */
+	} else if (ssim->garbage || !is_all(ssim, ' ')) { /* skip blank and empty lines */
 		read_record(ssim);
 		ssim->begun = true;
 	}
@@ -306,7 +308,7 @@ static void end_line(struct flight_ssim *ssim)
 	ssim->longer = ssim->garbage = ssim->return_pending = false;
 }
 
-/* In the first line stands a header, and behind it what can only be the next record. */
+/* Returns true if the first line is a header, and `c` can only be the start of the next record. */
 static bool is_second(const struct flight_ssim *ssim, char c)
 {
 	return ssim->line == 0 && ssim->record[0] == '1' && (c == '0' || c == '2');
@@ -327,8 +329,8 @@ static void add_byte(struct flight_ssim *ssim, char c)
 	}
 }
 
-/* A CR belongs to the line if anything but its end follows, unless the first line ends so. Of a
- * line that is garbage already no more than its length needs to be known. */
+/* Appends bytes to the current line. A CR in mid-line is an ordinary byte, unless the file's first
+ * line ended with a lone CR. For a line that is already garbage, only the length is updated. */
 static void add_to_line(struct flight_ssim *ssim, const char *bytes, size_t size)
 {
 	if (ssim->garbage && !ssim->returns) {
@@ -367,7 +369,7 @@ bool flight_ssim_read(struct flight_ssim *ssim, const void *bytes, size_t size)
 	return !ssim->rejected;
 }
 
-/* FLIGHT_CODE_COUNT: nothing. */
+/* Returns the code for a file that ends too early, or FLIGHT_CODE_COUNT for a complete file. */
 static enum flight_code what_is_missing(const struct flight_ssim *ssim)
 {
 	return !ssim->begun                     ? FLIGHT_E_EMPTY
@@ -385,7 +387,7 @@ bool flight_ssim_end(struct flight_ssim *ssim)
 	}
 	if (!ssim->rejected) {
 		enum flight_code missing = what_is_missing(ssim);
-		ssim->line += ssim->line == 0; /* what is missing is missing in line 1 */
+		ssim->line += ssim->line == 0; /* report an empty file at line 1 */
 		if (missing != FLIGHT_CODE_COUNT) {
 			ssim_say(ssim, missing, 0, 0);
 		}

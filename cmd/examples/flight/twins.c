@@ -88,7 +88,7 @@ struct flight_flown *flight_schedule_twin(const struct flight_schedule *schedule
 	return NULL;
 }
 
-/* Before the leg is in the table, or after it left: is there another one of its designator? */
+/* Returns true if another leg has the same designator. `leg` itself must not be in the table. */
 static bool has_twin(const struct flight_schedule *schedule, const struct flight_leg *leg)
 {
 	const struct flight_link *link = NULL;

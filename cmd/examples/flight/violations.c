@@ -12,7 +12,7 @@
 
 /* ---- checks of pairs ----------------------------------------------------------------------- */
 
-/* The pair of legs[index] and the next one. */
+/* Two consecutive legs of a rotation: legs[index] and legs[index + 1]. */
 struct pair {
 	const struct flight_rotation *rotation;
 	uint32_t index;
@@ -31,7 +31,8 @@ static const struct flight_rotation *next_rotation(const struct flight_schedule 
 		       : RT_CONTAINER(node, struct flight_rotation, wrong[FLIGHT_GROUND]);
 }
 
-/* The violation at the place or after it, in this rotation or, unless `only`, a later one. */
+/* Advances *pair to the first violation at or after it, and returns false if there is none. If
+ * `only` is set, searches only the pair's own rotation. */
 static bool violations_find_pair(const struct flight_schedule *schedule, enum flight_check check,
 	bool only, struct pair *pair)
 {
@@ -49,7 +50,7 @@ static bool violations_find_pair(const struct flight_schedule *schedule, enum fl
 	return false;
 }
 
-/* A cursor is a departure and a rotation's id: 23670720:ID. */
+/* Writes the pair's pagination cursor: a departure time and a rotation id, as in 23670720:ID. */
 static void print_cursor(const struct pair *pair, char *out)
 {
 	int64_t minute = pair->rotation->legs[pair->index]->leg.departure;
@@ -62,7 +63,8 @@ static void print_cursor(const struct pair *pair, char *out)
 	memcpy(out, pair->rotation->id, strlen(pair->rotation->id) + 1);
 }
 
-/* The place behind a cursor. The rotation may have changed or be gone; its name is still known. */
+/* Sets *pair to the first pair after the cursor. Returns false if the cursor is invalid. This works
+ * even if the rotation has changed or was removed, because the schedule keeps its name. */
 static bool read_cursor(
 	const struct flight_schedule *schedule, const char *cursor, struct pair *pair)
 {
@@ -184,7 +186,7 @@ static char *make_line(
 	return line;
 }
 
-/* Two sorted runs, one behind the other, become one; spare has room for the first. */
+/* Merges the sorted lines[0, first) and lines[first, count). `spare` holds `first` entries. */
 static void violations_merge(const char **lines, size_t first, size_t count, const char **spare)
 {
 	size_t left = 0;
@@ -196,7 +198,7 @@ static void violations_merge(const char **lines, size_t first, size_t count, con
 	}
 }
 
-/* Most of it is in order already: runs that are in theirs are only looked at. */
+/* A merge sort for mostly sorted input: two ranges that are already in order are not merged. */
 static void violations_sort(const char **lines, size_t count)
 {
 	const char **spare = troupe_alloc((count + 1) * sizeof(char *));
@@ -279,7 +281,8 @@ static enum troupe_model_answer list_twins(
 	return TROUPE_MODEL_OK;
 }
 
-/* Those that the rotation's legs have, by departure; all at once, as a rotation has few legs. */
+/* Lists the duplicate designators of one rotation's legs, by departure. The list is not paginated,
+ * because a rotation has few legs. */
 static enum troupe_model_answer list_twins_of(
 	const struct flight_schedule *schedule, struct flight_page *page)
 {
@@ -301,7 +304,8 @@ static enum troupe_model_answer list_twins_of(
 	return TROUPE_MODEL_OK;
 }
 
-/* A designator has one length from its last slash on, so their order is that of the lines. */
+/* Prints one line for each duplicate designator. Every designator ends with a date of fixed length,
+ * so sorting by designator also sorts the lines. */
 static enum troupe_model_answer print_twins(
 	const struct flight_schedule *schedule, struct troupe_text *out)
 {

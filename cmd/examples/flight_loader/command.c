@@ -18,9 +18,10 @@
 
 static atomic_bool interrupted;
 
-/* How far it is, on standard error: one line that changes, or now and then a new one. */
+/* State of the progress display on standard error: one line that is redrawn on a terminal, and
+ * otherwise a new line every few seconds. */
 struct progress {
-	uint32_t commands; /* in all */
+	uint32_t commands; /* total number of commands to send */
 	uint64_t told_s;
 	bool terminal;
 };
@@ -56,7 +57,7 @@ static void show_progress(void *arg, const struct ld_counters *counters)
 	}
 }
 
-/* As a compiler does, so that editors find the place; each kind once. */
+/* Prints the first diagnostic of each kind in compiler format, so editors can jump to it. */
 static void print_diagnostics(const struct tr_options *options, const struct ld_plan *plan)
 {
 	for (uint32_t i = 0; i < plan->kinds.count; i++) {

@@ -12,10 +12,10 @@
 #include "runtime/base/text.h"
 
 #define CELLS_MAX  256u
-#define TITLE_ROWS 50u /* above the header */
+#define TITLE_ROWS 50u /* the header must be among this many first lines */
 #define NOWHERE    UINT32_MAX
 
-/* Of the row's text; without its quotes, if it has them. */
+/* A cell, as a range of offsets in ld_csv.row that excludes any enclosing quotes. */
 struct cell {
 	uint32_t from, to;
 	bool quoted;
@@ -25,18 +25,18 @@ struct ld_csv {
 	struct cmd_text_file *source;
 	const char *const *names;
 	uint32_t wanted;
-	uint32_t column[LD_COLUMNS_MAX]; /* where each one stands */
+	uint32_t column[LD_COLUMNS_MAX]; /* index of the cell for each wanted name */
 	char separator;
 
-	/* Text of the source that is not in a row yet. */
+	/* Text that was read from the file, but is not yet copied into `row`. */
 	char piece[4096];
 	size_t at, end;
 	bool after_return;
 
-	/* The row, or what of it was read: whole lines, each with a line feed at its end. */
+	/* The current row as far as it is read: whole lines, each ending with a line feed. */
 	char row[LD_ROW_BYTES];
-	uint32_t filled, used; /* used: by the row that was cut last */
-	uint32_t line, lines;  /* where the row begins; how many lines it used */
+	uint32_t filled, used; /* bytes in `row`, and bytes that the last parsed row took up */
+	uint32_t line, lines;  /* the row's first line number, and its number of lines */
 	uint32_t cut_off;      /* start of the line that did not fit, or NOWHERE */
 
 	struct cell cells[CELLS_MAX];
@@ -46,7 +46,7 @@ struct ld_csv {
 
 /* ---- lines --------------------------------------------------------------------------------- */
 
-/* -1: the end. Line ends of all systems are one line feed. */
+/* Returns the next byte, or -1 at the end of the file. LF, CRLF and CR are all returned as '\n'. */
 static int next_char(struct ld_csv *table)
 {
 	for (;;) {
@@ -67,7 +67,7 @@ static int next_char(struct ld_csv *table)
 	}
 }
 
-/* Most of a line has nothing to look at. */
+/* Fast path: copies buffered bytes into the row up to the next line ending. */
 static void copy_run(struct ld_csv *table)
 {
 	size_t capacity = LD_ROW_BYTES - 1 - table->filled;
@@ -103,7 +103,8 @@ static bool csv_add_line(struct ld_csv *table)
 	return table->filled > before && table->cut_off == NOWHERE;
 }
 
-/* What was read beyond the last row, or a new line. False: the end. */
+/* Starts the next row with the text left over from the previous row, or else with a new line.
+ * Returns false at the end of the file. */
 static bool begin_row(struct ld_csv *table)
 {
 	table->filled -= table->used;
@@ -130,7 +131,8 @@ static uint32_t skip_blanks(const struct ld_csv *table, uint32_t at, char separa
 	return at;
 }
 
-/* Behind the quote that closes what was opened before `at`; 0: none does. */
+/* Returns the offset after the closing quote of a cell whose text starts at `at`, or 0 if the quote
+ * is never closed. Reads further lines if `over_lines` is set. */
 static uint32_t find_quote(struct ld_csv *table, uint32_t at, bool over_lines)
 {
 	for (;; at++) {
@@ -145,7 +147,8 @@ static uint32_t find_quote(struct ld_csv *table, uint32_t at, bool over_lines)
 	}
 }
 
-/* The cell at *at, which moves on to the end of it. False: its quotes are wrong. */
+/* Finds the bounds of the cell at *at, and advances *at to its end. Returns false if the cell's
+ * quotes are malformed. */
 static bool cut_cell(struct ld_csv *table, uint32_t *at, char separator, bool over_lines)
 {
 	struct cell *cell = &table->cells[table->count];
@@ -166,7 +169,7 @@ static bool cut_cell(struct ld_csv *table, uint32_t *at, char separator, bool ov
 	return true;
 }
 
-/* NULL: the row is cut into cells; else what was expected of it. */
+/* Splits the row into cells. Returns NULL on success, and otherwise a text of what was expected. */
 static const char *cut_row(struct ld_csv *table, char separator, bool over_lines)
 {
 	const char *wrong = table->cut_off == 0 ? "a line of less than 64 KiB" : NULL;
@@ -182,7 +185,7 @@ static const char *cut_row(struct ld_csv *table, char separator, bool over_lines
 			break;
 		}
 	}
-	if (wrong != NULL) { /* only its first line is given up */
+	if (wrong != NULL) { /* discard only the first line of the invalid row */
 		at = (uint32_t)((char *)memchr(table->row, '\n', table->filled) - table->row) + 1;
 	}
 	table->used = at;
@@ -197,13 +200,13 @@ static struct rt_bytes csv_trimmed(const struct ld_csv *table, const struct cell
 {
 	struct rt_bytes text =
 		rt_text_trim(rt_bytes_of(table->row + cell->from, cell->to - cell->from));
-	while (text.size > 0 && text.data[text.size - 1] == '\0') { /* of fixed width */
+	while (text.size > 0 && text.data[text.size - 1] == '\0') { /* fixed-width padding */
 		text = rt_text_trim(rt_bytes_of(text.data, text.size - 1));
 	}
 	return text;
 }
 
-/* No value, but maybe separators, even others than the table's. */
+/* Returns true if the row has no values, only separators, even ones that this file does not use. */
 static bool csv_is_empty(const struct ld_csv *table)
 {
 	for (uint32_t i = 0; i < table->count; i++) {
@@ -232,8 +235,8 @@ static size_t copy_character(struct rt_bytes text, size_t size, char *out)
 	return size;
 }
 
-/* Composes letters that are written as two characters into one (NFC). `out` must be large
- * enough. */
+/* Normalizes the text to NFC, which merges a letter and its combining accent, and writes it to
+ * `out`. Returns NULL on success, or what was expected if `out` is too small. */
 static const char *csv_compose(char *text, size_t size, char *out, size_t *capacity)
 {
 	size_t composed = *capacity - 1;
@@ -248,7 +251,8 @@ static const char *csv_compose(char *text, size_t size, char *out, size_t *capac
 	return NULL;
 }
 
-/* Into values + *used. NULL: it is text; else what was expected, and there is what was found. */
+/* Decodes the cell into table->values + *used. Returns NULL if the cell is valid text. Otherwise
+ * returns what was expected, and the decoded value shows what was found. */
 static const char *read_cell(struct ld_csv *table, const struct cell *cell, size_t *used)
 {
 	char *out = table->values + *used;
@@ -256,7 +260,7 @@ static const char *read_cell(struct ld_csv *table, const struct cell *cell, size
 	const char *wrong = NULL;
 	bool plain = true;
 	size_t size = 0;
-	if (rest.size >= sizeof(table->values) - *used) { /* others have grown */
+	if (rest.size >= sizeof(table->values) - *used) { /* earlier cells grew when decoded */
 		*out = '\0';
 		return "a shorter text";
 	}
@@ -312,7 +316,8 @@ static bool csv_is_name(const char *cell, const char *name)
 	return *cell == *name;
 }
 
-/* How many of the names the row has; *out_fault is about the first other one. */
+/* Returns how many of the wanted names occur exactly once in the row. *out_fault describes the
+ * first name that does not. */
 static uint32_t find_names(struct ld_csv *table, struct flight_diagnostic *out_fault)
 {
 	uint32_t found = 0;
@@ -408,8 +413,8 @@ void ld_fault_set(struct flight_diagnostic *fault, const char *column, const cha
 		cut ? "..." : "");
 }
 
-/* CSV has no comments, but people write them. The first cell of a row that was commented out would
- * be taken for a name with the mark in front. */
+/* Returns true if the row begins with an unquoted # or ;. CSV has no comments, but people write
+ * them, and the first cell of a commented-out row would otherwise be read as a name. */
 static bool csv_begins_as_comment(const struct ld_csv *table)
 {
 	const struct rt_bytes text = csv_trimmed(table, &table->cells[0]);
@@ -417,7 +422,8 @@ static bool csv_begins_as_comment(const struct ld_csv *table)
 	       (text.data[0] == '#' || text.data[0] == ';');
 }
 
-/* NULL, or what was expected in place of a comment or of quotes that CSV does not have. */
+/* Checks an unquoted cell for a trailing comment, or for a kind of quote that CSV does not have.
+ * Returns NULL if the cell has neither, and otherwise what was expected. */
 static const char *csv_check_marks(const struct ld_csv *table, uint32_t column, const char *text)
 {
 	static const char *const quotes[] = {"'", "\u201c", "\u201e", "\u2018", "\u00ab"};
