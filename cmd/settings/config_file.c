@@ -31,7 +31,7 @@ static rt_err lines_read_file(
 	return failed ? rt_errinfo_set(info, RT_E_IO, "%s: cannot be read", path) : RT_OK;
 }
 
-/* The number of the line in which a text ends. */
+/* Returns the number of the text's last line. */
 static unsigned lines_count(const char *text)
 {
 	unsigned number = 1;
@@ -41,13 +41,13 @@ static unsigned lines_count(const char *text)
 	return number;
 }
 
-/* The file as UTF-8, without a byte order mark and the last byte of DOS. */
+/* Stores the file's text as UTF-8, without a byte order mark or DOS end-of-file byte. */
 static rt_err lines_take_text(struct cmd_config_file *lines, const char *path, struct rt_bytes file,
 	struct rt_errinfo *info)
 {
 	enum rt_text_encoding order = rt_text_encoding(file);
 	struct rt_bytes rest = {0};
-	/* Two bytes of UTF-16 become three at most, and a zero byte goes behind them. */
+	/* Two bytes of UTF-16 become at most three bytes of UTF-8, and a NUL follows the text. */
 	lines->text = malloc(file.size * 2 + 4);
 	lines->parts = malloc(file.size * 2 + 4);
 	if (lines->text == NULL || lines->parts == NULL) {
@@ -99,7 +99,7 @@ static struct rt_bytes lines_trim(const char *from, const char *to)
 	return rt_text_trim(rt_bytes_of(from, (size_t)(to - from)));
 }
 
-/* Where the mark stands at the beginning or behind a blank, or else the end. */
+/* Returns the first `mark` that starts the text or follows whitespace, or `end` if none does. */
 static const char *comment_of(const char *text, const char *end, char mark)
 {
 	for (const char *at = text; at < end; at++) {
@@ -119,14 +119,14 @@ static bool lines_is_empty_or_comment(struct rt_bytes text)
 	return text.size == 0 || text.data[0] == '#' || text.data[0] == ';';
 }
 
-/* Word processors and chats turn quotes into those of their language, so any typographic quote
- * closes any other of the same row. */
+/* Word processors and chat programs replace quotes with the typographic quotes of their language.
+ * So any quote in a row of this table closes any other quote of that row. */
 #define QUOTES_MAX 6u
 static const char *const quotes[][QUOTES_MAX] = {{"\""}, {"'"},
 	{"\u201c", "\u201d", "\u201e", "\u00ab", "\u00bb"}, {"\u2018", "\u2019", "\u201a"}};
 #define QUOTE_KINDS (sizeof(quotes) / sizeof(quotes[0]))
 
-/* The bytes of the quote of this kind that stands at `at`; 0: none does. */
+/* Returns the size in bytes of the quote at `at`, or 0 if no quote of this kind is there. */
 static size_t lines_quote_size(size_t kind, const char *at, const char *end)
 {
 	for (const char *const *quote = quotes[kind]; *quote != NULL; quote++) {
@@ -138,7 +138,7 @@ static size_t lines_quote_size(size_t kind, const char *at, const char *end)
 	return 0;
 }
 
-/* Takes quotes and a comment off. */
+/* Strips the quotes and the trailing comment from a raw value. */
 static rt_err take_value(
 	struct rt_bytes raw, struct rt_bytes *out, bool *out_quoted, struct rt_errinfo *info)
 {
@@ -171,7 +171,7 @@ static rt_err take_value(
 	return RT_OK;
 }
 
-/* Takes the next line, and the one byte or two that end it. */
+/* Returns the next line, trimmed, and advances past its line ending (LF, CR or CRLF). */
 static struct rt_bytes lines_take_line(struct cmd_config_file *lines)
 {
 	char *begin = lines->text + lines->at;
@@ -184,7 +184,7 @@ static struct rt_bytes lines_take_line(struct cmd_config_file *lines)
 	return lines_trim(begin, begin + size);
 }
 
-/* The same place in the other text, cut off there. */
+/* Returns a slice of lines->text as a C string, by terminating its copy in lines->parts. */
 static const char *lines_cut(const struct cmd_config_file *lines, struct rt_bytes part)
 {
 	char *copy = lines->parts + ((const char *)part.data - lines->text);

@@ -182,7 +182,7 @@ rt_err cmd_value_check_view(const char *url, struct rt_errinfo *info)
 	return cmd_value_check_data(path, info);
 }
 
-/* As for libpq, user and password end at an @ that stands before any slash. */
+/* As in libpq, the user name and password end at an @ that comes before any slash. */
 size_t cmd_value_password_end(const char *url)
 {
 	const char *host = strstr(url, "://");
@@ -225,7 +225,7 @@ rt_err cmd_value_check_name(const char *name, struct rt_errinfo *info)
 		       : rt_errinfo_set(info, RT_E_INVAL, "name: %s, found \"%.80s\"", rule, name);
 }
 
-/* Appends the parameters behind a ? that say where, and for whom. */
+/* Appends only the URL's query parameters that are safe to log. */
 static void show_parameters(const char *at, char *out, size_t capacity)
 {
 	static const char *const harmless[] = {"host=", "port=", "dbname=", "user="};
@@ -249,12 +249,13 @@ void cmd_value_redact_view_url(const char *url, char *out, size_t capacity)
 {
 	const char *host = strstr(url, "://");
 	if (host == NULL || strncasecmp(url, "sqlite:", 7) == 0) {
-		/* No database's URL; maybe a mistyped one. */
+		/* This is not a database server's URL, but may be a mistyped one with a
+		 * password. */
 		snprintf(out, capacity, "%s", strchr(url, '@') == NULL ? url : "***");
 		return;
 	}
 	host += 3;
-	/* A password may hold what has a meaning in URLs, written as it is: the last @ ends it. */
+	/* A password may contain unescaped URL delimiters, so it extends to the last @. */
 	const char *at = strrchr(host, '@');
 	size_t user = at == NULL ? 0 : strcspn(host, ":@/?&");
 	const char *place = at == NULL ? host : at + 1;

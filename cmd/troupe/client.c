@@ -139,7 +139,7 @@ static void cli_call_suggest(
 void tr_client_denied(int code, const char *why)
 {
 	tr_terminal_error("%s: %s", troupe_code_name(code), why);
-	if (strstr(why, "tls+tcp://") == NULL) { /* else it is the URL that is wrong */
+	if (strstr(why, "tls+tcp://") == NULL) { /* Otherwise the URL is wrong, not the token. */
 		tr_terminal_error("%s", tr_endpoint_advice(code));
 	}
 }

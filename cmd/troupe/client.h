@@ -21,7 +21,7 @@
 struct troupe_client *tr_client_open(const struct tr_options *options);
 
 struct tr_entity {
-	/* A longer type is truncated, and is then still rejected as too long. */
+	/* A longer type name is truncated, but stays too long, so the node still rejects it. */
 	char type[2 * PR_TYPE_MAX];
 	const char *id; /* points into the word that was parsed */
 };

@@ -11,8 +11,9 @@
 struct listing {
 	const struct tr_options *options;
 	struct troupe_client *client;
-	char *after;   /* malloc'd; NULL after the last page */
-	uint64_t left; /* entities until --limit */
+	/* the id after which the next page starts; malloc'd, NULL after the last page */
+	char *after;
+	uint64_t left; /* entities left to print before --limit is reached */
 };
 
 static enum tr_exit cli_entities_print(struct listing *listing, const json_t *page)

@@ -35,7 +35,7 @@ struct tr_formatted tr_format_bytes(uint64_t bytes)
 	struct tr_formatted out;
 	double value = (double)bytes;
 	size_t unit = 0;
-	for (; value >= 1023.95; unit++) { /* which would be rounded to 1024.0 */
+	for (; value >= 1023.95; unit++) { /* 1023.95 would print as 1024.0 */
 		value /= 1024;
 	}
 	snprintf(out.text, sizeof(out.text), "%.*f %s", unit > 0, value, units[unit]);

@@ -23,7 +23,7 @@ static enum tr_exit cli_explain(const char *name)
 	return command != NULL ? TR_DONE : TR_USAGE;
 }
 
-/* troupe help [WORD [WORD]] */
+/* Runs `troupe help [WORD [WORD]]`. */
 static enum tr_exit cli_help(const struct tr_options *options)
 {
 	char name[64];
@@ -79,7 +79,7 @@ int main(int argc, char **argv)
 	for (int i = 1; i < argc; i++) {
 		cut_line_end(argv[i]);
 	}
-	signal(SIGPIPE, SIG_IGN); /* A closed connection is an error to report. */
+	signal(SIGPIPE, SIG_IGN); /* Report a closed connection instead of dying. */
 	rt_log_set_level(RT_LOG_WARN);
 	if (argc == 2 && strcmp(argv[1], "--version") == 0) {
 		sh_version_print("troupe");
@@ -88,7 +88,8 @@ int main(int argc, char **argv)
 	struct tr_options options;
 	struct rt_errinfo info = {0};
 	const rt_err err = tr_options_read(argc, (const char *const *)argv, &options, &info);
-	/* The modules of troupe work own their output, and the worker itself only logs. */
+	/* Escape all output except that of `troupe work`: its modules control what they print, and
+	 * the worker itself only logs. */
 	if (err != RT_OK || options.command == NULL ||
 		(options.command->flags & TR_FLAG_WORK) == 0) {
 		tr_terminal_filter();

@@ -136,7 +136,8 @@ enum tr_exit tr_status(const struct tr_options *options)
 	enum tr_exit code = tr_client_call_once(options, &tr_status_call, &answer);
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
 	if (code == TR_DONE && !(terminal && cli_node_print_attention(&answer))) {
-		struct pr_buffer line = {0}; /* The status quotes errors of users' programs. */
+		/* The status may quote errors from users' programs, so it is escaped. */
+		struct pr_buffer line = {0};
 		tr_escape_add(&line, tr_payload(&answer));
 		tr_print_line(&line);
 	}

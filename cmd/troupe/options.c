@@ -95,7 +95,7 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 {
 	const char *word = argv[(*at)++];
 	size_t size = strcspn(word + 2, "=");
-	/* A group that is also a command, such as "backup", may still turn out to be that command. */
+	/* A word such as "backup" is both a group and a command. Try the command's flags first. */
 	const struct tr_command *likely = options->command == NULL && options->group != NULL
 						  ? tr_command_find(options->group)
 						  : options->command;
@@ -121,7 +121,7 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "--%s", flag->name);
 }
 
-/* Takes the first or the second word of the command's name. */
+/* Parses the first or the second word of the command's name. */
 static rt_err take_command(struct tr_options *options, const char *word, struct rt_errinfo *info)
 {
 	char name[2 * NAME_ROOM];
@@ -136,7 +136,7 @@ static rt_err take_command(struct tr_options *options, const char *word, struct 
 	return options->command != NULL ? RT_OK : unknown_command(options->group, word, info);
 }
 
-/* Treats the group's word as the whole command, if there is such a command: "backup" is both. */
+/* Selects the command that has the group's name, such as "backup". Returns false if none has. */
 static bool options_fall_back(struct tr_options *options)
 {
 	options->command = options->group != NULL ? tr_command_find(options->group) : NULL;

@@ -1,5 +1,5 @@
-/* outlet.c - troupe outlet: adds, lists and controls the outlets that publish events to Kafka and to
- * webhooks. */
+/* outlet.c - troupe outlet: adds, lists and controls the outlets that publish events to Kafka and
+ * to webhooks. */
 #include <stdlib.h>
 #include <string.h>
 #include <uv.h>
@@ -23,7 +23,7 @@
 #define LOOK_MS    50u
 #define NO_NODE_MS 3000u /* nodes look for new outlets every second */
 
-/* Calls the consumer service about outlets. The caller frees *out, which is NULL after a failure. */
+/* Calls the consumer service about outlets. The caller frees *out, which is NULL on failure. */
 static enum tr_exit outlet_call(const struct tr_options *options, const char *name,
 	const char *command, Troupe__Consumers__Ask *ask, Troupe__Consumers__Listing **out)
 {
@@ -94,7 +94,7 @@ static void outlet_add_text(
 	}
 }
 
-/* The members are named in lowerCamelCase, as in the "consumers" of a node's status. */
+/* Appends an outlet as JSON, with lowerCamelCase keys like the "consumers" of a node's status. */
 static void outlet_add_json(struct pr_buffer *out, const Troupe__Consumers__Consumer *outlet)
 {
 	struct pr_buffer text = {0};
@@ -156,7 +156,8 @@ static bool outlet_lists(char *const *names, size_t count, const char *name)
 	return count > 0;
 }
 
-/* Returns true if one of the outlet's types has the event or, without `event`, is `type`. */
+/* Returns true if `type` is declared, or if one of the outlet's types declares `event`. Pass NULL
+ * for the argument that is not to be checked. */
 static bool outlet_is_declared(const Troupe__Consumers__Outlet *outlet,
 	const Troupe__TypeList *declared, const char *type, const char *event)
 {
@@ -173,7 +174,8 @@ static bool outlet_is_declared(const Troupe__Consumers__Outlet *outlet,
 	return found;
 }
 
-/* A misspelled filter would publish nothing, and raise no alert. */
+/* Checks that the filter's types and events exist. With a misspelled filter, the outlet would
+ * publish nothing and raise no alert. */
 static enum tr_exit outlet_check_filter(
 	const struct tr_options *options, const Troupe__Consumers__Outlet *outlet)
 {
@@ -210,7 +212,8 @@ static enum tr_exit outlet_check_filter(
 	return code;
 }
 
-/* Waits until a node has tried the new outlet's destination, and says so if that has failed. */
+/* Waits until a node has tried to connect to the new outlet's destination, and reports a
+ * failure. */
 static void outlet_await_connection(
 	const struct tr_options *options, Troupe__Consumers__Listing **listing)
 {

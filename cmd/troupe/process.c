@@ -30,7 +30,7 @@ struct row {
 };
 
 struct rows {
-	json_t *status; /* what the names point into */
+	json_t *status; /* owns the strings that the rows point to */
 	struct row at[PROCESSES_MAX];
 	size_t count;
 };
@@ -122,8 +122,8 @@ static void cli_process_add_runs(const json_t *one, struct pr_buffer *out)
 	pr_buffer_str(out, any ? "\n" : "");
 }
 
-/* Appends the process managers that run in workers. The error of one that has an alert is shown
- * in that alert, below the table, instead. */
+/* Appends the process managers that run in workers. If a process manager has an alert, its error is
+ * left out here, because the alert below the table shows it. */
 static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
@@ -175,7 +175,7 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 		pr_buffer_str(out, "This node is too old to list the process managers in workers: "
 				   "see the workers' logs, and troupe state process/NAME.\n");
 	}
-	/* A node of an earlier release has only the sentences. */
+	/* An older node sends the alerts' texts without their kinds, so all of them are shown. */
 	const json_t *alerts = json_object_get(rows.status, PR_FIELD(troubles));
 	json_array_foreach(json_object_get(rows.status, PR_FIELD(attention)), i, sentence)
 	{
@@ -196,7 +196,7 @@ enum tr_exit tr_process_list(const struct tr_options *options)
 	return tr_watch(options, &watch);
 }
 
-/* ---- in the nodes ---- */
+/* ---- process managers that run in the nodes ---- */
 
 /* Returns true if a worker with an older SDK may run the process manager. The cluster knows only
  * the progress that such a worker has saved. */
@@ -236,7 +236,8 @@ static void cli_process_say_unknown(const char *name, const struct rows *rows)
 	fprintf(stderr, "\n");
 }
 
-/* A Skip for a process manager that does not exist would have no effect. */
+/* Checks that the name is known, since a Skip for an unknown process manager would have no effect.
+ * A process manager that runs in the nodes supports only skip. */
 static enum tr_exit cli_process_check_name(
 	const struct tr_options *options, const char *name, bool skips)
 {
@@ -267,15 +268,16 @@ static enum tr_exit cli_process_check_name(
 
 #define PLACE_CHARS 32u
 #define LOOK_MS     20u
-#define LOOKS_MAX   1500u /* at one event that was continued */
+#define LOOKS_MAX   1500u /* most polls while waiting for one continued event */
 
 struct found {
 	bool in_workers;
-	/* SHARD:OFFSET of the event at which it has stalled because its run differs, or "". */
+	/* SHARD:OFFSET of the event whose run has stalled because its replay differs, or "". */
 	char differs_at[PLACE_CHARS];
 };
 
-/* NOT_FOUND is no failure: it also comes from nodes of a release without consumers. */
+/* Looks up a process manager among the cluster's consumers. NOT_FOUND is not an error, because
+ * nodes of a release without consumers return it too. */
 static enum tr_exit cli_process_find(
 	const struct tr_options *options, const char *name, struct found *out)
 {
@@ -313,7 +315,7 @@ static enum tr_exit cli_process_command(
 	struct pr_buffer text = {0};
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
-		/* As for a process manager in the nodes, the answer is a line of JSON. */
+		/* Print a line of JSON, as for a process manager that runs in the nodes. */
 		tr_add_json_string(&text, "{\"process\":", options->words[0]);
 		pr_buffer_printf(&text, ",\"done\":\"%s\"}", verb);
 		tr_print_line(&text);
@@ -359,8 +361,8 @@ static enum tr_exit cli_process_continue(const struct tr_options *options, const
 	return code;
 }
 
-/* For a cluster that does not list runs: continues one event after the other, until the oldest
- * failing event fails for another reason. */
+/* Implements `continue all` for a cluster that does not list runs. Continues one event after
+ * another, until the oldest failing event fails for a reason other than a differing replay. */
 static enum tr_exit cli_process_continue_oldest(const struct tr_options *options)
 {
 	struct found found, before = {0};
@@ -422,7 +424,7 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 		options->word_count < 2 || tr_projection_parse_event(options->words[1], event)
 			? cli_process_find(options, options->words[0], &found)
 			: TR_USAGE;
-	/* A record's events are handled together. */
+	/* The event's index is ignored, because all events of a record are handled together. */
 	(void)json_object_del(event, "index");
 	const bool continues = strcmp(verb, "continue") == 0;
 	const bool has_no_run = code == TR_DONE && found.in_workers &&
@@ -430,12 +432,13 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 				tr_runs_have_none_at(options, continues);
 	if (code == TR_DONE && (found.in_workers || strcmp(verb, "skip") != 0 ||
 				       !tr_runs_skip_removed(options, &code))) {
-		/* The cluster also compares the runs of process managers that it does not feed. */
+		/* `continue` always goes to the consumer service, because the cluster also compares
+		 * the runs of process managers to which it does not feed events. */
 		code = found.in_workers || continues
 			       ? cli_process_order_workers(options, verb, event)
 			       : cli_process_order_nodes(options, verb, event);
 	}
-	if (code == TR_DONE && has_no_run) { /* The node stores the call all the same. */
+	if (code == TR_DONE && has_no_run) { /* The node has stored the request even so. */
 		tr_terminal_error(
 			"%s has no %srun at %s, so nothing is %s now%s; troupe process runs %s "
 			"lists the runs",

@@ -110,13 +110,14 @@ struct runs_call {
 	const struct tr_options *options;
 	enum troupe_kind kind;
 	const char *name;
-	char shard[SHARD_CHARS]; /* the call's id */
+	char shard[SHARD_CHARS]; /* the call's entity id: a shard number or AC_RUNS_ALL */
 	json_t *ask;
-	bool quiet; /* a failure is not reported */
+	bool quiet; /* true if a failure is not to be printed */
 	bool timed_out;
 };
 
-/* A name that is not UTF-8 cannot be sent as JSON, and no process manager has it. */
+/* Returns the name as a JSON string, or "?" if it is not UTF-8. JSON cannot hold such a name, and
+ * no process manager has one. */
 static json_t *runs_name(const char *process)
 {
 	json_t *name = json_string(process);
@@ -144,7 +145,7 @@ static bool runs_call_select(struct runs_call *call, const char *word)
 	return good;
 }
 
-/* Sets *out to the listing (run_json.h), which the caller releases, or to NULL if the call fails. */
+/* Makes the call. The caller releases *out: the listing (run_json.h), or NULL on failure. */
 static enum tr_exit runs_call_make(struct runs_call *call, json_t **out)
 {
 	struct troupe_client *client = tr_client_open(call->options);
@@ -164,7 +165,7 @@ static enum tr_exit runs_call_make(struct runs_call *call, json_t **out)
 	} else if (!call->quiet && code == TR_REFUSED) {
 		tr_terminal_error("refused: %s", answer.error);
 	} else if (!call->quiet) {
-		/* The call is reported without its type, since no suggestion could apply. */
+		/* Leave out the call's type, so that the error gets no "did you mean" hint. */
 		(void)tr_client_report(
 			call->options, client, &(struct troupe_call){.kind = call->kind}, &answer);
 	}
@@ -174,7 +175,7 @@ static enum tr_exit runs_call_make(struct runs_call *call, json_t **out)
 	return code;
 }
 
-/* Makes the call ask for the page after this one. Returns false if there is none. */
+/* Sets the call's cursor to the page after `page`. Returns false if `page` is the last. */
 static bool runs_call_turn_page(struct runs_call *call, const json_t *page)
 {
 	(void)json_object_set_new(call->ask, "after", json_string(cmd_text_of(page, "next")));
@@ -259,7 +260,8 @@ static bool runs_is_in_nodes(const struct tr_options *options, const char *name)
 	return found;
 }
 
-/* A mistyped name has no runs either, and must not look like a healthy process manager. */
+/* Reports that no runs were found. Fails for an unknown name, so that a typo does not look like a
+ * healthy process manager. */
 static enum tr_exit runs_say_none(const struct runs_call *call)
 {
 	const struct tr_options *options = call->options;

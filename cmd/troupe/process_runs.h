@@ -8,16 +8,16 @@
 
 #include "cmd/troupe/client.h"
 
-/* Returns an object whose keys are the SHARD:OFFSET of the halted runs of the process manager `name`
- * that differ from their journals. Returns NULL, without printing an error, if the cluster does not
- * list all of its runs, as without the feature `runs`. The caller owns the result. */
+/* Lists the runs of the process manager `name` that halted because their replay differs from their
+ * stored operations. Returns an object keyed by SHARD:OFFSET, which the caller owns. Returns NULL,
+ * and prints no error, if the cluster cannot list all runs, as without the feature `runs`. */
 json_t *tr_runs_that_differ(const struct tr_options *options, const char *name);
-/* Skips the runs at NAME SHARD:OFFSET of a process manager that has been removed, which still keep their
- * events from sweeps and erasures. Skips a module's runs too if they have ended. Returns false, and does
- * nothing, if there are none. */
+/* Skips the runs at NAME SHARD:OFFSET of a removed process manager, since such runs still block
+ * sweeps and erasures of their events. Also skips a C module's runs if they have ended. Returns
+ * false, and does nothing, if there are no such runs. */
 bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code);
-/* Returns true if the cluster says that NAME has no run at SHARD:OFFSET. With `unfinished`, runs that
- * have ended do not count. */
+/* Returns true if the cluster says that NAME has no run at SHARD:OFFSET. With `unfinished`, runs
+ * that have ended do not count. */
 bool tr_runs_have_none_at(const struct tr_options *options, bool unfinished);
 /* Warns if the process manager that has just been removed has unfinished runs. */
 void tr_runs_say_left(const struct tr_options *options);

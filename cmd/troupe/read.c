@@ -23,18 +23,18 @@ struct reading {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	struct troupe_call call;
-	uint64_t left; /* events until --limit; UINT64_MAX: no limit */
+	uint64_t left; /* events left until --limit; UINT64_MAX if there is no limit */
 	uint64_t next_seq;
-	char *position;   /* feed; malloc'd */
-	tr_event_fn *add; /* NULL: JSON */
-	json_t *types;    /* the list of types, once it was needed */
+	char *position;   /* where the feed continues; malloc'd */
+	tr_event_fn *add; /* formats an event; NULL for JSON */
+	json_t *types;    /* result of read_upcast_types, fetched on first use */
 	bool feed, stop;
-	/* Scripts may rely on the events that a feed has, so a deletion gets no line of its own unless
-	 * the user asks for that. It waits here, as a line of JSON, to become a member of another line:
-	 * without it, an import of the feed would bring the entity back. */
+	/* Scripts may depend on which events a feed prints, so a deletion gets its own line only on
+	 * request. Otherwise it is buffered in `deletions` as JSON, and added to another event's
+	 * line. Without it, an import of the feed would bring the deleted entity back. */
 	bool hides_deletions;
 	struct pr_buffer deletions;
-	uint64_t deletions_left; /* that are in no line yet */
+	uint64_t deletions_left; /* deletions that have not been printed yet */
 	bool gone;               /* the position belongs to a different history of the cluster */
 };
 
@@ -57,8 +57,8 @@ static json_t *read_upcast_types(const json_t *types)
 	return all;
 }
 
-/* Returns the version of an event's JSON. The node upcasts the events of its own aggregates, but names
- * their stored version. */
+/* Returns the schema version of an event's JSON payload. The node upcasts the events of its own
+ * aggregates, but reports the version in which they were stored. */
 static uint64_t read_data_version(struct reading *reading, const struct pr_event *event)
 {
 	if (reading->types == NULL) {
@@ -116,8 +116,8 @@ static void read_add_deletions(struct reading *reading, struct pr_buffer *line)
 	memmove(waiting->data, waiting->data + taken, waiting->size);
 }
 
-/* Appends an event as JSON. `ends` is its page if the event is the last of a feed's page: the line
- * then carries the position, from which a reader can resume without a gap. */
+/* Appends an event as JSON. For the last event of a feed's page, `ends` is that page, and the line
+ * gets the position from which a reader can resume without a gap. Otherwise `ends` is NULL. */
 static void cli_read_add_json(struct reading *reading, const struct pr_event *event,
 	const struct pr_page *ends, struct pr_buffer *line)
 {
@@ -144,7 +144,7 @@ static bool read_ends_page(const struct reading *reading, struct rt_bytes rest)
 	return got == 0;
 }
 
-/* False: the page is malformed. */
+/* Prints the events of a page. Returns false if the page is malformed. */
 static bool print_page(struct reading *reading, struct rt_bytes body, const struct pr_page *page)
 {
 	struct pr_buffer line = {0};
@@ -192,7 +192,7 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	feed.part = options->part.index;
 	feed.parts = options->part.of;
 	feed.notices = options->deletions || reading->hides_deletions;
-	feed.marked = true; /* Users keep positions, so a position must identify its history. */
+	feed.marked = true; /* Users store positions, so a position must identify its history. */
 	const struct rt_bytes request = pr_pack(reading->feed ? &feed.base : &events.base);
 	struct troupe_call call = reading->call;
 	call.payload = request.data;

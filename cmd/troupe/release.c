@@ -13,7 +13,8 @@
 
 #define CODE_SHOWN 12
 
-/* Names, labels and digests have no control characters: the node has checked that. */
+/* Appends one release. Nothing needs escaping, because the node rejects control characters in
+ * names, labels and digests. */
 static void release_add_row(const char *type, const json_t *release, struct pr_buffer *out)
 {
 	char seen[RT_INSTANT_CHARS] = "-";

@@ -35,7 +35,7 @@ struct rt_bytes tr_read_json(const char *word)
 	return (struct rt_bytes){0};
 }
 
-/* A random command id, printable, so that it can be given again with --command-id. */
+/* Generates a random command id. It is printable, so that a retry can pass it to --command-id. */
 static void send_make_id(char out[MADE_ID_BYTES])
 {
 	uint8_t bytes[(MADE_ID_BYTES - 1) / 2];
@@ -54,7 +54,7 @@ static void send_finish_line(struct pr_buffer *line, const struct troupe_answer 
 	tr_print_line(line);
 }
 
-/* `entity` is NULL unless the command is one of several. */
+/* Prints a command's outcome as JSON. `entity` is NULL unless the command is in a transaction. */
 static void send_print(
 	const struct troupe_call *call, const struct troupe_answer *answer, const char *entity)
 {
@@ -83,7 +83,7 @@ static void send_print(
 	send_finish_line(&line, answer);
 }
 
-/* Prints a line for each part, or only for the one that has failed. */
+/* Prints a line for each command of a transaction, or only for the command that failed. */
 static void send_print_parts(const struct troupe_call *call, const struct troupe_answer *answer)
 {
 	struct rt_bytes rest = tr_payload(answer);
@@ -175,7 +175,7 @@ static enum tr_exit send_query(const struct tr_options *options, struct troupe_c
 	return code;
 }
 
-/* The words are TYPE/ID NAME [JSON]. */
+/* Sends the command or query that the arguments TYPE/ID NAME [JSON] describe. */
 static enum tr_exit send_words(const struct tr_options *options, enum troupe_kind kind)
 {
 	struct tr_entity entity;
@@ -194,8 +194,8 @@ static enum tr_exit send_words(const struct tr_options *options, enum troupe_kin
 	return code;
 }
 
-/* Appends a part, whose words are TYPE/ID NAME [JSON] [expect=SEQ], to the batch. Prints an error and
- * returns false if they are malformed. */
+/* Parses one command of a transaction, TYPE/ID NAME [JSON] [expect=SEQ], and appends it to the
+ * batch. Prints an error and returns false if the words are malformed. */
 static bool send_add_part(const char *const *words, size_t count, struct pr_buffer *batch)
 {
 	static const char expect[] = "expect=";

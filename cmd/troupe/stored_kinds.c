@@ -1,4 +1,4 @@
-/* stored_kinds.c - looks up each record, row and file of a data directory in the table of stored state. */
+/* stored_kinds.c - classifies each record, row and file of a data directory by its stored kind. */
 #include "cmd/troupe/stored_kinds.h"
 
 #include <dirent.h>
@@ -36,7 +36,7 @@ static const char *const erasure_fates[] = {[AC_ERASURE_NOTHING] = "no values",
 	[AC_ERASURE_NAMES] = "named"};
 
 struct counting {
-	enum ac_place place; /* of the log that is being read */
+	enum ac_place place; /* whether the log being read is a shard's or the meta group's */
 	uint64_t *counts, unlisted;
 };
 
@@ -80,7 +80,7 @@ static bool counting_visit_record(void *arg, uint64_t offset, struct rt_bytes by
 	return true;
 }
 
-/* The store's own keys begin with a NUL. */
+/* Counts one key of the node's metadata. The leading NUL of the store's own keys is skipped. */
 static bool counting_visit_row(void *arg, struct rt_bytes key, struct rt_bytes value)
 {
 	const size_t from = key.size > 0 && key.data[0] == '\0';

@@ -11,12 +11,12 @@
 struct filter {
 	FILE *to;
 	struct pr_buffer out;
-	uint8_t character[4]; /* the bytes so far of one that is not ASCII; a write may end in it */
+	uint8_t character[4]; /* an incomplete UTF-8 character, which may span two writes */
 	size_t size;
-	bool in_string, after_backslash; /* if the line is JSON */
+	bool in_string, after_backslash; /* parser state, in case the line is JSON */
 };
 
-static FILE *raw_stdout, *raw_stderr; /* NULL: they are not filtered */
+static FILE *raw_stdout, *raw_stderr; /* the original streams; NULL until tr_terminal_filter */
 
 static void filter_end_character(struct filter *filter)
 {
@@ -65,7 +65,7 @@ static size_t filter_add_ascii(struct filter *filter, const char *data, size_t s
 	return count;
 }
 
-/* Returns 0 on failure, as fopencookie(3) asks. */
+/* Escapes and writes the data. Returns 0 on failure, as fopencookie(3) requires. */
 static ssize_t filter_write(void *arg, const char *data, size_t size)
 {
 	struct filter *filter = arg;
@@ -106,8 +106,8 @@ FILE *tr_terminal_open(FILE *to)
 		(cookie_io_functions_t){.write = filter_write, .close = filter_close}));
 }
 
-/* The new streams buffer as the old ones did, and the old ones no longer do. The GNU C library
- * documents that stdout and stderr may be assigned to. */
+/* The filtering streams take over the buffering, and the original streams become unbuffered. The
+ * GNU C library documents that stdout and stderr may be assigned to. */
 void tr_terminal_filter(void)
 {
 	raw_stdout = stdout;

@@ -1,5 +1,4 @@
-/* usage.c - troupe usage: shows what takes a node's disk, by part of the store, by type and by
- * view. */
+/* usage.c - troupe usage: shows a node's disk usage by part of the store, by type and by view. */
 #include <inttypes.h>
 #include <unistd.h>
 

@@ -51,12 +51,12 @@ static uint32_t verify_views(const char *dir, struct ps_verify_report *report)
 	return views;
 }
 
-/* `dir` is a data directory, which has no store if the node has only the role `view`, or the
- * directory of --view. */
+/* Verifies the store and the views in `dir`, which is a data directory or the directory of --view.
+ * The data directory of a node with only the role `view` has no store. */
 static rt_err verify_all(const char *dir, struct ps_verify_report *report, struct rt_errinfo *info)
 {
 	char *store = ps_path(dir, "db"), *views = ps_path(dir, "views");
-	char *scratch = ps_path(dir, "tmp"); /* shows that there has been a store */
+	char *scratch = ps_path(dir, "tmp"); /* exists only if the node has had a store */
 	rt_err err = RT_OK;
 	if (ps_exists(store) || ps_exists(scratch)) {
 		err = ps_store_verify(dir, print_progress, NULL, report, info);

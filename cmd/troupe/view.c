@@ -10,9 +10,9 @@
 #include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"
 
-#define FIXED 2u /* words in front of the parameters */
+#define FIXED 2u /* number of arguments before the parameters: PROJECTION and QUERY */
 
-/* NAME=VALUE; values go as text, which the node reads as the parameter's type. */
+/* Adds a NAME=VALUE argument. The node converts the value from text to the parameter's type. */
 static bool cli_view_add_parameter(const char *word, json_t *parameters)
 {
 	const char *equals = strchr(word, '=');

@@ -45,7 +45,7 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 /* ---- --watch ---- */
 
 #define SHOW_CURSOR "\033[?25h\033[?7h"
-#define HIDE_CURSOR "\033[?25l\033[?7l" /* and long lines are cut, not wrapped */
+#define HIDE_CURSOR "\033[?25l\033[?7l" /* also turns off line wrapping */
 
 static volatile sig_atomic_t cursor_hidden;
 

@@ -26,7 +26,7 @@ struct ld_minima {
 	enum ld_minima_of of;
 	struct minimum *list;
 	uint32_t count, cap;
-	uint32_t names; /* of them; the others are the same names in capitals */
+	uint32_t names; /* excludes the entries that repeat a name in upper case */
 };
 
 /* ---- the file ------------------------------------------------------------------------------- */
@@ -42,7 +42,7 @@ static const struct {
 		flight_registration_valid},
 };
 
-/* RT_E_EXISTS: the name has other minutes already. */
+/* Adds a name with its minutes. Returns RT_E_EXISTS if the name already has different minutes. */
 static rt_err minima_put(
 	struct ld_minima *minima, struct ld_names *names, const char *name, uint32_t minutes)
 {
@@ -90,7 +90,7 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 	return err;
 }
 
-/* All that is wrong, each kind once. */
+/* Describes the first KINDS_TOLD kinds of errors in `info`, and returns RT_E_INVAL. */
 static rt_err tell_faults(const struct ld_kinds *kinds, struct rt_errinfo *info)
 {
 	struct pr_buffer text = {0};
@@ -188,25 +188,26 @@ void ld_minima_free(struct ld_minima *minima)
 
 /* ---- commands ------------------------------------------------------------------------------- */
 
-/* Sets one minimum after the other, and tells the airplanes of each registration. */
+/* A lane sets one ground time after another. After setting a registration's time, it sends that
+ * time to each airplane of the registration. */
 struct lane {
 	uint32_t item;
-	size_t told;                 /* airplanes */
-	Flight__Registration *fleet; /* NULL: none to tell */
+	size_t told;                 /* number of airplanes that have responded */
+	Flight__Registration *fleet; /* lists the airplanes to update; NULL if there are none */
 };
 
 struct setting {
 	const struct ld_minima *minima;
 	struct lane *lanes;
 	uint32_t next;
-	char refusal[LD_TEXT_BYTES]; /* "": none */
+	char refusal[LD_TEXT_BYTES]; /* the last refusal; "" if there was none */
 };
 
 static void minima_make_message(
 	const struct setting *setting, const struct lane *lane, struct ld_message *out)
 {
 	const struct minimum *minimum = &setting->minima->list[lane->item];
-	/* All three commands have their minutes alone. */
+	/* All three commands have only the field `minutes`, so one message type packs them all. */
 	Flight__SetAirportMinimalGroundTime command = FLIGHT__SET_AIRPORT_MINIMAL_GROUND_TIME__INIT;
 	command.minutes = minimum->minutes;
 	out->call = (struct troupe_call){.kind = TROUPE_COMMAND,
@@ -233,7 +234,8 @@ static void forget_fleet(struct lane *lane)
 	lane->fleet = NULL;
 }
 
-/* True: there is an airplane to tell. One that was removed, or is not there yet, refuses. */
+/* Handles a response, and returns true if another airplane must be updated. An airplane that was
+ * removed or does not exist yet refuses the command; that refusal is ignored. */
 static bool tell_next(
 	struct setting *setting, struct lane *lane, const struct troupe_answer *answer)
 {
@@ -280,7 +282,8 @@ int ld_minima_set(const struct ld_minima *minima, struct troupe_client *client,
 		.arg = &setting,
 		.stop = stop};
 	int code = ld_lanes_run(&lanes, error);
-	for (uint32_t i = 0; i < count; i++) { /* of lanes that were cut off */
+	for (uint32_t i = 0; i < count; i++) {
+		/* A lane that was interrupted may still hold a fleet. */
 		forget_fleet(&setting.lanes[i]);
 	}
 	free(setting.lanes);

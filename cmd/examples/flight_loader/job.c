@@ -39,7 +39,7 @@ static struct troupe_client *job_open_client(const struct td_job *job, char erro
 	return client;
 }
 
-/* ---- answers -------------------------------------------------------------------------------- */
+/* ---- responses ------------------------------------------------------------------------------- */
 
 static void job_respond(struct td_job *job, int status, struct pr_buffer *json)
 {
@@ -74,7 +74,7 @@ static void on_progress(void *arg, const struct ld_counters *counters)
 	pthread_mutex_unlock(&job->jobs->lock);
 }
 
-/* False: the node stops. */
+/* Waits before a retry. Returns false if the node is stopping. */
 static bool wait_to_repeat(struct td_jobs *jobs)
 {
 	const struct timespec until = pr_wait_until(AGAIN_AFTER_MS);
@@ -133,7 +133,7 @@ static void job_execute(struct td_job *job, const struct ld_plan *plan)
 	}
 }
 
-/* The first thing that keeps the files from being loaded. */
+/* Appends the first error that prevents the files from being loaded. Warnings are skipped. */
 static void write_cause(struct pr_buffer *out, const struct ld_plan *plan)
 {
 	const struct ld_kind *kind = plan->kinds.list;
@@ -220,7 +220,7 @@ static void begin_load(struct td_job *job, const struct ld_files *files)
 	struct rt_errinfo info = {0};
 	struct ld_plan *plan = NULL;
 	rt_err err = ld_dir_store(&job->load_dir, job->files[0], job->files[1], &info);
-	if (err == RT_E_EXISTS) { /* the request was repeated, with its Idempotency-Key */
+	if (err == RT_E_EXISTS) { /* a retry with the same Idempotency-Key */
 		forget_plan(job);
 		if (ld_dir_same(&job->load_dir, job->files[0], job->files[1])) {
 			respond_promised(job);

@@ -18,7 +18,7 @@ struct td_upload_later;
 
 /* The state that all jobs share. */
 struct td_jobs {
-	char url[2048]; /* URL of the node, or several with commas */
+	char url[2048]; /* URL of the node, or several URLs separated by commas */
 	/* True if `url` is the node's local socket, where a job can act under a token's name
 	 * without having the token. */
 	bool local;

@@ -12,8 +12,8 @@
 
 #define PROGRESS_MS 200
 
-/* Belongs to the thread that sends its next command: the caller at first, then the one with the
- * answer. */
+/* A lane belongs to the thread that sends its next command: first the caller of ld_lanes_run, and
+ * then the thread that received the lane's last response. */
 struct lane {
 	struct run *run;
 	uint32_t index;
@@ -21,14 +21,14 @@ struct lane {
 
 struct run {
 	const struct ld_lanes *lanes;
-	pthread_mutex_t lock; /* of all below, and of what `next` touches */
+	pthread_mutex_t lock; /* protects the fields below, and the data that `next` uses */
 	pthread_cond_t finished;
 	uint32_t in_flight;
 	int code; /* TROUPE_OK while nothing has failed */
 	char error[LD_TEXT_BYTES];
 };
 
-/* Under the lock: the first failure is the one that is told. */
+/* Records a failure, unless an earlier one is recorded. The caller must hold the lock. */
 static void lanes_fail(struct run *run, int code, const char *error)
 {
 	if (run->code == TROUPE_OK) {

@@ -1,7 +1,7 @@
 /*
  * lanes.h - sends many sequences of commands (lanes) to the cluster concurrently, each in order.
  *
- * A lane sends its next command when the previous one has been answered. Thousands of lanes
+ * A lane sends its next command when the previous command has got its response. Thousands of lanes
  * together fill the client's batches.
  *
  * Threads: ld_lanes_run blocks its caller while the client's threads do the work. `next` and

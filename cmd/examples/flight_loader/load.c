@@ -19,7 +19,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-/* Their numbers are in the ids of commands: a load may be resumed by another release. */
+/* Do not renumber the steps: they are part of command ids, and another release may resume a
+ * load. */
 enum step {
 	CREATE_ROTATION,
 	ADD_LEG,
@@ -32,10 +33,10 @@ enum step {
 };
 
 struct lane {
-	enum step step;   /* in flight */
-	uint32_t item;    /* rotation or airplane */
-	uint32_t at;      /* row or pair */
-	uint32_t minutes; /* of the airplane's registration */
+	enum step step;   /* the command that is in flight */
+	uint32_t item;    /* index of the rotation or airplane in the plan */
+	uint32_t at;      /* index of the row or pair in the plan */
+	uint32_t minutes; /* minimum ground time of the airplane's registration */
 };
 
 struct load {
@@ -52,11 +53,11 @@ void ld_id_make(uint8_t out[LD_ID_BYTES])
 {
 	while (getentropy(out, LD_ID_BYTES) != 0) {
 	}
-	out[6] = (uint8_t)((out[6] & 0x0f) | 0x40); /* version 4 */
+	out[6] = (uint8_t)((out[6] & 0x0f) | 0x40); /* UUID version 4 */
 	out[8] = (uint8_t)((out[8] & 0x3f) | 0x80);
 }
 
-/* The load's own but for the last six bytes: what it is, and its number. */
+/* Derives an id from the load's id, by replacing the last six bytes with `kind` and `number`. */
 static void load_make_id(
 	const struct load *load, char kind, uint32_t number, uint8_t out[LD_ID_BYTES])
 {
@@ -132,10 +133,10 @@ static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_
 	return flight__assign_rotation_to_airplane__pack(&command, out);
 }
 
-/* What is sent in each step. */
+/* The command that each step sends. */
 static const struct {
 	const char *type, *name;
-	char kind; /* of the entity */
+	char kind; /* the entity's kind, for load_make_id */
 	size_t (*pack)(const struct load *load, const struct lane *lane, uint8_t *out);
 } steps[] = {
 	[CREATE_ROTATION] = {"rotation", "CreateRotation", 'r', pack_rotation},
@@ -147,7 +148,7 @@ static const struct {
 	[ADD_CAPITALS] = {"registration", "AddAirplaneToRegistration", 'a', pack_registration},
 };
 
-/* The command's id is that of its entity, the step, and the row or pair. */
+/* Builds the lane's command. Its id consists of the entity's id, the step, and the row or pair. */
 static void load_make_message(
 	const struct load *load, const struct lane *lane, struct ld_message *out)
 {
@@ -172,7 +173,7 @@ static void load_make_message(
 	}
 }
 
-/* ---- what comes next ------------------------------------------------------------------------ */
+/* ---- choosing the next step ------------------------------------------------------------------ */
 
 static void load_take_item(struct load *load, struct lane *lane)
 {
@@ -216,10 +217,10 @@ static void move_on(struct load *load, struct lane *lane)
 	}
 }
 
-/* ---- answers -------------------------------------------------------------------------------- */
+/* ---- responses ------------------------------------------------------------------------------- */
 
-/* When a load is carried out again after the node has forgotten its command ids, its rotations
- * exist, and a leg is in its own way. */
+/* Returns true if a refusal means that the work is already done. If a load runs again after the
+ * node has forgotten its command ids, its rotations already exist, and each leg overlaps itself. */
 static bool is_there_already(
 	const struct load *load, const struct lane *lane, const struct troupe_answer *answer)
 {
@@ -285,7 +286,7 @@ static bool load_next(
 	return true;
 }
 
-/* ---- the whole ------------------------------------------------------------------------------ */
+/* ---- running a load -------------------------------------------------------------------------- */
 
 static void load_progress(void *arg)
 {

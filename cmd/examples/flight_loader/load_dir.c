@@ -42,7 +42,7 @@ static rt_err sync_directory(const char *path, struct rt_errinfo *info)
 	return rt_dir_sync(path) == 0 ? RT_OK : dir_failed("sync", path, info);
 }
 
-/* Gives a name to a file that has none. */
+/* Syncs an unnamed temporary file, and links it to `path`. */
 static rt_err name_fd(int fd, const char *path, struct rt_errinfo *info)
 {
 	char source[32];
@@ -86,7 +86,7 @@ static rt_err read_whole(const struct ld_dir *load_dir, const char *name, struct
 	return size == 0 ? RT_OK : RT_E_IO;
 }
 
-/* Of both files, as text. */
+/* Writes the hashes of both files to `out`, as hex text. */
 static void hash_content(int schedule_fd, int assignment_fd, char out[CONTENT_CHARS])
 {
 	static const size_t size = 65536;

@@ -17,7 +17,7 @@
 #include "runtime/base/log.h"
 
 #define JOBS_MAX  32u
-#define BYTES_MAX (UINT64_C(256) << 20) /* of a body */
+#define BYTES_MAX (UINT64_C(256) << 20) /* limit of a request body */
 #define ROUTES    4u
 
 struct td_loads {
@@ -26,7 +26,7 @@ struct td_loads {
 	const struct td_upload_route *list[ROUTES + 1];
 
 	struct td_jobs shared;
-	struct td_job *jobs; /* under the lock */
+	struct td_job *jobs; /* protected by shared.lock */
 	uint32_t job_count;
 };
 
@@ -66,7 +66,7 @@ static void *run_job(void *arg)
 	return NULL;
 }
 
-/* Joins threads that have ended, or all of them. */
+/* Joins and frees the jobs that have ended. With `all`, waits for the running jobs too. */
 static void loads_sweep(struct td_loads *loads, bool all)
 {
 	pthread_mutex_lock(&loads->shared.lock);
@@ -95,7 +95,8 @@ static struct td_job *new_job(struct td_loads *loads)
 	return job;
 }
 
-/* False: too many, or no thread; the job is the caller's still. */
+/* Starts the job's thread. Returns false if the node is stopping, too many jobs run, or no thread
+ * can be created; the caller then still owns the job. */
 static bool start_job(struct td_loads *loads, struct td_job *job)
 {
 	loads_sweep(loads, false);
@@ -133,7 +134,8 @@ static int keep_part(struct td_upload *upload, const char *name)
 	return -1;
 }
 
-/* False: said what is wrong. */
+/* Parses the load's query parameters. Responds with an error and returns false if one is
+ * invalid. */
 static bool read_settings(struct troupe_http *http, struct ld_settings *out)
 {
 	const char *lenient = troupe_http_parameter(http, "lenient");
@@ -151,7 +153,7 @@ static bool read_settings(struct troupe_http *http, struct ld_settings *out)
 	return true;
 }
 
-/* The answer comes from the job's thread, if there can be one. */
+/* Starts the job, whose thread sends the response. Responds with 503 if the job cannot start. */
 static void loads_hand_over(struct td_loads *loads, struct td_upload *upload, struct td_job *job)
 {
 	const char *by = troupe_http_caller(upload->http);
@@ -223,7 +225,8 @@ static bool report_running(struct td_loads *loads, const char *id, struct pr_buf
 	return found;
 }
 
-/* A report is a small file that was written a moment ago, or is not asked for often. */
+/* Responds with a load's progress or its stored report. Reading the report here is cheap: the file
+ * is small, and is either freshly written or rarely requested. */
 static void take_status(void *arg, struct td_upload *upload)
 {
 	struct td_loads *loads = arg;
@@ -249,7 +252,7 @@ const struct td_upload_route *const *td_loads_routes(const struct td_loads *load
 	return loads->list;
 }
 
-/* ---- life ----------------------------------------------------------------------------------- */
+/* ---- life cycle ------------------------------------------------------------------------------ */
 
 static void make_routes(struct td_loads *loads)
 {
@@ -289,7 +292,8 @@ static void make_routes(struct td_loads *loads)
 	}
 }
 
-/* A directory without an `order` file was never accepted. `id` has TD_JOB_ID_CHARS with the NUL. */
+/* Resumes an unfinished load. A directory without an `order` file is removed, because its load was
+ * never accepted. `id` has TD_JOB_ID_CHARS bytes, including the NUL. */
 static void loads_resume(struct td_loads *loads, const char *id)
 {
 	struct pr_buffer report = {0};

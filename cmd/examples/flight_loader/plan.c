@@ -12,12 +12,13 @@
 
 #define PIECE_BYTES 16384u
 
-/* A plan that is being made. */
+/* The state that is needed while a plan is built. */
 struct making {
 	struct ld_plan *plan;
 	struct ld_index index;
 	struct ld_names rotations, airplanes;
-	uint32_t leg_cap, row_cap, rotation_cap, airplane_cap, pair_cap; /* of the plan's lists */
+	/* capacities of the arrays */
+	uint32_t leg_cap, row_cap, rotation_cap, airplane_cap, pair_cap;
 	bool no_memory;
 };
 
@@ -127,7 +128,7 @@ static uint32_t find_rotation(struct making *making, const char *label)
 
 static uint32_t find_airplane(struct making *making, const char *registration)
 {
-	char capitals[FLIGHT_LABEL_MAX + 1]; /* a registration has no letter case */
+	char capitals[FLIGHT_LABEL_MAX + 1]; /* Registrations are case-insensitive. */
 	struct ld_plan *plan = making->plan;
 	(void)flight_registration_capitals(registration, capitals);
 	uint32_t number = ld_names_put(&making->airplanes, capitals, plan->airplane_count);
@@ -216,7 +217,7 @@ static rt_err read_assignment(
 	return err;
 }
 
-/* ---- the whole ------------------------------------------------------------------------------ */
+/* ---- building the plan ----------------------------------------------------------------------- */
 
 static rt_err plan_make(
 	struct making *making, const struct ld_files *files, struct rt_errinfo *info)

@@ -23,7 +23,7 @@ static void add_what(struct pr_buffer *out, const struct flight_diagnostic *diag
 	pr_buffer_clear(&message);
 }
 
-/* Rows without a leg have a list of their own: they say nothing about the schedule. */
+/* Unmatched rows have their own list (add_unmatched), since they say nothing about the schedule. */
 void ld_report_diagnostics(struct pr_buffer *out, const struct ld_plan *plan)
 {
 	const char *comma = "";
@@ -52,7 +52,7 @@ static void add_unmatched(struct pr_buffer *out, const struct ld_plan *plan)
 	pr_buffer_str(out, "],");
 }
 
-/* Each kind of diagnostic once. */
+/* Appends each kind of diagnostic once, with its count. */
 static void add_kinds(struct pr_buffer *out, const struct ld_kinds *kinds)
 {
 	pr_buffer_str(out, "\"kinds\":[");

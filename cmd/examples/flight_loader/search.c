@@ -69,7 +69,7 @@ bool ld_index_init(struct ld_index *index, const struct flight_dated_leg *legs, 
 		ld_index_done(index);
 		return false;
 	}
-	memset(index->heads, 0xff, slots * sizeof(*index->heads)); /* LD_NONE */
+	memset(index->heads, 0xff, slots * sizeof(*index->heads)); /* sets all to LD_NONE */
 	for (uint32_t leg = count; leg-- > 0;) {
 		uint32_t *head = search_slot_of(index, &legs[leg]);
 		index->next[leg] = *head;

@@ -8,7 +8,7 @@
 
 #include "cmd/examples/household/household.pb-c.h"
 
-/* The order in which they happen. */
+/* The events of one pickup, in the order in which they happen. */
 enum {
 	CAR_DRIVEN_TO_MARKET,
 	GROCERIES_PICKED_UP,

@@ -3,8 +3,8 @@
  * single command: by a program that sends only Reserve, Write or Delete, or by a route that a crash
  * interrupted.
  *
- * It runs the remaining steps even if the sender runs them too. That is safe because a step that was
- * already done has no effect.
+ * It runs the remaining steps even if the sender runs them too. That is safe because repeating a
+ * step has no effect.
  */
 #ifndef CMD_EXAMPLES_NOTES_FINISHER_H
 #define CMD_EXAMPLES_NOTES_FINISHER_H

@@ -19,13 +19,15 @@ enum {
 	DELETED
 };
 
-/* A subject and its reservation. */
+/* A subject, and the token that identifies its reservation. */
 struct holding {
-	char *subject, *token; /* NULL: none */
+	char *subject, *token; /* NULL if there is no subject */
 };
 struct note {
-	uint64_t seq;               /* 0: not yet written */
-	struct holding held, freed; /* freed: by the last change. Nothing held: deleted, for good */
+	uint64_t seq; /* 0 until the note is first written */
+	/* `held` is the note's subject, and is empty once the note is permanently deleted. `freed`
+	 * is the subject that the last change gave up. */
+	struct holding held, freed;
 	char *colour;
 };
 
@@ -58,7 +60,7 @@ static void note_done(void *state)
 	troupe_free(note->colour);
 }
 
-/* NULL: nothing is held. */
+/* Fills `room` from the holding and returns it. Returns NULL if the holding is empty. */
 static Notes__Sharded__Release *as_message(
 	const struct holding *holding, Notes__Sharded__Release *room)
 {
@@ -77,7 +79,7 @@ static void reply_freed(struct troupe_out *out, Notes__Sharded__Release *freed)
 	troupe_reply(out, &reply.base);
 }
 
-/* The draft is allowed. */
+/* Emits NoteWritten for a draft that has passed the checks. */
 static void note_write(
 	const struct note *note, const Notes__Sharded__Draft *draft, struct troupe_out *out)
 {
@@ -108,7 +110,7 @@ static bool decide_write(
 	}
 	if (exists && strcmp(note->held.token, draft->token) == 0 &&
 		strcmp(note->held.subject, draft->subject) == 0) {
-		/* The draft has been written before. */
+		/* This is a retry of a draft that is already written. */
 		reply_freed(out, as_message(&note->freed, &freed));
 		return true;
 	}

@@ -11,7 +11,7 @@
 #include "runtime/base/hash.h"
 
 #define BUCKETS_FIRST 16u
-/* Notes of version 1 were, and others are unless told otherwise. */
+/* The default colour, which is also the colour of all notes in events of version 1. */
 #define WHITE         ((char *)(uintptr_t) "white")
 
 enum {
@@ -25,27 +25,28 @@ enum {
 	DELETED
 };
 
-/* Notes are found by these. */
+/* The keys by which notes are indexed. */
 enum key {
 	ID,
 	SUBJECT,
 	KEYS
 };
 
-/* What deciding needs of a note; its body is in the events only. */
+/* The fields of a note that decide needs. The note's body is stored only in the events. */
 struct note {
-	struct note *next[KEYS]; /* in its bucket */
+	struct note *next[KEYS]; /* the next note in the same hash bucket */
 	uint64_t hash[KEYS];
-	uint32_t place;           /* in notebook.notes */
-	uint32_t subject, colour; /* where they begin in text */
-	uint32_t size;            /* of text */
-	char text[];              /* id, subject and colour, a zero byte behind each */
+	uint32_t place;           /* index in notebook.notes */
+	uint32_t subject, colour; /* offsets into `text` */
+	uint32_t size;            /* bytes in `text` */
+	char text[];              /* id, subject and colour, each terminated by NUL */
 };
 
 struct notebook {
-	struct note **notes; /* in no order, but the same one whenever the events are */
+	struct note **notes; /* unsorted, but the same events always give the same order */
 	struct note **buckets[KEYS];
-	uint32_t count, cap; /* cap: of notes and of buckets; a power of two */
+	/* `cap` is the length of `notes` and each bucket array; a power of 2 */
+	uint32_t count, cap;
 	/* The key of the hash, against hash flooding. It is made of addresses, which callers do not
 	 * know and which affect no decision. */
 	uint64_t secret[2];
@@ -145,7 +146,8 @@ static void notebook_done(void *state)
 
 /* ---- commands ------------------------------------------------------------------------------ */
 
-/* False after a refusal. own: the note that may have the subject already; NULL: none may. */
+/* Validates a note's text, and checks that no note but `own` (which may be NULL) has its subject.
+ * Otherwise refuses the command and returns false. */
 static bool check_text(const struct notebook *book, const struct note *own,
 	const struct notes_text *text, char out_subject[NOTES_SUBJECT_SIZE], struct troupe_out *out)
 {
@@ -381,7 +383,7 @@ const struct troupe_aggregate notes_notebook_aggregate = {
 	.evolve = notebook_evolve,
 	.answer = notebook_answer,
 	.snapshot = &notes__notebook_state__descriptor,
-	.snapshot_version = 2, /* 1 had no colours */
+	.snapshot_version = 2, /* version 1 had no colours */
 	.save = notebook_save,
 	.restore = notebook_restore,
 };

@@ -9,9 +9,9 @@
 #include "cmd/examples/notes/notes.pb-c.h"
 #include "cmd/examples/notes/sharded.h"
 
-#define NOTEBOOK "notebook", "notes" /* the one there is */
+#define NOTEBOOK "notebook", "notes" /* type and id of the only notebook */
 
-/* ---- changes of the notebook; those of notes that are an entity each are in sharded.c ------- */
+/* ---- changes of the notebook; sharded.c changes the sharded notes ---------------------------- */
 
 static void notes_http_create(const struct troupe_http_request *request, struct troupe_http *http)
 {
@@ -66,7 +66,7 @@ static void notes_http_delete(const struct troupe_http_request *request, struct 
 	}
 }
 
-/* ---- the views, which are alike ------------------------------------------------------------- */
+/* ---- reads, which are the same for both views ------------------------------------------------ */
 
 static void show_in(
 	const char *view, const struct troupe_http_request *request, struct troupe_http *http)

@@ -8,24 +8,25 @@
 #include "cmd/examples/notes/sharded.pb-c.h"
 #include "cmd/examples/notes/subject.h"
 
-#define STEPS_MAX  100u /* of a deletion that updates keep overtaking */
+#define STEPS_MAX  100u /* bounds the retries of a deletion that conflicts with updates */
 #define TEXT(text) ((char *)(uintptr_t)(text))
 
-/* What the last call was for. */
+/* The purpose of the handler's last call. */
 enum stage {
 	READING,
 	WRITING,
-	RESERVING, /* the new subject, alone */
-	RELEASING, /* the old subject, alone */
-	FINISHING, /* the interrupted change that holds the new subject */
-	UNDOING    /* that change's reservation */
+	RESERVING, /* reserves the new subject, outside a transaction */
+	RELEASING, /* releases the old subject, outside a transaction */
+	FINISHING, /* completes an interrupted change that holds the new subject */
+	UNDOING    /* releases the reservation of that interrupted change */
 };
 
 struct change {
 	enum stage stage;
-	bool creates, moves; /* moves: to another subject, whose token is the request's uuid */
-	uint64_t base, seq;  /* of the note, before and after */
-	char holder[128];    /* the token of the interrupted change, once one was found */
+	/* `moves`: the note gets a new subject, reserved with the request's uuid as the token. */
+	bool creates, moves;
+	uint64_t base, seq; /* the note's sequence number before and after the change */
+	char holder[128];   /* the token of the interrupted change, once one was found */
 };
 _Static_assert(sizeof(struct change) <= TROUPE_HTTP_KEEP, "it has to fit");
 
@@ -75,7 +76,8 @@ static void sharded_send(const struct troupe_http_request *request, struct troup
 	}
 	const bool reserves = change->moves && change->stage != RESERVING;
 	const bool releases = old != NULL && (change->moves || body == NULL);
-	/* Two subjects with one hash are one entity, which can be only one of the parts. */
+	/* Two subjects with the same hash share an entity, which a transaction can call only
+	 * once. */
 	const bool together = (reserves || releases) && troupe_http_together_is_on(http) &&
 			      strcmp(new_id, old_id) != 0;
 	const ProtobufCMessage *reserve =
@@ -97,8 +99,9 @@ static void sharded_send(const struct troupe_http_request *request, struct troup
 	}
 }
 
-/* A deletion in single commands needs no read: its reply names the subject. A token that may not
- * send Begin therefore deletes in single commands. */
+/* Starts the change, usually by reading the note with Begin. A deletion outside a transaction needs
+ * no read, since its reply names the subject. So a caller whose token may not send Begin deletes
+ * without a transaction. */
 static void sharded_start(
 	const struct troupe_http_request *request, struct troupe_http *http, char *subject)
 {
@@ -141,7 +144,7 @@ static void sharded_read(
 	const Notes__Sharded__ReadReply *note = (const void *)request->answer.message;
 	change->seq = request->answer.seq;
 	if (request->answer.events > 0 || strcmp(note->token, request->uuid) == 0) {
-		sharded_respond(request, http); /* An earlier attempt did it in other steps. */
+		sharded_respond(request, http); /* An earlier attempt has made the change. */
 		return;
 	}
 	change->base = request->step > 1 && sharded_is_pinned(http) ? change->base : change->seq;
@@ -156,7 +159,7 @@ static void sharded_refused(
 	const struct troupe_http_answer *answer = &request->answer;
 	const Notes__Sharded__Draft *holder = TROUPE_AS(notes__sharded__draft, answer->message);
 	if (change->stage == FINISHING) {
-		/* A note that refuses a draft has changed since, and will always refuse it. */
+		/* The note has changed since the draft was made, so it will always refuse it. */
 		sharded_release(http, change, UNDOING, subject, change->holder);
 	} else if (holder != NULL && holder->note_id[0] != '\0' && change->holder[0] == '\0') {
 		memcpy(change->holder, holder->token,
@@ -167,7 +170,7 @@ static void sharded_refused(
 					.draft = (void *)(uintptr_t)holder)});
 	} else if (change->creates && holder == NULL) {
 		sharded_respond(
-			request, http); /* Only an earlier attempt can have made the note. */
+			request, http); /* Only an earlier attempt can have created the note. */
 	} else if (request->body == NULL && strcmp(answer->error, NOTES_CHANGED) == 0 &&
 		   !sharded_is_pinned(http) && request->step < STEPS_MAX) {
 		sharded_start(request, http, subject);
@@ -186,7 +189,8 @@ void notes_sharded_change(const struct troupe_http_request *request, struct trou
 	if (request->body != NULL && !notes_take_body(request, http, subject)) {
 		return;
 	}
-	/* An earlier attempt may have used the id of a single Delete for its Begin. */
+	/* A Delete that emitted no event was deduplicated: an earlier attempt may have used the
+	 * same command id for Begin. */
 	const bool is_not_deleted =
 		request->body == NULL && change->stage == WRITING && answer->events == 0;
 	if (answer->refused) {

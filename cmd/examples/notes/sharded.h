@@ -3,9 +3,9 @@
  * its own entity.
  *
  * A change is one transaction: it reserves the new subject, writes the note and releases the old
- * subject. Until the feature "together" is on, it is these commands one after the other, and if a
- * crash interrupts those, a process manager runs the rest (finisher.h). A request that wants the
- * subject meanwhile does not wait for that: it completes the change, or releases the subject.
+ * subject. Until the feature "together" is on, these commands are sent one by one, and after a
+ * crash a process manager sends the rest (finisher.h). A request that needs the subject meanwhile
+ * does not wait: it completes the interrupted change itself, or releases the subject.
  */
 #ifndef CMD_EXAMPLES_NOTES_SHARDED_H
 #define CMD_EXAMPLES_NOTES_SHARDED_H

@@ -34,7 +34,7 @@ static bool subject_decide(
 	const Notes__Sharded__Release *release =
 		TROUPE_AS(notes__sharded__release, command->message);
 	if (release != NULL) {
-		/* What is released already, or reserved anew since, stays as it is. */
+		/* Do nothing if the subject is already released, or has a newer reservation. */
 		size_t at = subject_find(state, release->subject);
 		return at == state->n_held || strcmp(state->held[at]->token, release->token) != 0 ||
 		       TROUPE_EMIT(out, notes__sharded__subject_released,

@@ -2,9 +2,9 @@
  * subject.h - the aggregate "subject", which keeps subjects unique when each note is its own
  * entity.
  *
- * One entity holds all subjects that have the same hash, and compares them as text. A reservation that
- * was not made together with its note keeps the whole note, so that an interrupted change can be
- * completed (finisher.h).
+ * One entity holds all subjects that have the same hash, and compares them as text. A reservation
+ * made outside a transaction stores the whole note, so that an interrupted change can be completed
+ * (finisher.h).
  */
 #ifndef CMD_EXAMPLES_NOTES_SUBJECT_H
 #define CMD_EXAMPLES_NOTES_SUBJECT_H

@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* The character that begins here, and how many bytes it has. The text is known to be UTF-8. */
+/* Decodes the first code point of valid UTF-8 text, and sets *size to its length in bytes. */
 static uint32_t read_character(const char *text, uint32_t *size)
 {
 	const uint8_t *at = (const uint8_t *)text;
@@ -17,7 +17,7 @@ static uint32_t read_character(const char *text, uint32_t *size)
 	return character;
 }
 
-/* Unicode's White_Space. */
+/* Returns true if the code point has the Unicode property White_Space. */
 static bool is_space(uint32_t character)
 {
 	switch (character) {
@@ -39,8 +39,8 @@ static bool is_space(uint32_t character)
 
 static const char *trim_subject(const char *text, char out[NOTES_SUBJECT_SIZE])
 {
-	const char *start = text, *end = text; /* of what is not white space */
-	uint32_t count = 0, kept = 0, size;    /* characters since start, and up to end */
+	const char *start = text, *end = text; /* bounds of the trimmed subject */
+	uint32_t count = 0, kept = 0, size;    /* code points from `start` to `at`, and to `end` */
 	for (const char *at = text; *at != '\0'; at += size) {
 		bool space = is_space(read_character(at, &size));
 		if (kept == 0 && !space) {

@@ -14,13 +14,13 @@ static const struct troupe_parameter by_id[] = {{"id", TROUPE_TEXT, NULL}, {0}};
 static const struct troupe_parameter by_subject[] = {{"subject", TROUPE_TEXT, NULL}, {0}};
 static const struct troupe_parameter by_page[] = {
 	{"after", TROUPE_TEXT, "\"\""}, {"limit", TROUPE_INTEGER, "100"}, {0}};
-/* Named as HTTP clients see them. */
+/* Selects a note's columns under the names that HTTP clients see. */
 #define NOTE \
 	"SELECT id AS \"noteId\", subject, body, colour, last_seq AS \"sequenceNr\" FROM notes "
 static const struct troupe_view_query queries[] = {
 	{"note", NOTE "WHERE id = $1", by_id},
 	{"subject", NOTE "WHERE subject = $1", by_subject},
-	/* Go on after the id of the last row. */
+	/* Keyset pagination: $1 is the id of the previous page's last row. */
 	{"notes", NOTE "WHERE id > $1 ORDER BY id LIMIT $2", by_page},
 	{0},
 };

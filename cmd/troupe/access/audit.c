@@ -56,7 +56,7 @@ static void audit_add_line(
 static enum tr_exit audit_is_before(const struct tr_options *options, struct troupe_client *client,
 	uint64_t seq, uint64_t time_ms, bool *out)
 {
-	uint8_t request[24]; /* ReadEvents */
+	uint8_t request[24]; /* a packed ReadEvents message */
 	const struct troupe_call call = {.kind = TROUPE_EVENTS,
 		.type = AC_AUDIT_LOG_TYPE,
 		.id = AC_AUDIT_LOG_ID,

@@ -26,13 +26,14 @@
 /* NOLINTBEGIN(concurrency-mt-unsafe): the environment is written before there are threads */
 
 static struct {
-	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)]; /* "": none */
+	/* The URL of the node's local socket, or "" if that socket is not used. */
+	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)];
 	bool has_token;
 } endpoint;
 
 void tr_endpoint_protect_secrets(void)
 {
-	/* A limit alone does not stop cores that are piped to a program: core(5). */
+	/* RLIMIT_CORE alone does not stop core dumps that are piped to a program; see core(5). */
 	(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});
 	(void)prctl(PR_SET_DUMPABLE, 0);
 }
@@ -127,7 +128,7 @@ static rt_err endpoint_read_token(const struct tr_options *options, struct rt_er
 static void endpoint_export_trust(const struct pr_trust *trust)
 {
 	if (trust->file.path[0] != '\0') {
-		return; /* Clients read it again when they do not trust a node. */
+		return; /* Keep the path: clients reread the file when a node is not trusted. */
 	}
 	if (trust->pem.size > 0) {
 		char *pem = RT_MUST(strndup((const char *)trust->pem.data, trust->pem.size));

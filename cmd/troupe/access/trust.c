@@ -12,7 +12,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
-#define OTHERS_MS 1000u /* time limit for handshakes if no node has to respond */
+#define OTHERS_MS 1000u /* handshake timeout when troupe need not wait for a node */
 #define AGAIN_MS  100u
 #define LOOK_MS   5
 
@@ -23,14 +23,14 @@ struct trust_node {
 	uint64_t again_ms;
 };
 
-/* Concurrent handshakes with all nodes, until one of them succeeds. */
+/* The state of concurrent handshakes with all nodes, which run until one succeeds. */
 struct trust_visit {
 	struct trust_node nodes[PR_CONNECTIONS_MAX];
 	uint32_t count;
 	const char *trusted; /* the URL whose handshake succeeded, or NULL */
 	const char *url;     /* the URL of the most informative failure, or NULL */
 	char why[RT_ERRINFO_TEXT];
-	bool permanent, unknown;           /* unknown: no trusted CA has signed */
+	bool permanent, unknown;           /* `unknown`: no trusted CA signed the certificate */
 	struct rt_certificate_info signer; /* the untrusted CA, if the node sent it */
 };
 
@@ -79,7 +79,7 @@ static void trust_move_node(
 		visit->trusted = node->url;
 	} else if (node->link.broken != NULL) {
 		trust_note_failure(visit, node);
-		bool last = node->link.tries == 0; /* of the addresses of its name */
+		bool last = node->link.tries == 0; /* true if all the host's addresses were tried */
 		node->failed = node->failed || last || node->link.permanent;
 		node->again_ms = rt_clock_now_ms() + (last ? AGAIN_MS : 0);
 		node->open = false;
@@ -111,7 +111,7 @@ static void trust_handshake(struct trust_visit *visit, struct rt_tls *tls, uint6
 	}
 }
 
-/* Prints an error and returns false if the CA cannot be used. */
+/* Runs a new round of handshakes. Prints an error and returns false if the CA cannot be used. */
 static bool trust_visit_nodes(
 	struct trust_visit *visit, const struct pr_trust *trust, uint64_t wait_ms)
 {
@@ -193,8 +193,8 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 	if (!agreed) {
 		return TR_FAIL(TR_DENIED, "the node's CA is not trusted; nothing was sent");
 	}
-	/* Anybody can present a CA certificate. Only this handshake proves that the CA has signed
-	 * the node's. */
+	/* Anybody can present a CA certificate. Only a second handshake proves that this CA has
+	 * signed the node's certificate. */
 	const char *url = visit->url;
 	memcpy(trust->fingerprint, visit->signer.fingerprint, sizeof(trust->fingerprint));
 	if (!trust_visit_nodes(visit, trust, options->timeout_ms)) {

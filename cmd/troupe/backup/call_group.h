@@ -24,8 +24,8 @@ void tr_call_group_begin(struct tr_call_group *group,
 /* Sends a call. If the client rejects it at once, `take` is not called for it. */
 void tr_call_group_send(struct tr_call_group *group, struct troupe_client *client,
 	const struct troupe_call *call, uint32_t index);
-/* Sends a read of events that does not wait. Unlike other reads of events, it shares a message with other
- * calls, so the caller must bound the size of its response. */
+/* Sends a read of events that must not long-poll. Unlike other reads of events, it is batched into
+ * one message with other calls, so the caller must bound the size of its response. */
 void tr_call_group_send_read(struct tr_call_group *group, struct troupe_client *client,
 	const struct troupe_call *call, uint32_t index);
 /* Waits for all responses, then releases the group. */

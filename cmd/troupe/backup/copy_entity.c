@@ -26,19 +26,19 @@ struct piece {
 };
 
 struct copying {
-	uint64_t begins; /* no earlier record is the entity's */
+	uint64_t begins; /* the entity has no records before this offset */
 	const struct tr_options *options;
 	struct tr_point *point;
 	struct tr_erasures *erasures;
-	struct troupe_client *client; /* NULL: events are counted only */
+	struct troupe_client *client; /* NULL in the first pass, which only counts the events */
 	struct tr_entity target;
 	struct rt_bytes pid;
 	uint32_t shard;
-	uint64_t events, time_ms; /* so far; of the last */
-	uint64_t expired; /* events before the first that the backup has; `events` includes them */
+	uint64_t events, time_ms; /* events read so far, and the time of the last one */
+	uint64_t expired;         /* events that expired before the backup; included in `events` */
 	struct piece pieces[CALL_GROUP_CALLS];
 	uint32_t piece_count;
-	struct rt_arena arena; /* of their payloads */
+	struct rt_arena arena; /* holds the payloads of `pieces` */
 	enum tr_exit code;
 	rt_err err;
 	struct rt_errinfo info;
@@ -124,7 +124,8 @@ static void copying_add(
 	}
 }
 
-/* Returns the malloc'd owners of the copy's first record. The original's id may be a person's. */
+/* Returns the malloc'd `owners` for the copy's first record. It gets a hash of the original
+ * entity's id, because that id may identify a person whom a later erasure names. */
 static struct rt_bytes copying_owners(const struct copying *copying, const struct ps_record *first)
 {
 	struct rt_bytes owners = rt_bytes_dup(first->owners), type, id;
@@ -136,7 +137,7 @@ static struct rt_bytes copying_owners(const struct copying *copying, const struc
 	return owners;
 }
 
-/* The events of a command stay together, unless a call cannot carry them. */
+/* Queues a record's events as one copy command, or one by one if they are too large for a call. */
 static void copying_take(struct copying *copying, const struct ps_record *record)
 {
 	uint64_t upto = copying->point->seq != 0 ? copying->point->seq : UINT64_MAX;
@@ -165,8 +166,8 @@ static void copying_take(struct copying *copying, const struct ps_record *record
 	copying->time_ms = record->time_ms;
 }
 
-/* Returns an error unless the record has the entity's next events. A history whose beginning has
- * expired is copied from its oldest carry on. */
+/* Returns an error unless the record has the entity's next events. If the start of the history has
+ * expired, the copy begins at the oldest carry (a record whose events hold the whole state). */
 static rt_err copying_check(struct copying *copying, const struct ps_record *record)
 {
 	const char *source = copying->options->backup.only;
@@ -215,12 +216,12 @@ static bool copying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	       (copying->point->seq == 0 || copying->events < copying->point->seq);
 }
 
-/* The id may have been deleted and used again. The copy is of the last entity that had it. */
+/* Finds where the last entity with this id begins, since an id may be reused after a deletion. */
 static bool copying_find_beginning(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct copying *copying = arg;
 	struct tr_stored stored = {.shard = copying->shard, .offset = offset, .bytes = bytes};
-	struct rt_errinfo ignored = {0}; /* The next reading reports it. */
+	struct rt_errinfo ignored = {0}; /* The next pass reports any error. */
 	bool belongs = false;
 	if (tr_stored_decode(&stored, &ignored) == RT_OK &&
 		tr_point_includes(copying->point, &stored, &belongs, &ignored) == RT_OK &&
@@ -244,7 +245,7 @@ static enum tr_exit copying_read(struct copying *copying, struct ps_backup *back
 	err = err == RT_OK ? ps_backup_read(backup, &span, copying_visit, copying, &copying->info)
 			   : err;
 	err = err == RT_OK ? copying->err : err;
-	copying->point->most[copying->shard] = most; /* for the next reading */
+	copying->point->most[copying->shard] = most; /* reset for the next pass */
 	if (err == RT_OK && (copying->events == 0 || copying->events < copying->point->seq)) {
 		err = rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
 			"%s has %" PRIu64 " events in %s%s", copying->options->backup.only,

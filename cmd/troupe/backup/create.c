@@ -25,11 +25,11 @@
 
 #define TICK_MS     2u /* longer than one tick of the records' timestamps */
 #define SAY_MS      1000u
-#define PAGE_RECORD 1u /* fields of a Page */
+#define PAGE_RECORD 1u /* field numbers of the message Page */
 #define PAGE_BUSY   2u
 #define PAGE_PAGES  3u
 #define PAGE_SWEEP  4u
-#define PARTS_MAX   4u /* that one run adds while sweeps overtake it */
+#define PARTS_MAX   4u /* most parts that one backup adds while sweeps keep overtaking it */
 
 struct backup_job {
 	const struct tr_options *options;
@@ -44,12 +44,14 @@ struct backup_job {
 	struct {
 		uint64_t offset;
 		bool known;
-	} * asked; /* of each log, in this round */
+	} * asked; /* each log's end, as reported in the current round */
 	uint64_t time_ms;
-	uint64_t left, said_ms; /* records */
+	uint64_t left, said_ms; /* records left to copy; when progress was last printed */
 	struct tr_throttle throttle;
-	bool continues; /* the part before this one was overtaken */
-	bool overtaken; /* the part may lack records, and the sweep that has removed them */
+	bool continues; /* true if the previous part was overtaken by a sweep */
+	/* True if a sweep overtook the copying: the part may lack both the records that the sweep
+	 * removed and the record of the sweep itself. */
+	bool overtaken;
 };
 
 static struct troupe_call backup_job_call(const struct backup_job *job, uint32_t log, char id[16])
@@ -75,7 +77,7 @@ static enum tr_exit backup_job_ask(
 
 /* ---- where the logs end ---- */
 
-/* The first answer says which cluster it is. */
+/* Stores a log's end. The first response also sets the cluster's id and its number of shards. */
 static void backup_job_hear_end(void *arg, uint32_t log, const struct troupe_answer *answer)
 {
 	struct backup_job *job = arg;
@@ -130,9 +132,9 @@ static enum tr_exit backup_job_ask_ends(struct backup_job *job, uint32_t count)
 	return code;
 }
 
-/* Asks for the ends of the logs in three rounds. The meta log stores the progress of process
- * managers without naming the commands that it depends on, so its end is fetched before all others.
- * Its end in the last round is for tokens and the catalog. */
+/* Fetches the ends of the logs in three rounds (struct ps_backup_end). The meta log stores the
+ * progress of process managers without naming the commands that it depends on, so the caller
+ * fetches its end first. The last round fetches it again, to include tokens and the catalog. */
 static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_time_ms)
 {
 	struct ps_backup_end *ends = job->ends;
@@ -187,7 +189,8 @@ static enum tr_exit backup_job_other_future(
 		job->backup->path, log, offset);
 }
 
-/* A record that a sweep has changed cannot be compared. */
+/* Returns true if the record matches the hash of the log's last record in the previous part. A
+ * record that a later sweep has changed cannot be compared, and is accepted. */
 static bool backup_job_continues(
 	const struct backup_job *job, const struct ps_backup_end *known, struct rt_bytes bytes)
 {
@@ -218,7 +221,7 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 		load_sample.busy_us = field.number == PAGE_BUSY ? field.value : load_sample.busy_us;
 		load_sample.pages_us =
 			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
-		/* The meta group's log is whole without its sweeps. */
+		/* The meta group's log is complete even without the records of its sweeps. */
 		job->overtaken =
 			job->overtaken ||
 			(field.number == PAGE_SWEEP && field.value > job->ends[log].first_asked &&
@@ -300,8 +303,9 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
 }
 
-/* A part that a sweep has overtaken can be restored only together with that sweep, so another part
- * follows it at once. Nothing expires before that. */
+/* Adds a part to the backup. If a sweep overtakes the copying, that part can be restored only
+ * together with the sweep's record, so another part is added at once. Nothing expires before
+ * that. */
 static enum tr_exit backup_job_add_parts(struct backup_job *job)
 {
 	for (uint32_t i = 0; i < PARTS_MAX; i++) {
@@ -317,7 +321,8 @@ static enum tr_exit backup_job_add_parts(struct backup_job *job)
 				       "again when `troupe sweep status` shows none");
 }
 
-/* A full part depends on no earlier one, so --full also works after a file was lost. */
+/* Opens and locks the backup. A full part needs no earlier part, so --full works after file
+ * loss. */
 static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
 {
 	const bool moved = job->options->backup.moved;
@@ -338,7 +343,7 @@ static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
 	return tr_keep_check_keys(job->backup, &job->retention, info);
 }
 
-/* The node is called first, so that a wrong address leaves no empty directory. */
+/* Calls the node before it opens the backup, so that a wrong address leaves no empty directory. */
 static enum tr_exit backup_job_run(struct backup_job *job)
 {
 	struct rt_errinfo info = {0};
@@ -362,7 +367,7 @@ static enum tr_exit backup_job_run(struct backup_job *job)
 	return backup_job_add_parts(job);
 }
 
-/* Tells the cluster, which shows the time in its status. The backup is good even if this fails. */
+/* Records the backup's time in the cluster's status. The backup is valid even if this fails. */
 static void backup_job_record(const struct backup_job *job)
 {
 	Troupe__Access__Backup completed = TROUPE__ACCESS__BACKUP__INIT;

@@ -7,19 +7,21 @@
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
 
-/* An earlier order that is dated more than this after a later one was in flight concurrently with
- * it. */
+/* The allowed clock skew. If a process manager's earlier command has a timestamp more than this
+ * after that of its later command, the two were in flight concurrently. */
 #define CLOCKS_DIFFER_MS 60000u
 
-/* Through the log of one shard. */
+/* The state of a scan through one shard's log. */
 struct walk {
 	struct tr_cut *cut;
-	uint64_t *wanted; /* of each shard: the cut has to go at least so far */
+	uint64_t *wanted; /* for each shard, the offset that the cut must reach */
 	bool (*see)(struct walk *walk, const struct tr_stored *stored);
 	uint32_t shard, part;
 	struct tr_entries entries;
 	uint32_t
-		first_part; /* that has an order or an entry after the cut; UINT32_MAX if none has */
+		/* The first part with a command or a run's operation after the cut; UINT32_MAX if
+		 * none. */
+		first_part;
 	rt_err err;
 	struct rt_errinfo *info;
 };
@@ -57,7 +59,8 @@ static void walk_want(struct walk *walk, uint32_t shard, uint64_t offset)
 
 /* ---- causes that records name ---- */
 
-/* Nodes do not validate depends_on, so an offset that did not exist yet is ignored. */
+/* Extends the cut to one cause of a record. Nodes do not validate depends_on, so an offset that did
+ * not exist yet is ignored. */
 static void walk_want_cause(
 	struct walk *walk, const struct tr_stored *stored, struct pr_shard_offset cause)
 {
@@ -126,7 +129,7 @@ static rt_err cut_grow(struct walk *walk, bool all)
 	return RT_OK;
 }
 
-/* ---- orders that come after the cut ---- */
+/* ---- process managers' commands after the cut ---- */
 
 static void cut_find_part(struct tr_cut *cut)
 {
@@ -155,8 +158,9 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 	return true;
 }
 
-/* Wants an order that came before a record of the cut with this time. One that was committed during the
- * backup's last round of requests may lack its own causes, unless it is older than that record. */
+/* Extends the cut to a process manager's command that precedes a record of the cut, whose time is
+ * before_ms. A command that was committed during the backup's last round of requests may lack its
+ * own causes in the backup, so it is included only if it is not newer than that record. */
 static void walk_want_order(struct walk *walk, const struct tr_order *order, uint64_t before_ms)
 {
 	const struct ps_backup_part *last = &walk->cut->backup->parts[cut_last_part(walk->cut)];
@@ -166,8 +170,8 @@ static void walk_want_order(struct walk *walk, const struct tr_order *order, uin
 	}
 }
 
-/* The end of a run brings its commands along. Its depends_on names them too, except for the
- * transactions and effects that an older worker has sent. */
+/* If the record ends a run, extends the cut to that run's commands. The record's depends_on names
+ * them too, except for the transactions and effects that an older worker has sent. */
 static void walk_want_orders_of_ended(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_orders *orders = &walk->cut->orders;

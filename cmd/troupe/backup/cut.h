@@ -4,9 +4,9 @@
  *
  * A cut is a prefix of each shard's log. With each record it includes the records named in its
  * depends_on and in its field `together`. With each command of a process manager it includes the
- * command's journal entry (run_entries.h), and the earlier commands for the same event, since the
- * process manager may have seen their outcomes. These rules only ever extend the cut, so a wrong
- * depends_on adds records and loses none.
+ * run's stored operation for that command (run_entries.h), and the earlier commands for the same
+ * event, since the process manager may have seen their outcomes. These rules only ever extend the
+ * cut, so a wrong depends_on adds records and loses none.
  *
  * Undeclared causes, as when a client sends a command after receiving a response, are included only
  * because the restore point goes by the nodes' clocks. That holds as far as those clocks agree.
@@ -30,8 +30,8 @@ struct tr_cut {
 	 * them. */
 	uint64_t causes;
 	uint32_t part; /* index of the first backup part that contains the whole cut */
-	/* Commands of process managers that are outside the cut although their event is inside it,
-	 * as far as `part` and the parts before it have them. */
+	/* Commands of process managers that are outside the cut although their event is inside it.
+	 * Only the backup parts up to `part` are searched. */
 	struct tr_orders orders;
 };
 

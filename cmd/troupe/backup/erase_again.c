@@ -1,4 +1,5 @@
-/* erase_again.c - reads the logged erasures, finds their entities in a backup, and drafts patches. */
+/* erase_again.c - reads the logged erasures, finds their entities in a backup, and drafts
+ * patches. */
 #include "cmd/troupe/backup/erase_again.h"
 
 #include "actors/call/call.h"
@@ -126,8 +127,8 @@ void tr_erase_again_take_meta(struct tr_erase_again *again, const struct ps_reco
 	}
 }
 
-/* A module's type enters the catalog like a worker's. Its marks go beside it, since those of earlier builds
- * need not fit the declaration. */
+/* Adds a C module's type to the catalog, like a worker's type. Its markers of personal fields are
+ * passed separately, because the markers from earlier builds may not match the declaration. */
 static void again_declare(struct tr_erase_again *again, struct rt_bytes declaration)
 {
 	Troupe__Work__Type *type =
@@ -188,15 +189,16 @@ void tr_erase_again_prepare(struct tr_erase_again *again)
 
 struct again_entity {
 	struct rt_bytes pid;
-	struct ac_draft *draft; /* NULL if it needs no further pass */
-	uint64_t last;          /* the offset of its last record that was drafted */
-	bool restarts;          /* the draft needs the history again */
-	/* The id may be used again, and each of its entities gets a draft of its own. */
+	struct ac_draft *draft; /* NULL if the entity needs no further pass */
+	uint64_t last;          /* offset of the last record passed to the draft */
+	bool restarts;          /* the draft must reread the history from its start */
+	/* An id may be reused after a deletion, and each entity that had it gets its own draft. The
+	 * current draft covers the records from this offset on. */
 	uint64_t from;
 	bool has_ended;
 };
 
-/* A tombstone whose owners only the log of removals knows. */
+/* The owners of a tombstone, if they are stored only in the log of removals (removal_log.h). */
 struct again_owned {
 	struct rt_bytes offset, owners;
 };
@@ -284,18 +286,19 @@ static bool again_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 		pass->shard->found(pass->shard->arg, entity->pid, 0);
 	} else if (pass->drafts && entity != NULL && entity->draft != NULL && !entity->restarts &&
 		   !entity->has_ended && offset >= entity->from) {
-		/* Lent for this record alone: the next entity with this id has other owners. */
+		/* Set the owners for this record only: a later entity with this id has other
+		 * owners. */
 		struct ac_plan_touched *touched =
 			ps_pid_table_put(&pass->again->plan.touched, record.pid);
 		touched->owners = record.owners;
-		touched->told = UINT64_MAX; /* A restore has no projections to tell. */
+		touched->told = UINT64_MAX; /* A restore has no projections to notify. */
 		again_draft(pass, entity, offset, bytes, record.boundary == PS_BOUNDARY_ENDS);
 		touched->owners = (struct rt_bytes){0};
 	}
 	return true;
 }
 
-/* Returns true if the entity needs another pass. */
+/* Finishes the entity's draft and adds its patch. Returns true if the entity needs another pass. */
 static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 {
 	struct ac_drafted drafted;
@@ -319,7 +322,8 @@ static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 	entity->has_ended = false;
 	entity->draft =
 		goes_on ? ac_draft_new(&pass->again->plan, entity->pid, entity->last) : NULL;
-	pass->again->plan.now_ms += drafted.events; /* The next part gets other stand-ins. */
+	/* The next patch must use different stand-ins (replacement values). */
+	pass->again->plan.now_ms += drafted.events;
 	return goes_on;
 }
 
@@ -340,7 +344,7 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 		pass.drafts = true) {
 		err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
 		if (err == RT_OK && !pass.drafts && pass.owned.count > 0) {
-			/* Each entry came after its tombstone. */
+			/* Read again: each tombstone came before the entry with its owners. */
 			err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
 		}
 		more = !pass.drafts && pass.entities.count > 0;
@@ -371,7 +375,7 @@ struct again_history {
 	struct rt_errinfo *info;
 };
 
-/* The id may have been used before. */
+/* Starts a new draft if there is none, or if the record begins a new entity with the same id. */
 static void again_begin_history(struct again_history *history, const struct ps_record *record)
 {
 	if (history->draft == NULL || record->first_seq == 1) {

@@ -13,7 +13,7 @@
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 
-#define ROW_KEY   1u /* the field of a table's Row */
+#define ROW_KEY   1u /* field number of `key` in the message Row */
 #define NAMED_MAX 10u
 
 struct erasures_entity {
@@ -23,20 +23,21 @@ struct erasures_entity {
 	uint64_t drafted;          /* the last offset that the restore's own patches change, or 0 */
 	uint64_t ends;             /* the offset of its last restored tombstone, or 0 */
 	bool is_restored, is_erased;
-	bool is_named; /* it names the subject of an erasure after the restore point */
+	bool is_named; /* the entity names a person who was erased after the restore point */
 };
 
 struct erasures_scan {
 	struct tr_erasures *erasures;
 	uint32_t shard;
 	uint64_t least; /* the restore has at least the records up to this offset */
-	bool undoes;    /* the patches after `least` do not count */
+	bool undoes;    /* --undo-erasures: ignore the patches after `least` */
 	bool has_patches;
 	bool is_newest;     /* the backup that is being read has the newest meta log */
 	bool has_read_meta; /* a newer backup than the chosen one was read */
 };
 
-/* A leader notes each erasure in the meta log, so without one the older records need not be read. */
+/* Scans the meta log for erasures. A leader notes each erasure there, so if there is no such note,
+ * the shards' older records need not be read. */
 static bool erasures_visit_meta(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct erasures_scan *scan = arg;
@@ -67,7 +68,8 @@ static struct erasures_entity *erasures_put_logged(const struct erasures_scan *s
 	return entity;
 }
 
-/* Takes what is left of tombstones and patches that the newer runs no longer have. */
+/* Reads the entries of the log of removals in a record. They preserve what remains of the
+ * tombstones and patches that newer backups no longer have. */
 static void erasures_take_entries(const struct erasures_scan *scan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
@@ -93,7 +95,8 @@ static void erasures_take_entries(const struct erasures_scan *scan, const struct
 	}
 }
 
-/* If the owner comes back, so must its fields in other entities. */
+/* Returns true if the patch erases a deleted owner's fields in another entity. Such a patch is
+ * skipped: if the restore brings the owner back, those fields must come back too. */
 static bool erasures_follow_deletion(const struct ps_record *record)
 {
 	Troupe__Patch *patch = ps_patch_unpack(record);
@@ -108,7 +111,7 @@ static bool erasures_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct tr_erasures *erasures = scan->erasures;
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK) {
-		return true; /* If it is restored, that reports the damage. */
+		return true; /* The damage is reported later, if the record is restored. */
 	}
 	if (rt_bytes_is(record.pid, AC_REMOVAL_LOG_PID)) {
 		erasures_take_entries(scan, &record);
@@ -127,7 +130,7 @@ static bool erasures_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* Reading a patch twice does no harm. */
+/* Collects the patches and tombstones of all shards. Reading a patch twice does no harm. */
 static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup *backup,
 	const struct tr_point *point, struct rt_errinfo *info)
 {
@@ -139,7 +142,8 @@ static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup 
 		span.log = scan->shard;
 		span.from = scan->has_patches ? 1 : scan->least + 1;
 		RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
-		/* The note follows the patches, and a patch builds on the earlier ones. */
+		/* Patches can exist before the meta log notes their erasure. Each patch builds on
+		 * earlier ones, so read the shard again from its start. */
 		if (span.from > 1 && scan->erasures->patches[scan->shard].count > 0) {
 			span.from = 1;
 			RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
@@ -175,7 +179,7 @@ static void erasures_note_named(void *arg, struct rt_bytes pid, uint64_t patched
 	struct erasures_entity *entity = ps_pid_table_put(&scan->erasures->entities, pid);
 	entity->shard = scan->shard;
 	entity->drafted = patched;
-	/* A position has no time, so an erasure may be older than it. */
+	/* A restore point given as a position has no time, so the erasure may precede it. */
 	entity->is_named = patched != 0 || scan->erasures->again.after_ms != 0;
 }
 
@@ -201,7 +205,8 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 		.shard_count = backup->log_count - 1,
 		.entities.entry_size = sizeof(struct erasures_entity),
 		.logged.entry_size = sizeof(struct erasures_entity)};
-	/* The copy of one entity may have events that an earlier sweep has removed. */
+	/* With --only, all erasures count: the copy may have events that an earlier sweep
+	 * removed. */
 	tr_erase_again_init(&erasures->again, options->backup.only != NULL ? 0 : point->time_ms,
 		erasures->shard_count);
 	scan.is_newest = true;
@@ -211,7 +216,7 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 	scan.is_newest = !scan.has_read_meta;
 	rt_err err = erasures_scan_backup(&scan, backup, point, &info);
 	tr_erase_again_prepare(&erasures->again);
-	/* The owner of a value may be named only after the chosen run. */
+	/* Prefer the newest backup of the same backup set: only it may name a value's owner. */
 	const bool goes_on = newest == RT_OK && erasures->newest != NULL &&
 			     erasures->newest->parts[0].number == backup->parts[0].number;
 	err = err == RT_OK ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
@@ -243,7 +248,8 @@ void tr_erasures_done(struct tr_erasures *erasures)
 	pr_buffer_clear(&erasures->record);
 }
 
-/* The log of removals has hashes, so an entity is looked up there when its history begins. */
+/* Returns the entry of the record's entity, or NULL. The log of removals has only hashes of ids, so
+ * it is searched only at the record that begins the entity's history. */
 static struct erasures_entity *erasures_find(
 	struct tr_erasures *erasures, const struct ps_record *record)
 {
@@ -263,7 +269,8 @@ static struct erasures_entity *erasures_find(
 	return entity;
 }
 
-/* Changes the record to the malloc'd `patched`, unless that is empty, and removes its reply. */
+/* Replaces the record with `patched`, unless that is empty, and strips its reply. Frees
+ * `patched`. */
 static rt_err erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *stored,
 	struct rt_bytes patched, struct rt_errinfo *info)
 {
@@ -273,7 +280,7 @@ static rt_err erasures_rewrite(struct tr_erasures *erasures, struct tr_stored *s
 	edit.strips = edit.record.stripped == PS_STRIPPED_NOT && edit.record.command_id.size > 0;
 	ps_sweep_rewrite(&edit, edit.record.needs_sweep, &record);
 	rt_bytes_free(patched);
-	pr_buffer_clear(&erasures->record); /* `stored` may have pointed into it. */
+	pr_buffer_clear(&erasures->record); /* Freed last: `stored` may point into it. */
 	erasures->record = record;
 	stored->bytes = rt_bytes_of(record.data, record.size);
 	return tr_stored_decode(stored, info);

@@ -1,8 +1,8 @@
 /*
- * erasures.h - repeats erasures and redactions on the records that are restored, whatever the restore
- * point is. It also finds the entities that were deleted after that point.
+ * erasures.h - repeats erasures and redactions on the records that are restored, whatever the
+ * restore point is. It also finds the entities that were deleted after that point.
  *
- * It uses the patches in the newest run of the backup, so it needs neither the application nor a node.
+ * It uses the patches in the newest backup, so it needs neither the application nor a node.
  */
 #ifndef CMD_TROUPE_BACKUP_ERASURES_H
 #define CMD_TROUPE_BACKUP_ERASURES_H
@@ -15,43 +15,47 @@
 #include "proto/json.h"
 
 struct tr_erasures {
-	struct ps_patches *patches; /* of each shard */
+	struct ps_patches *patches; /* one set for each shard */
 	uint32_t shard_count;
 	struct ps_pid_table entities;
-	struct ps_pid_table logged; /* those of which the log of removals has only a hash */
+	struct ps_pid_table logged; /* entities known only by a hash in the log of removals */
 	struct tr_erase_again again;
-	struct ps_backup *newest; /* NULL unless there is a later run than the chosen one */
-	struct pr_buffer record;  /* the last one that was changed */
+	struct ps_backup *newest; /* NULL unless a newer backup than the chosen one exists */
+	struct pr_buffer record;  /* holds the record that was changed last */
 };
 
-/* Reads the patches. If later runs cannot be read, it says so on standard error and goes on. */
+/* Reads the patches. If newer backups cannot be read, warns on standard error and continues. */
 void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
 	struct ps_backup *backup, const struct tr_point *point);
 void tr_erasures_done(struct tr_erasures *erasures);
 
-/* Changes the record, whose new bytes are then valid until the next call. */
+/* Applies the patches to a record. The record's new bytes are valid until the next call. */
 RT_NODISCARD rt_err tr_erasures_apply(
 	struct tr_erasures *erasures, struct tr_stored *stored, struct rt_errinfo *info);
-/* Does so for a record that is not in the log, and follows its entity's records below next->offset. */
+/* Like tr_erasures_apply, for a record that is not in the log. The record is treated as following
+ * its entity's records below next->offset. */
 RT_NODISCARD rt_err tr_erasures_apply_next(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, struct tr_stored *next, struct rt_errinfo *info);
-/* Appends what was erased again, and which deleted entities are back, as lines or JSON members.
- * `ends` has the last restored offset of each shard. */
+/* Appends how many entities were erased again, and which deleted entities the restore brings back,
+ * as text or JSON members. `ends` has the last restored offset of each shard. */
 void tr_erasures_report(
 	const struct tr_erasures *erasures, const uint64_t *ends, bool json, struct pr_buffer *out);
-/* Returns true if anything is known to be erased or deleted. Restoring records does not change the result. */
+/* Returns true if anything is known to be erased or deleted. Restoring records does not change the
+ * result. */
 bool tr_erasures_exist(const struct tr_erasures *erasures);
 /* Returns true if the entity has been erased or deleted at some time. */
 bool tr_erasures_concern(const struct tr_erasures *erasures, struct rt_bytes pid);
-/* Returns true if a tombstone of such an entity was restored after this offset. */
+/* Returns true if the entity was erased or deleted, and has a restored tombstone at or after
+ * `offset`. */
 bool tr_erasures_end_after(
 	const struct tr_erasures *erasures, struct rt_bytes pid, uint64_t offset);
-/* Returns true if the entity is erased after the cut, whose shards end at these offsets. */
+/* Returns true if the entity is erased after the cut. `ends` has each shard's last offset in it. */
 bool tr_erasures_come_later(
 	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends);
-/* Returns true if any erasure or redaction follows the cut, whether or not its entities were restored. */
+/* Returns true if any erasure or redaction follows the cut, whether or not its entities were
+ * restored. */
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends);
-/* Puts the types of the restored ones among these entities into a table of keys. */
+/* Adds to `out`, as keys, the types of the restored entities that are erased after the cut. */
 void tr_erasures_list_later_types(
 	const struct tr_erasures *erasures, const uint64_t *ends, struct ps_pid_table *out);
 

@@ -1,4 +1,4 @@
-/* held_timers.c - follows the rows of erased entities through the restored records. */
+/* held_timers.c - tracks the timer rows of erased entities through the restored records. */
 #include "cmd/troupe/backup/held_timers.h"
 
 #include <stdio.h>
@@ -15,8 +15,8 @@ struct held_row {
 	struct rt_bytes key; /* the shard, the row's persistence id and its name */
 	uint32_t shard;
 	uint64_t ticket;
-	bool is_lock;           /* `timers` then has the row unchanged */
-	struct rt_bytes timers; /* malloc'd: the row as it is to be set */
+	bool is_lock;           /* true for a transaction's lock, whose row is unchanged */
+	struct rt_bytes timers; /* the packed row to write; malloc'd */
 };
 
 void tr_held_timers_init(struct tr_held_timers *held, struct tr_erasures *erasures)
@@ -63,7 +63,8 @@ static struct ps_timer held_hold(struct ps_timer timer)
 	return timer;
 }
 
-/* The record that has ended a row may have been swept before it was backed up. The sweep then says so. */
+/* Drops the rows that a sweep's record shows to have ended. The record that ended such a row may
+ * have been swept before it was backed up. */
 static void held_take_sweep(struct tr_held_timers *held, const struct tr_stored *stored)
 {
 	struct ps_sweep_record sweep = {.offset = stored->offset};
@@ -120,7 +121,8 @@ void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *st
 	}
 }
 
-/* The timers of an entity that is deleted at the restore point never fire, and go with its history. */
+/* The timers of an entity that is already deleted at the restore point are not held: they never
+ * fire, and are removed with the entity's history. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends)
 {
 	struct held_row *row;
