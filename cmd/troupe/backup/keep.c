@@ -1,4 +1,4 @@
-/* keep.c - the command line's side of generations: reads the options, reports what is removed, and
+/* keep.c - reads the options for the retention of backup sets, reports which files are removed, and
  * implements troupe backup expired. */
 #include "cmd/troupe/backup/keep.h"
 
@@ -21,8 +21,9 @@
 
 /* ---- options ---- */
 
-/* A period needs a unit and at least a day, so that 35 or 3m, typed for days or months, removes
- * nothing. For the same reason "latest" is a word: other tools read 0 as "no limit". */
+/* Parses --keep. The period needs a unit and must be at least a day, so that 35 or 3m, meant as
+ * days or months, removes nothing. For the same reason a period of zero is written "latest": other
+ * tools read 0 as "no limit". */
 static rt_err keep_read_period(const char *text, uint64_t *out_ms, struct rt_errinfo *info)
 {
 	const struct rt_bytes typed = rt_text_trim(rt_bytes_str(text));
@@ -99,8 +100,8 @@ rt_err tr_keep_read(const struct tr_options *options, const char *path, struct p
 	return out->keys != NULL ? keep_check_keys_path(out->keys, path, info) : RT_OK;
 }
 
-/* The current key is checked even if a new generation is due. Otherwise a mistyped or unmounted
- * directory would silently get the next key. */
+/* The current key is checked even if a new backup set is due. Otherwise the next key would silently
+ * be written to a mistyped or unmounted directory. */
 rt_err tr_keep_check_keys(
 	struct ps_backup *backup, const struct ps_retention *retention, struct rt_errinfo *info)
 {
@@ -212,8 +213,8 @@ enum tr_exit tr_keep_dry_run(
 
 /* ---- troupe backup expired ---- */
 
-/* Only bare names match. A path may be a file of another backup, further down in the same
- * bucket. */
+/* Prints the names on standard input that are expired backup files. Only bare names match, because
+ * a path may belong to another backup further down in the same bucket. */
 static void keep_filter_names(uint32_t oldest_kept)
 {
 	char *line = NULL;

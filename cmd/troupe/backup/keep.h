@@ -1,6 +1,6 @@
 /*
- * keep.h - the options of `troupe backup` that concern generations: --keep, --full, --keys and
- * --dry-run.
+ * keep.h - the options of `troupe backup` that manage backup sets (a full backup with its
+ * increments): --keep, --full, --keys and --dry-run.
  */
 #ifndef CMD_TROUPE_BACKUP_KEEP_H
 #define CMD_TROUPE_BACKUP_KEEP_H
@@ -13,13 +13,13 @@
  * or do not suit that path. */
 RT_NODISCARD rt_err tr_keep_read(const struct tr_options *options, const char *path,
 	struct ps_retention *out, struct rt_errinfo *info);
-/* Checks that a part can be added to this backup with these keys, or without any. */
+/* Checks that the backup can be extended with the keys of --keys, or without that option. */
 RT_NODISCARD rt_err tr_keep_check_keys(
 	struct ps_backup *backup, const struct ps_retention *retention, struct rt_errinfo *info);
-/* Prints the part that was just added and, with --keep, removes what has expired. */
+/* Prints the backup part that was just written and, with --keep, removes the expired sets. */
 enum tr_exit tr_keep_finish(const struct tr_options *options, const struct ps_backup *backup,
 	const struct ps_backup_plan *plan);
-/* Prints what a run would do, and changes nothing. */
+/* Prints what `troupe backup` would write and remove, and changes nothing. */
 enum tr_exit tr_keep_dry_run(
 	const struct tr_options *options, const char *path, const struct ps_retention *retention);
 

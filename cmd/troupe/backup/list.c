@@ -86,17 +86,17 @@ void tr_backup_add_part(const struct tr_options *options, struct pr_buffer *line
 	pr_buffer_str(line, part->path);
 }
 
-/* ---- all generations ---- */
+/* ---- all backup sets ---- */
 
-/* One pass over the generations of a backup, oldest first. */
+/* One pass over all backup sets (a full backup with its increments), oldest first. */
 struct generation_pass {
 	const struct tr_options *options;
 	rt_err (*visit)(struct generation_pass *pass, struct ps_backup *generation,
 		struct rt_errinfo *info);
-	enum tr_exit code;   /* of damage, or else of the first failure */
-	uint32_t sound;      /* parts that were verified */
-	uint64_t records;    /* in those parts */
-	uint32_t last_sound; /* the number of the last of them */
+	enum tr_exit code;   /* the exit code of any corruption, else of the first failure */
+	uint32_t sound;      /* the number of backup parts that were verified */
+	uint64_t records;    /* the number of records in the verified parts */
+	uint32_t last_sound; /* the backup number of the last verified part */
 };
 
 static rt_err pass_visit_generation(struct generation_pass *pass, const struct ps_backup *newest,
@@ -125,8 +125,8 @@ static void pass_note(struct generation_pass *pass, rt_err err, const struct rt_
 	pass->code = pass->code == TR_DONE || err == RT_E_CORRUPT ? code : pass->code;
 }
 
-/* Goes on after a failure, because a generation does not depend on any other. Returns the result of
- * the newest generation. */
+/* Visits each backup set, and continues after a failure, because the sets are independent of each
+ * other. Returns the result for the newest set. */
 static rt_err pass_run(struct generation_pass *pass)
 {
 	struct ps_backup *newest = NULL;
@@ -154,7 +154,7 @@ static rt_err pass_run(struct generation_pass *pass)
 		err = pass_visit_generation(pass, newest, first, next - 1, &info);
 		pass_note(pass, err, &info);
 		if (err == RT_E_INVAL && pass->options->backup.keys == NULL) {
-			break; /* All later generations need --keys too. */
+			break; /* All later backup sets need --keys too. */
 		}
 	}
 	if (newest->unfinished) {

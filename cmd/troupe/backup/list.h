@@ -10,8 +10,8 @@
 #include "persistence/backup/backup.h"
 #include "proto/json.h"
 
-/* Appends one line about a part, without the newline. With --json it is an object that the caller
- * must close. */
+/* Appends one line about a backup part, without the newline. With --json the line is an object that
+ * the caller must close. */
 void tr_backup_add_part(const struct tr_options *options, struct pr_buffer *line,
 	const struct ps_backup *backup, const struct ps_backup_part *part);
 /* Appends the shards' offsets as the JSON member "position", after a comma. */

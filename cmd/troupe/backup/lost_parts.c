@@ -1,4 +1,4 @@
-/* lost_parts.c - counts the events of each transaction until it is whole. */
+/* lost_parts.c - counts the events of each transaction until all of them have been restored. */
 #include "cmd/troupe/backup/lost_parts.h"
 
 #include <inttypes.h>
@@ -11,7 +11,7 @@
 
 struct open_transaction {
 	struct rt_bytes id;
-	char *entity; /* of the first part that was restored, as TYPE/ID */
+	char *entity; /* TYPE/ID of the first restored part */
 	uint64_t seq;
 	uint32_t events;
 };

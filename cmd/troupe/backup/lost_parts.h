@@ -1,9 +1,9 @@
 /*
- * lost_parts.h - finds the transactions of which a restore with --accept-loss has only some parts.
+ * lost_parts.h - finds the transactions that a restore with --accept-loss restores only in part.
  *
- * The last part of a transaction knows how many events all parts have, and so does each release. The restore
- * cannot tell which sweep has removed a missing part, so it also lists parts that were gone at the restore
- * point.
+ * The record of a transaction's last part holds the total number of events in all parts, and so
+ * does each record that releases a lock. The restore cannot tell which sweep has removed a missing
+ * part, so it also lists parts that were already gone at the restore point.
  */
 #ifndef CMD_TROUPE_BACKUP_LOST_PARTS_H
 #define CMD_TROUPE_BACKUP_LOST_PARTS_H
@@ -12,13 +12,14 @@
 #include "persistence/record.h"
 #include "proto/json.h"
 
-struct tr_lost_parts { /* zeroed at first */
+struct tr_lost_parts { /* must start zeroed */
 	struct ps_pid_table open;
 };
 
-/* Pass each restored record. */
+/* Counts a record's events toward its transaction. Call it for each restored record. */
 void tr_lost_parts_take(struct tr_lost_parts *parts, const struct ps_record *record);
-/* Appends a line or the JSON member "torn". Without `has_loss` nothing is listed. */
+/* Appends the incomplete transactions, as a line of text or as the JSON member "torn". Lists none
+ * unless `has_loss` is true. */
 void tr_lost_parts_report(
 	const struct tr_lost_parts *parts, bool has_loss, bool json, struct pr_buffer *out);
 void tr_lost_parts_done(struct tr_lost_parts *parts);

@@ -1,4 +1,5 @@
-/* open_locks.c - clears the locks that have no verdict, and erases the prepared records of the others. */
+/* open_locks.c - clears the locks of undecided transactions, and repeats erasures in the prepared
+ * records of committed transactions. */
 #include "cmd/troupe/backup/open_locks.h"
 
 #include "persistence/events.h"
@@ -10,16 +11,17 @@ struct locks_verdict {
 };
 
 struct locks_reading {
-	struct ps_pid_table verdicts; /* of the transactions that have an open lock */
-	uint64_t end;                 /* the last restored offset of the shard that is read */
+	struct ps_pid_table verdicts; /* the outcomes of the transactions with an open lock */
+	uint64_t end;                 /* the last restored offset of the shard being read */
 };
 
 struct locks_search {
 	const struct tr_open_lock *lock;
-	uint64_t offset; /* of the release, or 0 */
+	uint64_t offset; /* the offset of the record that releases the lock; 0 if none was found */
 };
 
-/* A locked entity writes nothing before its release. */
+/* Looks for the record that releases the lock. Only the entity's next transaction record can be
+ * that record, because a locked entity writes nothing before the release. */
 static bool locks_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct locks_search *search = arg;
@@ -49,7 +51,7 @@ static rt_err locks_find_release(
 	return ps_backup_read(backup, &rest, locks_visit, search, info);
 }
 
-/* Returns the record, malloc'd, with its timers held. */
+/* Returns the encoded record, malloc'd. Timers that may send erased values are put on hold. */
 static struct rt_bytes locks_pack(
 	struct tr_held_timers *held, struct ps_record record, const uint64_t *ends)
 {
@@ -67,8 +69,9 @@ static struct rt_bytes locks_pack(
 	return rt_bytes_of(bytes, size);
 }
 
-/* Gives the prepared record the patches of its release, which a sweep may have kept out of the backup.
- * Whatever they leave is erased by a draft. `stored` is valid after an error too. */
+/* Applies the erasure patches of the record that releases the lock to the prepared record. A sweep
+ * may have kept those patches out of the backup, so the restore erases any remaining values with a
+ * patch of its own (erase_again.h). `stored` is valid after an error too. */
 static rt_err locks_patch(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, const struct tr_open_lock *lock, struct tr_stored *stored,
 	struct rt_errinfo *info)
@@ -98,7 +101,7 @@ static void locks_complete(struct tr_held_timers *held, struct ps_backup *backup
 	struct tr_stored stored = lock->prepared;
 	struct ps_timer row = lock->row;
 	struct rt_errinfo why = {0};
-	/* The prepared record may be the first one of its entity that names an erased subject. */
+	/* The prepared record may be the entity's first record that names an erased person. */
 	if ((tr_erasures_concern(held->erasures, stored.record.pid) ||
 		    ac_subjects_are_named(&held->erasures->again.plan.subjects, &stored.record)) &&
 		locks_patch(held->erasures, backup, ends, lock, &stored, &why) != RT_OK) {
@@ -123,8 +126,9 @@ static void locks_note_verdict(struct locks_reading *reading, struct rt_bytes pa
 	}
 }
 
-/* Either sign can be missing: a sweep may leave only the row of a part's record, and a recovery can bring
- * a lock back whose verdict's row was cleared. */
+/* Collects transaction outcomes from both the records of the parts and the verdict rows, because
+ * either can be missing. A sweep may leave only the row of a part's record, and a recovery can
+ * bring back a lock whose verdict row was cleared. */
 static bool locks_visit_restored(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct locks_reading *reading = arg;
@@ -155,7 +159,8 @@ rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup
 	for (size_t cursor = 0; tr_held_timers_next_lock(held, &cursor, &lock);) {
 		(void)ps_pid_table_put(
 			&reading.verdicts, rt_bytes_of(lock.together.id, PR_TOGETHER_ID));
-		/* A position has no time, and an erasure of swept entities leaves no patch. */
+		/* Compare with the time of the lock too: a restore point that is a position has no
+		 * time, and erasing entities that were already swept leaves no patch. */
 		follows =
 			follows || held->erasures->again.newest_ms >= lock.prepared.record.time_ms;
 	}

@@ -11,7 +11,7 @@
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 
-#define REOPENED_MAX 1024u /* events that a row of finished events may get as exceptions */
+#define REOPENED_MAX 1024u /* the most events that a restore adds to one Finished.except */
 
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 {
@@ -22,7 +22,7 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 						       stored->record.depends_on, &out->event)) {
 		return false;
 	}
-	/* The journal's entry for a command has the same id, and comes just before the command. */
+	/* The "$journal" entry for a command has the same id, and sorts just before the command. */
 	struct rt_bytes type, id;
 	ac_pid_split(stored->record.pid, &type, &id);
 	out->number = 2 * ac_job_command_number(stored->record.command_id) +
@@ -100,7 +100,7 @@ bool tr_orders_precedes(
 	       orders_compare(other, order) < 0;
 }
 
-/* ---- how far process managers are ---- */
+/* ---- the progress of process managers ---- */
 
 static uint64_t orders_bound(const struct tr_orders *orders, uint32_t key, uint32_t shard)
 {
@@ -137,7 +137,7 @@ static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key
 	return payload;
 }
 
-/* Adds the events whose orders the restore leaves out to the row's unfinished events. */
+/* Adds the events whose commands the restore leaves out to the row's unfinished events. */
 static void orders_add_exceptions(const struct tr_orders *orders, Troupe__Consumer__Finished *row)
 {
 	const struct tr_order least = {
@@ -161,7 +161,7 @@ static void orders_add_exceptions(const struct tr_orders *orders, Troupe__Consum
 	qsort(row->except, row->n_except, sizeof(*row->except), rt_compare_u64);
 }
 
-/* Rewinds a row of a table "finished-KEY". An empty result says nothing. */
+/* Rewinds a row of a table "finished-KEY". An empty result claims no event as finished. */
 static struct rt_bytes orders_reopen(
 	const struct tr_orders *orders, struct rt_bytes payload, struct rt_arena *arena)
 {

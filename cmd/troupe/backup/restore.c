@@ -1,5 +1,5 @@
-/* restore.c - troupe restore: turns a cut of a backup into the data of a new cluster's first node.
- * The store is built in a temporary directory, and renamed into place when it is complete. */
+/* restore.c - troupe restore: turns a cut of a backup (cut.h) into the data of a new cluster's
+ * first node. The store is built in a temporary directory, and renamed into place when complete. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -29,7 +29,8 @@ static rt_err restore_make(struct tr_restoring *restoring, const char *dir, cons
 	struct ps_store *store;
 	RT_TRY(tr_restoring_fill(restoring, beside, info));
 	RT_TRY(ps_store_open(&(struct ps_store_options){.dir = beside}, &store, info));
-	/* A node would show the swept records to its feed's readers until it had done this. */
+	/* Finish the sweeps now. A node would serve the removed records in its feed until it had
+	 * finished the sweeps itself. */
 	struct rt_errinfo why = {0};
 	if (ps_sweeps_finish(store, &why) != RT_OK) {
 		tr_terminal_error("data that was removed before the backup is back until the node "
@@ -135,8 +136,8 @@ static void restore_print(
 	(void)tr_print_line(&line);
 }
 
-/* Warns if root owns the data, as after sudo. Changing the owner here would make root act in a
- * directory that another user may alter. */
+/* Warns if root owns the data, as after sudo. The owner is not changed here, because root would
+ * then act in a directory that another user can modify. */
 static void restore_check_owner(const char *dir)
 {
 	char *parent = ps_path(dir, "..");

@@ -14,7 +14,7 @@
 #include "runtime/base/text.h"
 #include "sharding/replica/history.h"
 
-/* Returns when a record was written, or 0 for a record without a wall-clock time, such as Raft's. */
+/* Returns when a record was written, or 0 if it has no wall-clock time, as in Raft's records. */
 static uint64_t point_time_of(const struct ps_record *record)
 {
 	return record->kind == PS_KIND_COMMAND || record->kind == PS_KIND_PATCH ||
@@ -62,8 +62,8 @@ rt_err tr_point_includes(
 	return point->marks[shard] != 0 ? point_check_mark(point, stored, info) : RT_OK;
 }
 
-/* Selects a time. The records of every backup taken by then are included, whatever the clock of a
- * node said. */
+/* Sets the restore point to a time. The records of every backup taken by that time are included,
+ * whatever timestamps the nodes' clocks gave them. */
 static void point_set_time(const struct ps_backup *backup, uint64_t time_ms, struct tr_point *out)
 {
 	const struct ps_backup_part *last = ps_backup_last(backup);
@@ -80,7 +80,7 @@ static void point_set_time(const struct ps_backup *backup, uint64_t time_ms, str
 
 /* The first event of a shard. */
 struct first_event {
-	uint64_t offset, time_ms; /* 0: there is none */
+	uint64_t offset, time_ms; /* both are 0 if the shard has no event */
 };
 
 static bool point_find_event(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -141,7 +141,8 @@ static rt_err point_read_time(
 	return point_check_not_empty(backup, out, info);
 }
 
-/* Beyond the log ends of its second round of requests, a backup may lack causes. */
+/* Rejects an offset beyond the log end that the backup read in its second round (struct
+ * ps_backup_end). The backup may lack the records that later records depend on. */
 static rt_err point_check_place(
 	const struct ps_backup *backup, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
@@ -165,7 +166,7 @@ static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return false;
 }
 
-/* Selects the last moment at which none of these shards had gone beyond its offset. */
+/* Sets the restore point to the last time at which no shard in `places` had passed its offset. */
 static rt_err point_read_places(struct ps_backup *backup, const struct pr_shard_offsets *places,
 	struct tr_point *out, struct rt_errinfo *info)
 {

@@ -1,4 +1,4 @@
-/* restore_store.c - copies the records of a cut into a store, and repeats the erasures on the way. */
+/* restore_store.c - copies the records of a cut into a store, and repeats the erasures in them. */
 #include "cmd/troupe/backup/restore_store.h"
 
 #include <inttypes.h>
@@ -9,9 +9,10 @@
 #include "runtime/base/assert.h"
 #include "sharding/replica/restart_mark.h"
 
-#define SAY_EVERY (1u << 20) /* records */
+#define SAY_EVERY (1u << 20) /* records between progress messages */
 
-/* A record that a later sweep has only erased lacks nothing that the restore should have. */
+/* Notes the newest sweep that has removed data from the shard. A record in which a sweep has only
+ * erased values does not count, because the restore would erase those values too. */
 static void restoring_note_sweep(struct tr_restoring *restoring, const struct tr_stored *stored)
 {
 	const struct ps_record *record = &stored->record;
@@ -63,8 +64,8 @@ static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes
 	return restoring->err == RT_OK;
 }
 
-/* Marks a log as committed, with node 1 as its only member, so that its earlier memberships are
- * never read. */
+/* Records that the whole log is committed and that node 1 is its only member, so that the log's
+ * earlier Raft memberships are never read. */
 static rt_err restoring_mark(struct tr_restoring *restoring, uint32_t log)
 {
 	uint64_t last = ps_store_last_offset(restoring->store, log);
@@ -83,8 +84,8 @@ static rt_err restoring_mark(struct tr_restoring *restoring, uint32_t log)
 	return err;
 }
 
-/* Without the records that a later sweep has removed, the point may lack entities, the old events of
- * others, and timers that were pending. */
+/* Fails, unless --accept-loss is given, if a later sweep has removed records of the restore point.
+ * The restore could then lack whole entities, old events, and timers that were pending. */
 static rt_err restoring_check_sweeps(const struct tr_restoring *restoring)
 {
 	const struct tr_cut *cut = &restoring->cut;

@@ -1,6 +1,6 @@
 /*
- * restore_store.h - fills a new store with a cut of a backup, and makes it the first node of a new
- * cluster. The sweeps that the cut has are not applied yet.
+ * restore_store.h - fills a new store with a cut of a backup (cut.h), and makes the store the first
+ * node of a new cluster. The caller must still apply the sweeps in the cut.
  *
  * Threads: one thread.
  */
@@ -15,7 +15,7 @@
 #include "sharding/recover/recover.h"
 
 struct tr_restoring {
-	/* The outcome. */
+	/* The results of the restore, for the caller to read. */
 	struct tr_cut cut;
 	struct tr_erasures *erasures;
 	struct tr_held_timers held;
@@ -27,17 +27,17 @@ struct tr_restoring {
 	struct ps_bulk_load *fill;
 	struct ac_versions versions;
 	struct rt_arena arena;
-	uint64_t *terms; /* of each log's last record */
-	uint64_t *needs; /* of each log: the newest sweep that has changed its records */
+	uint64_t *terms; /* for each log, the Raft term of its last record */
+	uint64_t *needs; /* for each log, the offset of the newest sweep that changed its records */
 	bool accepts_loss, undoes_erasures;
 	rt_err err;
 	struct rt_errinfo *info;
 };
 
-/* Only the backup and the point of `cut` are set. It borrows these and the erasures. */
+/* `cut` must have only `backup` and `point` set. `restoring` borrows both, and `erasures`. */
 void tr_restoring_init(struct tr_restoring *restoring, const struct tr_options *options,
 	struct tr_cut cut, struct tr_erasures *erasures);
-/* Creates the store in `dir`, and closes it. Call it once. */
+/* Creates, fills and closes the store in `dir`. Call it once. */
 RT_NODISCARD rt_err tr_restoring_fill(
 	struct tr_restoring *restoring, const char *dir, struct rt_errinfo *info);
 /* Returns true if a later sweep had removed records of the cut before they were backed up. */

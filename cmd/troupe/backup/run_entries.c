@@ -1,21 +1,21 @@
-/* run_entries.c - pairs the commands of runs with the rows that announce them. */
+/* run_entries.c - pairs each command of a run with the operation that the run stored first. */
 #include "cmd/troupe/backup/run_entries.h"
 
 #include "actors/consumer/process/job.h"
 #include "actors/system/stored_run.h"
 
 struct entry {
-	struct rt_bytes id; /* of its command, as if the log had never forked */
+	struct rt_bytes id; /* the id of the entry's command, as if the log had never forked */
 	uint32_t shard;
 	uint64_t trigger, offset;
 	bool is_wanted;
 };
 
-/* Passes over the commands in the rows that one record sets. */
+/* The state of a walk over the commands in the run rows that one record writes. */
 struct entries_walk {
 	struct tr_entries *entries;
 	const struct tr_stored *stored;
-	uint64_t end; /* of the triggers that count */
+	uint64_t end; /* runs whose triggering event is after this offset are skipped */
 	bool adds;
 };
 

@@ -1,10 +1,12 @@
 /*
- * run_entries.h - finds the journal entries that a cut lacks although it has their commands.
+ * run_entries.h - finds the stored operations of runs that a cut lacks although it has their
+ * commands. Such an operation is called an entry here.
  *
- * A run stores an entry in the rows of its trigger's shard (actors/system/run_rows.h) before it sends
- * the command to another. Without that entry and the outcomes before it, a replay could take another
- * branch. An entry and its command are paired by the command's id. Later versions of a row repeat the
- * entry, and only the first one counts. So there are three passes, each over all shards.
+ * Before a run sends a command to another shard, it stores an entry in the rows of its triggering
+ * event's shard (actors/system/run_rows.h). Without that entry and the outcomes before it, a replay
+ * could take another branch. The command's id pairs an entry with its command. Later versions of a
+ * row repeat the entry, and only the first version counts. So there are three passes, each over all
+ * shards.
  */
 #ifndef CMD_TROUPE_BACKUP_RUN_ENTRIES_H
 #define CMD_TROUPE_BACKUP_RUN_ENTRIES_H
@@ -12,21 +14,21 @@
 #include "cmd/troupe/backup/restore_point.h"
 #include "persistence/pid_table.h"
 
-struct tr_entries { /* zeroed, it is empty */
+struct tr_entries { /* a zeroed struct is empty */
 	struct ps_pid_table table;
 };
 
-/* 1. Takes a record after the cut, which ends at the offset `end` in the record's shard. Returns true
- * if it has an entry that was not known yet. */
+/* Pass 1: collects the entries of a record after the cut. `end` is the cut's last offset in the
+ * record's shard. Returns true if the record has an entry that was not known yet. */
 bool tr_entries_see_later(struct tr_entries *entries, const struct tr_stored *stored, uint64_t end);
-/* 2. Takes a record of the cut that may be the command of such an entry. */
+/* Pass 2: if this record of the cut is the command of a collected entry, flags that entry. */
 void tr_entries_see_command(struct tr_entries *entries, const struct tr_stored *stored);
-/* 3. Takes a record of the cut that may have an earlier version of such an entry. These records begin
- * at the offset that tr_entries_first_trigger returns, which is 0 if the shard needs no such pass. */
+/* Pass 3: drops the collected entries that a record of the cut already has. Start each shard at the
+ * offset that tr_entries_first_trigger returns; 0 means that the shard needs no such pass. */
 uint64_t tr_entries_first_trigger(const struct tr_entries *entries, uint32_t shard);
 void tr_entries_see_earlier(struct tr_entries *entries, const struct tr_stored *stored);
 
-/* Raises each shard's offset in `wanted` to the last entry that the cut lacks, and forgets all. */
+/* Raises each shard's offset in `wanted` to the last entry that the cut lacks. Clears `entries`. */
 void tr_entries_finish(struct tr_entries *entries, uint64_t *wanted);
 
 #endif

@@ -64,7 +64,7 @@ static void bench_warn(const struct tr_options *options, const struct tr_result 
 	}
 }
 
-/* Prints the result. If standard error is a terminal, the table is shown there besides the JSON. */
+/* Prints the result. With JSON output, the table also goes to standard error on a terminal. */
 static void bench_print(const struct tr_options *options, const struct tr_plan *plan,
 	const struct tr_result *result)
 {
@@ -111,7 +111,7 @@ enum tr_exit tr_bench(const struct tr_options *options)
 	free(result);
 	tr_plan_free(plan);
 	if (interrupted) {
-		raise(SIGINT); /* This also ends a shell loop that runs troupe. */
+		raise(SIGINT); /* Dying of the signal also ends a shell loop that runs troupe. */
 	}
 	return code;
 }

@@ -16,7 +16,7 @@
 
 static const struct figure {
 	const char *name, *label;
-	bool is_time, of_operations, rare; /* rare: left out while it is 0 on both sides */
+	bool is_time, of_operations, rare; /* a rare metric is omitted if it is 0 on both sides */
 } figures[] = {
 	{"perSecond", "done/s", false, true, false},
 	{"p50Us", "p50", true, true, false},
@@ -123,7 +123,7 @@ rt_err tr_compare_read(const char *path, json_t **out, struct rt_errinfo *info)
 	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "%s", path);
 }
 
-/* ---- figures ---- */
+/* ---- metrics ---- */
 
 struct spread {
 	size_t count;
@@ -189,7 +189,7 @@ static void compare_figures(const json_t *a, const json_t *b, const char *operat
 	}
 }
 
-/* Whether two arrays of objects are as long, and agree in two members. */
+/* Returns true if two arrays have the same length, and their objects agree in two members. */
 static bool compare_lists(const json_t *a, const json_t *b, const char *one, const char *two)
 {
 	bool same = json_array_size(a) == json_array_size(b);
@@ -201,8 +201,8 @@ static bool compare_lists(const json_t *a, const json_t *b, const char *one, con
 	return same;
 }
 
-/* Returns true if all results of a side have the same setting as `first`. A setting that a result
- * lacks, as those of earlier versions do, counts as the same. */
+/* Returns true if all results of a side have the same value for a setting as `first`. A missing
+ * setting, as in the results of earlier versions, counts as the same. */
 static bool compare_agrees(const json_t *first, const json_t *side, const char *name)
 {
 	const json_t *a = json_object_get(first, name);
@@ -241,7 +241,7 @@ json_t *tr_compare(const json_t *a, const json_t *b)
 		(json_int_t)json_array_size(b), "differs", differs, "figures", rows));
 }
 
-/* ---- for people ---- */
+/* ---- text output ---- */
 
 static void compare_row(const json_t *row, struct pr_buffer *out)
 {

@@ -67,7 +67,7 @@ void tr_keys_print(const struct tr_keys *keys, char *out, size_t capacity)
 	}
 }
 
-/* The area below x^-exponent from 1 to x. */
+/* Returns the integral of x^-exponent from 1 to x. */
 static double keys_area(double exponent, double x)
 {
 	return exponent == 1 ? log(x) : expm1((1 - exponent) * log(x)) / (1 - exponent);
@@ -86,8 +86,8 @@ void tr_keys_spread(struct tr_keys *keys, uint32_t count)
 	keys->zipf_high = keys_area(keys->exponent, count + 0.5);
 }
 
-/* Rejection-inversion (Hoermann and Derflinger): the curve is convex, so the area from k - 1/2 to
- * k + 1/2 is at least k^-exponent, and exactly so much of it counts for k. */
+/* Draws by rejection-inversion (Hoermann and Derflinger). The curve is convex, so its area from k -
+ * 1/2 to k + 1/2 is at least k^-exponent. Exactly that much of the area is accepted for k. */
 static uint32_t keys_zipf(const struct tr_keys *keys, struct rt_random *random)
 {
 	for (;;) {

@@ -15,7 +15,7 @@ enum tr_keys_kind {
 	TR_KEYS_UNIFORM,
 	TR_KEYS_SEQUENTIAL,
 	TR_KEYS_ZIPF, /* entity k is drawn in proportion to 1 / (k + 1)^exponent */
-	TR_KEYS_HOT   /* a share of the calls goes to the first share of the entities */
+	TR_KEYS_HOT   /* the share hot_calls of all calls goes to the first hot_count entities */
 };
 
 struct tr_keys {

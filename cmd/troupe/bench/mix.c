@@ -12,7 +12,7 @@ static rt_err mix_take_weight(struct rt_bytes *text, double *out, struct rt_erri
 {
 	*out = 1;
 	if (text->size > 0 && (isdigit(text->data[0]) || text->data[0] == '.')) {
-		/* No letter of the name is to be read as a thousand. */
+		/* Cut out the number first, so that a name's k or M is not read as a suffix. */
 		struct rt_bytes number = rt_bytes_of(text->data, 0);
 		while (number.size < text->size &&
 			memchr("0123456789.,_", text->data[number.size], 13) != NULL) {
@@ -87,11 +87,11 @@ void tr_operations_done(struct tr_operations *operations)
 
 /* ---- the mix ---- */
 
-/* Of one cent, with a reference that makes it as large as asked. */
+/* Each deposit is of one cent, and its reference pads the payload to `size` bytes. */
 void tr_mix_deposits(struct tr_mix *mix, size_t size)
 {
 	char ref[TR_DEPOSIT_MAX + 1];
-	size_t space = size - 2; /* the amount */
+	size_t space = size - 2; /* the amount takes 2 bytes */
 	size_t length = space - 1 - pr_varint_size(space);
 	memset(ref, 'r', length);
 	ref[length] = '\0';

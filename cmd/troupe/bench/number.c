@@ -24,7 +24,8 @@ static size_t number_digits(struct rt_bytes text, size_t from)
 	return at - from;
 }
 
-/* Three digits behind a comma are thousands, unless they begin the next of a list: "1,100ms:5". */
+/* Returns true if a thousands separator and three digits start at `at`. A comma does not count if
+ * the digits begin the next item of a list, as in "1,100ms:5". */
 static bool number_has_group(struct rt_bytes text, size_t at)
 {
 	int mark = number_at(text, at), next = number_at(text, at + 4);
@@ -32,7 +33,7 @@ static bool number_has_group(struct rt_bytes text, size_t at)
 	       (mark != ',' || (next != ':' && !isalpha(next)));
 }
 
-/* Digits, with groups or not, and with a fraction or not. How many bytes; 0: there is none. */
+/* Parses digits with optional separators and fraction. Returns the bytes used, or 0 on failure. */
 static size_t number_decimal(struct rt_bytes text, double *out)
 {
 	size_t at = number_digits(text, 0);

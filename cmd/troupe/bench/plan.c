@@ -13,7 +13,7 @@
 #define CALLERS_MAX  65536u
 #define ENTITIES_MAX 10000000u
 #define RATE_MAX     10000000u
-#define SEED_MAX     ((UINT64_C(1) << 53) - 1) /* Every reader of JSON keeps it. */
+#define SEED_MAX     ((UINT64_C(1) << 53) - 1) /* Every JSON parser reads it exactly. */
 #define TIME_MIN_NS  (TR_NS_PER_S / 100)
 #define TIME_MAX_NS  (86400 * TR_NS_PER_S)
 
@@ -49,13 +49,13 @@ enum source {
 	FROM_OPTION
 };
 
-/* What is known before all has been read. */
+/* The settings that have been read so far, from which the plan is built at the end. */
 struct draft {
 	struct tr_plan *plan;
 	enum source source, given[SET_COUNT];
 	uint64_t callers, entities, payload, connections, duration_ns, warm_up_ns;
 	double rate;
-	struct tr_stages stages; /* from is not set yet */
+	struct tr_stages stages; /* their `from` is not set yet */
 	bool stages_of_rates;
 };
 
@@ -262,7 +262,7 @@ static rt_err plan_set(
 				      draft->source == FROM_OPTION ? "--" : "", names[setting]);
 }
 
-/* A # within a string of JSON begins no comment. */
+/* Returns the line without its # comment. A # inside a JSON string starts no comment. */
 static struct rt_bytes plan_without_comment(const char *raw)
 {
 	const char *at = raw;
@@ -273,7 +273,7 @@ static struct rt_bytes plan_without_comment(const char *raw)
 	return rt_bytes_of(raw, (size_t)(at - raw));
 }
 
-/* A semicolon may separate stages, and stand in the JSON of an operation. */
+/* Cuts off a ";" comment, except in stages and operations, whose values may contain a semicolon. */
 static rt_err plan_trim_value(struct draft *draft, enum setting setting,
 	struct cmd_config_line *line, struct rt_errinfo *info)
 {
@@ -315,7 +315,7 @@ static rt_err plan_read_file(struct draft *draft, const char *path, struct rt_er
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "%s:%u", path, line.number);
 	}
-	/* Nobody means the fullest load by a file that was left empty. */
+	/* Reject an empty file, which is a mistake rather than a request for full load. */
 	for (enum setting setting = 0; setting < SET_COUNT; setting++) {
 		if (draft->given[setting] == FROM_FILE) {
 			return RT_OK;
@@ -347,9 +347,9 @@ static rt_err plan_read(
 	return RT_OK;
 }
 
-/* ---- the whole ---- */
+/* ---- building the plan ---- */
 
-/* Stages begin at --rate or --callers where that is given, else at nothing. */
+/* Builds the plan's stages. The first starts at --rate or --callers if given, and else at 0. */
 static rt_err plan_lay_stages(struct draft *draft, struct rt_errinfo *info)
 {
 	struct tr_plan *plan = draft->plan;

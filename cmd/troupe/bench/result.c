@@ -155,7 +155,7 @@ void tr_result_json(
 	pr_buffer_str(out, "}]}");
 }
 
-/* ---- for people ---- */
+/* ---- text output ---- */
 
 static void result_failures(const char *name, uint64_t count, struct pr_buffer *out)
 {

@@ -3,8 +3,8 @@
  * table.
  *
  * Latency covers every call that was sent, whatever its outcome. It is measured from the time at
- * which the call was due, and counts for the stage of that time. Rates go by the time at which the
- * responses arrived.
+ * which the call was due, and counts for the stage of that time. For throughput, a call counts at
+ * the time at which its response arrived.
  *
  * Threads: one at a time.
  * Memory:  15 KiB for each struct tr_counters.

@@ -17,24 +17,25 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define TICK_NS       (10 * RT_NS_PER_MS) /* of ramps, of signals and of the live line */
-#define NAP_MIN_NS    100000u /* Above 10,000 a second one wake-up sends several calls. */
+#define TICK_NS       (10 * RT_NS_PER_MS) /* polling of ramps, signals and progress */
+/* The shortest sleep. Above 10,000 calls/s, a wake-up sends several. */
+#define NAP_MIN_NS    100000u
 #define LIVE_NS       (500 * RT_NS_PER_MS)
 #define PAYLOAD_SMALL 4096u
 
 struct run;
 
-/* A slot for one call. From run_take to run_end it belongs to the thread that sends the call or
- * receives its response. */
+/* The state of one call in flight. From run_take to run_end it belongs to the thread that sends the
+ * call or receives its response. */
 struct caller {
 	struct run *run;
-	struct caller *next; /* of those that are idle */
+	struct caller *next; /* the next caller in the idle list */
 	uint64_t number, due_ns, sent_ns;
 	uint32_t operation, stage;
 };
 
 struct failure {
-	int code; /* TROUPE_OK: there was none */
+	int code; /* TROUPE_OK if no call has failed */
 	bool setup;
 	uint64_t number;
 	char text[TR_REASON_BYTES];
@@ -45,15 +46,15 @@ struct run {
 	const struct tr_plan *plan;
 	struct troupe_client *clients[TR_CONNECTIONS_MAX];
 	struct caller *callers;
-	bool live; /* standard error is a terminal */
-	/* Changed only while no call is in flight. Times count from began_ns. */
+	bool live; /* true if standard error is a terminal */
+	/* These two fields change only while no call is in flight. Times count from began_ns. */
 	bool setup;
 	uint64_t began_ns;
 
-	pthread_mutex_t lock; /* of all below */
+	pthread_mutex_t lock; /* protects all fields below */
 	pthread_cond_t changed;
 	struct tr_result *result;
-	struct tr_counters recent; /* since the last line of progress */
+	struct tr_counters recent; /* counts since the last progress line */
 	struct tr_arrivals arrivals;
 	struct caller *idle;
 	uint32_t in_flight, allowed;
@@ -69,9 +70,9 @@ static uint64_t run_now(const struct run *run)
 	return rt_clock_now_ns() - run->began_ns;
 }
 
-/* ---- calls, under the lock ---- */
+/* ---- calls; these functions need the lock ---- */
 
-/* When the next call of an open model is due; TR_NEVER: none is left. */
+/* Returns when the next call of the open model is due, or TR_NEVER if no call is left. */
 static uint64_t run_due(const struct run *run)
 {
 	bool scheduled = run->plan->open && !run->setup && !run->stop;
@@ -126,7 +127,7 @@ static struct caller *run_take(struct run *run, uint64_t now)
 static void run_fail(
 	struct run *run, const struct caller *caller, const struct troupe_answer *answer)
 {
-	/* A node that is gone must not be hammered. */
+	/* Stop unless --keep-going is set, so as not to flood a failed node with calls. */
 	run->stop = run->stop || run->setup || !run->plan->keep_going;
 	if (run->first.code == TROUPE_OK) {
 		run->first = (struct failure){answer->code, run->setup, caller->number, ""};
@@ -167,7 +168,7 @@ static bool run_is_over(const struct run *run, uint64_t now)
 					      (now >= run->end_ns && run_due(run) == TR_NEVER));
 }
 
-/* ---- calls, without it ---- */
+/* ---- calls; these functions are called without the lock ---- */
 
 static void run_send(struct caller *caller);
 
@@ -180,7 +181,8 @@ static void run_answered(void *arg, const struct troupe_answer *answer)
 	bool was_full = run->in_flight == run->allowed;
 	run_end(run, caller, answer, now);
 	caller = run_take(run, now);
-	/* While all were busy the schedule's thread had no reason to wake at the next call. */
+	/* Wake the scheduling thread. While all callers were busy, it did not time its sleep to end
+	 * when the next call is due. */
 	if (caller == NULL && ((was_full && run_due(run) != TR_NEVER) || run_is_over(run, now))) {
 		pthread_cond_signal(&run->changed);
 	}
@@ -270,7 +272,7 @@ static void run_tell(struct run *run, uint64_t now)
 static void run_send_due(struct run *run, uint64_t now)
 {
 	run_follow_stages(run, now);
-	/* So many and no more: calls that fail at once must not keep this thread from the rest. */
+	/* Bound the loop, so that calls that fail at once cannot keep this thread here forever. */
 	for (uint32_t left = run->allowed; left > 0; left--) {
 		struct caller *caller = run_take(run, run_now(run));
 		if (caller == NULL) {
@@ -308,7 +310,7 @@ static double run_cpu_us(void)
 	return (double)spent.tv_sec * 1e6 + (double)spent.tv_nsec / 1e3;
 }
 
-/* Calls from one number up to another, or until a time. */
+/* Sends the calls from `number` up to end_number, or until the time end_ns. */
 static void run_phase(struct run *run, uint64_t number, uint64_t end_number, uint64_t end_ns)
 {
 	uint64_t warm_ns = run->setup ? TR_NEVER : run->plan->stages.at[0].end_ns, now = 0;
@@ -324,7 +326,8 @@ static void run_phase(struct run *run, uint64_t number, uint64_t end_number, uin
 	for (; !run_is_over(run, now); now = run_now(run)) {
 		if (atomic_load(&interrupted) && !run->result->interrupted) {
 			run->result->interrupted = true;
-			run->end_ns = now < end_ns ? now : end_ns; /* What is due still goes. */
+			/* Overdue calls are still sent. */
+			run->end_ns = now < end_ns ? now : end_ns;
 		}
 		cpu_before = cpu_before < 0 && now >= warm_ns ? run_cpu_us() : cpu_before;
 		run_send_due(run, now);
@@ -401,13 +404,13 @@ static enum tr_exit run_all(struct run *run)
 			return TR_USAGE;
 		}
 	}
-	/* A second one ends the process at once. */
+	/* With SA_RESETHAND, a second SIGINT ends the process at once. */
 	const struct sigaction once = {
 		.sa_handler = run_interrupt, .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
 	struct sigaction before;
 	sigaction(SIGINT, NULL, &before);
 	sigaction(SIGINT, before.sa_handler == SIG_IGN ? NULL : &once, NULL);
-	/* Else the kernel wakes us up to 50 us late, which would count as latency. */
+	/* The default timer slack delays wake-ups by up to 50 us, which would count as latency. */
 	prctl(PR_SET_TIMERSLACK, 1UL, 0UL, 0UL, 0UL);
 	run_set_up(run);
 	if (!run->stop && !run->result->interrupted) {

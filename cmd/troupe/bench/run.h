@@ -7,7 +7,7 @@
  *
  * Threads:  responses arrive on the client library's threads. One lock protects the shared state.
  * Memory:   proportional to the number of callers, however far the load is behind its schedule.
- * Blocking: until the load has ended and every call has been answered or given up.
+ * Blocking: until the load has ended and every call has got a response or failed.
  */
 #ifndef CMD_TROUPE_BENCH_RUN_H
 #define CMD_TROUPE_BENCH_RUN_H

@@ -32,7 +32,7 @@ double tr_stages_level(const struct tr_stages *stages, uint64_t time_ns)
 				     (double)(stage->end_ns - stage->begin_ns);
 }
 
-/* Moves on to when the area below the rate has grown by so many calls. */
+/* Advances due_ns to the time at which the integral of the rate has grown by `calls`. */
 static void arrivals_advance(struct tr_arrivals *arrivals, double calls)
 {
 	arrivals->calls += calls;
@@ -42,7 +42,8 @@ static void arrivals_advance(struct tr_arrivals *arrivals, double calls)
 		double seconds = (double)length_ns / 1e9;
 		double all = (stage->from + stage->to) / 2 * seconds;
 		if (arrivals->calls < all) {
-			/* calls = from * t + slope * t^2 / 2, solved so that slope may be 0. */
+			/* Solve calls = from * t + slope * t^2 / 2 for t, in a form that also works
+			 * if slope is 0. */
 			double slope = (stage->to - stage->from) / seconds;
 			double square = stage->from * stage->from + 2 * slope * arrivals->calls;
 			double rates = stage->from + sqrt(fmax(0, square));
@@ -65,7 +66,7 @@ void tr_arrivals_init(
 {
 	*arrivals = (struct tr_arrivals){.stages = stages, .poisson = poisson};
 	rt_random_seed(&arrivals->random, seed);
-	/* Each in the middle of its share of the time: none falls on the border of two stages. */
+	/* Start half an interval in, so that no call falls on the border between two stages. */
 	arrivals_advance(arrivals, arrivals_gap(arrivals, 0.5));
 }
 

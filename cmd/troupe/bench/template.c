@@ -30,8 +30,8 @@ enum piece_kind {
 struct tr_piece {
 	enum piece_kind kind;
 	struct rt_bytes text;
-	int64_t least;  /* of a range */
-	uint64_t count; /* of numbers in a range (0: all 2^64), of letters, of choices */
+	int64_t least;  /* the lower bound of a range */
+	uint64_t count; /* how many numbers (0 means all 2^64), letters or choices there are */
 };
 
 /* ---- filling ---- */
@@ -41,8 +41,8 @@ static char *template_id(char *at, const struct tr_filling *filling, uint32_t ke
 	return rt_put_decimal(mempcpy(at, filling->prefix.data, filling->prefix.size), key);
 }
 
-/* Draws another entity from the same distribution. If that gives the entity itself, takes the next
- * one. */
+/* Draws another entity from the same distribution. If the draw is the call's own entity, returns
+ * the next entity. */
 static uint32_t template_other(struct tr_filling *filling)
 {
 	uint32_t key = tr_keys_draw(filling->keys, filling->key, &filling->random);
@@ -212,7 +212,7 @@ static size_t template_size_max(const struct tr_piece *piece)
 	}
 }
 
-/* Takes the first piece out of *text. */
+/* Consumes the first piece of *text, which is literal text or one placeholder. */
 static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct rt_errinfo *info)
 {
 	const uint8_t *open = memmem(text->data, text->size, "{{", 2);

@@ -11,8 +11,7 @@
 
 #define LOOK_EVERY_MS 500
 
-/* Looks up the number of the node that the word names. Prints the reason unless it returns
- * TR_DONE. */
+/* Looks up the number of the node that `word` names. Prints the reason if that fails. */
 static enum tr_exit admin_find_node(
 	const struct tr_topology *topology, const char *word, uint64_t *out)
 {
@@ -22,7 +21,7 @@ static enum tr_exit admin_find_node(
 	return member != NULL ? TR_DONE : TR_FAIL(TR_USAGE, "%s", info.text);
 }
 
-/* Like admin_find_node for the command's first argument, in a status that it fetches. */
+/* Fetches the cluster's status, and calls admin_find_node for the command's first argument. */
 static enum tr_exit admin_fetch_node(const struct tr_options *options, uint64_t *out)
 {
 	struct tr_topology topology;
@@ -34,7 +33,7 @@ static enum tr_exit admin_fetch_node(const struct tr_options *options, uint64_t 
 	return code;
 }
 
-/* The coordinator is the entity cluster/cluster. */
+/* Sends a command to the coordinator, which is the entity cluster/cluster. */
 static enum tr_exit admin_send(const struct tr_options *options, const char *name, const char *json)
 {
 	return tr_send_command(options, "cluster", "cluster", name, rt_bytes_str(json));
@@ -54,9 +53,9 @@ static void admin_set_version(struct tr_topology *topology, const json_t *of)
 	}
 }
 
-/* Fills in the versions if the coordinator runs 0.7.0 or older and records none. The node that is
- * called knows its own version, and which of its peers are older. The topology borrows from the
- * result, which may be NULL. */
+/* Fills in the nodes' versions if the coordinator runs 0.7.0 or older and records none. The node
+ * that is called knows its own version, and which of its peers are older. The topology borrows from
+ * the returned JSON, which may be NULL. */
 static json_t *admin_learn_versions(const struct tr_options *options, struct tr_topology *topology)
 {
 	json_t *status = json_object_get(topology->root, "features") == NULL
@@ -156,7 +155,7 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options)
 	return code == TR_DONE && options->wait ? wait_drained(options, node) : code;
 }
 
-/* ---- the others ---- */
+/* ---- move, remove and configure ---- */
 
 enum tr_exit tr_cluster_move(const struct tr_options *options)
 {

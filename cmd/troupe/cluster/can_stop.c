@@ -12,21 +12,21 @@
 #include "runtime/base/clock.h"
 
 #define POLL_MS     200u
-#define ROUND_MS    1600u /* three reports of every leader */
+#define ROUND_MS    1600u /* long enough for three reports from every leader */
 #define PROGRESS_MS 10000u
 
 struct stop_check {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	uint64_t deadline_ms;
-	struct tr_member_name name; /* of the node, for messages */
+	struct tr_member_name name; /* the node's name, for messages */
 	struct pr_buffer reasons;
-	bool hopeless;   /* only an operator can change the answer */
+	bool hopeless;   /* waiting cannot help; an operator must act */
 	bool unanswered; /* the last request for the status failed */
 };
 
-/* While there is time left to wait, a cluster that does not answer is one more reason, and gives
- * TR_REFUSED. Every other failure is reported on standard error. */
+/* Fetches the status. If the cluster does not respond and --wait has time left, notes that in
+ * `reasons` and returns TR_REFUSED. Every other failure is reported on standard error. */
 static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_topology *out)
 {
 	const struct troupe_call call = tr_cluster_call("status", "");
@@ -79,8 +79,8 @@ static enum tr_exit stop_check_judge(
 	return TR_REFUSED;
 }
 
-/* Compares one status with those that follow it. Rounds are short, so that "caught up" never refers
- * to a commit of long ago. */
+/* Runs one round: fetches a status, and compares the following statuses with it. Rounds are short,
+ * so that "caught up" never refers to an old commit index. */
 static enum tr_exit stop_check_round(struct stop_check *check)
 {
 	struct tr_topology earlier, later;

@@ -13,7 +13,7 @@
 struct check {
 	const struct tr_options *options;
 	struct tr_topology topology;
-	struct tr_hashes *all; /* of the nodes that answered */
+	struct tr_hashes *all; /* the hashes of each node that responded */
 	size_t count;
 	size_t silent, damaged, differing, sweeping;
 	uint64_t own; /* the node whose local socket is called; 0 if none */
@@ -100,7 +100,7 @@ static bool ask_again(struct check *check)
 	return good;
 }
 
-/* Returns a node that is a voter of a shard with records but reported no hash for it, or 0. */
+/* Returns a voter of a non-empty shard that reported no hash for the shard, or 0 if none. */
 static uint64_t missing_at(const struct check *check, const struct tr_group *group)
 {
 	for (size_t i = 0; i < check->count && group->commit > 0 && !group->moving; i++) {

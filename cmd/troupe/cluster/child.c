@@ -35,7 +35,7 @@ void tr_child_find_trouped(const char *given, char *out, size_t capacity)
 	}
 }
 
-/* In the child, between fork and exec: nothing but system calls. */
+/* Runs in the child between fork and exec, so it may make only system calls. */
 static void child_become(const char *const *argv, int out, pid_t parent)
 {
 	sigset_t none;

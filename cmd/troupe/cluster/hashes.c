@@ -41,7 +41,7 @@ static rt_err read_one(
 	}
 	struct tr_hash *out = &hashes->of[shard];
 	if (again && !out->asked) {
-		return RT_OK; /* it may be longer by now */
+		return RT_OK; /* Keep the first hash: the replica may have grown since. */
 	}
 	out->there = true;
 	out->first = (uint64_t)first;
@@ -82,7 +82,7 @@ rt_err tr_hashes_read(struct tr_hashes *hashes, struct rt_bytes json, struct rt_
 	return err;
 }
 
-/* The end of the shortest replica; 0: no node has one. */
+/* Returns the last offset of the shard's shortest replica, or 0 if no node has a replica. */
 static uint64_t hashes_common(const struct tr_hashes *all, size_t count, size_t shard)
 {
 	uint64_t least = UINT64_MAX;

@@ -23,11 +23,11 @@
 
 struct tr_hash {
 	bool there; /* true if the node has a replica of the shard */
-	/* True if the hash was requested again; it is then discarded unless the next response has
-	 * it. */
+	/* True if the hash was requested again. The old hash is then discarded, even if the next
+	 * response has none. */
 	bool asked;
 	uint64_t first, upto;
-	uint64_t sweep; /* the newest that the replica has applied */
+	uint64_t sweep; /* the newest sweep that the replica has applied */
 	bool sweeping;
 	char hash[TR_HASH_MAX + 1];
 };

@@ -18,7 +18,7 @@ enum replica_state {
 	REPLICA_BEHIND
 };
 
-/* The memberships that a group has or may have next. They differ only while it moves. */
+/* The Raft memberships that a group has or may have next. They differ only during a move. */
 enum membership {
 	MEMBERS_VOTERS,
 	MEMBERS_TARGET,
@@ -53,7 +53,8 @@ static bool quorum_has_records(const struct tr_quorum_evidence *evidence,
 		!quorum_is_reported(&earlier->groups[group->shard])) {
 		return false;
 	}
-	/* The lag counts from the leader's last record, which is not before its commit. */
+	/* The lag counts back from the leader's last record, which is at or after the commit index.
+	 * So commit - lag is a lower bound for the replica's last record. */
 	return replica->lag <= group->commit &&
 	       group->commit - replica->lag >= earlier->groups[group->shard].commit;
 }
@@ -70,7 +71,7 @@ static enum replica_state quorum_replica_state(
 		return REPLICA_MISSING;
 	}
 	if (member->space_low) {
-		return REPLICA_NO_SPACE; /* It could not take commands as the next leader. */
+		return REPLICA_NO_SPACE; /* As the next leader, it could not accept commands. */
 	}
 	if (member->is_sick) {
 		return REPLICA_SICK;
@@ -88,7 +89,8 @@ static bool quorum_includes(const struct tr_group *group, enum membership which,
 	       (which != MEMBERS_VOTERS && tr_group_targets(group, node));
 }
 
-/* Returns how many members there are, and in *out_left how many count without the stopped node. */
+/* Returns the size of the membership. Sets *out_left to the number of its caught-up replicas, not
+ * counting the stopped node. */
 static size_t quorum_count(const struct tr_quorum_evidence *evidence, const struct tr_group *group,
 	enum membership which, uint64_t stopped, size_t *out_left)
 {
@@ -103,7 +105,7 @@ static size_t quorum_count(const struct tr_quorum_evidence *evidence, const stru
 								node) == REPLICA_CAUGHT_UP;
 		}
 	}
-	/* A voter that the cluster has forgotten still raises the majority. */
+	/* A voter that the status no longer lists as a node still raises the majority needed. */
 	for (size_t i = 0; which != MEMBERS_TARGET && i < group->replica_count; i++) {
 		voters += group->replicas[i].voter &&
 			  tr_topology_member(topology, group->replicas[i].node) == NULL;
@@ -129,7 +131,7 @@ static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
 	}
 }
 
-/* Returns false, and appends the reason, if the group has no majority without that node. */
+/* Returns false, and appends the reason, if the group has no majority without `stopped`. */
 static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 	const struct tr_group *group, const struct tr_member *stopped, struct pr_buffer *reason)
 {

@@ -1,7 +1,7 @@
 /*
  * quorum.h - decides whether every Raft group keeps a caught-up majority when one node is stopped.
  *
- * One cluster status cannot tell: its reports may be older than a crash or a restart, and under
+ * One cluster status is not enough: its reports may be older than a crash or a restart, and under
  * load every follower lacks the newest records. So the check compares two statuses. A replica
  * counts if its leader has heard from it since the earlier status, and it has all records that were
  * committed then.
@@ -14,9 +14,9 @@
 #include "cmd/troupe/cluster/topology.h"
 #include "proto/json.h"
 
-/* A coordinator of an earlier release does not report when a leader last heard from a replica. The
- * later status of such a coordinator counts only after this time, by which it has dropped every
- * report from before the earlier status. */
+/* A coordinator of an earlier version does not report when a leader last heard from a replica. With
+ * such a coordinator, the two statuses must be at least this far apart. By then it has dropped
+ * every report from before the earlier status. */
 #define TR_QUORUM_OLD_COORDINATOR_MS 2500u
 
 struct tr_quorum_evidence {

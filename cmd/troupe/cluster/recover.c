@@ -54,7 +54,7 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 		err = sh_recover(store, options->cluster.accept_loss, &done, &info);
 		ps_store_close(store);
 	}
-	if (err == RT_OK) { /* The operator has decided how the node goes on. */
+	if (err == RT_OK) { /* The node is no longer stranded, and needs no refill. */
 		err = ps_file_remove(options->words[0], SH_STRANDED, &info);
 		err = err == RT_OK ? sh_refill_cancel(options->words[0], &info) : err;
 	}

@@ -22,11 +22,11 @@ enum tr_exit tr_cluster_fetch(
 /* Parses the status in a successful response, as tr_cluster_fetch does. */
 enum tr_exit tr_cluster_parse(const struct troupe_answer *answer, struct tr_topology *out);
 
-/* Makes a cluster call with tr_client_try. */
+/* Makes a cluster call that may fail silently. Returns the parsed response, or NULL. */
 json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload);
 
-/* Returns the number of the node whose local socket is called, and learns from it which CA to trust
- * for the other nodes. Returns 0 if options->url is not a local socket. */
+/* Returns the number of the node whose local socket is called, and learns from that node which CA
+ * to trust for the other nodes. Returns 0 if options->url is not a local socket. */
 uint64_t tr_cluster_own_node(const struct tr_options *options);
 /* Calls one member as tr_client_call_once does. Pass NULL for the node of tr_cluster_own_node.
  * A member without an address, such as a node that has just founded its cluster, is called at

@@ -1,4 +1,4 @@
-/* scrub.c - troupe cluster scrub: begins a pass of the scrub on the nodes, and waits for its end. */
+/* scrub.c - troupe cluster scrub: starts a scrub pass on the nodes, and waits until it ends. */
 #include <inttypes.h>
 #include <uv.h>
 
@@ -11,16 +11,17 @@
 
 #define POLL_MS     50u
 #define POLL_MAX_MS 2000u
-#define TRIES       3u /* for a node that restarts to repair itself */
+#define TRIES       3u /* failed polls in a row; a node may restart to repair itself */
 
 struct scrubbed {
 	const struct tr_member *member;
-	const struct tr_member *callee; /* NULL for the node of the local socket */
-	uint64_t passes;                /* that it had completed before */
+	const struct tr_member *callee; /* NULL if the node is called at the local socket */
+	uint64_t passes;                /* scrub passes completed before this request */
 	enum tr_exit code;
 };
 
-/* Sets node->code. Returns the scrub's status, which the caller releases, or NULL. */
+/* Calls the node, and sets node->code. Returns its scrub status, for the caller to release, or NULL
+ * on failure. */
 static json_t *scrub_ask(
 	const struct tr_options *options, struct scrubbed *node, const struct troupe_call *call)
 {

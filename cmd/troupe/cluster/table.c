@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #define RANGES_MAX        8u
-/* Under load every follower lacks the few records that are in flight. */
+/* A lag up to this is normal: under load, every follower lacks the records that are in flight. */
 #define IN_FLIGHT_RECORDS 1000u
 #define SILENT_MS         2000u
 #define VERSION_CHARS     48u
@@ -38,7 +38,7 @@ struct tr_member_name tr_table_member(const struct tr_member *member)
 	return name;
 }
 
-/* ---- the head ---- */
+/* ---- the heading ---- */
 
 static void add_head(const struct tr_topology *topology, struct pr_buffer *out)
 {
@@ -66,7 +66,7 @@ static int name_width(const struct tr_topology *topology)
 	return (int)(width > 64 ? 64 : width);
 }
 
-/* The records that a node lacks, over all groups. */
+/* Returns how many records a node is behind, summed over all groups. */
 static uint64_t member_lag(const struct tr_topology *topology, uint64_t node)
 {
 	uint64_t lag = 0;
@@ -77,7 +77,8 @@ static uint64_t member_lag(const struct tr_topology *topology, uint64_t node)
 	return lag;
 }
 
-/* "0.9.0 1a2b3c4d"; "unknown" where the node or the coordinator is too old to tell. */
+/* Writes a version such as "0.9.0 1a2b3c4d", or "unknown" if the node or the coordinator is too old
+ * to report it. */
 static int member_version(const struct tr_member *member, char out[VERSION_CHARS])
 {
 	return snprintf(out, VERSION_CHARS, "%.20s%s%.20s",
@@ -145,15 +146,15 @@ static void add_members(const struct tr_topology *topology, struct pr_buffer *ou
 	pr_buffer_str(out, "\n");
 }
 
-/* ---- all shards in a few lines ---- */
+/* ---- the summary of all shards ---- */
 
 /* The conditions of a group that the summary reports. */
 enum group_condition {
 	GROUP_NO_LEADER,
-	GROUP_UNDER_REPLICATED, /* it has fewer reachable voters than it should */
+	GROUP_UNDER_REPLICATED, /* the group has fewer reachable voters than it should */
 	GROUP_MOVING,
-	GROUP_ZONE_BOUND,   /* it would have no quorum without one of the zones */
-	GROUP_OTHER_LEADER, /* its leader is not the preferred one */
+	GROUP_ZONE_BOUND,   /* the loss of one zone would cost the group its quorum */
+	GROUP_OTHER_LEADER, /* the group's leader is not the preferred leader */
 	GROUP_LAGGING
 };
 
@@ -300,7 +301,7 @@ static void add_summary(const struct tr_topology *topology, struct pr_buffer *ou
 	add_members_behind(topology, out);
 }
 
-/* ---- a line for each ---- */
+/* ---- one line for each group ---- */
 
 static void cluster_table_add_replicas(
 	const struct tr_topology *topology, const struct tr_group *group, struct pr_buffer *out)

@@ -171,7 +171,7 @@ const struct tr_member *tr_topology_member(const struct tr_topology *topology, u
 	return NULL;
 }
 
-/* Writes "1 (n1), 2 (n2)", as far as it fits. */
+/* Writes the members as "1 (n1), 2 (n2)", truncated to fit. */
 static void list_members(const struct tr_topology *topology, char *out, size_t capacity)
 {
 	size_t used = 0;
@@ -184,7 +184,7 @@ static void list_members(const struct tr_topology *topology, char *out, size_t c
 	}
 }
 
-/* A name can be used again when its first node has left: the node that is still there wins. */
+/* A name can be reused after its node has left, so a node that has not left is preferred. */
 const struct tr_member *tr_topology_find(
 	const struct tr_topology *topology, const char *word, struct rt_errinfo *info)
 {
@@ -278,7 +278,7 @@ size_t tr_group_reachable_voters(const struct tr_topology *topology, const struc
 	return count;
 }
 
-/* The spread that a placement may have and still be called even. */
+/* Returns true if the smallest and largest count are close enough for an even placement. */
 static bool is_close(uint64_t least, uint64_t most)
 {
 	uint64_t slack = most / 8;

@@ -24,9 +24,9 @@ struct tr_member {
 	const char *version, *commit; /* of the node's trouped; "" if unknown */
 	const char *zone;             /* "" if the node has none */
 	bool reachable;
-	bool relays;    /* it carries the traffic of a broken link */
-	bool is_sick;   /* its disk is; false also if the node does not report it */
-	bool space_low; /* true if disk space is low; false also if the node does not report it */
+	bool relays;       /* the node relays traffic between two nodes whose link is broken */
+	bool is_sick;      /* true if the node reports a faulty disk */
+	bool space_low;    /* true if the node reports low disk space */
 	uint64_t heard_ms; /* time since the coordinator last heard from the node */
 	uint64_t replicas, leaders;
 };
@@ -36,7 +36,7 @@ struct tr_replica {
 	/* Time since the replica last responded to its leader; UINT64_MAX if no leader has reported
 	 * it. */
 	uint64_t heard_ms;
-	/* False if the coordinator is of an earlier release, which does not report heard_ms. */
+	/* False if the coordinator runs an earlier version, which does not report heard_ms. */
 	bool has_heard_ms;
 	bool voter;
 };
@@ -91,8 +91,8 @@ bool tr_group_is_placed(const struct tr_group *group);
 /* Returns the number of the group's voters that the coordinator can reach. */
 size_t tr_group_reachable_voters(const struct tr_topology *topology, const struct tr_group *group);
 
-/* Returns false if the coordinator is of an earlier release, which does not report when replicas
- * were last heard. */
+/* Returns false if the coordinator runs an earlier version, which does not report when each replica
+ * last responded. */
 bool tr_topology_has_heard_ms(const struct tr_topology *topology);
 /* Returns the number of replicas that each group has in a cluster of `nodes` nodes. */
 uint64_t tr_topology_replicas(const struct tr_topology *topology, size_t nodes);

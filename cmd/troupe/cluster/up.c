@@ -27,14 +27,14 @@
 #define LOOK_WITHIN_MS  1000u
 #define ARGS_MAX        64u
 #define URL_ROOM        40u
-/* A node is one hop away from the others here, so silence means more than between machines. */
+/* The election timeout is short, because nodes on one machine have no network delay. */
 #define ELECTION_MS     "300"
 
 struct up_node {
 	struct tr_child child;
 	struct tr_ports ports;
 	char data[512], rpc[URL_ROOM], peer[URL_ROOM];
-	bool old; /* its directory exists from an earlier run */
+	bool old; /* the node's directory has data from an earlier run */
 	bool started;
 };
 
@@ -46,12 +46,12 @@ struct up {
 	size_t count;
 	char urls[TR_NODES_MAX * URL_ROOM];
 	int signals;     /* signalfd */
-	unsigned stops;  /* signals to stop that came */
+	unsigned stops;  /* how many stop signals have arrived */
 	bool killed;     /* a node needed SIGKILL */
-	sigset_t before; /* signal mask */
+	sigset_t before; /* the signal mask to restore at the end */
 };
 
-/* ---- what is there ---- */
+/* ---- directories and ports ---- */
 
 static bool is_filled(const char *path)
 {
@@ -171,7 +171,7 @@ static void up_pump(struct up *up, uint64_t wait_ms)
 		polls[i + 1] = (struct pollfd){.fd = up->nodes[i].child.out, .events = POLLIN};
 	}
 	if (poll(polls, up->count + 1, (int)wait_ms) < 0 && errno != EINTR) {
-		up->stops++; /* cannot happen; without it we would spin */
+		up->stops++; /* This cannot happen, but stopping is better than spinning. */
 	}
 	take_signals(up);
 	for (size_t i = 0; i < up->count; i++) {
@@ -258,7 +258,7 @@ static bool wait_ready(struct up *up)
 		for (size_t i = 0; i < up->count; i++) {
 			const struct up_node *node = &up->nodes[i];
 			if (node->started && node->child.pid == 0) {
-				return false; /* say_ended has said so */
+				return false; /* say_ended has reported the exit. */
 			}
 			if (node->started && !node->child.ready) {
 				missing = node;
@@ -277,8 +277,8 @@ static bool wait_ready(struct up *up)
 	}
 }
 
-/* Nodes with data start first and all at once, since alone none of them may have a quorum; then
- * new nodes, one by one, so that their numbers are in the order of their names. */
+/* Starts the nodes that have data first and all at once, since a single node may have no quorum.
+ * New nodes then start one by one, so that their numbers follow the order of their names. */
 static bool start_all(struct up *up)
 {
 	size_t founder = founder_of(up);
@@ -296,7 +296,7 @@ static bool start_all(struct up *up)
 	return good;
 }
 
-/* ---- until the shards are spread ---- */
+/* ---- waiting until the shards are balanced ---- */
 
 static void say_progress(
 	const struct tr_topology *topology, size_t nodes, char *text, size_t capacity)
@@ -364,7 +364,7 @@ static bool up_wait_balanced(
 	return false;
 }
 
-/* ---- what people see ---- */
+/* ---- output ---- */
 
 static void print_nodes(const struct up *up, const struct tr_topology *topology)
 {
@@ -396,7 +396,7 @@ static void up_print_banner(const struct up *up, const struct tr_topology *topol
 	fflush(stdout);
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
 static void signal_all(const struct up *up, int number)
 {
@@ -405,7 +405,7 @@ static void signal_all(const struct up *up, int number)
 	}
 }
 
-/* SIGTERM to all nodes at once; SIGKILL after a time limit, or at a second signal to stop. */
+/* Sends SIGTERM to all nodes at once, and SIGKILL after a timeout or a second stop signal. */
 static void up_stop(struct up *up)
 {
 	uint64_t deadline = rt_clock_now_ms() + STOP_WITHIN_MS;

@@ -35,8 +35,8 @@
 struct dev {
 	const struct tr_options *options;
 	const char *file;
-	const char *argv[5]; /* of the worker */
-	pid_t node, worker;  /* 0 if it is not running */
+	const char *argv[5]; /* the worker's command line */
+	pid_t node, worker;  /* 0 if the process is not running */
 	int node_input;
 	char url[URL_MAX], http[URL_MAX];
 	bool input_ended;
@@ -49,7 +49,8 @@ static void dev_on_signal(int number)
 	stop_signal = number;
 }
 
-/* Starts a child. With pipes for its input and output, the child is the node. Returns 0 on failure. */
+/* Starts a child. `input` and `output` are pipes for the node, and NULL for the worker. Returns the
+ * child's pid, or 0 on failure. */
 static pid_t dev_spawn(const char *const *argv, const int *input, const int *output)
 {
 	(void)fflush(NULL);
@@ -59,7 +60,7 @@ static pid_t dev_spawn(const char *const *argv, const int *input, const int *out
 	}
 	(void)signal(SIGPIPE, SIG_DFL);
 	if (input != NULL) {
-		(void)setsid(); /* Ctrl-C stops the worker first. */
+		(void)setsid(); /* Keep Ctrl-C from the node: the worker must stop first. */
 		(void)dup2(input[0], STDIN_FILENO);
 		(void)dup2(output[1], STDOUT_FILENO);
 	} else if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent) {
@@ -134,7 +135,7 @@ static bool dev_start_node(struct dev *dev)
 		argv[count++] = "--check-states";
 		argv[count++] = "yes";
 	}
-	/* A node that replaces another one keeps its address. */
+	/* A restarted node keeps the address of the previous node. */
 	if (!dev_has_node_option(dev, "--rpc") &&
 		(dev->url[0] != '\0' || dev_default_port_is_free())) {
 		argv[count++] = "--rpc";
@@ -227,8 +228,8 @@ static void dev_start_worker(struct dev *dev)
 	/* NOLINTBEGIN(concurrency-mt-unsafe): this command has one thread. */
 	char *usual = RT_MUST(strdup(rt_text_getenv("TROUPE_URL")));
 	(void)setenv("TROUPE_URL", dev->url, 1);
-	(void)setenv("TROUPE_PATIENCE", "1h", 0); /* for breakpoints */
-	/* Python would not notice two changes of the same size within a second. */
+	(void)setenv("TROUPE_PATIENCE", "1h", 0); /* turn timeout, long for breakpoints */
+	/* Python's bytecode cache would miss two edits of the same size within a second. */
 	(void)setenv("PYTHONDONTWRITEBYTECODE", "1", 1);
 	(void)unsetenv("TROUPE_TOKEN");
 	(void)unsetenv("TROUPE_TOKEN_FILE");
@@ -239,7 +240,7 @@ static void dev_start_worker(struct dev *dev)
 	free(usual);
 }
 
-/* Returns true if a worker with this wait status has not ended its sessions. */
+/* Returns true if a worker with this wait status died without ending its sessions. */
 static bool dev_was_killed(int status)
 {
 	return WIFSIGNALED(status) && WTERMSIG(status) != SIGTERM && WTERMSIG(status) != SIGINT;
@@ -250,7 +251,8 @@ static bool dev_stop_worker(struct dev *dev)
 {
 	int status = 0;
 	const uint64_t end_ms = rt_clock_now_ms() + GRACE_MS;
-	/* After Ctrl-C the worker has a signal already, and a second one would cut its shutdown short. */
+	/* Ctrl-C has signalled the worker already, and a second signal would cut its shutdown
+	 * short. */
 	if (dev->worker != 0 && !(stop_signal == SIGINT && isatty(STDIN_FILENO))) {
 		(void)kill(dev->worker, SIGTERM);
 	}
@@ -312,7 +314,7 @@ static enum tr_exit dev_loop(struct dev *dev)
 						   : "a file has changed; restarting the worker");
 		was_killed = dev_stop_worker(dev) || was_killed;
 		if (was_killed && !starts_over) {
-			/* Its leases would last as long as a breakpoint may. */
+			/* The dead worker's leases would last for the whole long turn timeout. */
 			printf("troupe dev: the last worker did not stop by itself, so the node "
 			       "starts over empty\n");
 		}

@@ -48,7 +48,7 @@ static enum tr_exit init_write(const char *name, const char *text)
 	return TR_DONE;
 }
 
-/* Adds the members that `object` lacks in its member `section`, and releases `members`. */
+/* Copies the missing `members` into object[section], and releases `members`. */
 static void init_complete(json_t *object, const char *section, json_t *members)
 {
 	if (json_object_update_missing(json_object_get(object, section), members) != 0) {
@@ -67,7 +67,7 @@ static enum tr_exit init_package(json_t *package)
 	json_t *scripts = json_object_get(package, "scripts");
 	const char *test = json_string_value(json_object_get(scripts, "test"));
 	if (test != NULL && strstr(test, "no test specified") != NULL) {
-		(void)json_object_del(scripts, "test"); /* the filler of `npm init` */
+		(void)json_object_del(scripts, "test"); /* the placeholder that `npm init` writes */
 	}
 	init_complete(package, "scripts",
 		json_pack("{ss ss}", "test", "node --import tsx --test counter.test.ts", "check",

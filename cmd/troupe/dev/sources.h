@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define TR_SOURCES_MAX 20000u /* directory entries */
+#define TR_SOURCES_MAX 20000u /* the most directory entries that are scanned */
 
 /* Sets *hash to a hash of `program`, and of the Python, TypeScript and JavaScript files below the
  * current directory. Skips hidden directories, node_modules and virtual environments. Returns false

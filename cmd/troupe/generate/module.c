@@ -8,7 +8,7 @@
 
 #include "runtime/base/assert.h"
 
-#define WORD_MAX 64u /* characters that an identifier takes from one name */
+#define WORD_MAX 64u /* the most characters that an identifier takes from one name */
 
 const char *tr_module_text(const json_t *object, const char *key)
 {
@@ -35,7 +35,8 @@ static bool module_is_among(const char *words, const char *word)
 }
 
 /* ---- the declaration ---- */
-/* Every field may be omitted. Those that have no zero value may be null (proto/json.h). */
+/* Applies protobuf's JSON mapping (proto/json.h): every field may be omitted, and a field without a
+ * zero value may be null. */
 static void module_map_protobuf(const struct tr_module *module, json_t *field)
 {
 	const char *type = tr_module_text(field, "type");
@@ -58,7 +59,7 @@ static void module_map_protobuf(const struct tr_module *module, json_t *field)
 	json_object_set_new(field, "nullable", json_boolean(nullable));
 }
 
-/* Leaves one name for each kind of number that the SDKs tell apart. */
+/* Maps protobuf's number types to the few that the SDKs distinguish. */
 static void module_map_number(const struct tr_module *module, json_t *field)
 {
 	static const char *const kinds[][2] = {{" uint32 sint32 fixed32 sfixed32 ", "int32"},
@@ -96,7 +97,7 @@ static void module_prune(json_t *value)
 	}
 }
 
-/* Adds the types that a field, or a list of fields, names to the set. */
+/* Adds to `set` the names of the types that a field, or a list of fields, uses. */
 static void module_note(json_t *set, const json_t *field)
 {
 	static const char *const parts[] = {"item", "key", "choices", "tuple"};
@@ -111,8 +112,8 @@ static void module_note(json_t *set, const json_t *field)
 	}
 }
 
-/* Adds the types of the fields of the message that `key` names in each entry of a list. With
- * `itself` it adds that message too. */
+/* For each entry of the declaration's `list`, finds the message that the entry's member `key`
+ * names, and adds the types of its fields to `set`. With `itself`, adds the message too. */
 static void module_note_entries(
 	const struct tr_module *module, json_t *set, const char *list, const char *key, bool itself)
 {
@@ -127,7 +128,7 @@ static void module_note_entries(
 	}
 }
 
-/* Adds every type that the set's messages lead to. */
+/* Extends `set` to its transitive closure: all types that its messages use. */
 static void module_close(const struct tr_module *module, json_t *set)
 {
 	const json_t *messages = json_object_get(module->type, "messages");
@@ -211,7 +212,7 @@ const char *tr_module_name(
 	json_t *key = RT_MUST(json_sprintf("%s %s %s", group, suffix, name));
 	if (json_object_get(module->names, json_string_value(key)) == NULL) {
 		char type[WORD_MAX + 1], word[WORD_MAX + 1], made[TR_MODULE_NAME];
-		const char *dot = strrchr(name, '.'); /* ends a protobuf package */
+		const char *dot = strrchr(name, '.'); /* The package prefix is dropped. */
 		module_capitalize(tr_module_text(module->type, "name"), type);
 		module_capitalize(dot != NULL ? dot + 1 : name, word);
 		size_t size = strlen(type);

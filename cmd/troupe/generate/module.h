@@ -1,8 +1,8 @@
 /*
  * module.h - what the generators of `troupe generate` share: declarations, names and literals.
  *
- * A declaration is a Type of proto/work.proto as JSON. A generated module has static types for its
- * messages, and a copy of it from which the SDK builds the codecs (contract.ts, _contract.py).
+ * A declaration is a Type of proto/work.proto as JSON. A generated module has static types for the
+ * messages, and a copy of the declaration for the SDK's codecs (contract.ts, _contract.py).
  *
  * Text from a declaration reaches a module only as a literal (tr_module_add_literal) or as a name
  * that was reduced to ASCII letters, digits and '_'. It is never put into a comment.
@@ -40,21 +40,21 @@ const char *tr_module_text(const json_t *object, const char *key);
 json_t *tr_module_find(const struct tr_module *module, const char *list, const char *name);
 /* Returns the top-level identifier for a name and suffix, such as OrderLineInput for "Line" and
  * "Input". `group` separates equal names of different things. The same arguments give the same
- * identifier, and other arguments never do. It begins with a capital, and lives until the end. */
+ * identifier, and other arguments never do. It is capitalized, and valid until tr_module_end. */
 const char *tr_module_name(
 	struct tr_module *module, const char *group, const char *name, const char *suffix);
-/* Adds a suffix to the name if it is in the set or among the words of `reserved`, which
- * has a space before and after each, and adds it to the set. */
+/* Makes `name` unique, and adds it to `set`. The name gets a suffix if it is already in `set`, or
+ * is in `reserved`, a list of words with a space before and after each. */
 void tr_module_claim(json_t *set, const char *reserved, char name[TR_MODULE_NAME]);
 /* Appends the value as a literal of Python or, if `python` is false, of TypeScript. */
 void tr_module_add_literal(struct pr_buffer *out, const json_t *value, bool python);
 /* Appends the declaration as a literal, with one line for each item of its lists. */
 void tr_module_add_declaration(const struct tr_module *module, const char *indent, bool python);
-/* Returns the field's constants as a new array, or NULL unless all are strings, integers or
- * booleans, which is what both languages have literal types for. */
+/* Returns the field's constants as a new array. Returns NULL unless all are strings, integers or
+ * booleans, the only values for which both languages have literal types. */
 json_t *tr_module_constants(const json_t *field);
 
-/* Each of these writes the head of a module, or the part of one type. */
+/* The *_head functions write the start of a module; the *_type functions, the code of one type. */
 void tr_typescript_head(struct pr_buffer *out);
 void tr_typescript_type(struct tr_module *module);
 void tr_python_head(struct pr_buffer *out);

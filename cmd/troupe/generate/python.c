@@ -2,7 +2,7 @@
  * (sdk/python/troupe/_contract.py) with a method for each command and query.
  *
  * Classes begin with a capital, members with a small letter, and the module's own names with '_'.
- * So a member can hide only a built-in name in a hint, and those are reserved. */
+ * So in a type hint a member could shadow only a built-in name, and those names are reserved. */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +16,7 @@ static const char reserved[] =
 
 static void python_add_hint(struct tr_module *module, const json_t *field);
 
-/* Makes a member's name in snake case, and adds it to the set of its class or method. */
+/* Converts a name to snake case, and makes it unique in `set`, the names of its class or method. */
 static void python_member(json_t *set, const char *name, char out[TR_MODULE_NAME])
 {
 	size_t size = 0;
@@ -38,7 +38,7 @@ static void python_member(json_t *set, const char *name, char out[TR_MODULE_NAME
 	tr_module_claim(set, reserved, out);
 }
 
-/* ---- hints ---- */
+/* ---- type hints ---- */
 static void python_add_literals(struct pr_buffer *out, const json_t *values)
 {
 	pr_buffer_str(out, values != NULL ? "_typing.Literal" : "str");
@@ -76,7 +76,7 @@ static const char *python_named_hint(struct tr_module *module, const json_t *fie
 	return "int";
 }
 
-/* The hint of one item, if the field is a list or a map. */
+/* Appends the field's type hint or, for a list or a map, the type hint of one item. */
 static void python_add_item_hint(struct tr_module *module, const json_t *field)
 {
 	json_t *constants = tr_module_constants(field);
@@ -129,7 +129,7 @@ static json_t *python_fields(const json_t *message)
 	return sorted;
 }
 
-/* Appends "name: hint". A field that may be absent takes None for that. */
+/* Appends "name: hint". An optional field without a default also allows None, for "absent". */
 static void python_add_member(struct tr_module *module, const json_t *field, const char *name)
 {
 	pr_buffer_printf(module->out, "%s: ", name);
@@ -200,7 +200,8 @@ static void python_add_shapes(struct tr_module *module)
 	const json_t *events = json_object_get(module->type, "events");
 	const json_t *messages = json_object_get(module->type, "messages");
 	const json_t *enums = json_object_get(module->type, "enums");
-	for (size_t i = 0; i < json_array_size(events); i++) { /* Events get the plain names. */
+	for (size_t i = 0; i < json_array_size(events); i++) {
+		/* Name events first, so that they get no suffix. */
 		(void)tr_module_name(
 			module, "event", tr_module_text(json_array_get(events, i), "name"), "");
 	}
@@ -286,7 +287,7 @@ void tr_python_type(struct tr_module *module)
 	const char *name = tr_module_name(module, "type", "", "");
 	const json_t *commands = json_object_get(module->type, "commands");
 	const json_t *queries = json_object_get(module->type, "queries");
-	/* Aggregate has these members. */
+	/* Reserve the names that the base class Aggregate uses. */
 	json_t *methods = json_pack("{s:b,s:b}", "context", 1, "evolve", 1);
 	pr_buffer_printf(out, "\n\n_%s = _contract.Declaration(", name);
 	tr_module_add_declaration(module, "    ", true);

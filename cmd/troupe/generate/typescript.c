@@ -1,6 +1,6 @@
 /* typescript.c - writes the TypeScript module: a type for each message, and a contract
- * (sdk/typescript/src/contract.ts) for each type. A message that is sent has a type of its
- * own, in which fields with defaults may be omitted. */
+ * (sdk/typescript/src/contract.ts) for each aggregate. A message that callers send gets a separate
+ * input type, in which fields with defaults may be omitted. */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -70,7 +70,7 @@ static const char *typescript_named_type(struct tr_module *module, const json_t 
 					  : "troupe.Json";
 }
 
-/* The type of one item, if the field is a list or a map. */
+/* Appends the field's type or, for a list or a map, the type of one item. */
 static void typescript_add_item_type(struct tr_module *module, const json_t *field, bool sent)
 {
 	json_t *constants = tr_module_constants(field);

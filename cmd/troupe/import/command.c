@@ -21,7 +21,7 @@
 #include "runtime/base/instant.h"
 
 #define PROGRESS_EVENTS 4096u
-#define FUTURE_MS       (10u * 60u * 1000u) /* that the source's clock may be ahead */
+#define FUTURE_MS       (10u * 60u * 1000u) /* how far the source's clock may be ahead */
 
 struct import_run {
 	struct ps_pid_table deleted; /* see deleted.h */
@@ -32,10 +32,10 @@ struct import_run {
 	struct tr_types *types;
 	struct tr_history *history;
 	struct rt_zone zone;
-	uint64_t events;    /* in the input */
-	uint64_t latest_ms; /* the latest time that an event was allowed so far */
+	uint64_t events;    /* the number of events in the input */
+	uint64_t latest_ms; /* cached upper limit for the time of an event */
 	struct rt_errinfo info;
-	/* Of the current event. */
+	/* Buffers for the fields of the current event. */
 	struct pr_buffer tags, metadata;
 	uint8_t trace[PR_TRACE_CHARS];
 	uint64_t command;
@@ -93,7 +93,7 @@ static rt_err import_take_time(struct import_run *run, struct rt_bytes cell, uin
 	return rt_errinfo_set(&run->info, RT_E_INVAL, "%s is in the future", time);
 }
 
-/* Takes what the events of one command have in common. */
+/* Parses the columns that all events of one command share, such as time and metadata. */
 static rt_err import_take_context(
 	struct import_run *run, const struct tr_row *row, struct pr_event *out)
 {
@@ -117,7 +117,7 @@ static rt_err import_take_context(
 			rt_hash(cells[TR_COLUMN_COMMAND_ID].data, cells[TR_COLUMN_COMMAND_ID].size);
 		out->command_id = rt_bytes_of(&run->command, sizeof(run->command));
 	}
-	/* A carry that was imported before has a prefix. */
+	/* Match the suffix: a carry command that was imported before has a prefix in `by`. */
 	if (rt_bytes_has_suffix(cells[TR_COLUMN_BY], AC_RETENTION_BY)) {
 		out->by = rt_bytes_str(AC_RETENTION_BY);
 	}

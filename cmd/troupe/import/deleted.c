@@ -1,4 +1,4 @@
-/* deleted.c - pages through the query Deleted of each shard. */
+/* deleted.c - fetches all pages of the query "Deleted" from each shard. */
 #include "cmd/troupe/import/deleted.h"
 
 #include <stdio.h>
@@ -25,7 +25,8 @@ static void deleted_take(struct ps_pid_table *deleted, const Troupe__Sweeps__Fre
 	}
 }
 
-/* A shard that does not exist, and a node that does not know the query, respond with BAD_REQUEST. */
+/* The loop ends at BAD_REQUEST, which is the response for a shard that does not exist, and from a
+ * node that does not know the query. */
 enum tr_exit tr_deleted_fetch(
 	const struct tr_options *options, struct troupe_client *client, struct ps_pid_table *out)
 {
@@ -47,7 +48,7 @@ enum tr_exit tr_deleted_fetch(
 			.expected = -1};
 		struct troupe_answer answer;
 		const int result = troupe_client_call(client, &call, &answer);
-		/* The import's own first call reports a missing permission, in better words. */
+		/* Ignore a missing permission: the import's first call reports it more clearly. */
 		const bool ends = result == TROUPE_BAD_REQUEST || result == TROUPE_NOT_FOUND ||
 				  result == TROUPE_FORBIDDEN;
 		code = ends ? TR_DONE : tr_client_report(options, client, &call, &answer);

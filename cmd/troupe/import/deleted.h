@@ -1,8 +1,8 @@
 /*
- * deleted.h - the entities that were deleted so long ago that their ids are free again. An import that is
- * repeated must not bring them back.
+ * deleted.h - the entities that were deleted so long ago that their ids are free again. A repeated
+ * import must not bring these entities back.
  *
- * Memory: about 50 bytes for each.
+ * Memory: about 50 bytes for each entity.
  */
 #ifndef CMD_TROUPE_IMPORT_DELETED_H
 #define CMD_TROUPE_IMPORT_DELETED_H
@@ -11,7 +11,7 @@
 #include "persistence/pid_table.h"
 #include "proto/event_page.h"
 
-/* Fills a zeroed table from the logs of removals of all shards. An older cluster leaves it empty. */
+/* Fills a zeroed table from each shard's removal log. With an older cluster it stays empty. */
 enum tr_exit tr_deleted_fetch(
 	const struct tr_options *options, struct troupe_client *client, struct ps_pid_table *out);
 /* Returns true if the event is older than the time at which its entity's id became free. */

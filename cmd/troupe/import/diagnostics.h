@@ -1,5 +1,5 @@
 /*
- * diagnostics.h - what an import says on standard error: problems, notices and the progress bar.
+ * diagnostics.h - prints an import's problems, notices and progress bar on standard error.
  *
  * Threads: one at a time.
  */
@@ -12,24 +12,24 @@
 #define TR_PROBLEMS_SHOWN 20u
 
 struct tr_diagnostics {
-	const char *source; /* the name of the input; NULL prints nothing */
+	const char *source; /* the name of the input; if NULL, no problem or notice is printed */
 	bool is_terminal;
 	uint64_t problems;
 	uint64_t drawn_ms; /* when the progress bar was drawn; 0 if it is not on the screen */
 };
 
-/* Counts a problem, and prints the first ones as "SOURCE, line 7: TEXT". */
+/* Counts a problem. The first TR_PROBLEMS_SHOWN are printed, as "SOURCE, line 7: TEXT". */
 void tr_diagnostics_problem(struct tr_diagnostics *report, uint64_t line, const char *format, ...)
 	RT_PRINTF(3, 4);
-/* Prints a text in the same way that is not a problem. `line` may be 0. */
+/* Prints a notice in the same format, without counting it as a problem. `line` may be 0. */
 void tr_diagnostics_notice(struct tr_diagnostics *report, uint64_t line, const char *format, ...)
 	RT_PRINTF(3, 4);
-/* On a terminal, shows how many events a phase has handled, and a bar unless `share` is negative. */
+/* Shows on a terminal how many events a phase has handled, with a bar unless `share` is < 0. */
 void tr_diagnostics_progress(
 	struct tr_diagnostics *report, const char *phase, uint64_t events, double share);
 void tr_diagnostics_clear_progress(struct tr_diagnostics *report);
 
-/* A value from the input, short enough for a message and in quotes, or "nothing". */
+/* An input value, truncated and quoted for an error message; "nothing" if the value is empty. */
 struct tr_found {
 	char text[72];
 };

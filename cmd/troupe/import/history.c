@@ -1,4 +1,4 @@
-/* history.c - sorts events by entity and sequence number, numbers them, and checks their sequence. */
+/* history.c - sorts events by entity and sequence number, numbers them, and checks their order. */
 #include "cmd/troupe/import/history.h"
 
 #include <inttypes.h>
@@ -11,12 +11,13 @@
 #include "runtime/base/text.h"
 
 #define RUN_BYTES   (16u * 1024u * 1024u)
-/* A key is the type and the id, each with a NUL, and then the sequence number and the line, big-endian. */
+/* A sort key is the type and the id, each NUL-terminated, and then the sequence number and the line
+ * number, both big-endian. */
 #define KEY_NUMBERS 16u
 #define KEY_BYTES   (PR_TYPE_MAX + PR_ID_MAX + 2 + KEY_NUMBERS)
-#define CLOCKS_MS   60000u /* that the clocks of a source may differ by */
+#define CLOCKS_MS   60000u /* the clock skew that is tolerated within a source */
 
-/* An event as it was added. It borrows from `bytes`, which has its key and value. */
+/* An event as it was added. `event` points into `bytes`, which holds the sort key and value. */
 struct history_entry {
 	struct pr_event event;
 	uint8_t *bytes;
@@ -30,15 +31,15 @@ struct tr_history {
 	struct tr_sorter *sorter;
 	struct history_entry entries[2];
 	struct history_entry *last; /* the entry that was returned last; NULL at the start */
-	uint64_t seq;               /* the number that it got */
-	bool is_reported;           /* its entity has a problem, and needs no second one */
+	uint64_t seq;               /* the sequence number given to `last` */
+	bool is_reported;           /* a problem was reported for the current entity */
 };
 
 struct tr_history *tr_history_new(
 	bool renumber, const struct tr_types *types, struct tr_diagnostics *report)
 {
 	struct tr_history *history = RT_MUST(malloc(sizeof(*history)));
-	/* /tmp is often in memory. */
+	/* The default is /var/tmp, because /tmp is often in memory. */
 	const char *directory = rt_text_getenv("TMPDIR");
 	*history = (struct tr_history){.renumber = renumber,
 		.types = types,
@@ -99,7 +100,7 @@ static rt_err history_read_entry(
 	return RT_OK;
 }
 
-/* Returns true, and sets `why`, if an event cannot follow the entity's previous one. */
+/* Returns true, and sets `why`, if `event` cannot follow `before`, its entity's previous event. */
 static bool history_is_misplaced(const struct tr_history *history, const struct pr_event *before,
 	const struct pr_event *event, struct rt_errinfo *why)
 {

@@ -29,7 +29,7 @@ void tr_lines_close(struct tr_lines *lines)
 	free(lines->text);
 }
 
-/* Returns false at the end. Skips the line feed that follows a carriage return. */
+/* Refills the buffer if it is empty, and skips the LF of a CRLF. Returns false at end of input. */
 static bool lines_fill(struct tr_lines *lines)
 {
 	for (;;) {
@@ -71,8 +71,8 @@ bool tr_lines_append(struct tr_lines *lines)
 	lines_put(lines, "\n", lines->size > 0);
 	do {
 		const char *from = lines->piece + lines->at;
-		/* The search is short, or else each line of a file without line feeds would cost a
-		 * whole piece. */
+		/* Limit the search. Otherwise, in a file with only CR line endings, each line would
+		 * scan the whole buffer for a LF. */
 		const size_t most = lines->end - lines->at < 512 ? lines->end - lines->at : 512;
 		const char *feed = memchr(from, '\n', most);
 		const char *back = memchr(from, '\r', feed != NULL ? (size_t)(feed - from) : most);
@@ -103,12 +103,12 @@ double tr_lines_share(const struct tr_lines *lines)
 		       : -1;
 }
 
-/* Linux refuses a read lease while any process has the file open for writing. Only the file's owner may
- * ask for one, and not on every file system; the time of the last change must do otherwise. */
+/* Linux refuses a read lease while any process has the file open for writing. Only the file's owner
+ * may request a lease, and not on every file system, so the fallback is the modification time. */
 bool tr_lines_may_grow(const struct tr_lines *lines)
 {
 	struct stat status;
-	signal(SIGIO, SIG_IGN); /* It is sent if a writer opens the file during the lease. */
+	signal(SIGIO, SIG_IGN); /* SIGIO is sent if a writer opens the file during the lease. */
 	const int refusal = fcntl(lines->descriptor, F_SETLEASE, F_RDLCK) == 0 ? 0 : errno;
 	(void)fcntl(lines->descriptor, F_SETLEASE, F_UNLCK);
 	if (fstat(lines->descriptor, &status) != 0 || !S_ISREG(status.st_mode)) {

@@ -1,5 +1,5 @@
 /*
- * lines.h - reads a file or pipe line by line, whichever line ends and encoding it has
+ * lines.h - reads a file or pipe line by line, whatever its line endings and encoding
  * (cmd/text_file.h).
  *
  * Limits:  the text has at most TR_LINES_TEXT_MAX bytes.
@@ -17,9 +17,9 @@ struct tr_lines {
 	 * NUL-terminated. The caller may change them. */
 	char *text;
 	size_t size;
-	uint64_t number;  /* of the last line that was read */
+	uint64_t number;  /* the number of the last line that was read */
 	bool is_too_long; /* the last line did not fit, and is truncated */
-	bool is_unended;  /* the input ends without a line end after that line */
+	bool is_unended;  /* the last line ends the input, and has no line ending */
 
 	/* Private. */
 	struct cmd_text_file *file;
@@ -29,16 +29,16 @@ struct tr_lines {
 	char piece[64 * 1024];
 };
 
-/* Takes over the descriptor, also if it fails. Errors are those of cmd_text_file_open_stream. */
+/* Takes ownership of the descriptor, even on failure. Fails as cmd_text_file_open_stream does. */
 RT_NODISCARD rt_err tr_lines_open(struct tr_lines *lines, int descriptor, struct rt_errinfo *info);
 void tr_lines_close(struct tr_lines *lines);
 /* Appends the next line to the text. Returns false at the end of the input. */
 bool tr_lines_append(struct tr_lines *lines);
-/* Call at the end. Returns an error if the input could not be read completely. */
+/* Returns an error if the input could not be read completely. Call it after the last line. */
 RT_NODISCARD rt_err tr_lines_check(const struct tr_lines *lines, struct rt_errinfo *info);
 /* Returns the share of a file that has been read, from 0 to 1, or -1 for a pipe. */
 double tr_lines_share(const struct tr_lines *lines);
-/* Call at the end. Returns true if a program may still be writing the file. */
+/* Returns true if a program may still be writing the file. Call it after the last line. */
 bool tr_lines_may_grow(const struct tr_lines *lines);
 
 #endif

@@ -1,4 +1,4 @@
-/* rows.c - finds the format and the header of an input, and maps cells and members to columns. */
+/* rows.c - detects an input's format and header, and maps CSV cells and JSON members to columns. */
 #include "cmd/troupe/import/rows.h"
 
 #include <ctype.h>
@@ -14,11 +14,12 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
-#define TITLE_LINES  50u /* above the header */
-#define NOTICES_MAX  16u /* of ignored columns */
+#define TITLE_LINES  50u /* how many lines are searched for the header */
+#define NOTICES_MAX  16u /* the most notices about ignored columns */
 #define COLUMN_OTHER TR_COLUMNS
 
-/* The names of enum tr_column, another name of the time, and what else `troupe feed` prints. */
+/* The names of enum tr_column, then "time" as an alias of "timeMs", and then the other members that
+ * `troupe feed` prints, which cause no notice. */
 static const char *const column_names[] = {"type", "id", "event", "data", "timeMs", "seq",
 	"version", "dataVersion", "tags", "metadata", "traceparent", "commandId", "by", "time",
 	"shard", "offset", "position", "dependsOn", "together", "togetherEvents", "deletions",
@@ -33,16 +34,17 @@ struct tr_rows {
 		ROWS_CSV,
 		ROWS_ENDED
 	} format;
-	uint64_t line; /* where the current row begins */
+	uint64_t line; /* the line at which the current row begins */
 	char separator;
 	uint32_t header_count;
-	uint8_t columns[TR_SPLIT_MAX]; /* of each cell of the header */
-	/* Of the names that `columns` was filled for. Most lines of JSON have those of the line before. */
+	uint8_t columns[TR_SPLIT_MAX]; /* the enum tr_column of each header cell */
+	/* A hash of the names that `columns` was filled for. Most JSON lines have the same names as
+	 * the line before, and reuse the mapping. */
 	uint64_t names_hash;
 	uint32_t notice_count;
-	uint64_t noticed[NOTICES_MAX]; /* hashes of names */
+	uint64_t noticed[NOTICES_MAX]; /* hashes of the ignored names already reported */
 	struct tr_split split;
-	json_t *deletions; /* further events in the current line of a feed; NULL if there are none */
+	json_t *deletions; /* the deletion events in the current line of a feed, or NULL */
 	size_t deletions_taken;
 };
 
@@ -64,7 +66,7 @@ void tr_rows_free(struct tr_rows *rows)
 
 /* ---- columns ---- */
 
-/* Compares without regard to letter case and to what separates words: time_ms is timeMs. */
+/* Compares names, ignoring letter case and word separators, so that time_ms matches timeMs. */
 static bool rows_is_name(struct rt_bytes given, const char *name)
 {
 	for (size_t i = 0; i < given.size; i++) {
@@ -109,7 +111,7 @@ static enum tr_column rows_column_of(struct tr_rows *rows, struct rt_bytes name,
 	return COLUMN_OTHER;
 }
 
-/* Fills rows->columns. Returns false, and reports it, if a column is missing or repeated. */
+/* Fills rows->columns. Reports a problem and returns false if a column is missing or repeated. */
 static bool rows_map(struct tr_rows *rows, const struct rt_bytes *names)
 {
 	uint32_t seen = 0;
@@ -146,7 +148,7 @@ static bool rows_map(struct tr_rows *rows, const struct rt_bytes *names)
 
 /* ---- lines ---- */
 
-/* Returns false, and reports it, unless the row is text of an acceptable size. */
+/* Reports a problem and returns false unless the row is UTF-8 text of an acceptable size. */
 static bool rows_is_text(struct tr_rows *rows)
 {
 	const struct tr_lines *lines = rows->lines;
@@ -187,7 +189,7 @@ static bool rows_leave_out(struct tr_rows *rows)
 	return false;
 }
 
-/* Reads the next line that is not blank. Files that were concatenated have byte order marks inside. */
+/* Reads the next non-blank line. Strips a byte order mark, as concatenated files have several. */
 static bool rows_begin(struct tr_rows *rows)
 {
 	struct tr_lines *lines = rows->lines;
@@ -263,7 +265,7 @@ static bool rows_take_json(struct tr_rows *rows, struct tr_row *out)
 	return true;
 }
 
-/* Reads the next of the deletions that `troupe feed` has put into the current line, like a line. */
+/* Reads the next event in the "deletions" member of a `troupe feed` line, as a row of its own. */
 static bool rows_take_deletion(struct tr_rows *rows, struct tr_row *out)
 {
 	struct tr_lines *lines = rows->lines;
@@ -295,7 +297,7 @@ static uint32_t rows_count_required(struct tr_rows *rows)
 	return count;
 }
 
-/* Skips rows without values, the header of a concatenated file, and the "(3 rows)" of psql. */
+/* Returns true for an empty row, a # comment, a repeated header, or psql's "(3 rows)". */
 static bool rows_is_filler(struct tr_rows *rows)
 {
 	const struct tr_split *split = &rows->split;
@@ -316,8 +318,8 @@ static bool rows_is_filler(struct tr_rows *rows)
 					       rt_bytes_has_suffix(first, " row)")))));
 }
 
-/* Returns false, and reports it, if a tool has changed a cell in a way that would go unnoticed. Makes the
- * cells empty that databases write for null. */
+/* Reports a problem and returns false if an export tool has silently altered a cell. Also empties
+ * the cells that hold a database's notation for null. */
 static bool rows_check_cells(struct tr_rows *rows)
 {
 	struct tr_split *split = &rows->split;
@@ -364,11 +366,12 @@ static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
 		from = lines->size) {
 		is_open = tr_split_is_open(lines->text + from, rows->separator, true);
 	}
-	/* A row that is cut off may look complete. */
+	/* While the file is being written, a truncated last row may look complete. */
 	if ((lines->is_unended || is_open) && !lines->is_too_long && tr_lines_may_grow(lines)) {
 		return rows_leave_out(rows);
 	}
-	/* An opening quote far above would make all later rows look like one incomplete row. */
+	/* Only a row of one line counts as truncated. Otherwise a stray opening quote would make
+	 * all later rows look like one incomplete row. */
 	const bool may_be_cut = lines->is_unended && lines->number == rows->line;
 	if (may_be_cut && is_open) {
 		return rows_leave_out(rows);
@@ -406,7 +409,7 @@ static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
 
 /* ---- the format ---- */
 
-/* Returns true if the line is meant as a header. The format is ROWS_ENDED if it is a wrong one. */
+/* Returns true if the line looks like a CSV header. If it is invalid, sets ROWS_ENDED. */
 static bool rows_take_header(struct tr_rows *rows)
 {
 	bool found = false;
@@ -424,7 +427,7 @@ static bool rows_take_header(struct tr_rows *rows)
 	return found;
 }
 
-/* Reads up to the header of CSV, or up to the first line of JSON. */
+/* Detects the format, by reading up to the CSV header or the first line of JSON. */
 static void rows_find_format(struct tr_rows *rows)
 {
 	struct tr_found first = {""};

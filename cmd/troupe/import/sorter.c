@@ -11,12 +11,11 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
-#define HEAD_BYTES 8u /* before an entry: the sizes of its key and its value */
+#define HEAD_BYTES 8u /* an entry's header: the sizes of its key and its value */
 #define READ_BYTES (256u * 1024u)
 
 struct sorter_run {
-	uint64_t begin, next,
-		end; /* offsets in the file; `next` is the first that is not buffered */
+	uint64_t begin, next, end; /* file offsets; `next` is the first byte not yet buffered */
 	uint8_t *buffer;
 	size_t cap, at, filled; /* `at` is where the current entry begins */
 };
@@ -28,15 +27,15 @@ struct tr_sorter {
 	uint8_t *bytes;
 	size_t size, cap;
 	size_t *entries, entry_count, entry_cap;
-	size_t cursor; /* the next of them to read, if there is no file */
+	size_t cursor; /* the next entry to read, if nothing was spilled to the file */
 
 	FILE *file;
 	uint64_t file_size;
 	struct sorter_run *runs;
 	size_t run_count, run_cap;
-	struct sorter_run **heap; /* the runs that have an entry, with the least key first */
+	struct sorter_run **heap; /* a min-heap, by current key, of the unfinished runs */
 	size_t heap_count;
-	bool is_taken; /* the entry of heap[0] has been returned */
+	bool is_taken; /* the current entry of heap[0] has been returned */
 };
 
 static struct rt_bytes sorter_key(const uint8_t *entry)
@@ -166,7 +165,7 @@ static rt_err sorter_fill(const struct tr_sorter *sorter, struct sorter_run *run
 	while (run->filled < wanted) {
 		const uint64_t left = run->end - run->next;
 		const size_t space = run->cap - run->filled;
-		errno = EIO; /* of a file that ends early */
+		errno = EIO; /* reported if the file ends early */
 		const ssize_t got = pread(fileno(sorter->file), run->buffer + run->filled,
 			space < left ? space : left, (off_t)run->next);
 		if (got <= 0) {

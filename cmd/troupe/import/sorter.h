@@ -1,11 +1,11 @@
 /*
  * sorter.h - an external merge sort of keys and values, in the byte order of the keys.
  *
- * Entries collect in memory. Whenever that is full, they are sorted and appended to a temporary file as
- * one run. The file has no name, so it disappears however the process ends.
+ * Entries collect in a buffer. Whenever the buffer is full, they are sorted and appended to a
+ * temporary file as one run. The file has no name, so it disappears however the process ends.
  *
- * Memory:  run_bytes while entries are added. While they are read, about as much, or one entry for each
- *          run if that is more.
+ * Memory:  run_bytes while entries are added. While they are read, about as much, or one entry for
+ *          each run if that is more.
  * Threads: one.
  */
 #ifndef CMD_TROUPE_IMPORT_SORTER_H

@@ -12,7 +12,7 @@ static char *split_writable(const void *text)
 	return (char *)(uintptr_t)text;
 }
 
-/* Runs last, because the byte after a value is needed until then. */
+/* NUL-terminates the values. This runs last, because parsing needs the byte after each value. */
 static void split_terminate(struct tr_split *out)
 {
 	for (uint32_t i = 0; i < out->count; i++) {
@@ -52,7 +52,8 @@ bool tr_split_is_open(const char *line, char separator, bool inside)
 	return false;
 }
 
-/* Takes the cell that follows an opening quote. Returns where it ends, or NULL if it does not. */
+/* Unescapes a quoted cell in place; `from` is just after the opening quote. Returns the position
+ * after the closing quote, or NULL if there is none. */
 static char *split_unquote(char *from, struct rt_bytes *out)
 {
 	char *to = from, *at = from;
@@ -97,7 +98,7 @@ const char *tr_split_csv(char *text, char separator, struct tr_split *out)
 
 /* ---- JSON ---- */
 
-/* Returns the end of the string that begins at `at`, or of the text. */
+/* Returns the closing quote of the string that begins at `at`, or else the end of the text. */
 static char *split_skip_string(char *at, bool *has_escape)
 {
 	for (at++; *at != '"' && *at != '\0'; at++) {
@@ -109,7 +110,7 @@ static char *split_skip_string(char *at, bool *has_escape)
 	return at;
 }
 
-/* Reads the string at *at, and advances. Returns false if the string is malformed or does not end. */
+/* Reads the string at *at, and advances *at. Returns false if it is malformed or unterminated. */
 static bool split_take_string(char **at, struct rt_bytes *out)
 {
 	bool has_escape = false;
@@ -137,7 +138,7 @@ static bool split_ends_value(char c)
 	return c == ',' || c == '}' || c == ']' || c == ' ' || c == '\t';
 }
 
-/* Reads any other value. Returns false if there is none. */
+/* Reads a JSON value other than a string, as raw text. Returns false if there is no such value. */
 static bool split_take_raw(char **cursor, struct rt_bytes *out)
 {
 	char *at = *cursor;

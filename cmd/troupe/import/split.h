@@ -1,6 +1,6 @@
 /*
- * split.h - splits one row of CSV into its cells, or one JSON object into its members. The functions are
- * pure, and change the text in place.
+ * split.h - splits one row of CSV into its cells, or one JSON object into its members. The
+ * functions keep no state, and change the text in place.
  */
 #ifndef CMD_TROUPE_IMPORT_SPLIT_H
 #define CMD_TROUPE_IMPORT_SPLIT_H
@@ -14,16 +14,16 @@ struct tr_split {
 	struct rt_bytes names[TR_SPLIT_MAX];  /* JSON only */
 	struct rt_bytes values[TR_SPLIT_MAX]; /* without quotes and escapes, and NUL-terminated */
 	bool quoted[TR_SPLIT_MAX];
-	bool is_cut; /* after a failure of JSON: the text ends too early */
+	bool is_cut; /* true if tr_split_json failed because the text ends too early */
 };
 
-/* The text must be NUL-terminated, and have no other NUL. These functions return NULL, or what was
- * expected in place of the value with the index out->count. */
+/* The text must be NUL-terminated, and have no other NUL. These functions return NULL on success,
+ * and otherwise describe what they expected at the value with the index out->count. */
 const char *tr_split_csv(char *text, char separator, struct tr_split *out);
-/* Objects and lists among the values are not validated. */
+/* Nested objects and arrays are not validated. */
 const char *tr_split_json(char *text, struct tr_split *out);
 
-/* Returns true if a line of CSV ends inside a quoted cell. `inside` says whether it begins in one. */
+/* Returns true if a CSV line ends inside a quoted cell. Pass `inside` if it begins inside one. */
 bool tr_split_is_open(const char *line, char separator, bool inside);
 
 #endif

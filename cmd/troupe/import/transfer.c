@@ -1,4 +1,4 @@
-/* transfer.c - cuts the sorted events into pieces, and sends the pieces of many entities at once. */
+/* transfer.c - cuts the sorted events into pieces, and sends those of many entities at once. */
 #include "cmd/troupe/import/transfer.h"
 
 #include <inttypes.h>
@@ -17,16 +17,18 @@
 	(16u * 1024u) /* of the input's events, which are compared with the response */
 #define ROUND_BYTES (4u * 1024u * 1024u)
 
-/* The consecutive events of one entity that fit into one call. A round has one piece of an entity at
- * most: the expected sequence number of a second one could match events that differ from the first. */
+/* A piece: consecutive events of one entity that fit into one call. Pieces are sent in concurrent
+ * rounds, with at most one piece of an entity in each. Otherwise the second piece's expected
+ * sequence number could match stored events that differ from the first piece. */
 struct transfer_piece {
 	char type[PR_TYPE_MAX + 1], id[PR_ID_MAX + 1];
-	struct rt_bytes rest; /* the events that are not dealt with yet, as an EventPage */
-	uint32_t count;       /* how many they are */
-	uint64_t next_seq;    /* of the first of them */
+	struct rt_bytes rest; /* the events that are not handled yet, as an EventPage */
+	uint32_t count;       /* the number of events in `rest` */
+	uint64_t next_seq;    /* the sequence number of the first event in `rest` */
 	uint64_t stored_seq;  /* the entity has at least this many events */
 	bool ends_deleted;
-	bool skips;   /* the entity has no events, and begins at next_seq */
+	/* the cluster has no events of the entity, whose history starts at next_seq */
+	bool skips;
 	bool refused; /* the entity's further events are refused too */
 	bool is_new;  /* in a dry run: the cluster has none of the entity's further events */
 };
@@ -39,14 +41,14 @@ struct tr_transfer {
 	struct tr_transfer_counts counts;
 	struct transfer_piece pieces[ROUND_PIECES];
 	uint32_t piece_count;
-	struct transfer_piece last; /* the last piece of the round before */
+	struct transfer_piece last; /* the last piece of the previous round */
 	size_t size;
 	uint8_t bytes[ROUND_BYTES];
 
-	/* Of the calls in flight. */
+	/* The outcome of the calls in flight. */
 	bool progressed;
 	uint32_t failed; /* the index of a piece whose call has failed */
-	int code;        /* how it has failed */
+	int code;        /* the error code of that call */
 	char error[RT_ERRINFO_TEXT];
 };
 
@@ -73,7 +75,7 @@ const struct tr_transfer_counts *tr_transfer_counts(const struct tr_transfer *tr
 
 /* ---- pieces ---- */
 
-/* Returns the piece's event with this sequence number, or else its next one. */
+/* Returns the piece's event with this sequence number, or else its first unhandled event. */
 static struct pr_event transfer_event_at(const struct transfer_piece *piece, uint64_t seq)
 {
 	struct rt_bytes rest = piece->rest;
@@ -86,7 +88,7 @@ static struct pr_event transfer_event_at(const struct transfer_piece *piece, uin
 	return event;
 }
 
-/* Counts the piece's next events as dealt with. */
+/* Removes the next `count` events from the piece, and adds their number to *counter. */
 static void transfer_pass(struct transfer_piece *piece, uint64_t count, uint64_t *counter)
 {
 	struct rt_bytes item;
@@ -115,7 +117,7 @@ static bool transfer_is_reading(const struct transfer_piece *piece)
 
 /* ---- responses ---- */
 
-/* Returns false if the page is malformed or empty. */
+/* Compares a page of stored events with the piece. Returns false if it is malformed or empty. */
 static bool transfer_compare(
 	struct tr_transfer *transfer, struct transfer_piece *piece, struct rt_bytes page)
 {
@@ -144,7 +146,8 @@ static bool transfer_compare(
 	return piece->count < before;
 }
 
-/* A source that has removed the beginning of a history starts with a carry, or ends with a tombstone. */
+/* Handles a sequence number conflict. A new entity's history may lack its first events only if the
+ * source has removed them: it then starts with a carry command, or ends with a tombstone. */
 static void transfer_take_conflict(
 	struct tr_transfer *transfer, struct transfer_piece *piece, uint64_t stored_seq)
 {
@@ -171,7 +174,7 @@ static void transfer_take_conflict(
 	}
 }
 
-/* The events of a deleted entity cannot be read, and so not be compared. */
+/* Handles an entity that is deleted in the cluster, whose events cannot be read or compared. */
 static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_piece *piece,
 	const struct troupe_answer *answer)
 {
@@ -184,7 +187,7 @@ static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_
 	}
 }
 
-/* Returns false if the response tells nothing about the piece. */
+/* Applies a response to its piece. Returns false if the call failed and the piece is unchanged. */
 static bool transfer_take(struct tr_transfer *transfer, struct transfer_piece *piece,
 	const struct troupe_answer *answer)
 {
@@ -220,7 +223,8 @@ static void transfer_hear(void *arg, uint32_t index, const struct troupe_answer 
 
 /* ---- rounds ---- */
 
-/* A dry run sends imports without events, which are answered like those with events. */
+/* Builds the piece's next call. A dry run sends imports without events, which get the same
+ * responses as imports with events. */
 static struct troupe_call transfer_call(
 	const struct tr_transfer *transfer, const struct transfer_piece *piece, uint8_t request[32])
 {
@@ -243,7 +247,7 @@ static struct troupe_call transfer_call(
 	return call;
 }
 
-/* Makes the next call of each piece that is not done. Returns false if there is none. */
+/* Makes the next call for each unfinished piece. Returns false if all pieces are finished. */
 static bool transfer_step(struct tr_transfer *transfer, bool may_batch)
 {
 	struct tr_call_group group;
@@ -270,7 +274,8 @@ static bool transfer_step(struct tr_transfer *transfer, bool may_batch)
 	return any;
 }
 
-/* Calls that have timed out are made again as long as others succeed: a slow cluster is no failure. */
+/* Calls that fail, as by a timeout, are retried as long as other calls succeed: a slow cluster is
+ * not a failure. */
 enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 {
 	bool may_batch = true;
@@ -278,7 +283,8 @@ enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 		if (transfer->progressed) {
 			continue;
 		}
-		/* Entities with far larger events than the input's may have overfilled a message. */
+		/* Retry without batching. The stored events may be far larger than the input's, and
+		 * may have overfilled the response. */
 		if (may_batch && transfer_is_reading(&transfer->pieces[transfer->failed])) {
 			may_batch = false;
 			continue;

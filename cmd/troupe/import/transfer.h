@@ -1,9 +1,9 @@
 /*
- * transfer.h - sends the events of an import to the cluster, unless it has them already.
+ * transfer.h - sends the events of an import to the cluster, unless the cluster has them already.
  *
- * The cluster itself is the checkpoint. Events are appended with an expected sequence number. If the
- * entity is further on, its events are read and compared with the input's, and only the rest is
- * appended. So an import can stop anywhere, and any number of them may run at once.
+ * The cluster itself is the checkpoint. Events are appended with an expected sequence number. If
+ * the entity already has more events, those are read and compared with the input's, and only the
+ * rest is appended. So an import can stop anywhere, and any number of imports may run at once.
  *
  * Threads:  one.
  * Blocking: the functions wait for the cluster.
@@ -15,9 +15,9 @@
 
 struct tr_transfer_counts {
 	uint64_t entities;
-	/* Events by what became of them. In a dry run, `written` are those that would be. */
+	/* Counts of events by outcome. In a dry run, `written` counts what would be written. */
 	uint64_t written, present, refused;
-	uint64_t removed; /* of entities that are deleted, or expired in the cluster */
+	uint64_t removed; /* events that were skipped as deleted or expired */
 };
 
 struct tr_transfer;
@@ -27,8 +27,8 @@ struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct tro
 	const struct tr_types *types, struct tr_diagnostics *report);
 void tr_transfer_free(struct tr_transfer *transfer);
 
-/* Takes the next event of tr_history_next. An entity that cannot be imported is reported as a problem.
- * If the cluster fails, these functions print the reason and return its exit code. */
+/* Buffers the next event from tr_history_next. An entity that cannot be imported is reported as a
+ * problem. If the cluster fails, these functions print the reason and return the exit code. */
 enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event *event);
 /* Sends the events that are still buffered. */
 enum tr_exit tr_transfer_flush(struct tr_transfer *transfer);

@@ -17,13 +17,13 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
-#define PROBE_ID  "$import" /* the entity to which an empty import goes */
+#define PROBE_ID  "$import" /* the id of the entity to which types_probe sends its empty import */
 #define TYPES_MAX (AC_TYPES_MAX + AC_DECLARED_MAX)
 
 struct import_type {
 	char name[PR_TYPE_MAX + 1];
-	const struct ac_type *type; /* NULL if the cluster has none of this name */
-	/* True for the events of which a version could not be checked. */
+	const struct ac_type *type; /* NULL if the cluster has no type of this name */
+	/* For each event type, true once a notice has said that a version cannot be checked. */
 	bool unchecked[AC_RELEASE_MESSAGES];
 };
 
@@ -88,8 +88,8 @@ static enum tr_exit types_declare(
 			      info.text);
 }
 
-/* Sends an empty import, so that a missing permission, worker or upgrade shows before a long input has
- * been read. The audit log notes the call, unless it has an expected sequence number. */
+/* Sends an empty import, to detect a missing permission, worker or upgrade before a long input is
+ * read. The audit log records the call, unless the call has an expected sequence number. */
 static enum tr_exit types_probe(const struct tr_types *types, const char *type)
 {
 	const struct tr_options *options = types->options;
@@ -219,8 +219,8 @@ static rt_err types_encode_protobuf(struct tr_types *types, const struct ac_type
 
 /* ---- JSON ---- */
 
-/* Returns the declaration that has the fields of the event's version, or NULL. A worker need not declare
- * those of the versions that it upcasts, but the release that wrote them has. */
+/* Returns the declaration that has the fields of the event's version, or NULL. A worker need not
+ * declare the fields of the versions that it upcasts, but the release that wrote them did. */
 static const struct ac_type *types_find_shape(
 	struct tr_types *types, const struct ac_type *type, const struct pr_event *event)
 {
@@ -245,7 +245,7 @@ static const struct ac_type *types_find_shape(
 	return NULL;
 }
 
-/* Describes the value at a path such as "lines.sku", unless the path leads through a list or map. */
+/* Appends ", found VALUE" for a path such as "lines.sku", unless it crosses a list or map. */
 static void types_add_found(struct rt_bytes payload, const char *path, struct pr_buffer *out)
 {
 	json_t *object = NULL;
@@ -313,7 +313,7 @@ static rt_err types_encode_json(struct tr_types *types, struct import_type *know
 	if (declaring != NULL && !ac_schema_fits(declaring, &message, &why)) {
 		return types_fail_fields(event, &why, info);
 	}
-	/* Stored JSON is one line. In valid JSON, control characters are whitespace. */
+	/* Stored JSON must be one line. In valid JSON, any control character is whitespace. */
 	uint8_t *line = RT_MUST(rt_arena_alloc(&types->arena, event->payload.size));
 	for (size_t i = 0; i < event->payload.size; i++) {
 		line[i] = event->payload.data[i] < ' ' ? ' ' : event->payload.data[i];

@@ -18,7 +18,7 @@
 
 #define DIGITS       "0123456789"
 #define DAY_S        INT64_C(86400)
-#define FIELD_TAG    11u /* of StoredEvent */
+#define FIELD_TAG    11u /* the protobuf field number of tags in StoredEvent */
 #define YEAR_9999_MS UINT64_C(253402300800000)
 
 static rt_err value_fail(
@@ -28,7 +28,7 @@ static rt_err value_fail(
 		tr_found_of(cell).text, advice[0] != '\0' ? "; " : "", advice);
 }
 
-/* ".000" could be thousands. */
+/* Accepts ".0" and ".00" after the digits, but not ".000", which could be a thousands group. */
 rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct rt_errinfo *info)
 {
 	const char *text = rt_bytes_chars(cell), *at = text;
@@ -40,7 +40,9 @@ rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct rt_errinfo *i
 					(strcmp(at + 1, "0") == 0 || strcmp(at + 1, "00") == 0)))) {
 		return RT_OK;
 	}
-	uint32_t small; /* A large number with an exponent has lost digits. */
+	/* Other notations are accepted only below 1000: a large number with an exponent has lost
+	 * digits. */
+	uint32_t small;
 	if (cmd_cell_whole(text, &small) && small < 1000) {
 		*out = small;
 		return RT_OK;
@@ -62,7 +64,7 @@ static bool value_skip(const char **at, const char *word)
 	return found;
 }
 
-/* Reads `least` to 2 digits. Returns -1 unless they are a number up to `most`. */
+/* Reads a number of `least` to 2 digits. Returns -1 if it is missing or greater than `most`. */
 static int value_take_part(const char **at, int least, int most)
 {
 	int number = 0, count = 0;
@@ -72,7 +74,7 @@ static int value_take_part(const char **at, int least, int most)
 	return count >= least && number <= most ? number : -1;
 }
 
-/* Reads 9:30, 09:30:00.123456 or 9:30:00 PM as milliseconds since midnight. Returns -1 otherwise. */
+/* Reads 9:30, 09:30:00.123456 or 9:30:00 PM as milliseconds since midnight, or returns -1. */
 static int64_t value_take_clock(const char **at)
 {
 	int hours = value_take_part(at, 1, 23);
@@ -112,7 +114,7 @@ static bool value_take_offset(const char *at, int64_t *out_s)
 	return hours >= 0 && minutes >= 0 && *at == '\0';
 }
 
-/* Returns how many offsets the zone has at a local time: 0 or 2 when its clocks are changed. */
+/* Returns how many UTC offsets the zone has at a local time: 1, or 0 or 2 around a clock change. */
 static int value_zone_offsets(const struct rt_zone *zone, int64_t local_s, int64_t *out_s)
 {
 	int count = 0;
@@ -128,7 +130,7 @@ static int value_zone_offsets(const struct rt_zone *zone, int64_t local_s, int64
 	return count;
 }
 
-/* Parses the date before the time of day, and returns where that begins. Returns NULL otherwise. */
+/* Parses the date at the start of `text`. Returns where the time of day begins, or NULL. */
 static const char *value_take_day(const char *text, int32_t *out_day)
 {
 	char date[32];
@@ -223,7 +225,7 @@ static bool value_json_tags(struct rt_bytes cell, struct pr_buffer *out)
 	return good;
 }
 
-/* Reads a, "b c", where a backslash in quotes escapes the next character. */
+/* Parses a list such as `a, "b c"`. Inside quotes, a backslash escapes the next character. */
 static bool value_listed_tags(struct rt_bytes list, struct pr_buffer *out)
 {
 	uint32_t count = 0;

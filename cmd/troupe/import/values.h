@@ -1,8 +1,8 @@
 /*
  * values.h - parses the cells of an import as databases and spreadsheets write them.
  *
- * Each function takes a NUL-terminated cell, and returns RT_E_INVAL if it is invalid or ambiguous. `info`
- * then says what was expected and found, but does not name the column.
+ * Each function takes a NUL-terminated cell, and returns RT_E_INVAL if it is invalid or ambiguous.
+ * `info` then says what was expected and found, but does not name the column.
  *
  * Threads: any.
  */
@@ -14,16 +14,15 @@
 
 /* Parses a whole number below 10^18: 17, 0017 or 17.0. */
 RT_NODISCARD rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct rt_errinfo *info);
-/* Parses Unix milliseconds, or a date and time. `zone` is for a time that names none, and may be NULL. */
+/* Parses Unix milliseconds, or a date and time. `zone` is the default time zone, or NULL. */
 RT_NODISCARD rt_err tr_value_time(struct rt_bytes cell, const struct rt_zone *zone,
 	uint64_t *out_ms, struct rt_errinfo *info);
-/* Parses a JSON list, a PostgreSQL array, or words with commas between them. Replaces the content of
- * `out` with the tags, encoded as in struct pr_event. */
+/* Parses a JSON list, a PostgreSQL array, or comma-separated words. Replaces the content of `out`
+ * with the tags, encoded as in struct pr_event. */
 RT_NODISCARD rt_err tr_value_tags(
 	struct rt_bytes cell, struct pr_buffer *out, struct rt_errinfo *info);
-/* Replaces the content of `out` with valid metadata. Values that are not strings become their JSON
- * text, and nulls are
- * dropped. */
+/* Parses a JSON object, and replaces the content of `out` with it as valid metadata. Values that
+ * are not strings become their JSON text, and nulls are dropped. */
 RT_NODISCARD rt_err tr_value_metadata(
 	struct rt_bytes cell, struct pr_buffer *out, struct rt_errinfo *info);
 

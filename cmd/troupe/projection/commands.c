@@ -81,8 +81,8 @@ static bool cli_projection_read_reset(const struct tr_options *options, json_t *
 	return tr_projection_parse_to(options->to, args);
 }
 
-/* Adds the event of `projection redrive` or `drop`. Only redrive may have neither an event nor
- * --all. Prints an error and returns false if the arguments are invalid. */
+/* Adds the event that `projection redrive` or `drop` names to `args`. Only redrive may have neither
+ * an event nor --all. Prints an error and returns false if the arguments are invalid. */
 static bool cli_projection_read_event(
 	const struct tr_options *options, const char *verb, json_t *args)
 {

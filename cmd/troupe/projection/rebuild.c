@@ -24,7 +24,7 @@ struct waiting {
 	char *args; /* the JSON arguments of all calls */
 	bool terminal;
 	const char *verb; /* rebuild or take-over */
-	uint64_t before;  /* generation that was live */
+	uint64_t before;  /* the generation that was live before the rebuild */
 	uint32_t looks, ended_looks;
 	bool done;
 };
@@ -50,7 +50,8 @@ static void cli_rebuild_catch_leaving(void)
 }
 
 /* ---- progress ---- */
-/* Each slot numbers its generations anew. A projection in workers has no slots. */
+/* Returns true if the rebuilt view is live. A take-over cannot compare generations, because each
+ * slot of a view numbers its own. A projection in workers has no slots. */
 static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_model_status *model)
 {
 	if (strcmp(waiting->verb, "take-over") == 0) {

@@ -5,7 +5,7 @@
 #include "cmd/troupe/rehearse/rehearsal.h"
 #include "proto/pack.h"
 
-/* Returns when the process has ended or, if it is a node, is ready. False: it has failed. */
+/* Starts a process, and waits until it exits or, for a node, is ready. Returns false on failure. */
 static bool restored_run(struct tr_rehearsal *rehearsal, const char *const *argv, const char *what)
 {
 	struct tr_subprocess *process = &rehearsal->node;
@@ -53,7 +53,7 @@ void tr_backup_node_declare(struct tr_rehearsal *rehearsal, const struct ac_type
 {
 	Troupe__Work__Hello hello = TROUPE__WORK__HELLO__INIT;
 	struct tr_request *request = &rehearsal->declaration;
-	/* Packing only reads it. */
+	/* Casting away const is safe, because packing only reads the declaration. */
 	hello.types = (Troupe__Work__Type *[]){(void *)(uintptr_t)ac_type_declaration(type)};
 	hello.n_types = 1;
 	const struct pr_call call = {.kind = TROUPE__KIND__KIND_WORK,

@@ -11,7 +11,7 @@
 
 #define LISTED_USUALLY 100u
 
-/* --sample: one of them is not 0. */
+/* The value of --sample. Exactly one of the two fields is nonzero. */
 struct sample_size {
 	uint64_t count;
 	double percent;
@@ -91,7 +91,7 @@ static bool rehearse_check_types(struct tr_rehearsal *rehearsal)
 
 /* ---- directories ---- */
 
-/* In TMPDIR, unless that is too long for `out` or cannot stand in a URL. */
+/* Creates a directory in TMPDIR, or in /tmp if TMPDIR is too long for `out` or unfit for a URL. */
 static bool rehearse_make_directory(struct tr_rehearsal *rehearsal, char *out, size_t capacity)
 {
 	const char *parent = getenv("TMPDIR"); /* NOLINT(concurrency-mt-unsafe): no threads yet */
@@ -115,7 +115,7 @@ static void rehearse_remove_directory(const char *path)
 	}
 }
 
-/* ---- the start ---- */
+/* ---- startup ---- */
 static bool rehearse_open_source(struct tr_rehearsal *rehearsal)
 {
 	char url[TR_SOCKET_PATH + 8];
@@ -178,8 +178,8 @@ static bool rehearse_start_programs(struct tr_rehearsal *rehearsal)
 
 /* ---- types ---- */
 
-/* Counts the type's entities, and those in each bucket if `buckets` is given. Without it, the count
- * stops at the first. */
+/* Counts the type's entities, in total and for each hash bucket. If `buckets` is NULL, returns 1 at
+ * the first entity. */
 static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type, uint32_t *buckets)
 {
 	struct tr_listing *listing = &rehearsal->listing;
@@ -196,7 +196,7 @@ static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type,
 			count++;
 		}
 	}
-	/* The token need not reach the types of other programs. */
+	/* FORBIDDEN is no error for the types of other programs, which the token need not cover. */
 	if (listing->ended && listing->request.code != TROUPE_OK &&
 		(buckets != NULL || listing->request.code != TROUPE_FORBIDDEN)) {
 		tr_rehearsal_fail_request(rehearsal, &listing->request, "list entities");
@@ -265,7 +265,7 @@ static void rehearse_choose_reference(struct tr_rehearsal *rehearsal, struct tr_
 	}
 }
 
-/* False: there is nothing to replay. */
+/* Chooses the type's sample and what to compare with. Returns false if nothing can be replayed. */
 static bool rehearse_plan(
 	struct tr_rehearsal *rehearsal, const struct sample_size *size, struct tr_type_plan *plan)
 {
@@ -289,7 +289,7 @@ static bool rehearse_plan(
 	}
 	rehearse_choose_reference(rehearsal, plan);
 	const struct ac_type *old = plan->types[TR_OLD];
-	const bool stored_json = stored != NULL && stored->json; /* Modules write protobuf. */
+	const bool stored_json = stored != NULL && stored->json; /* C modules write protobuf. */
 	if (stored_json == protobuf ||
 		(old != NULL && ac_type_declaration(old)->protobuf != protobuf)) {
 		tr_report_type(&rehearsal->report, true, plan->name,

@@ -9,13 +9,13 @@
 
 #define LOAD_FLAGS (JSON_DECODE_ANY | JSON_ALLOW_NUL)
 #define EXACT_MAX  9007199254740992.0 /* 2^53 */
-/* States that are the same byte for byte are walked for their fields only up to this size. */
+/* Byte-identical states are parsed only to record their fields, and only up to this size. */
 #define WALKED_MAX (64u << 10)
 
-/* A place in both states. The texts are made only when they are needed. */
+/* One step of a path into both states. The path is formatted as text only when needed. */
 struct step {
-	const struct step *parent; /* NULL: the top */
-	const char *key;           /* NULL: an item of a list */
+	const struct step *parent; /* NULL at the top level */
+	const char *key;           /* NULL for an item of a list */
 	size_t index;
 	bool is_field;
 };
@@ -42,7 +42,7 @@ void tr_comparer_done(struct tr_comparer *comparer)
 	*comparer = (struct tr_comparer){0};
 }
 
-/* ---- places ---- */
+/* ---- paths ---- */
 
 /* NOLINTNEXTLINE(misc-no-recursion): as deep as jansson parses */
 static void step_print(const struct step *step, bool exact, struct pr_buffer *out)
@@ -61,7 +61,7 @@ static void step_print(const struct step *step, bool exact, struct pr_buffer *ou
 	}
 }
 
-/* Borrowed until the next call. */
+/* Returns the path as text, which is valid until the next call. */
 static const char *walk_path(struct walk *walk, const struct step *step, bool exact)
 {
 	walk->text.size = 0;
@@ -128,7 +128,7 @@ static bool walk_has_fields(const struct walk *walk, const struct step *step, co
 	return known;
 }
 
-/* NULL: the table is full. */
+/* Finds or adds the field's entry in the table. Returns NULL if the table is full. */
 static struct tr_state_field *walk_find_field(struct walk *walk, const struct step *step)
 {
 	struct tr_comparer *comparer = walk->comparer;
@@ -148,7 +148,7 @@ static struct tr_state_field *walk_find_field(struct walk *walk, const struct st
 	return field;
 }
 
-/* Notes who has the field. True: only one release is known to have it. */
+/* Records which releases have the field. Returns true if only one is known to have it. */
 static bool walk_note_field(struct walk *walk, const struct step *step, bool in_old, bool in_new)
 {
 	struct tr_state_field *field = walk_find_field(walk, step);
@@ -237,7 +237,7 @@ static void walk_objects(struct walk *walk, const struct step *parent, json_t *o
 	}
 }
 
-/* NULL: absent. The walk goes on behind a difference, to see all fields. */
+/* Compares two values; NULL means absent. Continues after a difference, to record all fields. */
 static void walk_values(struct walk *walk, const struct step *step, json_t *old, json_t *new)
 {
 	if (json_is_object(old) && json_is_object(new)) {

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #define GREETING_BYTES 8u
-#define HEAD_BYTES     9u /* 01 and the length */
+#define HEAD_BYTES     9u /* the byte 0x01 and the 64-bit length */
 #define MESSAGE_MAX    (2u << 20)
-#define UNSENT_MAX     (16u << 20) /* of a peer that does not read */
+#define UNSENT_MAX     (16u << 20) /* output limit for a peer that does not read */
 #define READ_BYTES     (256u << 10)
 
 static const uint8_t greeting[GREETING_BYTES] = {0, 'S', 'P', 0, 0, 0x31, 0, 0};
@@ -59,7 +59,7 @@ void tr_ipc_server_close(struct tr_ipc_server *server)
 	close(server->listener);
 }
 
-/* A failure shows at the next read. */
+/* Sends as much output as the socket takes. Errors are ignored; the next read detects them. */
 static void peer_flush(struct tr_peer *peer)
 {
 	if (peer->sent < peer->out.size) {
@@ -94,7 +94,8 @@ void tr_ipc_server_answer(
 	peer_flush(peer);
 }
 
-/* Hands on the messages that are whole. False: the peer does not speak the protocol. */
+/* Passes each complete message to the callback. Returns false if the peer violates the protocol or
+ * has too much unsent output. */
 static bool peer_deliver(struct tr_ipc_server *server, struct tr_peer *peer)
 {
 	size_t taken = 0;
@@ -127,7 +128,7 @@ static bool peer_deliver(struct tr_ipc_server *server, struct tr_peer *peer)
 	return peer->out.size < UNSENT_MAX;
 }
 
-/* False: the connection has ended. */
+/* Reads from the peer. Returns false if the connection has ended or must be closed. */
 static bool peer_read(struct tr_ipc_server *server, struct tr_peer *peer)
 {
 	ssize_t size = read(peer->fd, tr_buffer_reserve(&peer->in, READ_BYTES), READ_BYTES);

@@ -16,7 +16,7 @@
 #define TR_IPC_SERVER_FDS (TR_PEERS_MAX + 1u)
 
 struct tr_peer {
-	int fd; /* -1 if this slot has no connection */
+	int fd; /* -1 if this entry has no connection */
 	bool greeted;
 	struct tr_buffer in, out;
 	size_t sent; /* bytes of `out` that have been written */

@@ -29,7 +29,7 @@ struct tr_listing {
  * pending. */
 void tr_listing_begin(struct tr_listing *listing, struct tr_source *source, const char *type);
 /* Returns the next id, which is borrowed until the next call. Returns NULL if the listing has ended
- * (see `ended`) or must wait for a response; in that case step the source and call again. */
+ * (see `ended`) or awaits a response; in the latter case, poll the source and call again. */
 const char *tr_listing_next(struct tr_listing *listing);
 /* Frees the listing. Call it after the source is closed. */
 void tr_listing_done(struct tr_listing *listing);

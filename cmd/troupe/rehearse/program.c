@@ -15,7 +15,7 @@
 #define RESULTS_MAX  (256u << 20)
 #define POLL_MS      1000u
 #define RETRY_MS     1000u
-#define EXIT_WAIT_MS 500u /* for a program that has closed its connection */
+#define EXIT_WAIT_MS 500u /* how long a program may take to exit after closing its connection */
 #define RESTARTS_MAX 12u
 
 /* ---- turns ---- */
@@ -86,7 +86,7 @@ static void program_answer_poll(struct tr_program *program, struct rt_bytes payl
 	program->poll_count--;
 }
 
-/* False: there is nothing that may be sent now. */
+/* Responds to a waiting poll with a batch of turns. Returns false if none can be sent now. */
 static bool program_send_batch(struct tr_program *program)
 {
 	const bool alone = !STAILQ_EMPTY(&program->queued_alone);
@@ -115,7 +115,7 @@ static bool program_send_batch(struct tr_program *program)
 	return true;
 }
 
-/* Turns without a result are sent again. */
+/* Completes the batch's turns with their results. Turns without a result are queued again. */
 static void program_end_batch(
 	struct tr_program *program, struct tr_batch_sent *batch, struct rt_bytes results)
 {
@@ -191,7 +191,8 @@ static Troupe__Work__Hello *hello_read(const struct pr_call *call, struct rt_err
 	return hello;
 }
 
-/* Keeps the first hello. False: this one is of another worker in the program, or malformed. */
+/* Stores the program's first hello, and checks later hellos against it. Returns false if this hello
+ * is malformed, or comes from another worker in the program. */
 static bool program_take_hello(struct tr_program *program, const struct pr_call *call)
 {
 	struct rt_errinfo info = {0};
@@ -250,7 +251,7 @@ static struct pr_answer program_greet(
 	return (struct pr_answer){.call_id = call->call_id, .payload = tr_buffer_bytes(payload)};
 }
 
-/* "work" or "bye". False: the call is a long poll, and is answered later. */
+/* Handles a "work" or "bye" call. Returns false for a long poll, which gets its response later. */
 static bool program_take_work(struct tr_program *program, struct tr_peer *peer, uint32_t request,
 	const struct pr_call *call, struct pr_answer *out)
 {
@@ -402,7 +403,8 @@ void tr_program_step(struct tr_program *program, const struct pollfd polled[TR_P
 	}
 }
 
-/* The program gets no credentials, so that it cannot reach a cluster that asks for them. */
+/* Builds the command line. It unsets the credentials, so that the program cannot reach a cluster
+ * that requires them. */
 static void program_make_argv(
 	struct tr_program *program, const char *const *words, size_t count, const char *socket_path)
 {

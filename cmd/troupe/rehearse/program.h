@@ -63,8 +63,8 @@ struct tr_program {
 	struct tr_ipc_server server;
 	struct tr_peer *peer; /* the session's connection; NULL without a session */
 	uint64_t session, batch_count;
-	/* The start of the current timeout: when the program last delivered a result, or last
-	 * became due to respond. */
+	/* The start of the current timeout: when the program last delivered a result, or when the
+	 * wait for a response from it began. */
 	uint64_t heard_ms;
 	struct tr_poll {
 		uint32_t request;
@@ -72,7 +72,7 @@ struct tr_program {
 	} polls[TR_POLLS];
 	uint32_t poll_count;
 	struct tr_batch_sent {
-		uint64_t number; /* the batch's number; 0 if this slot is free */
+		uint64_t number; /* the batch's number; 0 if this entry is free */
 		struct tr_turn_list turns;
 	} batches[TR_POLLS];
 	struct tr_turn_list queued, queued_alone;
