@@ -8,13 +8,13 @@
 #include "runtime/base/clock.h"
 
 #define MAPPED_BYTES (1 << 20) /* the size of a memtable's block */
-#define KEPT_BYTES   (8 << 20) /* free at the end of each arena */
+#define KEPT_BYTES   (8 << 20) /* free bytes kept at the end of each arena */
 #define PAUSE_MIN_MS 10000u
 #define PAUSE_MAX_MS 60000u
-#define PAUSE_FACTOR 500u /* times the duration of a trim */
+#define PAUSE_FACTOR 500u /* the pause is this many times as long as the last trim took */
 
-/* A fixed threshold keeps the blocks of memtables out of the arenas, so a flush frees them at once.
- * By default glibc raises the threshold when the first such block is freed. */
+/* A fixed mmap threshold keeps the memtables' blocks out of the arenas, so a flush returns their
+ * memory at once. By default glibc raises the threshold when the first such block is freed. */
 void td_allocator_configure(void)
 {
 	/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */

@@ -18,7 +18,7 @@ void td_assertion_failed(const char *what, const char *file, unsigned line, cons
 		rt_log(RT_LOG_ERROR, "trouped",
 			"storage failed, exiting immediately: a file of the store could not be "
 			"written");
-		_exit(TD_EXIT_STORAGE); /* exit would wait for locks of other threads. */
+		_exit(TD_EXIT_STORAGE); /* exit() would wait for other threads' locks. */
 	}
 	if (strstr(function, "FilePrefetchBuffer::CalculateOffsetAndLen") != NULL) {
 		rt_log(RT_LOG_ERROR, "trouped", "restarting for a repair: " CUT_FILE);

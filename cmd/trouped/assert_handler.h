@@ -1,11 +1,11 @@
 /*
  * assert_handler.h - handles a failed assert() in any library that is linked into trouped.
  *
- * Debian builds RocksDB with assertions on. One of them fails when a thread uses a file on which
+ * Debian builds RocksDB with assertions on. One assertion fails when a thread uses a file on which
  * another thread has just seen a write or sync fail, which can happen a moment before the daemon
- * learns of that failure. The handler then exits as for any storage failure. Another one fails
- * when RocksDB reads ahead in a file that has been cut. The handler then executes the program again,
- * which finds that file and repairs it. On every other assertion it aborts.
+ * learns of that failure. The handler then exits as for any storage failure. Another assertion
+ * fails when RocksDB reads ahead in a truncated file. The handler then restarts the program, which
+ * finds and repairs that file. Every other assertion aborts the process.
  *
  * Threads:  any.
  */

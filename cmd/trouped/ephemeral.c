@@ -20,7 +20,7 @@
 void td_ephemeral_defaults(struct td_config *config)
 {
 	config->examples = false;
-	config->check_states = false; /* A test would see replays that it has not caused. */
+	config->check_states = false; /* The checks cause replays that a test would not expect. */
 	config->log_level = RT_LOG_WARN;
 	config->node.shards = 4;
 	config->node.threads = 1;
@@ -64,7 +64,7 @@ rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info)
 			"cannot create the temporary directory %s: %m; set TMPDIR to another place",
 			config->data);
 	}
-	if (config->view != NULL) { /* It was derived from the directory's template. */
+	if (config->view != NULL) { /* The URL still contains the directory's template. */
 		free(config->view);
 		config->view = rt_text_format("sqlite:%s/views", config->data);
 	}
@@ -119,7 +119,7 @@ static rt_err ephemeral_run(struct td_idle *idle, const char *line, struct rt_er
 	return td_idle_advance(idle, (uint64_t)advance_ms, info);
 }
 
-/* Returns false at the end of the input, or if the node is to stop. A long line is cut. */
+/* Reads a line, and truncates a long one. Returns false at the end of the input, or on shutdown. */
 static bool ephemeral_read_line(char line[REQUEST_MAX])
 {
 	size_t size = 0;
@@ -154,7 +154,7 @@ void td_ephemeral_serve(const struct td_config *config, const char *url, const c
 				json_pack("{sI}", "timeMs", (json_int_t)td_idle_time_ms()));
 			continue;
 		}
-		/* The text may have been cut within a character. */
+		/* The text may have been truncated inside a UTF-8 character. */
 		const char *text = rt_errinfo_text(&info, err);
 		json_t *error = NULL;
 		for (size_t size = strlen(text); error == NULL; size--) {

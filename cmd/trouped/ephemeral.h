@@ -14,11 +14,11 @@
 
 /* Sets the defaults of --ephemeral, before the other flags are read. */
 void td_ephemeral_defaults(struct td_config *config);
-/* Rejects the settings that could connect the node to real data or to a cluster, and completes the
- * others. Call it after the flags are read. */
+/* Rejects the settings that could connect the node to real data or to a cluster, and fills in the
+ * remaining settings. Call it after the flags are read. */
 RT_NODISCARD rt_err td_ephemeral_derive(struct td_config *config, struct rt_errinfo *info);
 
-/* Creates the directory whose template is config->data, and puts its name there. */
+/* Creates the temporary directory from the template in config->data, which becomes its path. */
 RT_NODISCARD rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info);
 void td_ephemeral_remove(const struct td_config *config);
 

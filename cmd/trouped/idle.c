@@ -54,7 +54,8 @@ static Troupe__EventPage *idle_read_feed(
 		&troupe__event_page__descriptor, info);
 }
 
-/* Lowers *next_ms to the earliest due time of the list `query`. Returns RT_E_AGAIN if an item is due. */
+/* Lowers *next_ms to the earliest due time among the items that `query` lists. Returns RT_E_AGAIN
+ * if an item is due now. */
 static rt_err idle_check_items(struct td_idle *idle, const char *query, const char *what,
 	uint64_t *next_ms, struct rt_errinfo *info)
 {
@@ -79,7 +80,7 @@ static rt_err idle_check_items(struct td_idle *idle, const char *query, const ch
 		for (size_t i = 0; i < list->n_items; i++) {
 			const Troupe__Timers__Item *item = list->items[i];
 			if (item->due_ms == 0) {
-				continue; /* It is paused. */
+				continue; /* The item is paused. */
 			}
 			if (item->due_ms <= td_idle_time_ms() ||
 				strcmp(item->state, "sending") == 0) {
@@ -96,14 +97,14 @@ static rt_err idle_check_items(struct td_idle *idle, const char *query, const ch
 	return err;
 }
 
-/* Returns true if only the clock holds back a process manager's position. A run whose step waits for
- * its next attempt has not finished, but has nothing to do until then. */
+/* Returns true if a process manager lags only because it waits for a due time. A run whose step is
+ * in backoff has not finished, but has nothing to do until its next attempt. */
 static bool idle_is_in_backoff(const Troupe__Consumers__Consumer *consumer)
 {
 	return consumer->lag_events > 0 && consumer->next_due_ms != 0;
 }
 
-/* Returns RT_E_AGAIN if the consumer is at work or has halted, or if the feed has an event for it
+/* Returns RT_E_AGAIN if the consumer is busy or has halted, or if the feed has an event for it
  * after its position. Lowers *next_ms to the end of its runs' next sleep, timeout or backoff. */
 static rt_err idle_check_consumer(struct td_idle *idle, const Troupe__Consumers__Consumer *consumer,
 	uint64_t *next_ms, struct rt_errinfo *info)
@@ -119,7 +120,8 @@ static rt_err idle_check_consumer(struct td_idle *idle, const Troupe__Consumers_
 	read.notices = consumer->forgets;
 	read.changes = consumer->changes;
 	read.limit = 1;
-	/* A run stays in flight, in its worker, during a short sleep. */
+	/* During a short sleep a run stays in flight in its worker, so process managers are judged
+	 * by `busy` instead. */
 	bool busy = consumer->position[0] == '\0' || consumer->rebuilding || consumer->halted > 0 ||
 		    (process ? consumer->busy : consumer->in_flight) > 0 ||
 		    due_ms <= td_idle_time_ms();
@@ -217,8 +219,9 @@ static rt_err idle_wait(struct td_idle *idle, uint64_t *next_ms, struct rt_errin
 	return RT_OK;
 }
 
-/* The real time that passes meanwhile comes on top of `ms`. Otherwise a timer that a timer sets for
- * exactly the rest of the way would be missed by the milliseconds that the first one took. */
+/* The clock advances by `ms` plus the real time that passes meanwhile. Otherwise, if one timer sets
+ * another for exactly the end of the interval, the second timer would be missed by the milliseconds
+ * that the first one took. */
 rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *info)
 {
 	if (idle->client == NULL) {

@@ -3,9 +3,9 @@
  * the next.
  *
  * A node is idle if no timer, schedule or effect is due, and no process manager or projection that
- * has a worker has an event to handle. A run that waits for an event, or for the end of a sleep or a
- * backoff, has nothing to do; that end, or its timeout, is a due time like a timer's. Those facts are
- * read one after the other, so they count only if the logs have not grown meanwhile.
+ * has a worker has an event to handle. A run is idle while it waits for an event, sleeps or backs
+ * off; the end of that wait is a due time like a timer's. These conditions are checked one after
+ * the other, so the result is valid only if the logs have not grown meanwhile.
  *
  * Threads:  one, which is not a shard thread.
  * Blocking: calls the node as a client.
@@ -21,12 +21,12 @@ struct td_idle {
 	const char *url;
 	bool effects;        /* true if the node sends effects; otherwise they are not waited for */
 	uint64_t consumers;  /* how many process managers and projections must have a worker */
-	uint64_t timeout_ms; /* of each wait until the node is idle */
+	uint64_t timeout_ms; /* the limit for each wait until the node is idle */
 	struct troupe_client *client; /* NULL until the first call */
 };
 
-/* Moves the clock forward by `ms`, which may be 0. Waits until the node is idle before that, at each
- * due time on the way, and at the end. On a timeout, `info` names what is still busy. */
+/* Moves the clock forward by `ms`, which may be 0. Waits until the node is idle at the start, at
+ * each due time on the way, and at the end. On a timeout, `info` names what is still busy. */
 RT_NODISCARD rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *info);
 /* Returns the time that aggregates see, in Unix milliseconds. */
 uint64_t td_idle_time_ms(void);

@@ -24,8 +24,8 @@ RT_NODISCARD rt_err td_local_socket_open(const struct td_config *config,
 /* Returns the socket's URL. The URL is valid only within this process, because it names a file
  * descriptor. */
 const char *td_local_socket_url(const struct td_local_socket *local);
-/* Stop and close the socket's RPC server; both accept NULL. Close the local socket before the main
- * RPC server. */
+/* These stop and close the socket's RPC server; both accept NULL. Close the local socket before the
+ * main RPC server. */
 void td_local_socket_stop(struct td_local_socket *local);
 void td_local_socket_close(struct td_local_socket *local);
 

@@ -82,7 +82,8 @@ static rt_err fill_registry(struct server *server, struct rt_errinfo *info)
 		RT_TRY(cmd_applications_load(
 			server->registry, server->config.modules.items[i], examples, info));
 	}
-	/* For the process managers of workers; last, since a module may use the name. */
+	/* This type stores the progress of workers' process managers. It is added last, because a
+	 * module may define an aggregate with the same name. */
 	if (ac_registry_find(server->registry, rt_bytes_str(AC_PROGRESS_TYPE)) == NULL) {
 		RT_TRY(ac_registry_add(server->registry, &ac_progress_aggregate, info));
 	}
@@ -105,8 +106,8 @@ static rt_err daemon_with_commas(
 	return RT_OK;
 }
 
-/* The node opens its ports first. So a supervisor sees that it lives, and a port that is taken is
- * noticed before the node joins a cluster. */
+/* Creates the node without starting it. The node opens its ports first, so that a supervisor sees
+ * that it is alive, and a port in use is noticed before the node joins a cluster. */
 static rt_err make_node(struct server *server, struct rt_errinfo *info)
 {
 	const struct td_config *config = &server->config;
@@ -144,7 +145,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 	return sh_node_new(&options, server->registry, &server->node, info);
 }
 
-/* Views answer only while the node serves, because they show its events. */
+/* Views respond only while the node is available, because they show the node's events. */
 static void dispatch_view_call(void *arg, struct ac_call *call)
 {
 	struct server *server = arg;
@@ -179,7 +180,8 @@ static void views_status(void *arg, struct pr_buffer *out)
 	}
 }
 
-/* Without a node all calls go that way. */
+/* Returns the hooks for calls to views. Without the write role, all calls go through these
+ * hooks. */
 static struct td_view_hooks view_hooks(struct server *server)
 {
 	return (struct td_view_hooks){.take = dispatch_view_call,
@@ -235,7 +237,7 @@ static rt_err open_auth(struct server *server, struct rt_errinfo *info)
 	return td_auth_open(&options, &server->auth, info);
 }
 
-/* Where parts of this process call its node. */
+/* Writes the URL at which other parts of this process call this node. */
 static void own_url(const struct server *server, char out[URLS_MAX])
 {
 	td_address_local(server->local != NULL ? td_local_socket_url(server->local)
@@ -319,7 +321,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 	return td_http_server_open(&options, &server->gateway, info);
 }
 
-/* A connection is a descriptor, and the store keeps its files open. */
+/* Raises the limit on open files: each connection needs one, and the store keeps its files open. */
 static void allow_many_files(void)
 {
 	struct rlimit limit;
@@ -331,8 +333,9 @@ static void allow_many_files(void)
 
 /* ---- projections ---- */
 
-/* Each start of a process has a name of its own. Shards of a view belong to an instance, and a
- * process that was stopped for long must notice that another one has them now. */
+/* Generates a unique instance name for this start of the process. An instance owns shards of a
+ * view, and a process that was suspended for long must notice that another instance owns them
+ * now. */
 static void name_instance(struct server *server)
 {
 	char host[65] = "";
@@ -421,7 +424,8 @@ static rt_err start_effects(struct server *server, struct rt_errinfo *info)
 	return server->effects != NULL ? td_effects_start(server->effects, shards, info) : RT_OK;
 }
 
-/* A node without the write role waits for its certificate, since no client can connect before. */
+/* A node without the write role waits for its certificate, since clients cannot connect without
+ * it. */
 static rt_err wait_for_certificate(struct server *server, struct rt_errinfo *info)
 {
 	rt_err err = RT_E_AGAIN;
@@ -508,8 +512,8 @@ static void wait_until_led(struct server *server)
 	}
 }
 
-/* Waits so that the banner shows the CA's fingerprint, and the next node can safely be
- * restarted. */
+/* Waits up to 5 s for the certificates, so that the banner shows the CA's fingerprint, and the next
+ * node can safely be restarted. */
 static void wait_until_certs_ready(struct server *server)
 {
 	struct rt_errinfo info;
@@ -520,7 +524,7 @@ static void wait_until_certs_ready(struct server *server)
 	}
 }
 
-/* A node of the view role alone is ready when its views have all past events. */
+/* A node with views but no write role is ready once its views have applied all past events. */
 static void wait_until_caught_up(struct server *server)
 {
 	uint64_t behind = 0;
@@ -550,7 +554,7 @@ static void daemon_stop(struct server *server)
 	}
 	td_consumers_stop(server->consumers);
 	if (server->views != NULL) {
-		td_views_stop(server->views); /* they read events through the listener */
+		td_views_stop(server->views); /* views read events through the listener */
 	}
 	if (server->rpc_server != NULL) {
 		td_rpc_server_stop(server->rpc_server);
@@ -560,8 +564,8 @@ static void daemon_stop(struct server *server)
 	}
 	td_local_socket_stop(server->local);
 	td_auth_stop(server->auth);
-	/* Clients go on to other nodes when their connections end, which the store takes longer
-	 * for. */
+	/* Close the servers before the store if no call is in flight. Clients fail over to other
+	 * nodes when their connections end, and the store takes longer to close. */
 	bool answered = server->node == NULL || sh_node_drain(server->node);
 	if (answered) {
 		td_http_server_close(server->gateway);
@@ -614,7 +618,8 @@ static int daemon_serve(struct server *server)
 		return td_shutdown_requested(NULL) ? td_shutdown_await() : EXIT_SUCCESS;
 	}
 	td_banner_print(&banner, stdout);
-	/* The other nodes may have new addresses: it asks for them until it has found its cluster. */
+	/* The other nodes may have new addresses, so keep looking for them until this node has
+	 * found its cluster. */
 	while (server->node != NULL && !sh_node_find_peers(server->node) &&
 		td_shutdown_sleep(SEEK_MS)) {
 	}
@@ -622,7 +627,8 @@ static int daemon_serve(struct server *server)
 	return td_shutdown_await();
 }
 
-/* The text may quote a file, a module or another node. */
+/* Prints through the terminal filter, because the text may quote a file, a module or another
+ * node. */
 static void daemon_print_error(const char *text)
 {
 	FILE *filtered = tr_terminal_open(stderr);
@@ -633,8 +639,8 @@ static void daemon_print_error(const char *text)
 static int daemon_run(struct server *server)
 {
 	rt_log_set_level(server->config.log_level);
-	/* Unless the node calls others with a token, these variables are meant for another cluster.
-	 * Without TLS there are no invitations, so the node then joins with a token. */
+	/* Unless this node calls other nodes with a token, these variables are meant for another
+	 * cluster. A node without TLS joins with a token, because invitations need TLS. */
 	bool calls_others = server->config.feed.count > 0 ||
 			    (server->config.security.required && !server->config.security.encrypts);
 	if (!calls_others) {
@@ -677,7 +683,7 @@ static int daemon_run(struct server *server)
 
 int main(int argc, char **argv)
 {
-	signal(SIGPIPE, SIG_IGN); /* a peer that leaves must not end the node */
+	signal(SIGPIPE, SIG_IGN); /* a closed connection must not kill the node */
 	rt_crash_install();
 	td_allocator_configure();
 	struct server server = {0};

@@ -1,4 +1,5 @@
-/* restart.c - keeps what the process was started with, and executes it again. */
+/* restart.c - saves the arguments and environment of the process, and executes the program
+ * again. */
 #include "cmd/trouped/restart.h"
 
 #include <limits.h>
@@ -33,7 +34,8 @@ void td_restart_remember(char *const *argv)
 	environment = restart_copy_list(environ);
 }
 
-/* The path keeps the name of the process. But an upgrade may have put another version there. */
+/* Returns the program's real path, which preserves the process name. Returns /proc/self/exe instead
+ * if an upgrade has replaced the file at that path. */
 static const char *restart_find_program(char path[PATH_MAX])
 {
 	struct stat running, named;
@@ -49,7 +51,8 @@ void td_restart_now(const volatile sig_atomic_t *stop_signal)
 {
 	char path[PATH_MAX];
 	sigset_t none;
-	/* Timers and blocked signals would outlast the execution, and a caught signal would be forgotten. */
+	/* Timers and the signal mask would survive execve, and a stop signal that a handler caught
+	 * would be lost, so all three are reset first. */
 	(void)setitimer(ITIMER_REAL, &(struct itimerval){0}, NULL);
 	sigemptyset(&none);
 	(void)pthread_sigmask(SIG_SETMASK, &none, NULL);

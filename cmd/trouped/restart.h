@@ -10,7 +10,7 @@
 
 /* Copies the arguments and the environment, before secrets are removed from them. */
 void td_restart_remember(char *const *argv);
-/* Returns only if the program cannot be executed, or a handler has set *stop_signal. */
+/* Executes the program again. Returns only if that fails, or a handler has set *stop_signal. */
 void td_restart_now(const volatile sig_atomic_t *stop_signal);
 
 #endif

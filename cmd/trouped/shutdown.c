@@ -15,11 +15,11 @@
 #include "proto/client/monotonic.h"
 #include "runtime/base/log.h"
 
-#define STOP_WITHIN_USEC 4700000 /* of the 5 s that a stop may take */
-#define STOP_WITHIN_S    4u      /* the same while it starts */
+#define STOP_WITHIN_USEC 4700000 /* just under the 5 s that a shutdown may take */
+#define STOP_WITHIN_S    4u      /* the same limit during startup */
 
 struct reason {
-	_Atomic int state; /* 0; 1: it is being written; 2: it can be read */
+	_Atomic int state; /* 0: unset; 1: `text` is being written; 2: `text` is ready */
 	char text[512];
 };
 
@@ -28,7 +28,7 @@ static volatile sig_atomic_t stop_signal;
 static volatile sig_atomic_t late_exit_code;
 static volatile sig_atomic_t starting;
 static struct reason failure, refusal, restart;
-static _Atomic bool has_left; /* the cluster, on purpose */
+static _Atomic bool has_left; /* true if the node has left its cluster on purpose */
 
 static void on_stop_signal(int number)
 {
@@ -36,13 +36,15 @@ static void on_stop_signal(int number)
 		_Exit(128 + number);
 	}
 	stop_signal = number;
-	if (starting) { /* The store may take long to open, and nothing is lost when it is not. */
+	if (starting) {
+		/* Opening the store may take long, and exiting before it is open loses nothing. */
 		alarm(STOP_WITHIN_S);
 	}
 	sem_post(&something_happened);
 }
 
-/* What was acknowledged is on disk; only the flush is missing that spares the next start time. */
+/* Exits when the shutdown deadline expires. All acknowledged commands are on disk already; only the
+ * final flush, which speeds up the next start, is skipped. */
 static void on_late(int number)
 {
 	(void)number;
@@ -131,7 +133,7 @@ bool td_shutdown_requested(void *arg)
 	       reason_is_set(&restart) || td_shutdown_has_left();
 }
 
-/* By a clock that nobody sets. */
+/* Uses the monotonic clock, so that a change of the system time has no effect. */
 bool td_shutdown_sleep(uint32_t ms)
 {
 	const struct timespec until = pr_wait_until(ms);

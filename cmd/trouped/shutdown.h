@@ -33,8 +33,8 @@ int td_shutdown_await(void);
 /* Starts the shutdown deadline: if stopping the node takes longer than 4.7 s, the process exits
  * with `code` anyway. */
 void td_shutdown_begin(int code);
-/* Executes the program again if the node has asked for that, and no signal has asked it to stop. The
- * deadline does the same. */
+/* Executes the program again if the node has requested a restart, and no stop signal has arrived.
+ * This also happens when the shutdown deadline expires. */
 void td_shutdown_restart_if_asked(void);
 /* Returns the final exit code after the node has stopped: `code`, or TD_EXIT_STORAGE if storage
  * failed during an otherwise clean shutdown. */

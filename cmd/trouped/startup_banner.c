@@ -15,9 +15,9 @@
 
 #define DEFAULT_URL  "tcp://127.0.0.1:7470"
 #define DEFAULT_DATA "./troupe-data"
-#define LABEL        15u /* columns in front of what is said */
+#define LABEL        15u /* width of the banner's label column */
 
-/* Names after a label, broken at the width of a terminal. */
+/* Prints a list of names after a label, wrapped to fit a terminal. */
 struct names {
 	FILE *to;
 	size_t column;
@@ -86,7 +86,7 @@ static void print_projections(const struct td_banner *banner, FILE *to)
 	fprintf(to, "%s\n", names.column == LABEL ? " none" : "");
 }
 
-/* Without the password in it. */
+/* Prints the views' database URL, without its password, and the projections. */
 static void print_view(const struct td_banner *banner, FILE *to)
 {
 	char view[500];
@@ -124,7 +124,7 @@ static void print_cluster(const struct td_banner *banner, FILE *to)
 	fprintf(to, "  nodes call    %s\n", banner->peer);
 }
 
-/* The first one that an application has; NULL: there is none. */
+/* Returns the first aggregate that belongs to an application, or NULL. */
 static const struct troupe_aggregate *first_type(const struct ac_registry *registry)
 {
 	for (uint32_t i = 0; i < ac_registry_count(registry); i++) {
@@ -153,7 +153,7 @@ static void print_word(const char *word, FILE *to)
 	fputs(quoted ? "'" : "", to);
 }
 
-/* A command for the node's own socket. */
+/* Prints a troupe command that uses the node's local socket. */
 static void print_local(const struct td_config *config, const char *words, FILE *to)
 {
 	fprintf(to, "  troupe %s", words);
@@ -271,9 +271,9 @@ void td_banner_print(const struct td_banner *banner, FILE *to)
 	fflush(to);
 }
 
-/* ---- a node that would be open to other machines ---- */
+/* ---- advice for an insecure node that other machines could reach ---- */
 
-/* How many words the option takes, if it is this one. */
+/* Returns how many arguments the option `name` occupies at words[0], or 0 if it is not there. */
 static size_t exposed_option(const char *const *words, const char *name)
 {
 	size_t size = strlen(name);
@@ -283,7 +283,8 @@ static size_t exposed_option(const char *const *words, const char *name)
 	return words[0][size] == '=' ? 1 : words[0][size] == '\0' && words[1] != NULL ? 2 : 0;
 }
 
-/* The settings may be in a file, so those that change are said anew. */
+/* Prints a command line that starts the node securely. The insecure settings may come from a config
+ * file, so each changed setting is printed as a flag. */
 static void exposed_print_line(const struct td_config *config, const char *const *argv, FILE *to)
 {
 	fprintf(to, "  trouped%s", config->security.encrypts ? "" : " --tls auto");

@@ -35,8 +35,8 @@ struct tr_rehearsal {
 	struct tr_program programs[TR_SIDES]; /* programs[TR_OLD] runs only with --against */
 	struct tr_report report;
 	const char *type; /* the type being replayed; NULL before the first */
-	/* Entities with findings that were printed, and those that were only counted because of
-	 * --limit. */
+	/* The number of entities whose findings were printed, and of entities whose findings were
+	 * only counted because of --limit. */
 	uint64_t listed, unlisted;
 	bool incomplete; /* true if a comparison could not be made */
 	/* TR_DONE until the rehearsal fails. The error has then been printed, and everything

@@ -6,11 +6,14 @@
 #include "cmd/troupe/rehearse/replay_core.h"
 #include "cmd/troupe/work/fields.h"
 
-#define CRASHES_MAX   3u /* entities that end or hang a program; each costs two restarts */
+/* The rehearsal stops after this many entities have crashed or hung a program. Each costs two
+ * restarts. */
+#define CRASHES_MAX   3u
 #define EVICTIONS_MAX 8u
 
-/* The search compares the states after every event, up to these limits. Beyond them its steps grow,
- * and it bisects the first step with a difference. Each state costs the cluster a replay. */
+/* The search for the first difference compares the states after every event, up to these limits.
+ * Beyond them it takes growing steps, and bisects the first step that shows a difference. For each
+ * state that it returns, the cluster has to replay the entity. */
 #define EVERY_EVENT_CLUSTER 128u
 #define EVERY_EVENT_PROGRAM 10000u
 #define EVERY_EVENT_BYTES   (16u << 20)
@@ -26,7 +29,7 @@ static uint64_t replay_sessions(const struct tr_replay *replay)
 	return programs[TR_OLD].session + programs[TR_NEW].session;
 }
 
-/* ---- ends ---- */
+/* ---- finishing an entity ---- */
 static void replay_forget(struct tr_replay *replay)
 {
 	struct tr_program *programs = replay->replayer->rehearsal->programs;
@@ -37,7 +40,7 @@ static void replay_forget(struct tr_replay *replay)
 	replay->key = 0;
 }
 
-/* The history is replayed from its first event. */
+/* Restarts the entity's replay at its first event. */
 static void replay_rewind(struct tr_replay *replay)
 {
 	replay_forget(replay);
@@ -54,7 +57,8 @@ static void replay_finish(struct tr_replay *replay, uint64_t *total)
 	tr_replayer_release(replay);
 }
 
-/* False: --limit is reached, and the entity's finding is only counted. */
+/* Returns true if the entity's finding is printed. Returns false if --limit has been reached, so
+ * that the finding is only counted. */
 static bool replay_list(struct tr_replay *replay)
 {
 	struct tr_rehearsal *rehearsal = replay->replayer->rehearsal;
@@ -91,7 +95,8 @@ static void replay_is_different(struct tr_replay *replay)
 	replay_finish(replay, &rehearsal->report.totals.different);
 }
 
-/* The old side has no state for the entity. The new program still has to read all of it. */
+/* Stops comparing this entity, because its old state is unavailable. The new program must still
+ * read all of the entity's events. */
 static void replay_stop_comparing(struct tr_replay *replay, const char *who, struct rt_bytes why)
 {
 	struct tr_replayer *replayer = replay->replayer;
@@ -125,8 +130,8 @@ static void replay_report_loss(
 	pr_buffer_clear(&advice);
 }
 
-/* Does what a node does before it gives an event to a worker; that may change the payload.
- * False: the new program does not read the event, and the entity is finished. */
+/* Checks an event as a node does before it sends the event to a worker, which may convert the
+ * payload. Returns false, and finishes the entity, if the new program cannot read the event. */
 static bool replay_check_event(struct tr_replay *replay, struct pr_event *event)
 {
 	struct tr_replayer *replayer = replay->replayer;
@@ -161,7 +166,7 @@ static bool replay_check_event(struct tr_replay *replay, struct pr_event *event)
 	return true;
 }
 
-/* The sequence number at which the next turn ends, if its page goes so far. */
+/* Returns the sequence number at which the next turn ends, unless the page ends earlier. */
 static uint64_t replay_turn_end(const struct tr_replay *replay)
 {
 	const uint64_t seq = replay->event.seq;
@@ -172,7 +177,7 @@ static uint64_t replay_turn_end(const struct tr_replay *replay)
 	return end < stop ? end : stop;
 }
 
-/* False: the entity is finished. */
+/* Adds the next events to the turn. Returns false if an unreadable event finished the entity. */
 static bool replay_add_events(struct tr_replay *replay)
 {
 	struct tr_buffer *turn = &replay->turn;
@@ -274,7 +279,7 @@ void tr_replay_take_page(struct tr_replay *replay)
 	}
 }
 
-/* The last turn has been applied. */
+/* Takes the entity's next step, after the programs have applied its latest turn. */
 static void replay_go_on(struct tr_replay *replay)
 {
 	struct tr_replayer *replayer = replay->replayer;
@@ -344,8 +349,8 @@ static void replay_compare(struct tr_replay *replay, struct rt_bytes old)
 
 void tr_replay_take_state(struct tr_replay *replay)
 {
-	static const char key[] =
-		",\"state\":"; /* the last field; in an id its quotes are escaped */
+	/* The state is the last field. An id cannot match the key: its quotes are escaped. */
+	static const char key[] = ",\"state\":";
 	struct tr_replayer *replayer = replay->replayer;
 	const struct rt_bytes answer = tr_buffer_bytes(&replay->state.answer);
 	const int code = replay->state.code;
@@ -358,7 +363,8 @@ void tr_replay_take_state(struct tr_replay *replay)
 			rt_bytes_of(state, (size_t)(answer.data + answer.size - 1 - state)));
 		return;
 	}
-	/* Each further call would wait as long, so the rest of the type is only read. */
+	/* Every further request for a state would wait just as long, so the type's remaining
+	 * entities are read but not compared. */
 	if (code != TROUPE_QUARANTINED && code != TROUPE_INTERNAL && code != TROUPE_BAD_REQUEST &&
 		code != TROUPE_TOO_LARGE && replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 		replayer->plan.reference = TR_REFERENCE_NONE;
@@ -400,7 +406,8 @@ static void replay_count_crash(struct tr_replayer *replayer)
 	}
 }
 
-/* A state is missing after a restart of its program, or because that has too little memory. */
+/* Replays an entity again after a program has lost its state, because the program restarted or has
+ * too little memory. */
 static void replay_is_missing(struct tr_replay *replay)
 {
 	if (replay->sessions == replay_sessions(replay) && ++replay->evictions == EVICTIONS_MAX) {

@@ -26,7 +26,7 @@ struct tr_replay {
 	bool more;              /* true if more pages follow */
 	bool is_long;           /* true if counted in the replayer's `long_count` */
 	bool listed;            /* true if the entity's finding is printed, not only counted */
-	bool compares;          /* true while the old side can provide a state */
+	bool compares;          /* true while an old state is available to compare with */
 	uint32_t turns_pending;
 	/* Whether the last turn asked for the state, and whether it was sent alone. */
 	bool asked, alone;

@@ -10,11 +10,11 @@
 #define BUFFERED_MAX     (8u << 20)
 #define LONG_MAX_AT_ONCE 4u
 
-/* Calls in flight. States are asked for in waves. While the cluster takes commands, a rest follows
- * each wave that is REST_FACTOR times as long. */
+/* Limits on the calls in flight. States are requested in batches. While the cluster is busy with
+ * commands, each batch is followed by a pause REST_FACTOR times as long as the batch took. */
 #define READS_MIN        4u
 #define READS_MAX        128u
-#define READS_BYTES      (1u << 20) /* by the size of recent pages */
+#define READS_BYTES      (1u << 20) /* estimated from the size of recent pages */
 #define READS_BUSY_SHARE 4u
 #define ASKS             64u
 #define ASKS_BUSY        8u
@@ -63,7 +63,7 @@ static void replayer_has_read(struct tr_request *request)
 	tr_replay_take_page(replay);
 }
 
-/* NULL: no further entity may start now. */
+/* Starts the replay of the next entity. Returns NULL if no entity can start now. */
 static struct tr_replay *replayer_start_next(struct tr_replayer *replayer)
 {
 	const char *id = NULL;
@@ -126,7 +126,8 @@ static void replayer_has_asked(struct tr_request *request)
 	tr_replay_take_state(replay);
 }
 
-/* Returns the milliseconds after which it is to be called again, if nothing else happens. */
+/* Requests the next batch of states from the cluster, if one is due. Returns the longest time, in
+ * milliseconds, that the caller may wait before it calls again. */
 static uint32_t replayer_ask(struct tr_replayer *replayer)
 {
 	const uint64_t now_ns = rt_clock_now_ns();
@@ -143,7 +144,7 @@ static uint32_t replayer_ask(struct tr_replayer *replayer)
 		if (replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 			replayer->asks++;
 			replayer_call(replay, &replay->state, TROUPE_STATE, replay->event.seq);
-		} else { /* The cluster has failed to give another state. */
+		} else { /* The cluster has already failed to return another entity's state. */
 			replay->state.code = TROUPE_UNAVAILABLE;
 			tr_replay_take_state(replay);
 		}

@@ -181,8 +181,8 @@ void tr_report_different(struct tr_report *report, const char *type, const char 
 	report_print(report);
 }
 
-/* Returns true if the text has not been printed for this type, and there is space to remember
- * it. */
+/* Returns true if the text has not been printed for this type yet, and remembers it. When the table
+ * is full, the text replaces the first entry. */
 static bool report_is_news(struct tr_report *report, const char *type, const char *text)
 {
 	const uint64_t hash =
@@ -236,7 +236,7 @@ void tr_report_fields(
 	}
 }
 
-/* ---- the end ---- */
+/* ---- the summary ---- */
 bool tr_report_has_findings(const struct tr_report *report)
 {
 	return report->totals.different + report->totals.unreadable + report->type_findings > 0;

@@ -14,7 +14,9 @@
 #include "runtime/base/container.h"
 
 #define STATUS_EVERY_MS 500u
-#define BUSY_COMMANDS   10u /* between two looks; an idle cluster has a few of its own */
+/* The cluster is busy if it handles more commands than this between two status checks. Even an idle
+ * cluster sends a few commands of its own. */
+#define BUSY_COMMANDS   10u
 #define CATALOG_TRIES   10u
 
 /* ---- calls ---- */

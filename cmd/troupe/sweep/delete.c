@@ -26,7 +26,8 @@ static void delete_print(const struct tr_options *options, uint64_t events)
 	(void)tr_print_line(&line);
 }
 
-/* The list of entities needs no worker, and an id is the first of all ids that begin with it. */
+/* Looks the entity up in the list of entities, which needs no worker. If the entity exists, it is
+ * the first result for its own id as the prefix. */
 static enum tr_exit delete_dry_run(const struct tr_options *options, const struct tr_entity *entity)
 {
 	struct pr_buffer request = {0};
@@ -51,7 +52,8 @@ static enum tr_exit delete_dry_run(const struct tr_options *options, const struc
 	return code;
 }
 
-/* An entity that is deleted already has a sequence number, so the command can be run again. */
+/* Sends the delete command. An entity that is already deleted responds with NOT_FOUND and a
+ * sequence number. That counts as success, so that `troupe delete` can be repeated. */
 static enum tr_exit delete_send(
 	const struct tr_options *options, const struct tr_entity *entity, uint32_t *out_shard)
 {

@@ -1,4 +1,5 @@
-/* erase.c - troupe erase and troupe redact: read their arguments, and run a sweep that rewrites. */
+/* erase.c - troupe erase and troupe redact: read their arguments, and run a sweep that rewrites
+ * events. */
 #include <stdio.h>
 
 #include "actors/call/sweep_calls.h"
@@ -14,7 +15,7 @@
 
 #define INPUT_BYTES (4u << 20)
 
-/* `line` is 0 for an argument. */
+/* Validates and adds one KIND/ID. `line` is its line in the input, or 0 for an argument. */
 static bool erasing_add(struct tr_subjects *subjects, struct rt_bytes typed, size_t line)
 {
 	const struct rt_bytes subject = rt_text_trim(rt_text_unquote(rt_text_trim(typed)));
@@ -106,7 +107,8 @@ enum tr_exit tr_erase(const struct tr_options *options)
 
 /* ---- troupe redact ---- */
 
-/* A value that is not JSON, and does not begin like JSON, is text whose quotes the shell has taken. */
+/* Parses FIELD=VALUE. A value that is not JSON, and does not begin like JSON, is taken as a string
+ * whose quotes the shell has removed. */
 static bool redact_read_field(const char *typed, Troupe__Sweeps__Replacement *out)
 {
 	const char *equals = strchr(typed, '=');

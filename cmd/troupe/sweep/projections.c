@@ -2,7 +2,7 @@
  * projections.c - finds the projections and outlets whose stores still have data which a sweep has
  * removed or changed.
  *
- * A node knows its own projections and those in workers, so each member is asked.
+ * A node lists only its own projections and the projections in workers, so every member is asked.
  */
 #include <uv.h>
 
@@ -16,7 +16,8 @@
 
 #define REBUILD "run `troupe projection rebuild %s`"
 
-/* Returns NULL if they cannot be listed. A node without views fails if no worker has one either. */
+/* Returns the node's projections, or NULL if they cannot be listed. If a node has no views and no
+ * worker runs a projection, the call fails, which counts as an empty list. */
 static json_t *projections_fetch(const struct tr_options *options)
 {
 	const struct troupe_call call =
@@ -37,7 +38,8 @@ static json_t *projections_fetch(const struct tr_options *options)
 	return projections;
 }
 
-/* Adds the projections of the other members. One that does not respond is named as a replica. */
+/* Adds the projections of the other members. A member that does not respond is skipped here; the
+ * check of the replicas reports it. */
 static void projections_add_others(const struct tr_options *options, json_t *projections)
 {
 	const struct troupe_call call =
@@ -108,7 +110,7 @@ void tr_projections_name_unforgetting(const struct tr_options *options, const ch
 struct projections_check {
 	const Troupe__Sweeps__Removals *removals;
 	const struct tr_patched *patched; /* NULL to look at all removals */
-	bool is_behind;                   /* a projection that runs has not got a notice yet */
+	bool is_behind;                   /* a running projection has not reached a change yet */
 };
 
 static bool projection_is_behind(const json_t *projection, const struct tr_patched *patched)
@@ -124,7 +126,7 @@ static bool projection_is_behind(const json_t *projection, const struct tr_patch
 	return is_behind;
 }
 
-/* Returns what the projection still has of this removal, or NULL. */
+/* Returns a text that says which of the removed data the projection may still have, or NULL. */
 static json_t *projection_judge(struct projections_check *check, const json_t *projection,
 	const Troupe__Sweeps__Removal *removal)
 {
@@ -157,7 +159,8 @@ static json_t *projection_judge(struct projections_check *check, const json_t *p
 				 what, name);
 }
 
-/* Takes ownership of `problem`. Every member lists the projections in workers, which count once. */
+/* Adds a problem to `found`, and takes ownership of `problem`. Every member lists the projections
+ * that run in workers, so a name that is already in `found` is not added for another member. */
 static void projections_add_problem(json_t *found, const json_t *projection, json_t *problem)
 {
 	const char *name = cmd_text_of(projection, "name"),
@@ -231,7 +234,7 @@ json_t *tr_projections_with_data(const struct tr_options *options, const struct 
 	return found;
 }
 
-/* ---- what was read ahead ---- */
+/* ---- events that were read ahead for consumers ---- */
 
 static bool consumer_may_get_old_values(const json_t *consumer)
 {

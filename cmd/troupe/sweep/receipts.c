@@ -1,4 +1,5 @@
-/* receipts.c - stores the outcome of an erasure or redaction, and lists those of some people. */
+/* receipts.c - stores the receipt (the outcome) of an erasure or redaction, and lists the receipts
+ * for given people. */
 #include <inttypes.h>
 
 #include "actors/call/owners.h"
@@ -49,14 +50,14 @@ bool tr_receipt_store(const struct tr_options *options, const Troupe__Sweeps__Ou
 
 struct receipt {
 	Troupe__Sweeps__Erasure *erasure;
-	Troupe__Sweeps__Outcome *outcome; /* NULL if the command did not come to its end */
+	Troupe__Sweeps__Outcome *outcome; /* NULL if no outcome was stored */
 	uint64_t time_ms;
 	struct rt_bytes by;
-	const char *subject; /* the first of the caller's that it has */
+	const char *subject; /* the first requested subject that the erasure names */
 };
 
 struct receipts {
-	struct ps_pid_table subjects; /* struct receipts_subject */
+	struct ps_pid_table subjects; /* of struct receipts_subject */
 	struct receipt *at;
 	size_t count, cap;
 };

@@ -1,4 +1,4 @@
-/* replicas.c - asks every node how far its replicas have come with the sweeps in their logs. */
+/* replicas.c - asks every node for its replicas' progress in applying the sweeps in their logs. */
 #include <inttypes.h>
 #include <unistd.h>
 #include <uv.h>
@@ -14,8 +14,8 @@
 struct replicas {
 	const struct tr_options *options;
 	struct tr_topology topology;
-	uint64_t own;                   /* as for tr_cluster_ask_member */
-	uint64_t newest[TR_SHARDS_MAX]; /* of each shard, on any node */
+	uint64_t own;                   /* the result of tr_cluster_own_node */
+	uint64_t newest[TR_SHARDS_MAX]; /* each shard's newest sweep on any node */
 	struct node_sweeps {
 		json_t *seen; /* the last response; NULL before the first */
 		bool silent;
@@ -40,7 +40,7 @@ static void replicas_close(struct replicas *replicas)
 	tr_topology_done(&replicas->topology);
 }
 
-/* A node that does not respond is not asked again. */
+/* Fetches every member's progress. A member that does not respond is not asked again. */
 static void replicas_ask(struct replicas *replicas)
 {
 	const struct troupe_call call = tr_cluster_call("sweeps", "");
@@ -69,7 +69,8 @@ static void replicas_ask(struct replicas *replicas)
 	}
 }
 
-/* Returns how many of the node's replicas have a sweep to apply, or with `or_purge` files to purge. */
+/* Returns how many of the node's replicas still have to apply a sweep. With `or_purge`, replicas
+ * that still have to purge files count too. */
 static size_t replicas_count(
 	const struct replicas *replicas, const struct node_sweeps *node, bool or_purge)
 {
@@ -84,7 +85,7 @@ static size_t replicas_count(
 	return open;
 }
 
-/* Returns how many replicas are making progress. */
+/* Like replicas_count, but summed over all nodes that are not stalled. */
 static size_t replicas_count_working(const struct replicas *replicas, bool or_purge)
 {
 	size_t working = 0;

@@ -1,4 +1,4 @@
-/* retention.c - troupe keep: lists, tries out and sets the retention rules. */
+/* retention.c - troupe keep: lists and sets the retention rules, or makes a dry run of a rule. */
 #include <strings.h>
 
 #include "actors/access/access.h"

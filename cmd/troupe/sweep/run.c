@@ -17,7 +17,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
-#define NAMED_MAX 10u /* subjects without events that are named */
+#define NAMED_MAX 10u /* how many subjects without events are printed by name */
 
 #define COUNT(field, label)                                    \
 	{                                                      \
@@ -42,7 +42,7 @@ static const struct {
 	COUNT(spared, "entities that are left alone")};
 #define COUNT_LINES (sizeof(count_lines) / sizeof(count_lines[0]))
 
-/* What may still have the old values after an erasure (Outcome.left). */
+/* The places that may still hold the old values after an erasure (Outcome.left). */
 enum left {
 	LEFT_ENTITIES,
 	LEFT_TIMERS,
@@ -58,26 +58,28 @@ static const char *const left_names[LEFT_KINDS] = {
 
 struct sweeping {
 	bool left[LEFT_KINDS];
-	uint64_t unnamed;          /* subjects */
+	uint64_t unnamed;          /* number of subjects that no event names */
 	struct pr_buffer entities; /* for --find: lines, or the items of a JSON array */
 	uint64_t listed;
 	bool has_named_keys;
 	const struct tr_options *options;
 	struct troupe_client *client;
-	struct tr_subjects *copies; /* of the subjects' entities */
+	struct tr_subjects *copies; /* the ids of copies of the subjects' entities */
 	Troupe__Sweeps__Counts counts;
-	uint64_t sweeps[TR_SHARDS_MAX]; /* of each shard */
-	bool open[TR_SHARDS_MAX];       /* the shard's result is still missing */
+	uint64_t sweeps[TR_SHARDS_MAX]; /* the number of each shard's sweep */
+	bool open[TR_SHARDS_MAX];       /* true until the shard's result has arrived */
 	uint32_t shard_count, open_count;
-	uint32_t again[TR_SHARDS_MAX], again_count; /* shards that must be started again */
+	uint32_t again[TR_SHARDS_MAX], again_count; /* shards that need another Start */
 	uint64_t heard_ms;                          /* when all leaders last responded */
 	bool partial;
 	struct tr_patched patched;
 	uint8_t named[AC_SUBJECTS_MAX / 8];
 	Troupe__Sweeps__Changed *changed[TR_SHARDS_MAX]; /* malloc'd */
 	size_t changed_count;
-	bool is_for_journals; /* this is the second sweep of an erasure or redaction */
-	enum tr_exit code;    /* of the shards that have ended */
+	/* True during the second sweep of an erasure or redaction, which cleans up the stored
+	 * operations of runs. */
+	bool is_for_journals;
+	enum tr_exit code; /* the combined result of the finished shards */
 };
 
 enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_client *client,
@@ -292,7 +294,8 @@ static void sweeping_take_report(
 	}
 }
 
-/* A Start is audited, so it is repeated only for shards that have lost or not taken it. */
+/* Starts the sweep, and polls until every shard has a result. Each Start goes into the audit log,
+ * so it is sent again only for shards that have lost it or did not accept it. */
 static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Start start)
 {
 	for (bool first = true; first || sweeping->open_count > 0; first = false) {
@@ -367,7 +370,8 @@ static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Star
 
 /* ---- the end of an erasure or redaction ---- */
 
-/* Runs the second sweep, in all shards. A leader that has ended the first one ignores its id. */
+/* Runs the second sweep, which cleans up the stored operations of runs in all shards. It needs a
+ * new id, because a leader ignores the id of a sweep that it has finished. */
 static enum tr_exit sweeping_plan_journals(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
 {
@@ -390,7 +394,8 @@ static enum tr_exit sweeping_plan_journals(
 	return code;
 }
 
-/* Nobody can tell a misspelt id from a person without data, so both are reported. */
+/* Reports the subjects that no event names. A misspelt id cannot be told from a person without
+ * data, so both are reported. */
 static void sweeping_check_found(struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
 {
 	size_t missed = 0;
@@ -446,7 +451,8 @@ static bool sweeping_store_receipt(
 	return tr_receipt_store(sweeping->options, &outcome);
 }
 
-/* The coordinator erases what deleted entities own in others, such as their unique values. */
+/* Waits until the coordinator has erased the data that deleted entities own in other entities, such
+ * as their unique values. */
 static void sweeping_await_owners(struct sweeping *sweeping)
 {
 	const struct tr_sweep_call call = {"Removals", NULL, &troupe__sweeps__removals__descriptor};
@@ -468,7 +474,7 @@ static void sweeping_await_owners(struct sweeping *sweeping)
 	}
 }
 
-/* Timers and runs have been named on standard error by now. */
+/* Prints the result of --find. Timers and runs have already been listed on standard error. */
 static enum tr_exit sweeping_print_findings(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
 {
@@ -560,8 +566,9 @@ static void sweeping_free(struct sweeping *sweeping)
 	free(sweeping);
 }
 
-/* Other entities may name a person by the id of a copy. They are not erased unasked, because the original's
- * id may be somebody else's by now, or in this cluster. */
+/* Reports the copies of the subjects' entities, because other entities may refer to a person by a
+ * copy's id. Copies are not erased automatically: by now, or in this cluster, the original's id may
+ * belong to somebody else. */
 static enum tr_exit sweeping_check_copies(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
 {
@@ -600,7 +607,8 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 	if (code == TR_DONE && sweeping->copies->count > 0) {
 		code = sweeping_check_copies(sweeping, start);
 	}
-	/* A tombstone outlives the sweep that ends its entity's timers, or releases its unique values. */
+	/* The sweep that ends an entity's timers or releases its unique values leaves the tombstone
+	 * in place, so freeing the id takes a second sweep. */
 	if (code == TR_DONE && start->frees && !start->dry_run &&
 		sweeping->counts.tombstones == 0) {
 		sweeping_await_owners(sweeping);

@@ -1,5 +1,5 @@
-/* status.c - troupe sweep status: shows the plans of the leaders, and the nodes and projections that
- * still have removed data. */
+/* status.c - troupe sweep status: shows how far each leader has planned its sweep, and which nodes
+ * and projections still have removed data. */
 #include <inttypes.h>
 
 #include "cmd/text.h"

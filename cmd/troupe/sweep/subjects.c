@@ -1,4 +1,4 @@
-/* subjects.c - the list of the people whom one erasure names. */
+/* subjects.c - the list of subjects of an erasure: the people whose data is erased. */
 #include "cmd/troupe/sweep/sweep.h"
 #include "runtime/base/assert.h"
 

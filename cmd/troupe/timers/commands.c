@@ -20,7 +20,7 @@
 #define TIMES_MAX    100u
 #define TIMES_SHOWN  5u
 #define POLL_US      500000u /* pause while due timers await their first attempt */
-#define MOMENT_CHARS 33u     /* width of the column with a time and its distance */
+#define MOMENT_CHARS 33u     /* width of a column such as "TIME  in 3 d" */
 
 static void timers_print_warnings(const Troupe__Timers__Listing *listing)
 {
@@ -61,9 +61,9 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
 	return code;
 }
 
-/* Sends a command until the node has applied it to all items. Prints the resulting schedule if
+/* Repeats a command until the node has applied it to all items. Prints the resulting schedule if
  * `done` is NULL, and otherwise the number of changes followed by `done`. Effects that are parked
- * meanwhile are left alone, since they may be the ones just retried. */
+ * meanwhile are skipped, since this command may just have retried them. */
 static enum tr_exit timers_order(struct tr_timer_rpc *rpc, const char *name, const char *done)
 {
 	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = rpc->options->json};
@@ -164,7 +164,7 @@ static enum tr_exit timers_run(struct tr_timer_rpc *rpc)
 							  : timers_list(rpc, CMD_TIMERS);
 }
 
-/* The call that a subcommand makes is named like its second word. */
+/* Returns the name of the subcommand's call: its second word, capitalized. */
 static const char *timers_call_of(struct tr_timer_rpc *rpc)
 {
 	const char *verb = strchr(rpc->options->command->name, ' ') + 1;

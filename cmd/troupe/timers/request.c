@@ -58,7 +58,8 @@ enum tr_exit tr_timer_rpc_call(struct tr_timer_rpc *rpc, enum troupe_kind kind, 
 		.expected = -1};
 	struct troupe_answer answer;
 	(void)troupe_client_call(rpc->client, &call, &answer);
-	/* The call is reported without its type, since no suggestion could apply. */
+	/* The call's type is left out of the error report, so that no similar type name is
+	 * suggested. */
 	enum tr_exit code = tr_client_report(
 		rpc->options, rpc->client, &(struct troupe_call){.kind = kind}, &answer);
 	if (code == TR_DONE) {

@@ -38,8 +38,8 @@ rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struc
 	return RT_OK;
 }
 
-/* An address that the user gave counts for the node that responded there, whichever address the
- * cluster reports for that node. */
+/* Returns true if the address at `index` reaches the node. An address from the user reaches the
+ * node that responded there, even if the cluster reports another address for that node. */
 static bool addresses_lead_to(
 	const struct tr_addresses *addresses, uint32_t index, const struct tr_address *node)
 {

@@ -16,12 +16,12 @@
 struct tr_address {
 	/* The node that responded at the URL, or is reported to be there; 0 if unknown. */
 	uint64_t node;
-	char url[PR_URL_MAX]; /* "" if the slot is free */
+	char url[PR_URL_MAX]; /* "" if the entry is free */
 };
 
 struct tr_addresses {
 	uint32_t given; /* the first `given` addresses came from the user, and are never removed */
-	uint32_t count; /* all slots from this index on are free */
+	uint32_t count; /* all entries from this index on are free */
 	bool tls; /* true if a given address uses TLS; all reported addresses then use TLS too */
 	/* True if the worker has a token. Reported addresses that would expose it on the network
 	 * are then ignored. */

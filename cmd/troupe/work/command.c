@@ -25,15 +25,15 @@
 #define LABEL_BYTES         64u
 #define NAME_BYTES          128u
 #define STOP_MS             5000u
-#define PAUSE_MS            100u /* after an end that a child did not explain */
+#define PAUSE_MS            100u /* before restarting a child that ended unexpectedly */
 
 struct work_child {
 	const char *runs;
-	int (*run)(const struct tr_work *work); /* NULL: there is nothing for it */
-	pid_t pid;                              /* 0: none */
+	int (*run)(const struct tr_work *work); /* NULL if this child is not needed */
+	pid_t pid;                              /* 0 if the child is not running */
 };
 
-/* ---- what is served ---- */
+/* ---- options and modules ---- */
 static rt_err work_read_environment(
 	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
 {
@@ -136,7 +136,8 @@ static void work_declare(
 	}
 }
 
-/* Process managers may read events and replies of the built-in aggregates, as in a node. */
+/* Registers the built-in aggregates, so that process managers can read their events and replies, as
+ * they can in a node. */
 static rt_err work_know_built_in(struct tr_work *work, struct rt_errinfo *info)
 {
 	struct ac_registry *built_in = ac_registry_new();
@@ -286,14 +287,14 @@ static enum tr_exit work_supervise(struct tr_work *work)
 	sigaddset(&awaited, SIGCHLD);
 	sigaddset(&awaited, SIGUSR1);
 	(void)pthread_sigmask(SIG_BLOCK, &awaited, NULL);
-	/* Whoever started this process may have ignored these. */
+	/* This process may have inherited SIG_IGN for these signals. */
 	(void)signal(SIGCHLD, SIG_DFL);
 	(void)signal(SIGTERM, SIG_DFL);
 	for (int number = 0; number != SIGTERM && number != SIGINT;
 		number = sigwaitinfo(&awaited, NULL)) {
 		if (number == SIGUSR1) {
 			work_stop_child(
-				&reactions); /* A client keeps the nodes that it began with. */
+				&reactions); /* Restart it: a client never updates its addresses. */
 		}
 		code = work_keep_child(work, &sessions);
 		code = code == TR_DONE ? work_keep_child(work, &reactions) : code;

@@ -15,32 +15,32 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-#define CALL_MS  7000u /* The node says after 5 s why no worker takes a command. */
+#define CALL_MS  7000u /* A node takes 5 s to report why no worker accepts a command. */
 #define RETRY_MS 200u
 
 struct delivery {
 	struct tr_deliveries *home;
 	uint64_t session, ticket, offset;
 	uint32_t shard;
-	struct ac_job *job; /* NULL: nothing was ordered */
-	uint32_t orders;    /* in flight */
-	bool failed;        /* nothing more is sent */
+	struct ac_job *job; /* NULL if the process manager sent no command */
+	uint32_t orders;    /* number of commands in flight */
+	bool failed;        /* once true, no further command is sent */
 	struct rt_errinfo why;
 };
 
-/* One order on its way, or the delivery's report. */
+/* A call in flight: a command of the process manager, or the delivery's report. */
 struct request {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct rt_timer retry;
 	struct delivery *delivery;
-	struct ac_job_command *order; /* NULL: the report */
-	uint32_t number;              /* of the order, in the run */
-	struct ac_call call;          /* for the answer */
+	struct ac_job_command *order; /* the command; NULL for the report */
+	uint32_t number;              /* the command's number within the run */
+	struct ac_call call;          /* holds the response */
 	void (*answered)(struct request *request);
 };
 
 struct arrival {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct tr_deliveries *home;
 	uint64_t session;
 	Troupe__Consumers__Work *work;
@@ -143,7 +143,8 @@ static void delivery_reported(struct request *request)
 	free(delivery);
 }
 
-/* An error may have been cut in the middle of a character, and the node takes only UTF-8. */
+/* Removes trailing non-ASCII bytes. The text may have been truncated in the middle of a character,
+ * and the node accepts only valid UTF-8. */
 static char *delivery_trim_error(char *text)
 {
 	size_t size = strlen(text);
@@ -188,8 +189,9 @@ static void delivery_fail(struct delivery *delivery)
 	}
 }
 
-/* ---- orders ---- */
-/* Sends what react or outcome has ordered, and reports the delivery when nothing is in flight. */
+/* ---- commands ---- */
+/* Sends the commands that the `react` or `outcome` callback has queued. Reports the delivery once
+ * no command is in flight. */
 static void delivery_advance(struct delivery *delivery)
 {
 	struct ac_call *call;
@@ -289,7 +291,8 @@ static void delivery_stepped(struct request *request)
 	troupe__consumers__stepped__free_unpacked(stepped, NULL);
 }
 
-/* Before each attempt, so that a skip ends the retries. */
+/* Requests the command's id with a Step call. This is done before every attempt, so that the
+ * retries end when an operator skips the event. */
 static void delivery_step(struct request *request)
 {
 	const struct pr_call *in = &request->order->call.in;
@@ -318,7 +321,8 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	*delivery = (struct delivery){
 		.home = arrival->home, .session = arrival->session, .ticket = given->ticket};
 	rt_bytes_put(bytes, rt_bytes_of(given->events.data, given->events.len));
-	/* A process manager with more types than a Join can name gets the events of all types. */
+	/* A process manager that follows more types than a Join can list receives the events of all
+	 * types, so they are filtered here. */
 	const char *const *followed = arrival->home->runner.process->types;
 	rt_err err = ac_projection_page_read(&page, bytes, given->events.len);
 	if (err != RT_OK || page.count != 1) {

@@ -12,13 +12,14 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-/* Ticks are counted, not time: a process that was stopped for long gets one tick for all of it. */
+/* Hangs are measured in timer ticks, not elapsed time. A process that was suspended gets only one
+ * tick for the whole pause, and so does not appear to hang. */
 #define TICKS        8 /* per turn timeout; the last one is left for sending the response */
 #define REPEAT_MS    60000u
 #define PROBES       8u
 #define KEY_FRAMES   8
 #define FRAMES       12
-#define LAST_SECONDS 3 /* for what the process does after a fault */
+#define LAST_SECONDS 3 /* time limit for reporting a fault and exiting */
 
 static struct tr_fault_counts own_counts;
 static struct {
@@ -46,7 +47,8 @@ uint64_t tr_fault_key(struct rt_bytes kind, struct rt_bytes entity, struct rt_by
 	return rt_hash_mix(key) + rt_hash(name.data, name.size);
 }
 
-/* In a full table a new fault takes the place of another, which is then logged anew. */
+/* Finds or creates the counter of a fault. If the table is full, the new fault replaces another
+ * one, which is logged as new when it occurs again. */
 static struct tr_fault_count *fault_count_of(uint64_t key)
 {
 	struct tr_fault_count *count = NULL;
@@ -94,7 +96,7 @@ const char *tr_fault_text(void)
 void tr_fault_end(void)
 {
 	int count = fault.frame_count;
-	fault.frame_count = 0; /* A fault in here leads here again. */
+	fault.frame_count = 0; /* A fault in this function calls it again. */
 	if (fault_count_of(fault.key)->count == 0) {
 		backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
 	}
@@ -114,7 +116,8 @@ static void fault_report(bool hangs)
 	fault.tracing = true;
 	fault.frame_count = backtrace(fault.frames, FRAMES);
 	fault.tracing = false;
-	/* Children are forks, so code has the same addresses in each. A hang is met anywhere. */
+	/* Children are forks, so code has the same addresses in each child. The frames of a hang
+	 * are left out of the key, because the timer may interrupt the code anywhere. */
 	for (int i = 0; !hangs && i < fault.frame_count && i < KEY_FRAMES; i++) {
 		fault.key = rt_hash_mix(fault.key) + (uintptr_t)fault.frames[i];
 	}
@@ -123,7 +126,7 @@ static void fault_report(bool hangs)
 
 static void fault_signalled(int number)
 {
-	if (fault.tracing) { /* The stack is too broken to be walked. */
+	if (fault.tracing) { /* The stack is so corrupt that backtrace crashed. */
 		fault.tracing = false;
 		fault.failed();
 	}
@@ -169,13 +172,14 @@ static void fault_start_ticks(uint32_t turn_timeout_ms)
 void tr_fault_watch(uint32_t turn_timeout_ms, void (*failed)(void))
 {
 	static const int ends[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT, SIGALRM};
-	/* No signal is blocked in a handler, so a jump out of it need not restore the mask. */
+	/* SA_NODEFER leaves all signals unblocked in a handler, so siglongjmp need not restore the
+	 * signal mask. */
 	struct sigaction action = {
 		.sa_handler = fault_signalled, .sa_flags = SA_ONSTACK | SA_NODEFER | SA_RESTART};
 	sigemptyset(&action.sa_mask);
 	fault.failed = failed;
 	rt_crash_prepare_thread();
-	(void)backtrace(fault.frames, 1); /* Its first call loads a library. */
+	(void)backtrace(fault.frames, 1); /* The first call loads a library, so make it now. */
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
 		(void)sigaction(ends[i], &action, NULL);
 	}

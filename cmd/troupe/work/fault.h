@@ -28,8 +28,8 @@ struct tr_fault_counts {
 /* Makes this process count faults in `counts`. By default the counts are lost when the process
  * ends. */
 void tr_fault_count_in(struct tr_fault_counts *counts);
-/* Logs the text as an error the first time that `key` occurs. Of the repeats it logs only the 10th,
- * the 100th and so on, and one a minute, each with the count. */
+/* Logs the text as an error the first time that `key` occurs. Repeats are logged with their count,
+ * but only the 10th, the 100th and so on, and one a minute. */
 void tr_fault_log(uint64_t key, const char *module, const char *text);
 /* Returns a key for tr_fault_log, made from the kind of fault, the type of the entity ("type/id")
  * and the name of the function or message. */

@@ -41,7 +41,8 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	rt_arena_init(&arena, 0, 0);
 	Troupe__Work__Type *type = ac_module_declaration(aggregate, &arena);
 	if (aggregate->save != NULL) {
-		/* In C 0 is a version like others; to the node it means "no snapshots". */
+		/* In a C module 0 is an ordinary snapshot version, but to the node it means "no
+		 * snapshots". */
 		type->snapshot_version =
 			aggregate->snapshot_version != 0 ? aggregate->snapshot_version : UINT32_MAX;
 	}
@@ -51,7 +52,8 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	type->n_personal = ac_type_personal(from).count;
 	ac_type_declare_never_alone(from, type);
 	type->label = cmd_text_field(label);
-	/* Machine code cannot be attributed to events, so each gets the module's digest. */
+	/* Machine code cannot be split by event type, so every event type gets the digest of the
+	 * whole module. */
 	for (size_t i = 0; i < type->n_events; i++) {
 		type->events[i]->evolve_code = (uint32_t)digest != 0 ? (uint32_t)digest : 1;
 	}

@@ -1,5 +1,5 @@
-/* process_managers.c - the child process that runs process managers. Each has a thread that keeps
- * its session with "$consumers"; the code of all of them runs on one further thread. */
+/* process_managers.c - the child process that runs process managers. Each process manager has a
+ * thread for its session with "$consumers". The modules' code runs on one shared thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,26 +16,27 @@
 #include "runtime/base/log.h"
 
 #define PAUSE_MS   100u
-#define POLL_MS    500u /* below the second after which the client leaves a silent node */
+#define POLL_MS    500u /* under 1 s, after which the client abandons a silent node */
 #define CALL_MS    3000u
 #define DRAIN_MS   3000u
 #define LEAVE_MS   500u
-#define WELCOME_MS 5u /* between looks at the other child's note */
+#define WELCOME_MS 5u /* interval between checks of tr_shared.welcomed */
 
 struct consumer {
 	struct tr_deliveries deliveries;
-	struct troupe_client *polls; /* A poll would hold up the calls of its message. */
-	uint64_t *last_session;      /* in the notes */
+	/* A separate client, because a long poll would delay the calls that are batched with it. */
+	struct troupe_client *polls;
+	uint64_t *last_session; /* points into tr_shared.sessions */
 	uv_thread_t thread;
 	char code[17];
 	uint64_t likeness;
 	char said[RT_ERRINFO_TEXT]; /* the last failure that was logged */
 };
 
-/* Signal handlers have no argument. */
+/* Global, because signal handlers take no context argument. */
 static struct {
 	const struct tr_work *work;
-	struct ac_process_step step; /* the last one that was begun */
+	struct ac_process_step step; /* the step that was started last */
 	_Atomic bool draining;
 } managers;
 
@@ -89,7 +90,7 @@ static struct troupe_client *managers_connect(const struct tr_addresses *address
 }
 
 /* ---- one session ---- */
-/* The caller frees the answer. */
+/* Calls the "$consumers" service. The caller frees the response. */
 static int consumer_call(const struct consumer *consumer, const char *name,
 	const ProtobufCMessage *message, struct troupe_answer *answer)
 {
@@ -109,8 +110,8 @@ static int consumer_call(const struct consumer *consumer, const char *name,
 	return code;
 }
 
-/* Handles a failed call: exits if a retry would not help, and otherwise logs a new reason and
- * pauses. */
+/* Handles a failed call. Exits if a retry would not help. Otherwise logs the error, unless it is
+ * the same as the last one, and sleeps briefly. */
 static void consumer_fail(struct consumer *consumer, const struct troupe_answer *answer)
 {
 	const char *name = consumer->deliveries.runner.process->name;
@@ -135,7 +136,8 @@ static void consumer_fail(struct consumer *consumer, const struct troupe_answer 
 	uv_sleep(PAUSE_MS);
 }
 
-/* Declares the followed types that this worker also runs. The caller frees each and the list. */
+/* Adds to the Join the declarations of the followed types that this worker also runs. The caller
+ * frees each declaration and the list. */
 static void consumer_add_reads(Troupe__Consumers__Join *join)
 {
 	join->reads = RT_MUST(calloc(join->n_types + 1, sizeof(Troupe__Consumers__Reads *)));
@@ -151,7 +153,7 @@ static void consumer_add_reads(Troupe__Consumers__Join *join)
 	}
 }
 
-/* Returns the session; 0: none. */
+/* Opens a session, and returns its number, or 0 on failure. */
 static uint64_t consumer_join(struct consumer *consumer)
 {
 	const struct troupe_process *process = consumer->deliveries.runner.process;
@@ -191,7 +193,7 @@ static uint64_t consumer_join(struct consumer *consumer)
 	return session;
 }
 
-/* Returns when the session has ended. */
+/* Polls for deliveries until the session ends. */
 static void consumer_poll(struct consumer *consumer, uint64_t session)
 {
 	Troupe__Consumers__Poll poll = TROUPE__CONSUMERS__POLL__INIT;
@@ -225,7 +227,8 @@ static void consumer_poll(struct consumer *consumer, uint64_t session)
 static void consumer_serve(void *arg)
 {
 	struct consumer *consumer = arg;
-	/* A release that is rejected must not handle any event. */
+	/* Wait until a node has accepted the aggregates, because a rejected release must not handle
+	 * any event. */
 	while (managers.work->type_count > 0 && !managers.work->shared->welcomed) {
 		uv_sleep(WELCOME_MS);
 	}
@@ -235,7 +238,8 @@ static void consumer_serve(void *arg)
 			atomic_store(&consumer->deliveries.session, session);
 			consumer_poll(consumer, session);
 			atomic_store(&consumer->deliveries.session, 0);
-			/* After a recovery or a restore other events may stand in those places. */
+			/* Forget the steps that crashed: after a recovery or a restore, their
+			 * positions may hold other events. */
 			managers.work->shared->blame_count = 0;
 		}
 	}

@@ -20,11 +20,11 @@
 #define POLLS        2u
 #define PIECE_BYTES  (512u * 1024u)
 #define SILENCE_MS   5000u
-#define PAUSE_MS     10u /* doubles */
+#define PAUSE_MS     10u /* the first delay of the exponential backoff */
 #define PAUSE_MAX_MS 500u
 #define LEAVE_MS     1000u
 
-/*   CLOSED --> HELLO --> WORKING --> BYE; from each back to CLOSED */
+/* CLOSED --> HELLO --> WORKING --> BYE. Every stage can also lead back to CLOSED. */
 enum session_stage {
 	CLOSED,
 	HELLO,
@@ -32,30 +32,32 @@ enum session_stage {
 	BYE
 };
 
-/* A call of `work`, with the results that it brings. */
+/* One `work` call: a poll for turns, which also carries the results of the previous batch. */
 struct session_poll {
-	uint32_t request; /* 0: it is to be sent */
-	uint64_t due_ms;  /* not before */
+	uint32_t request; /* the request in flight; 0 if the poll is yet to be sent */
+	uint64_t due_ms;  /* the earliest time to send the poll */
 	uint64_t batch;
 	struct tr_buffer results;
-	size_t taken; /* of them by the node, in pieces */
+	size_t taken; /* bytes of `results` that the node has received so far */
 };
 
 struct session {
 	struct sessions *all;
-	uint32_t index;       /* of its address */
-	char url[PR_URL_MAX]; /* as that was when it was called */
+	uint32_t index;       /* the index of the session's address */
+	char url[PR_URL_MAX]; /* the address at the time of connecting */
 	enum session_stage stage;
 	struct pr_link link;
 	uint64_t number;
-	uint32_t request; /* the last one */
-	uint64_t due_ms;  /* CLOSED: of the next try; else of an answer */
+	uint32_t request; /* the number of the last request */
+	uint64_t due_ms;  /* when CLOSED, the next reconnect; otherwise the response's deadline */
 	uint32_t pause_ms;
-	bool rejected;     /* for its types or its token, since the last welcome */
-	bool distrusted;   /* the last try failed for the node's certificate */
-	bool keeps_timers; /* the node, as its welcome says */
+	bool rejected;     /* the node has rejected the types or token since its last Welcome */
+	bool distrusted;   /* the last attempt failed on an untrusted certificate */
+	bool keeps_timers; /* the node's Welcome says that it supports timers */
 	struct session_poll polls[POLLS];
-	struct session_poll *sending; /* has the link until its last piece is sent */
+	/* The poll whose results are being sent in pieces. No other poll is sent until the last
+	 * piece. */
+	struct session_poll *sending;
 };
 
 struct sessions {
@@ -64,8 +66,10 @@ struct sessions {
 	struct tr_turns turns;
 	struct tr_buffer payload;
 	struct pr_trust_file ca_file;
-	uint64_t now_ms; /* when poll returned: what had come by then is read before it is missed */
-	uint64_t leave_ms; /* by then the process ends; 0: it stays */
+	/* The time at which poll() returned. Deadlines are compared with this time, so a response
+	 * that had arrived by then is read before it can time out. */
+	uint64_t now_ms;
+	uint64_t leave_ms; /* the deadline for exiting; 0 unless the process is stopping */
 	int exit_code;
 	struct session at[TR_ADDRESSES_MAX];
 };
@@ -78,8 +82,8 @@ static void sessions_leave(struct sessions *all)
 }
 
 /* Closes the session, and schedules a reconnect with backoff. `why` is NULL for an intended close.
- * Of consecutive failures only the first is logged, and also the first that is due to an untrusted
- * certificate, which after a restart of the node follows a refused connection. */
+ * In a series of failures only the first is logged. The first untrusted certificate is logged too,
+ * because after a restart of the node it comes after a refused connection. */
 static void session_close(struct session *session, const char *why)
 {
 	struct sessions *all = session->all;
@@ -89,7 +93,7 @@ static void session_close(struct session *session, const char *why)
 	session->distrusted = distrusted;
 	session->stage = CLOSED;
 	if (tr_fault_text() != NULL) {
-		return; /* The heap is left alone. */
+		return; /* After a fault the heap may be corrupt, so nothing is freed. */
 	}
 	if (pr_link_reload_trust(&session->link, &all->ca_file)) {
 		rt_log(RT_LOG_INFO, "work", "the CA file %s has changed, and was reloaded",
@@ -177,7 +181,8 @@ static bool session_send_polls(struct session *session)
 			(session->sending == NULL || session->sending == poll) &&
 			(session->all->leave_ms == 0 || poll->batch != 0)) {
 			if (session->all->leave_ms != 0 && !session_has_more(poll)) {
-				/* In one message: a bye of its own might overtake the results. */
+				/* Send the results with the bye, because a separate bye might
+				 * overtake them. */
 				session_say_bye(session, poll);
 				return true;
 			}
@@ -190,7 +195,7 @@ static bool session_send_polls(struct session *session)
 	return owes || session->sending != NULL;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 static void session_refused(struct session *session, const struct pr_answer *answer)
 {
 	char why[RT_ERRINFO_TEXT];
@@ -205,9 +210,9 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	if (!session->rejected) {
 		rt_log(RT_LOG_ERROR, "work", "%s rejects this worker: %s", session->url, why);
 	}
-	/* While a module moves out of the nodes, some of them still have it, or are too old for
-	 * workers. So the worker gives up only if all that it was given reject it from the start,
-	 * or will not have its token. */
+	/* While a module moves from the nodes into workers, some nodes still have the module, or
+	 * are too old for workers. So the worker exits only if every node that the user listed has
+	 * rejected it without ever accepting it, or denies its token. */
 	struct sessions *all = session->all;
 	bool permanent = session->rejected = true;
 	for (uint32_t i = 0; i < all->addresses->given; i++) {
@@ -237,7 +242,8 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	if (session_has_twin(session)) {
 		session_say_bye(session, NULL);
 	} else {
-		/* After a fault the line that names it stays the last one. */
+		/* After a restart, log at debug level, so that the fault's message stays the last
+		 * line of the log. */
 		bool news = !session->all->work->restarted || session->pause_ms != 0;
 		rt_log(news ? RT_LOG_INFO : RT_LOG_DEBUG, "work",
 			"works for node %" PRIu64 " at %s", welcome->node, session->url);
@@ -254,10 +260,10 @@ static void session_take_turns(
 	struct tr_batch batch;
 	poll->batch = poll->taken = poll->results.size = 0;
 	if (all->leave_ms != 0) {
-		return; /* After the bye the node gives them to another worker. */
+		return; /* After the bye, the node gives these turns to another worker. */
 	}
 	(void)tr_buffer_reserve(
-		&poll->results, PIECE_BYTES); /* After a fault malloc may fail too. */
+		&poll->results, PIECE_BYTES); /* Allocate now: malloc may fail after a fault. */
 	all->turns.drops_timers = !session->keeps_timers;
 	bool good = tr_turns_take(&all->turns, session->index, turns, &poll->results, &batch);
 	poll->batch = batch.number;
@@ -303,7 +309,7 @@ static void session_listen(struct session *session, short allowed)
 		} else if (session->stage == WORKING) {
 			session_polled(session, request, &answer);
 		} else if (request != session->request) {
-			continue; /* A poll from before the bye. */
+			continue; /* This responds to a poll that was sent before the bye. */
 		} else if (session->stage == BYE) {
 			session_close(session, NULL);
 		} else if (answer.code == TROUPE_OK) {
@@ -317,7 +323,7 @@ static void session_listen(struct session *session, short allowed)
 	}
 }
 
-/* ---- time ---- */
+/* ---- timeouts and the poll loop ---- */
 
 /* Does the session's work that is due, and returns the time of its next deadline. */
 static uint64_t session_tend(struct session *session)
@@ -388,7 +394,7 @@ static bool sessions_step(struct sessions *all, int signals)
 
 int tr_sessions_run(const struct tr_work *work)
 {
-	static struct sessions all; /* A look-up of a name may outlast this function. */
+	static struct sessions all; /* Static, because a DNS lookup may outlast this function. */
 	int signals = signalfd(-1, &work->stops, SFD_CLOEXEC);
 	RT_ASSERT(signals >= 0);
 	all.work = work;

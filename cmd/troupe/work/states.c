@@ -10,9 +10,9 @@
 #define BUCKETS_MIN    1024u
 #define LINE_BYTES     64u
 #define FETCHED_BYTES  256u
-#define OVERHEAD_BYTES 32u /* of a state: malloc's, and its share of the buckets */
+#define OVERHEAD_BYTES 32u /* per state: malloc's overhead, and its share of the buckets */
 
-/* A node counts its keys up, so those of one session rarely share a bucket. */
+/* A node assigns consecutive keys, so the keys of one session rarely share a bucket. */
 static struct tr_state **states_bucket(const struct tr_states *states, struct tr_key key)
 {
 	return &states->buckets[(key.number + rt_hash_mix(key.session)) & states->mask];

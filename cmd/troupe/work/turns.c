@@ -13,13 +13,15 @@
 #include "proto/validate.h"
 #include "runtime/base/crash.h"
 
-/* With results of this size each further turn answers its first ask only. */
+/* Once the results reach this size, each further turn runs only its first ask (a command, a query
+ * or a request for the state). */
 #define ENOUGH_BYTES (4u * 1024u * 1024u)
 #define TOO_OLD                                                                                   \
 	"this command has timers or effects, but its node is too old to store them: upgrade the " \
 	"node"
 
-/* A message taken apart: the last field of each number. Absent ones have the number 0. */
+/* A decoded Ask message, indexed by field number. If a field repeats, the last one wins. An absent
+ * field has `number` 0. */
 struct turn_ask {
 	struct pr_field at[ASK_FIELDS];
 };
@@ -40,7 +42,7 @@ struct turn {
 	const struct troupe_aggregate *aggregate;
 	enum turn_stage stage;
 	size_t outcome;             /* offset of the current outcome in the results */
-	struct rt_bytes command_id; /* of the current ask */
+	struct rt_bytes command_id; /* the command id of the current ask */
 	bool malformed;
 	sigjmp_buf *way_out;
 };
@@ -71,7 +73,7 @@ static void turn_witness(struct rt_crash_text *text)
 	}
 }
 
-/* Call it before each function of the module, and rt_crash_leave after that has returned. */
+/* Call this before each function of the module, and rt_crash_leave after that function returns. */
 static void turn_enter(const struct turn *turn, const char *function, struct rt_bytes with)
 {
 	tr_fault_reset_timer();
@@ -194,7 +196,7 @@ static bool turn_replay(struct turn *turn)
 	return true;
 }
 
-/* ---- asks: each function returns a defect of the aggregate, or NULL ---- */
+/* ---- asks; a returned string describes a defect of the aggregate, and NULL means none ---- */
 
 /* Replaces what the current outcome holds so far with an error. */
 static void turn_fail(struct turn *turn, uint32_t code, const char *text)
@@ -232,7 +234,7 @@ static const char *turn_reply(struct turn *turn, bool accepted)
 {
 	struct troupe_out *out = &turn->turns->out;
 	if (!accepted || out->refused) {
-		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
+		out->event_count = 0; /* decide may have emitted events before refusing. */
 		out->plans_size = 0;
 		out->deletes = false;
 		turn_fail(turn, TROUPE_REFUSED, out->refusal[0] != '\0' ? out->refusal : "refused");
@@ -318,7 +320,8 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 		tr_buffer_item(turn->results, EVENT_NAME, rt_bytes_str(TROUPE_DELETED));
 		tr_buffer_end(turn->results, begun);
 	}
-	if (defect == NULL && out->plans_size > 0) { /* The node checks them. */
+	if (defect == NULL && out->plans_size > 0) {
+		/* The node validates these timers and effects. */
 		tr_buffer_add(turn->results, rt_bytes_of(out->plans, out->plans_size));
 	}
 	return defect;

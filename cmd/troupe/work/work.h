@@ -24,7 +24,7 @@
 /* The state that outlives a child. It is in memory shared between the parent and its children. */
 struct tr_shared {
 	struct tr_fault_counts faults;
-	/* A child that changes the addresses then sends SIGUSR1 to the parent. */
+	/* A child that changes these addresses must then send SIGUSR1 to the parent. */
 	struct tr_addresses addresses;
 	_Atomic bool welcomed;               /* true once a node has accepted the aggregates */
 	uint64_t sessions[TR_PROCESSES_MAX]; /* the last session of each process manager */

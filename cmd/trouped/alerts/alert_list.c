@@ -19,7 +19,8 @@ const char *const td_alert_kinds[TD_ALERT_KINDS] = {"histories_diverged", "major
 	"effects_parked", "sweep_stuck", "scrub_overdue", "certificate_ending", "token_expiring",
 	"clock_off", "versions_differ", "catalog_filling"};
 
-#define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
+/* only this many alerts are checked for duplicates, to keep the cost linear */
+#define ALIKE_WITHIN 256u
 
 void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, const char *format, ...)
 {
@@ -27,7 +28,8 @@ void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, cons
 	va_start(args, format);
 	char *text = rt_text_vformat(format, args);
 	va_end(args);
-	/* Each node has another example of an unserved call or a state, in parentheses. */
+	/* These two kinds give an example in parentheses, which differs between nodes, so only the
+	 * text before it is compared. */
 	size_t compared = kind == TD_CALLS_UNSERVED || kind == TD_STATES_DIFFER ? strcspn(text, "(")
 										: strlen(text) + 1;
 	for (uint32_t i = 0; i < list->count && i < ALIKE_WITHIN; i++) {
@@ -100,7 +102,7 @@ static bool word_is_control(unsigned char byte)
 	return byte < ' ' || byte == 0x7f;
 }
 
-/* Control characters need $'...', which bash, zsh and ksh know. */
+/* Control characters need the $'...' quoting, which bash, zsh and ksh support. */
 void td_shell_quote(const char *text, struct td_shell_word *out)
 {
 	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"

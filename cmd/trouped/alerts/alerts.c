@@ -37,10 +37,11 @@ struct td_alerts {
 	struct td_worker_types types;
 	struct td_peer_rules peer_rules;
 	struct td_alert_list own; /* the alerts in this node's last gossip message */
-	uint32_t logged;          /* a bit for each kind */
+	uint32_t logged;          /* one bit for each kind that has been logged as active */
 	struct td_status_probe probe;
 
-	/* Guards the fields below; the alerts thread may read the first four without it. */
+	/* Guards the fields below. The alerts thread may read all but `stopping` without the
+	 * lock. */
 	uv_mutex_t lock;
 	uv_cond_t changed;
 	struct td_alert_subject subject;
@@ -213,8 +214,9 @@ static void alerts_send_gossip(struct td_alerts *alerts, bool leaving)
 	}
 }
 
-/* Returns the length of the part that may be logged. These kinds quote an error of the user's code in
- * parentheses, which may have a value that no erasure could remove from a log. */
+/* Returns the length of the part of an alert that may be logged. Some kinds quote an error from
+ * user code in parentheses. That error may contain data which an erasure could not remove from a
+ * log. */
 static size_t alerts_loggable(const struct td_alert *alert)
 {
 	const bool quotes = alert->kind == TD_PROCESS_STOPPED ||
@@ -224,8 +226,8 @@ static size_t alerts_loggable(const struct td_alert *alert)
 	return quote != NULL ? (size_t)(quote - alert->text) : strlen(alert->text);
 }
 
-/* Logs when a kind of alert starts and ends. The causes of instant alerts are in the log
- * already. */
+/* Logs when a kind of alert starts and ends. Instant alerts are left out, because their causes are
+ * in the log already. */
 static void alerts_log(struct td_alerts *alerts, const struct td_alert_list *lasting)
 {
 	uint32_t kinds = 0;

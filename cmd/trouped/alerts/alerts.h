@@ -28,7 +28,7 @@ enum td_alert_kind {
 	TD_NODE_SLOW,
 	TD_OVERLOADED,
 	TD_PROCESS_STOPPED,
-	TD_WORKER_MISSING, /* also for types that nobody uses any more, of which there may be many */
+	TD_WORKER_MISSING, /* also raised for types that are no longer used, so there may be many */
 	TD_CALLS_UNSERVED,
 	TD_PROJECTION_STUCK,
 	TD_OUTLET_STUCK,

@@ -1,5 +1,5 @@
-/* instant_rules.c - raises alerts for a full or sick disk, stopped views, quarantined entities, expiring
- * tokens, mixed versions and a filling catalog. */
+/* instant_rules.c - raises alerts for a full or failing disk, stopped views, quarantined entities,
+ * expiring tokens, mixed versions and a catalog that is nearly full. */
 #include "cmd/trouped/alerts/instant_rules.h"
 
 #include <stdio.h>
@@ -9,7 +9,7 @@
 #include "proto/status_fields.h"
 #include "runtime/base/instant.h"
 
-/* Classifies the alerts that other modules have written into "attention". Those about process
+/* Classifies the alerts that other modules have written into "attention". Alerts about process
  * managers and crashes concern the whole cluster, so their sentences name no node. */
 static void instant_attention(
 	const json_t *attention, const struct td_alert_subject *subject, struct td_alert_list *out)
@@ -55,7 +55,7 @@ static void instant_damage(const char *damage, const char *stall,
 			"the "
 			"cause on that machine: journalctl -e -k",
 			subject->on, damage);
-	} else if (subject->nodes != 1) { /* 0 before the first check */
+	} else if (subject->nodes != 1) { /* `nodes` is 0 before the first check */
 		td_alert_list_add(out, TD_DATA_DAMAGED,
 			"%sStored data is damaged (%s), and the repair is stalled: %s. Keep this "
 			"directory, and start or upgrade the other nodes. If none can read the "
@@ -165,7 +165,7 @@ static void instant_sweeps(
 	}
 }
 
-/* A small view is rebuilt before anybody looks, so the alert outlasts the repair. */
+/* The alert lasts beyond the repair, because a small view is rebuilt before anybody notices. */
 static void instant_view_damage(
 	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -303,7 +303,7 @@ static void instant_quarantined(
 		subject->on, word.text, more, cmd_text_of(first, PR_FIELD(reason)), word.text);
 }
 
-/* Every node has the same tokens, so the sentence names no node and is said once. */
+/* Every node has the same tokens, so these alerts name no node and appear once per cluster. */
 static void instant_tokens(const json_t *tokens, struct td_alert_list *out)
 {
 	const json_t *list = json_object_get(tokens, PR_FIELD(expiringSoon));

@@ -11,10 +11,11 @@
 #include "runtime/base/clock.h"
 
 #define QUERY_MS   1000u
-/* A node without a replica of the meta group does not see its log grow. */
+/* Also refresh at this interval, because a node without a replica of the meta group does not see
+ * that group's log grow. */
 #define REFRESH_MS 30000u
 
-/* Runs on any thread. */
+/* Handles the query's response, on any thread. */
 static void last_backup_answered(struct ac_call *call)
 {
 	struct td_last_backup *last = (struct td_last_backup *)call;
@@ -25,7 +26,8 @@ static void last_backup_answered(struct ac_call *call)
 			? pr_validate_unpack(
 				  &troupe__access__backup__descriptor, NULL, answer->payload)
 			: NULL;
-	/* With AC_NO_TYPE an old release leads the meta group, and does not know the entity. */
+	/* AC_NO_TYPE means that the meta group's leader runs an old release, which does not have
+	 * this entity, so the time stays unknown. */
 	if (backup != NULL || (missing && !rt_bytes_has_prefix(answer->error, AC_NO_TYPE))) {
 		last->time_ms = backup != NULL ? backup->time_ms : 0;
 		last->known = true;

@@ -13,7 +13,7 @@
 #include "proto/status_fields.h"
 
 #define DOWN_CHECKS     5u
-#define EXPECTED_CHECKS 60u /* of a node that was stopped on purpose, or may be starting still */
+#define EXPECTED_CHECKS 60u /* for a node that was stopped on purpose, or may still be starting */
 #define RELAYED_CHECKS  2u
 #define STALE_CHECKS    10u
 #define FALLING_CHECKS  6u
@@ -52,7 +52,8 @@ static void peer_health_hear(struct td_peer_health *peer, const struct sh_health
 	}
 }
 
-/* Writes the node's name, or its number if the name is ambiguous or does not begin with a letter. */
+/* Writes the node's name, or its number if the name is ambiguous or does not start with a
+ * letter. */
 static void peer_rules_word(const struct sh_health *all, uint32_t count,
 	const struct sh_health *one, char out[TD_NODE_ARG_BYTES])
 {
@@ -125,8 +126,8 @@ void td_peer_rules_done(struct td_peer_rules *peers)
 
 /* ---- down ---- */
 
-/* Returns true if a peer reports the node as down. This node may have just started, and then does
- * not know how long the other has been unreachable. */
+/* Returns true if a peer reports `node` as down. If this node has just started, it cannot tell by
+ * itself how long `node` has been unreachable. */
 static bool peer_rules_miss(const struct td_peer_rules *peers, uint64_t node)
 {
 	for (uint32_t i = 0; i < peers->count; i++) {
@@ -146,7 +147,9 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 	bool expected = one->gossip == NULL || cmd_flag_of(one->gossip, "leaving");
 	one->down = td_sustained_for(
 		&one->unlinked, !one->linked, expected ? EXPECTED_CHECKS : DOWN_CHECKS);
-	/* A node that waits for a repair before it can start is connected, but sends no gossip. An old release never sends any, so that alone proves nothing. */
+	/* A node that waits for a repair before it can start is connected, but sends no gossip. An
+	 * old release never sends gossip, so the alert also requires earlier gossip, or that the
+	 * node counts as dead. */
 	if (td_sustained_for(&one->mute, one->linked && one->unheard > 0,
 		    expected ? EXPECTED_CHECKS : STALE_CHECKS) &&
 		(one->gossip != NULL || one->dead)) {
@@ -278,7 +281,7 @@ static void peer_rules_check_clock(
 	}
 }
 
-/* The median clock counts as correct. */
+/* Adds alerts for clocks that differ from the median clock, which counts as correct. */
 static void peer_rules_check_clocks(struct td_peer_rules *peers,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {

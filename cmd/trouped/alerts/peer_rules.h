@@ -20,10 +20,10 @@ struct td_peer_health {
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	char word[TD_NODE_ARG_BYTES];
 	bool linked, dead, down;
-	uint64_t via; /* as in struct sh_health */
-	/* Consecutive checks in which the peer was disconnected, was reached through another node,
-	 * sent no gossip, sent none although connected, had a wrong clock, and fell further behind.
-	 */
+	uint64_t via; /* the node that relays this peer's traffic; 0 if none */
+	/* One counter of consecutive checks for each condition, in this order: the peer was
+	 * disconnected, was reached through another node, sent no gossip, sent no gossip although
+	 * connected, had a wrong clock, fell further behind. */
 	uint32_t unlinked, relayed, unheard, mute, off, falling;
 	unsigned long long lag;
 	json_t *gossip; /* the peer's last gossip message; NULL if none has arrived */
@@ -34,7 +34,7 @@ struct td_peer_health {
 /* The health of all other nodes. A zeroed struct knows no nodes yet. */
 struct td_peer_rules {
 	uint64_t self;
-	uint64_t read_ms; /* of this node's disk */
+	uint64_t read_ms; /* how long a read from this node's disk takes */
 	uint32_t count, off, slow;
 	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
@@ -54,7 +54,8 @@ void td_peer_rules_check_relayed(struct td_peer_rules *peers,
  * leads. `threads` is the status field "threads". */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out);
-/* Returns true if this node's reads have been far slower than those of most peers for some checks. */
+/* Returns true if this node's disk reads have been far slower than most peers' for several checks
+ * in a row. */
 bool td_peer_rules_reads_are_slow(struct td_peer_rules *peers, uint64_t read_ms);
 
 /* Appends this node's gossip message, with its own alerts. */

@@ -65,7 +65,8 @@ static void sustained_leaders(struct td_sustained_rules *rules, const json_t *st
 
 /* ---- redundancy ---- */
 
-/* While a node cannot be reached, its own alert says what to do. */
+/* These alerts are suppressed while a node is unreachable, because the alert about that node
+ * already says what to do. */
 static void sustained_redundancy(struct td_sustained_rules *rules, const json_t *threads,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -93,7 +94,7 @@ static void sustained_redundancy(struct td_sustained_rules *rules, const json_t 
 	}
 }
 
-/* The same sentence on every node, since the cure is elsewhere. */
+/* This alert names no node, because the fix is on the machine that takes the backups. */
 static void sustained_old_backup(const json_t *threads, struct td_alert_list *out)
 {
 	for (size_t i = 0; i < json_array_size(threads); i++) {
@@ -196,7 +197,8 @@ static void sustained_memory(struct td_sustained_rules *rules, const json_t *mem
 
 /* ---- views ---- */
 
-/* A database that hangs looks like a running view until a statement has timed out. */
+/* Adds an alert for a view that makes no progress. If its database hangs, the view's state stays
+ * "running" until a statement times out. */
 static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *view, bool served,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -210,8 +212,8 @@ static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *
 		       strcmp(state, "running") == 0 &&
 		       td_count_of(view, PR_FIELD(heldShards)) == 0;
 	streaks->offsets = offsets;
-	/* The end of the feed is unknown after five seconds without an answer; a view that waits for
-	 * events notices it after ten. */
+	/* The lag becomes unknown after five seconds without a response from the feed. A view that
+	 * waits for events notices the outage only after ten seconds. */
 	bool blind = subject->node == 0 &&
 		     json_is_null(json_object_get(view, PR_FIELD(lagEvents))) &&
 		     (feed || strcmp(state, "running") == 0);
@@ -388,7 +390,8 @@ void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *st
 	sustained_timers(rules, subject, out);
 	sustained_effects(&rules->timers, out);
 	sustained_effect_capacity(rules, json_object_get(status, PR_FIELD(effects)), subject, out);
-	/* Without leaders no view gets events, and that has its own sentence. */
+	/* Views get no events while shards have no leader. That has its own alert, so waiting for
+	 * the feed raises none then. */
 	for (size_t i = 0; i < json_array_size(views) && i < TD_SUSTAINED_VIEWS; i++) {
 		sustained_view(&rules->views[i], json_array_get(views, i), rules->leaderless == 0,
 			subject, out);

@@ -15,10 +15,12 @@
 #include "runtime/base/text.h"
 
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
-#define UNOWNED_MS     3000u /* likewise, for a consumer, whose lease has had to end before */
+/* The same for a consumer. It is shorter, because the consumer's lease must expire first. */
+#define UNOWNED_MS     3000u
 #define PAUSED_MS      600000u
-#define UNSERVED_MS    8000u    /* since the last call that failed; longer than a call waits */
-#define DIFFERS_MS     3600000u /* since the last state that differed */
+/* How long the alert lasts after the last failed call; longer than a call waits. */
+#define UNSERVED_MS    8000u
+#define DIFFERS_MS     3600000u /* how long the alert lasts after a state last differed */
 #define WAITING_CHECKS 3u
 #define EXCERPT_BYTES  400u
 
@@ -111,18 +113,18 @@ void td_worker_rules_check_types(
 
 /* ---- consumers ---- */
 
-/* What the sentences about one consumer are made of. */
+/* The text fragments from which the alerts about one consumer are built. */
 struct wording {
 	enum td_alert_kind kind;
 	const char *verb; /* "process", "projection" or "outlet", as in the commands */
 	bool has_tables;
 	char who[900], at[EXCERPT_BYTES + 16];
-	char runs[600]; /* how many runs are stuck and how to list them, after "; "; or "" */
+	char runs[600]; /* "; ", the number of stuck runs and how to list them; or "" */
 	struct td_shell_word name;
 	struct excerpt error;
 };
 
-/* Is it the same projection in another database or generation? */
+/* Returns true if `other` is the same projection in another database or generation. */
 static bool worker_rules_is_sibling(const json_t *one, const json_t *other)
 {
 	return other != one && cmd_text_is(other, PR_FIELD(runsIn), "worker") &&
@@ -130,7 +132,7 @@ static bool worker_rules_is_sibling(const json_t *one, const json_t *other)
 	       cmd_text_is(other, PR_FIELD(name), cmd_text_of(one, PR_FIELD(name)));
 }
 
-/* A projection with several databases is named with one, in the sentence and in the command. */
+/* If the projection writes several databases, adds this database to the alert and its command. */
 static void worker_rules_add_database(const json_t *list, const json_t *one, struct wording *out)
 {
 	const char *database = cmd_text_of(one, PR_FIELD(database));
@@ -195,7 +197,8 @@ static void worker_rules_word(const json_t *one, struct wording *out)
 	worker_rules_count_runs(one, out);
 }
 
-/* Returns true if a restore or a recovery is the cause of a run's difference, and not changed code. */
+/* Returns true if a run differs from its stored operations because of a restore or a recovery, not
+ * because of changed code. */
 static bool worker_rules_is_after_recovery(const json_t *one)
 {
 	const char *error = cmd_text_of(one, PR_FIELD(error));
@@ -224,7 +227,7 @@ static void worker_rules_say_stopped(
 			"do the rest by hand, and end it: troupe process skip %s %s",
 			w->who, w->at, w->runs, w->name.text, place);
 	} else if (cmd_flag_of(one, PR_FIELD(differs))) {
-		/* The error has its own advice, for the worker's log. */
+		/* Cut off the error's own advice, which is meant for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_alert_list_add(out, w->kind,
 			"%s has stopped%s (%.*s)%s; start the release that began handling this "
@@ -311,8 +314,8 @@ static void worker_rules_say_needs_start(
 		w->who, original.text, w->name.text, w->name.text, original.text);
 }
 
-/* Returns true if other workers write the same database, in another generation or version. A worker
- * that cannot reach its database reports none, and has its own alert. */
+/* Returns true if other workers write the same database, in another generation or version. That
+ * includes workers that report no database: they cannot reach it, and have their own alert. */
 static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -330,7 +333,8 @@ static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 	return false;
 }
 
-/* Returns false if the consumer's state raises no alert. */
+/* Adds an alert for a consumer that has no worker, is outdated or belongs to another history.
+ * Returns false if no alert was added. */
 static bool worker_rules_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {

@@ -22,20 +22,23 @@
 #include "runtime/base/queue.h"
 
 #define NS_PER_S             UINT64_C(1000000000)
-#define BURST_CALLS          100u /* at once: those of a second up to so many, then of a tenth */
-#define RETRY_MS             50u  /* at least, so that callers come back in batches */
+/* A token may send one second's worth of calls in a burst, up to this many, or a tenth of its rate
+ * if that is more. */
+#define BURST_CALLS          100u
+#define RETRY_MS             50u /* the shortest retry delay, so that callers retry in batches */
 #define READER_RETRY_MS      500u
 #define OVER_RATE            "the token %s may make %u calls a second"
-#define NO_TOKEN_PERMISSIONS 2u /* those of tokens are odd */
+#define NO_TOKEN_PERMISSIONS 2u /* even, unlike the permission hash of any token */
 
 struct td_call_wrapper {
-	struct ac_call call; /* first */
-	/* NULL once the caller has its response; for a reader, guarded by the lock. */
+	struct ac_call call; /* must be the first member */
+	/* The caller's original call; NULL once the caller has its response. For a read that may
+	 * wait, the lock guards this field. */
 	struct ac_call *outer;
 	struct td_caller caller;
 	struct td_auth *auth; /* set if the caller has no token */
 	LIST_ENTRY(td_call_wrapper) place;
-	uint8_t bytes[]; /* of a reader: all that `in` points to */
+	uint8_t bytes[]; /* for a read that may wait: a copy of all that `in` points to */
 };
 
 static void admit_answer(struct ac_call *call)
@@ -94,9 +97,9 @@ static bool admit_asks_who_calls(const struct pr_call *in)
 	return in->kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(in->name, "caller");
 }
 
-/* The rate counts before the permission, whose check may parse the payload, so forbidden calls count
- * too. A Poll for runs is free, or a worker whose commands use up the rate would lose its lease.
- * Returns false, having failed the call, if the token is over its rate. */
+/* Applies the rate limit; fails the call and returns false if the token is over it. This comes
+ * before the permission check, which may parse the payload, so forbidden calls count too. A Poll
+ * for runs is exempt, or a worker whose commands use up the rate would lose its lease. */
 static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 {
 	struct td_principal *principal = caller->principal;
@@ -119,7 +122,7 @@ static bool admit_is_consumers(const struct pr_call *in, const char *query)
 	       rt_bytes_is(in->name, query);
 }
 
-/* Reads of events have a limit of their own: those that wait must not keep commands out. */
+/* Reads of events have their own concurrency limit, so that waiting reads cannot block commands. */
 static bool admit_reads_events(const struct pr_call *in)
 {
 	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS ||
@@ -143,7 +146,7 @@ static void admit_leave(struct td_principal *principal, const struct pr_call *in
 	}
 }
 
-/* Counts the call as in flight. Returns false, having failed the call, if that exceeds the limit. */
+/* Counts the call as in flight. Fails the call and returns false if that exceeds the limit. */
 static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 {
 	const char *name = principal->token->name;
@@ -199,7 +202,7 @@ static void wrapper_audited_done(struct ac_call *call)
 	call->done = wrapper_deliver;
 	if (call->out.code == TROUPE__CODE__CODE_OK && rt_bytes_is(call->in.type, AC_TOKENS_TYPE)) {
 		td_token_waiters_add(principal->auth, call,
-			0); /* so that a revocation is in force here when it is confirmed */
+			0); /* so that a revocation applies here before it is confirmed */
 	} else {
 		wrapper_deliver(call);
 	}
@@ -349,7 +352,8 @@ static bool admit_may_wait(const struct pr_call *in)
 		       rt_bytes_is(in->name, "Take"));
 }
 
-/* A session of a consumer belongs to the token that has opened it (actors/consumer/consumers.h). */
+/* Sets the caller's identity and feed permissions in a call to "$consumers". A consumer's session
+ * belongs to the token that opened it (actors/consumer/consumers.h). */
 static void admit_name_session_owner(const struct td_principal *principal, struct pr_call *in)
 {
 	bool reads = admit_is_consumers(in, "Join") || admit_is_consumers(in, "Poll");
@@ -361,8 +365,10 @@ static void admit_name_session_owner(const struct td_principal *principal, struc
 	}
 }
 
-/* Callers without a token are one sender, and are marked only if they could pass for a schedule. All
- * that may run a process manager share its ids, which authorize.c has checked. */
+/* Records who sent a command (command_sender.h). All callers without a token count as one sender,
+ * whose commands are flagged only if they could be mistaken for a schedule's. A process manager's
+ * commands are not flagged: all tokens that may run it share its command ids, which authorize.c has
+ * checked. */
 static void admit_mark_sender(const struct td_principal *principal, struct pr_call *in)
 {
 	in->permissions = principal != NULL && admit_is_consumers(in, "Join")
@@ -403,7 +409,7 @@ struct ac_call *td_auth_admit(
 	}
 	call->auth.limited = false;
 	if (!admit_rate(caller, call)) {
-		/* It has its response. */
+		/* admit_rate has set the response. */
 	} else if (!td_auth_may(auth, caller, in)) {
 		td_auth_deny(auth, caller, call);
 	} else if (ac_part_is_call(in)) {

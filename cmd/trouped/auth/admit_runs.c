@@ -1,5 +1,6 @@
-/* admit_runs.c - tells the engine of runs what a token may do. A node sends the commands of runs later,
- * and for any worker, so they are checked here, before they get into a journal. */
+/* admit_runs.c - tells the engine of runs what a token may do. A node sends a run's commands later,
+ * on behalf of any worker. So they are checked here, before they are stored as the run's
+ * operations. */
 #include <stdio.h>
 
 #include "cmd/trouped/auth/auth_core.h"
@@ -45,8 +46,8 @@ void td_runs_name_caller(const struct td_principal *principal, struct pr_call *i
 	}
 }
 
-/* Returns false if the message is no command. The last of repeated fields counts, as it does in the
- * engine, which also rejects a Send that is malformed. */
+/* Decodes a command from a message of a Send; returns false if the message is not a command. If a
+ * field repeats, the last one wins, as in the engine. The engine rejects a malformed Send. */
 static bool runs_read_command(struct rt_bytes message, struct pr_call *out)
 {
 	struct rt_bytes *const views[] = {&out->type, &out->id, &out->name, &out->payload};

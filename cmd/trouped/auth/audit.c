@@ -23,13 +23,13 @@
 #include "sharding/cluster/cluster.h"
 
 #define REFUSALS_MS  1000u
-#define BUDGET_MAX   1000u /* entries; one more each second */
-#define WAITING_MAX  100u  /* denials in one queue */
+#define BUDGET_MAX   1000u /* entries; the budget refills by one each second */
+#define WAITING_MAX  100u  /* the most denials that one queue holds */
 #define DONE_MAX     4096u
 #define DETAIL_TEXT  1024u
 #define OUTCOME_TEXT 512u
 
-/* ---- words ---- */
+/* ---- the text of entries ---- */
 
 void td_audit_sanitize(struct rt_bytes text, char *out, size_t capacity)
 {
@@ -112,8 +112,8 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 					      : NULL;
 }
 
-/* Removes fields with default values: an operator's command about timers or consumers sets only a
- * few. */
+/* Removes the fields with default values, because an operator's command about timers or consumers
+ * sets only a few fields. */
 static void audit_drop_defaults(struct pr_buffer *text)
 {
 	json_t *fields = json_loadb(text->data, text->size, 0, NULL), *value;
@@ -135,8 +135,8 @@ static void audit_drop_defaults(struct pr_buffer *text)
 	json_decref(fields);
 }
 
-/* An erasure must not leave the ids of its subjects here, so the entry has the start of their SHA-256.
- * Nor does it have the values of a redaction. */
+/* Describes an erasure or redaction. The audit log must not keep the ids of erased subjects, so the
+ * entry has only a prefix of each id's SHA-256. It omits the values of a redaction too. */
 static void audit_put_rewrite(const struct pr_call *in, struct pr_buffer *text)
 {
 	struct rt_bytes packed = {0};
@@ -168,8 +168,8 @@ static void audit_put_rewrite(const struct pr_call *in, struct pr_buffer *text)
 	troupe__sweeps__start__free_unpacked(start, NULL);
 }
 
-/* Writes the arguments of an operator's command. Omits those of a joining node, which contain its
- * key. For a new token, writes the response instead, which lacks the token's hash. */
+/* Writes the arguments of an operator's command. Omits the arguments of a joining node, which
+ * contain its key. For a new token, writes the response instead, which lacks the token's hash. */
 static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 {
 	const struct pr_call *in = &call->in;
@@ -199,7 +199,7 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	pr_buffer_clear(&text);
 }
 
-/* ---- entries that wait ---- */
+/* ---- the queues ---- */
 
 struct note {
 	const char *token, *from, *what, *detail, *outcome;
@@ -288,7 +288,7 @@ void td_auth_audit_denied_call(struct td_auth *auth, const struct td_caller *cal
 	td_auth_audit_denial(auth, caller, what, refusal);
 }
 
-/* Returns true if the call reports an erasure or a redaction that has fallen short. */
+/* Returns true if the call reports an incomplete erasure or redaction. */
 static bool audit_is_incomplete(const struct pr_call *in)
 {
 	Troupe__Sweeps__Outcome *outcome =
@@ -301,7 +301,8 @@ static bool audit_is_incomplete(const struct pr_call *in)
 	return is;
 }
 
-/* The log has it at once, also if the cluster takes nothing now or this node dies before. */
+/* The entry also goes to the node's own log at once, in case the cluster accepts no writes now, or
+ * this node dies before the entry is stored. */
 void td_audit_operation(
 	struct td_auth *auth, const struct td_caller *caller, const struct ac_call *call)
 {
@@ -359,7 +360,8 @@ static int audit_compare(const void *one, const void *other)
 	return (a > b) - (a < b);
 }
 
-/* Denials are sent together with an operator's command, so that the audit log has them in order. */
+/* Packs the queued entries into one Note command. Denials are sent along with any operator's
+ * command, so that the audit log has them in order. */
 static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Entry *refused[2 * (WAITING_MAX + 1)];
@@ -384,7 +386,7 @@ static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 	note.n_done = done->count < AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused
 			      ? done->count
 			      : AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused;
-	/* A note has to be a payload. */
+	/* A Note must fit into one payload. */
 	while (note.n_done > 1 && troupe__access__note__get_packed_size(&note) > PR_PAYLOAD_MAX) {
 		note.n_done /= 2;
 	}

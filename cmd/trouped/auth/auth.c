@@ -1,6 +1,6 @@
 /* auth.c - the life cycle of the auth module, and its thread. The thread polls the cluster for the
- * tokens instead of holding a long poll: the current leader answers each poll, in a few bytes if
- * nothing has changed, whereas a long poll would hang at a stalled leader. A node on which no
+ * tokens instead of holding a long poll: the current leader responds to each poll, in a few bytes
+ * if nothing has changed, whereas a long poll would hang at a stalled leader. A node on which no
  * caller sends a token never polls. */
 #include <pthread.h>
 #include <troupe/client.h>
@@ -13,7 +13,7 @@
 #include "runtime/base/log.h"
 
 #define READ_EVERY_MS 250u
-#define READ_GAP_MS   10u /* however many ask for one */
+#define READ_GAP_MS   10u /* the shortest time between reloads, however many are requested */
 #define STOP_MS       1000u
 
 /* ---- reading the tokens ---- */
@@ -34,7 +34,8 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
 	if (answer->code == TROUPE__CODE__CODE_NOT_FOUND) {
-		/* Under a coordinator of a release without tokens none is added or revoked. */
+		/* AC_NO_TYPE means that the coordinator's release has no tokens. No token can be
+		 * added or revoked then, so the cache is kept. */
 		if (!rt_bytes_has_prefix(answer->error, AC_NO_TYPE)) {
 			td_principals_set(auth, &none);
 		}
@@ -42,7 +43,7 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 	}
 	if (answer->code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
 		answer->code == TROUPE__CODE__CODE_FORBIDDEN) {
-		/* This node will not hear of revocations any more. */
+		/* This node can no longer learn of revocations, so it drops all tokens. */
 		td_principals_set(auth, &none);
 		auth->tokens.loaded = false;
 		auth_warn(auth, answer);
@@ -144,7 +145,7 @@ static void auth_run(void *arg)
 	uv_mutex_unlock(&auth->lock);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static struct td_principal *auth_local(struct td_auth *auth)
 {

@@ -63,7 +63,7 @@ struct td_auth_state {
 	char token[PR_TOKEN_CHARS]; /* the last token that the connection sent */
 	/* The version of the token cache in which `token` was found to be unknown; otherwise 0. */
 	uint64_t version;
-	/* After a wrong token, the connection may not try a different token before this time. */
+	/* After a wrong token, the connection may not send a different token before this time. */
 	uint64_t blocked_until_ms;
 };
 /* Initializes the state for a new connection, and reads the client's address from the socket `fd`.
@@ -80,7 +80,7 @@ enum td_auth_result {
 };
 /* Authenticates `token`, passed as it was received; it is empty if the caller sent none. A caller
  * without a token gets TD_AUTH_OK here and is rejected call by call, because some calls need no
- * token. A server that cannot wait for the cluster sets `waited` on the first try. */
+ * token. A server that cannot wait for the cluster sets `waited` on the first attempt. */
 enum td_auth_result td_auth_identify(struct td_auth *auth, struct td_auth_state *auth_state,
 	struct rt_bytes token, bool waited, struct td_caller *out, struct pr_answer *refusal);
 /* Waits for the token cache after TD_AUTH_PENDING. Calls call->done once the tokens have been
@@ -93,7 +93,7 @@ bool td_caller_is_loopback(const struct td_caller *caller);
 /* Returns the name of the caller's token, or NULL if the caller has no token. */
 const char *td_caller_name(const struct td_caller *caller);
 /* Appends a JSON description of the caller's token: {"name":...,"required":...,"rights":[...],
- * "may":[...],"expiresMs":...}. "may" lists the permissions with roles expanded. */
+ * "may":[...],"expiresMs":...}. "may" lists the permissions with presets expanded. */
 void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_buffer *out);
 
 /* ---- authorization ---- */
@@ -126,8 +126,8 @@ bool td_auth_may_see_process(const struct td_caller *caller, const char *name);
 /* Appends the status field "tokens":{"expiresMs":...,"expiringSoon":[...]}, followed by a comma.
  * Appends nothing until this node has loaded the tokens. */
 void td_auth_status(struct td_auth *auth, struct pr_buffer *fields);
-/* Record a denial (UNAUTHENTICATED or FORBIDDEN) in the audit log. Use them for requests that were
- * rejected without td_auth_admit. Texts are copied and truncated. */
+/* These record a denial (UNAUTHENTICATED or FORBIDDEN) in the audit log. Use them for requests that
+ * were rejected without td_auth_admit. Texts are copied and truncated. */
 void td_auth_audit_denial(struct td_auth *auth, const struct td_caller *caller, const char *what,
 	const struct pr_answer *refusal);
 void td_auth_audit_denied_call(struct td_auth *auth, const struct td_caller *caller,

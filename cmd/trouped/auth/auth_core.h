@@ -51,7 +51,7 @@ struct td_principal {
 	uint32_t right_count;
 	/* The feed permissions as text, one a line; owned; empty if they cover every event. */
 	struct rt_bytes feed_rights;
-	struct rt_bytes entity_rights; /* likewise, those for commands and events */
+	struct rt_bytes entity_rights; /* the same for command and event permissions */
 	/* Bit sets by verb: `some` if the token has any permission with that verb, `all` if one
 	 * covers everything. */
 	uint32_t some, all;
@@ -132,7 +132,7 @@ struct td_auth {
 		struct td_principal **by_hash, *newest;
 		size_t count;
 		uint64_t version; /* the cluster's version of the tokens; 0 if it has none */
-		bool loaded;      /* the tokens have been loaded at least once */
+		bool loaded;      /* the tokens were loaded, and not dropped since */
 		bool sure;        /* the last reload succeeded */
 		/* Numbers of the last reload that was started, finished and requested. */
 		uint64_t begun, ended, wanted;
@@ -196,11 +196,12 @@ bool td_authorize_call(const struct td_principal *principal, const struct pr_cal
 	char missing[AC_PERMISSION_TEXT]);
 bool td_authorize_is_public(const struct pr_call *in); /* true if the call needs no token at all */
 bool td_authorize_is_audited(const struct pr_call *in);
-/* Returns true if the principal may see or change any run of the process manager that the call's Ask
- * names. `missing` is as above. */
+/* Returns true if the principal may see or change every run of the process manager that the call's
+ * Ask names. `missing` is as for td_authorize_call. */
 bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
 	char missing[AC_PERMISSION_TEXT]);
-/* Returns the runner of a Join (actors/system/consumer_table.h). */
+/* Returns the "runner" of a projection's Join: a hash of the token's permissions, with the
+ * AC_RUNNER_ flags (actors/system/consumer_table.h). Returns 0 for any other Join. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in);
 /* Returns true if the principal has a permission with this verb that covers the first `count` of
  * `parts`. */
@@ -218,8 +219,8 @@ bool td_runs_is_query(const struct pr_call *in, const char *name);
 bool td_runs_is_ask(const struct pr_call *in);
 /* Sets `by` and `position` as actors/consumer/runs/runs.h describes. `principal` may be NULL. */
 void td_runs_name_caller(const struct td_principal *principal, struct pr_call *in);
-/* Checks the commands in a Send, and counts them against the token's rate. Adds a line to `denials`
- * for each that the token may not send. */
+/* Checks the commands in a Send, and counts them against the token's rate limit. Adds a line to
+ * `denials` for each command that the token may not send. */
 void td_runs_check_send(
 	const struct td_caller *caller, const struct pr_call *in, struct pr_buffer *denials);
 
@@ -245,7 +246,7 @@ void td_redact_answer(const struct td_principal *principal, struct ac_call *call
 /* Copies a caller's text in a form that is safe to store and display: valid UTF-8, without control
  * characters or tokens, and truncated to `capacity`. */
 void td_audit_sanitize(struct rt_bytes text, char *out, size_t capacity);
-/* Records an operator's completed call, with its outcome, in the log and the audit log. */
+/* Records an operator's completed call, with its outcome, in the node's log and the audit log. */
 void td_audit_operation(
 	struct td_auth *auth, const struct td_caller *caller, const struct ac_call *call);
 /* Sends queued audit entries to the cluster. Returns true if some are not written yet. The caller

@@ -17,14 +17,15 @@
 #define FIRST_MS     10u
 #define DOUBLINGS    8u
 #define LONGEST_MS   2000u
-#define FORGET_MS    10000u /* one guess */
+#define FORGET_MS    10000u /* one guess is forgotten in each such interval */
 #define UNSURE_MS    250u
 
 static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
 
-/* ---- where it comes from ---- */
+/* ---- the client's address ---- */
 
-/* The mode of the socket's file says the same, but only from a moment after it was made. */
+/* Returns true if the peer is root or this process's user. The socket's file mode enforces the
+ * same, but is set only a moment after the socket is created. */
 static bool authenticate_is_own_user(int fd)
 {
 	struct ucred peer;
@@ -77,8 +78,8 @@ void td_caller_address(const struct td_caller *caller, char *out, size_t capacit
 
 /* ---- guesses ---- */
 
-/* Counts a guess, and returns how long it must wait. IPv6 clients are counted by their /64 network,
- * since one client usually has all of it. */
+/* Counts a guess, and returns its delay in milliseconds. IPv6 clients are counted by their /64
+ * network, since one client usually has the whole network. */
 static uint32_t authenticate_count_guess(
 	struct td_auth *auth, const struct td_caller *caller, uint64_t now_ms)
 {
@@ -150,7 +151,7 @@ uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
 	return next_ms;
 }
 
-/* ---- who it is ---- */
+/* ---- identifying the caller ---- */
 
 /* Compares in constant time, because a proxy sends many callers' tokens over one connection. */
 static bool authenticate_is_cached(const struct td_auth_state *auth_state, const void *token)
@@ -232,7 +233,8 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 				"to look it up; retry later");
 }
 
-/* At the node's own socket a token of the caller's environment does not count. */
+/* On the local socket the caller is the local admin, unless it names a token to act as
+ * (PR_TOKEN_AS). An ordinary token from the caller's environment is ignored. */
 static enum td_auth_result authenticate_identify_local(struct td_auth *auth, struct rt_bytes token,
 	bool waited, struct td_caller *out, struct pr_answer *refusal)
 {

@@ -1,5 +1,5 @@
 /* authorize.c - decides which permission each call needs. A call that is not listed here needs the
- * role admin, so a new kind of call, a new CLUSTER call or a new built-in entity is denied by
+ * preset `admin`, so a new kind of call, a new CLUSTER call or a new built-in entity is denied by
  * default. */
 #include <jansson.h>
 #include <stdio.h>
@@ -32,7 +32,7 @@
 #define HELLO_TYPE 2u /* fields of work.proto */
 #define TYPE_NAME  1u
 
-#define SEARCH_SCOPE 1u /* of find.proto */
+#define SEARCH_SCOPE 1u /* a field of find.proto */
 
 /* One permission check of a call against a principal. */
 struct check {
@@ -88,7 +88,7 @@ static bool authorize_admin(const struct check *check)
 	return check->principal->all == (1u << AC_VERBS) - 1;
 }
 
-/* Any token but an invitation. */
+/* Accepts any token except an invitation, which may only join the cluster. */
 static bool authorize_token(const struct check *check)
 {
 	return check->principal->some != 1u << AC_MAY_JOIN || authorize_verb(check, AC_MAY_STATUS);
@@ -103,7 +103,7 @@ static enum ac_verb authorize_verb_of(const struct pr_call *in)
 						      : AC_MAY_EVENTS;
 }
 
-/* No `*` stands for these. */
+/* Returns true for Troupe's internal types, which a `*` in a permission does not cover. */
 static bool authorize_is_own_type(struct rt_bytes type)
 {
 	return type.size > 0 &&
@@ -111,7 +111,8 @@ static bool authorize_is_own_type(struct rt_bytes type)
 		       type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL);
 }
 
-/* A module may have an aggregate of that name. */
+/* Returns true if a permission names the type "process" explicitly, and covers the call. A module
+ * may have its own aggregate with that name. */
 static bool authorize_names_process(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -150,7 +151,8 @@ static bool authorize_tokens(const struct check *check, bool writes)
 					  : authorize_admin(check);
 }
 
-/* A search looks at its scopes and no further. A * in one is covered by that of a right only. */
+/* A search reads only its scopes, so it needs the permission `events` for each scope. A `*` in a
+ * scope is covered only by a `*` in a permission. */
 static bool authorize_search(const struct check *check)
 {
 	struct rt_bytes search = check->in->payload;
@@ -170,7 +172,7 @@ static bool authorize_search(const struct check *check)
 	return met && (got == 0 ? authorize_verb(check, AC_MAY_EVENTS) : authorize_admin(check));
 }
 
-/* The process manager in this node whose command ids hold the key, or NULL. */
+/* Returns the name of this node's process manager whose command ids contain `key`, or NULL. */
 static const char *authorize_process_in_node(const struct ac_registry *registry, uint32_t key)
 {
 	for (uint32_t i = 0; registry != NULL && i < ac_registry_application_count(registry); i++) {
@@ -185,7 +187,8 @@ static const char *authorize_process_in_node(const struct ac_registry *registry,
 	return NULL;
 }
 
-/* Returns the pattern of process managers that the permission allows to run, or NULL. */
+/* Returns the name pattern of the process managers that this permission lets a token run, or
+ * NULL. */
 static const struct ac_pattern *authorize_process_pattern(const struct ac_permission *right)
 {
 	bool names_progress = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&
@@ -195,8 +198,8 @@ static const struct ac_pattern *authorize_process_pattern(const struct ac_permis
 					     : NULL;
 }
 
-/* A process manager's command ids are for tokens that may run it. An id holds only a hash of the
- * name, so a pattern with a `*` covers every process manager that is not in this node. */
+/* Only a token that may run a process manager may use its command ids. An id holds only a hash of
+ * the name, so a pattern with a `*` covers every process manager that is not in this node. */
 static bool authorize_process_id(const struct check *check, const struct pr_call *in)
 {
 	const struct td_principal *principal = check->principal;
@@ -216,8 +219,8 @@ static bool authorize_process_id(const struct check *check, const struct pr_call
 	return runs;
 }
 
-/* Of an application's entity. Who may have it make a request decides where the cluster's data and
- * secrets go, as a worker does. */
+/* Checks a call to an application's entity. A command that creates an effect also needs `work`,
+ * because its sender decides where the cluster's data and secrets go, as a worker does. */
 static bool authorize_application_entity(const struct check *check, const struct pr_call *in)
 {
 	const struct rt_bytes parts[] = {in->type, in->id, in->name};
@@ -240,7 +243,8 @@ static bool authorize_application_entity(const struct check *check, const struct
 
 /* ---- timers, schedules and effects ---- */
 
-/* As the node reads it; NULL: the node refuses it too. */
+/* Parses the payload as the node does. Returns NULL if it is invalid; the node then rejects it
+ * too. */
 static void *authorize_parse(const struct pr_call *in, const ProtobufCMessageDescriptor *message)
 {
 	struct rt_bytes parsed = {0};
@@ -255,7 +259,8 @@ static void *authorize_parse(const struct pr_call *in, const ProtobufCMessageDes
 	return ask;
 }
 
-/* The entity and command that it names, letter by letter as the node takes them. False: none. */
+/* Reads the entity and command that the Ask names, verbatim, as the node does. Returns false if the
+ * Ask names no entity. */
 static bool authorize_read_target(const Troupe__Timers__Ask *ask, struct pr_call *out)
 {
 	const char *slash = ask != NULL ? strchr(ask->entity, '/') : NULL;
@@ -278,7 +283,8 @@ static bool authorize_own_timers(const struct check *check)
 	return met;
 }
 
-/* A schedule sends nothing that its maker may not send. One without an entity the node refuses. */
+/* A token may schedule only a command that it may send itself. A schedule without an entity passes
+ * here, because the node rejects it. */
 static bool authorize_new_schedule(const struct check *check)
 {
 	struct pr_call target = {.kind = TROUPE__KIND__KIND_COMMAND};
@@ -321,8 +327,8 @@ static bool authorize_timers(const struct check *check)
 
 /* ---- consumers ---- */
 
-/* Some feed right for each type; the session then gets only the events that these rights cover. A
- * payload that cannot be read here is rejected by the node too. */
+/* A Join needs some `feed` permission for each of its types. The session then gets only the events
+ * that these permissions cover. The node also rejects a payload that cannot be parsed here. */
 static bool authorize_join(const struct check *check, bool is_process)
 {
 	Troupe__Consumers__Join *join =
@@ -346,7 +352,8 @@ static bool authorize_join(const struct check *check, bool is_process)
 	return met && authorize_verb(check, AC_MAY_FEED);
 }
 
-/* Whoever decides the commands of all followed types can do worse than take their events. */
+/* AC_RUNNER_WORKS is set if the token has `work` for all followed types. Such a token decides their
+ * commands, so it can already do more harm than by taking their events. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in)
 {
 	Troupe__Consumers__Join *join = authorize_parse(in, &troupe__consumers__join__descriptor);
@@ -403,14 +410,15 @@ static bool authorize_consumers(const struct check *check)
 	uint32_t some = check->principal->some;
 	struct rt_bytes name = in->name;
 	if (in->kind == TROUPE__KIND__KIND_COMMAND) {
-		/* An outlet reads any event, and sends it with the secrets of its destination. */
+		/* Adding an outlet needs `admin`, because an outlet can read any event, and sends
+		 * it with the secrets of its destination. */
 		return rt_bytes_is(name, "Add") ? authorize_admin(check)
 						: authorize_consumer_command(check);
 	}
 	if (rt_bytes_is(name, "Join")) {
 		return authorize_join(check, false);
 	}
-	/* These reach only a session that the same token has opened. */
+	/* These calls can reach only a session that the same token has opened. */
 	if (rt_bytes_is(name, "Poll") || rt_bytes_is(name, "Report")) {
 		return td_principal_has(some, AC_MAY_EFFECTS) || authorize_verb(check, AC_MAY_FEED);
 	}
@@ -425,7 +433,8 @@ static bool authorize_consumers(const struct check *check)
 
 /* ---- runs ---- */
 
-/* An Open needs what its Join needs. Only nodes relay for workers. */
+/* An Open needs the same permissions as the Join that it contains. A relayed Open needs `admin`,
+ * because only nodes relay for workers. */
 static bool authorize_open(const struct check *check)
 {
 	Troupe__Runs__Open *open = authorize_parse(check->in, &troupe__runs__open__descriptor);
@@ -455,7 +464,8 @@ bool td_authorize_all_runs(const struct td_principal *principal, const struct pr
 	return met;
 }
 
-/* The shard checks a call about the runs of one entity, because only it knows that entity. */
+/* Lets a call about one entity's runs pass if the token has any permission of the needed kind. The
+ * shard makes the exact check, because only the shard knows which entity it is. */
 static bool authorize_runs_of_entity(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -481,7 +491,8 @@ static bool authorize_runs(const struct check *check)
 	if (td_runs_is_query(in, "Open")) {
 		return authorize_open(check);
 	}
-	/* These reach only a session that the same token has opened. admit_runs.c checks the commands. */
+	/* These calls can reach only a session that the same token has opened. admit_runs.c checks
+	 * the commands in a Send. */
 	return td_runs_is_query(in, "Poll") || td_runs_is_query(in, "Send")
 		       ? authorize_verb(check, AC_MAY_FEED)
 		       : authorize_admin(check);
@@ -499,7 +510,8 @@ static bool authorize_catalog(const struct check *check, bool writes)
 							   : authorize_token(check);
 }
 
-/* An erasure reaches all types, and the report of any sweep names their entities. */
+/* Sweeps need `erase` for all entities, because an erasure affects all types, and any sweep's
+ * report names their entities. */
 static bool authorize_sweeps(const struct check *check)
 {
 	const struct rt_bytes all[] = {rt_bytes_str("*"), rt_bytes_str("*")};
@@ -557,7 +569,8 @@ static bool authorize_own_entity(const struct check *check)
 						      : authorize_admin(check);
 }
 
-/* Each part needs its own permission. The node rejects parts that cannot be read here. */
+/* Each command of a transaction needs its own permission. The node rejects a transaction that
+ * cannot be parsed here. */
 static bool authorize_together(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -616,7 +629,8 @@ static bool authorize_is_read_only(struct rt_bytes verb)
 	return rt_bytes_is(verb, "list") || rt_bytes_is(verb, "status");
 }
 
-/* A list needs the events of every id that has its prefix. The node rejects an invalid payload. */
+/* Listing entities needs the permission `events` for every id with the requested prefix. The node
+ * rejects an invalid payload. */
 static bool authorize_entities(const struct check *check)
 {
 	struct sh_entities_request request;
@@ -631,7 +645,7 @@ static bool authorize_entities(const struct check *check)
 	return authorize_permission(check, AC_MAY_EVENTS, parts, 2);
 }
 
-/* Its name is read as ac_projections_call reads it. */
+/* The projection's name must be parsed here exactly as ac_projections_call parses it. */
 static bool authorize_projection(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -652,7 +666,8 @@ static bool authorize_projection(const struct check *check)
 	return met;
 }
 
-/* What cannot be read here the node refuses too. */
+/* A Hello needs the permission `work` for each type that it declares. The node also rejects a Hello
+ * that cannot be parsed here. */
 static bool authorize_types(const struct check *check, struct rt_bytes hello)
 {
 	struct rt_bytes type;
@@ -723,7 +738,8 @@ bool td_authorize_is_public(const struct pr_call *in)
 	       (in->kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(in->name, "presence"));
 }
 
-/* An import begins with an empty call for each type. Its other calls would flood the audit log. */
+/* Returns true for the first call of a copy, or the empty call with which an import begins each
+ * type. Only these calls are audited; the others would flood the audit log. */
 static bool authorize_begins_copy(const struct pr_call *in)
 {
 	return ac_import_is_command(in->name) ? in->payload.size == 0 && in->expected == 0
@@ -741,7 +757,7 @@ bool td_authorize_is_audited(const struct pr_call *in)
 		       ac_delete_is_command(in->name) || authorize_begins_copy(in) ||
 		       (rt_bytes_is(in->type, AC_PROGRESS_TYPE) && rt_bytes_is(in->name, "Skip")) ||
 		       (rt_bytes_is(in->type, AC_TOKENS_TYPE) && !rt_bytes_is(in->name, "Use"));
-	case TROUPE__KIND__KIND_QUERY: /* a backup begins with it */
+	case TROUPE__KIND__KIND_QUERY: /* only the query that begins a backup */
 		return sh_log_is_call(in) && rt_bytes_is(in->id, SH_LOG_META) &&
 		       rt_bytes_is(in->name, SH_LOG_END);
 	case TROUPE__KIND__KIND_CLUSTER:

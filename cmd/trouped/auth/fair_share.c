@@ -13,7 +13,8 @@ struct td_principal *td_share_owner(const struct td_caller *caller)
 											: NULL;
 }
 
-/* `held` by this token is part of `total`, which all tokens hold. */
+/* `held` is this token's use of the resource, and `total` that of all tokens, including this
+ * one. */
 static bool share_allows(uint64_t held, uint64_t total, uint64_t amount, uint64_t capacity)
 {
 	return held == 0 || (total + amount < capacity &&
@@ -59,6 +60,6 @@ bool td_share_has_descriptor(const struct td_principal *owner, uint64_t ceiling)
 		held += share_load(&owner->shares[share]);
 		total += share_load(&owner->auth->shares[share]);
 	}
-	/* The node's own files and sockets lie below the ceiling too. */
+	/* Leave an eighth of the descriptors for the node's own files and sockets. */
 	return share_allows(held, total, 1, ceiling - ceiling / 8);
 }

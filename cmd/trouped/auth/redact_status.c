@@ -21,25 +21,26 @@
 #define HIDDEN    "(hidden)"
 #define DEPTH_MAX 16u
 
-/* Keys whose strings come from Troupe, from settings or from the declarations of programs. */
+/* Keys whose strings are always shown, because they come from Troupe, from settings or from the
+ * declarations of programs. */
 static const char *const plain_keys[] = {PR_FIELD(name), PR_FIELD(state), PR_FIELD(kind),
 	PR_FIELD(version), PR_FIELD(commit), PR_FIELD(cluster), PR_FIELD(roles), PR_FIELD(instance),
 	PR_FIELD(commandsAt), PR_FIELD(fingerprint), PR_FIELD(expiring), PR_FIELD(renewalError),
 	PR_FIELD(runsIn), "type", PR_FIELD(types), PR_FIELD(tag), PR_FIELD(position),
 	PR_FIELD(stoppedAt), "stopped_at", PR_FIELD(haltedAt), PR_FIELD(label), PR_FIELD(code),
 	PR_FIELD(worker), "source", PR_FIELD(off), PR_FIELD(fullest), PR_FIELD(otherCluster), NULL};
-/* Where users choose the names too. */
+/* The keys that are always shown in a `strict` section, where even the names are user data. */
 static const char *const strict_keys[] = {
 	PR_FIELD(state), PR_FIELD(verdict), PR_FIELD(breaker), NULL};
 
 struct section {
 	const char *key;
 	enum ac_verb verb;
-	bool by_name; /* the permission is about the "name" of each element */
+	bool by_name; /* the permission must cover the "name" of each element */
 	bool strict;
 };
 
-/* Any other text needs the permission `cluster`. */
+/* The permission that each section needs. Strings outside these sections need `cluster`. */
 static const struct section sections[] = {
 	{PR_FIELD(timers), AC_MAY_TIMERS, false, true},
 	{PR_FIELD(effects), AC_MAY_TIMERS, false, true},
@@ -48,12 +49,13 @@ static const struct section sections[] = {
 	{PR_FIELD(tokens), AC_MAY_TOKENS, false, true},
 	{PR_FIELD(processes), AC_MAY_PROCESS, true, false},
 	{PR_FIELD(projections), AC_MAY_PROJECTION, true, false},
-	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false}, /* or `process`, by their "kind" */
+	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false}, /* process managers need `process` */
 	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
-	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* the same in the list of releases */
+	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* in the list of releases */
 };
 
-/* Alerts by their kind. Without a summary the sentence has only Troupe's own words. */
+/* For each kind of alert: the permission that its sentence needs, and the summary that other
+ * callers get instead. A kind without a summary contains no user data, and is always shown. */
 static const struct {
 	const char *kind, *summary;
 	enum ac_verb verb;
@@ -100,8 +102,8 @@ static bool redact_is_listed(const char *key, const char *const *keys)
 	return false;
 }
 
-/* name NULL: the permission must cover everything. Those who operate the cluster have to know which
- * entity, worker or token needs repair, so `cluster` stands in for `events` and `tokens`. */
+/* If `name` is NULL, the permission must cover everything. Operators have to know which entity,
+ * worker or token needs repair, so `cluster` also counts as `events` and `tokens` here. */
 static bool redact_may_see(
 	const struct td_principal *principal, enum ac_verb verb, const char *name)
 {
@@ -131,7 +133,7 @@ static bool redact_may_see_consumer(
 
 struct walk {
 	const struct td_principal *principal;
-	const struct section *section; /* NULL: outside of all */
+	const struct section *section; /* NULL outside any section */
 	bool permitted;
 	uint32_t depth;
 };
@@ -154,7 +156,7 @@ static struct walk redact_enter(struct walk walk, const char *key, const json_t 
 	return walk;
 }
 
-/* Elements of an array count as values of the array's key. */
+/* Redacts a value in place. The elements of an array count as values of the array's key. */
 /* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX bounds it */
 static void redact_value(struct walk walk, const char *key, json_t *value)
 {
@@ -175,7 +177,8 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 	walk = redact_enter(walk, key, value);
 	json_object_foreach(value, inner_key, inner)
 	{
-		/* These two are the node's own words, under keys that mean users' text elsewhere. */
+		/* The top-level "why" and the store's "id" come from the node, although these keys
+		 * hold user data elsewhere. */
 		bool own =
 			(walk.depth == 1 && strcmp(inner_key, PR_FIELD(why)) == 0 &&
 				walk.section == NULL) ||
@@ -192,7 +195,7 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 	}
 }
 
-/* Returns the alert's sentence as this caller may read it; the caller owns it. */
+/* Returns the alert's sentence as the principal may see it. The caller owns the result. */
 static json_t *redact_sentence(const struct td_principal *principal, json_t *alert)
 {
 	const char *kind = cmd_text_of(alert, PR_FIELD(kind)), *summary = kind;
@@ -210,7 +213,7 @@ static json_t *redact_sentence(const struct td_principal *principal, json_t *ale
 		"%s; for details, use a token with the role operate: troupe status", summary);
 }
 
-/* Builds "attention" and "troubles" anew from the alerts, each sentence once. */
+/* Rebuilds "attention" and "troubles" from the redacted alerts, without duplicate sentences. */
 static void redact_alerts(const struct td_principal *principal, const json_t *given, json_t *status)
 {
 	json_t *attention = RT_MUST(json_array()), *troubles = RT_MUST(json_array()), *alert;
@@ -234,7 +237,7 @@ static void redact_alerts(const struct td_principal *principal, const json_t *gi
 	(void)json_object_set_new(status, PR_FIELD(troubles), troubles);
 }
 
-/* A text that is not JSON becomes {}. */
+/* Appends the redacted form of a JSON text, or {} if the text is not JSON. */
 static void redact_json(
 	const struct td_principal *principal, struct rt_bytes text, struct pr_buffer *out)
 {
@@ -243,7 +246,7 @@ static void redact_json(
 	redact_value((struct walk){.principal = principal,
 			     .permitted = td_principal_has(principal->some, AC_MAY_CLUSTER)},
 		json_object_get(root, PR_FIELD(name)) != NULL
-			? PR_FIELD(projections) /* one of them */
+			? PR_FIELD(projections) /* one projection */
 			: "",
 		root);
 	if (given != NULL) {
@@ -258,7 +261,8 @@ static void redact_json(
 
 /* ---- protobuf ---- */
 
-/* Empties the strings of a consumer that are not listed. Those of its owners are all listed. */
+/* Empties a consumer's strings whose fields are not in plain_keys. The strings of its owners are
+ * all in plain_keys. */
 static void redact_consumer(Troupe__Consumers__Consumer *consumer)
 {
 	const ProtobufCMessageDescriptor *type = consumer->base.descriptor;
@@ -319,7 +323,8 @@ bool td_redact_applies(const struct td_principal *principal, const struct pr_cal
 		return false;
 	}
 	if (ac_consumers_is_call(in)) {
-		/* A node without the write role keeps a copy, and redacts it for its own callers. */
+		/* A node without the write role (permission `gate`) gets the full list. It caches
+		 * the list, and redacts it for its own callers. */
 		return rt_bytes_is(in->name, "List") &&
 		       !td_principal_has(principal->some, AC_MAY_GATE);
 	}
