@@ -91,7 +91,8 @@ bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms)
 {
 	const struct pr_answer *answer = &internal->call.out;
 	if (internal->state == TD_INTERNAL_DONE) {
-		/* NOT_FOUND: a release without these entities coordinates, until it is upgraded. */
+		/* NOT_FOUND is retried too: the coordinator may run an older release that lacks
+		 * these entities, until it is upgraded. */
 		bool passes =
 			pr_may_retry(answer->code) || answer->code == TROUPE__CODE__CODE_NOT_FOUND;
 		if (!passes && answer->code != TROUPE__CODE__CODE_OK) {

@@ -28,8 +28,9 @@ static struct rt_bytes principal_print_rights(const struct td_principal *princip
 	return rt_bytes_of(text.data, text.size);
 }
 
-/* Roles are spelled out, so `read` and its four rights have the same hash. Records store
- * it, so it leaves out `erase`, which the role admin has not always had. */
+/* Hashes the expanded permissions, so the preset `read` and its four permissions have the same
+ * hash. Records store the hash, so it leaves out `erase`, which the preset `admin` has not always
+ * included. */
 static uint32_t principal_hash_permissions(const struct td_principal *principal)
 {
 	uint64_t sum = 0;
@@ -96,9 +97,9 @@ void td_principals_free(struct td_auth *auth)
 	free(auth->tokens.by_hash);
 }
 
-/* ---- finding one ---- */
+/* ---- lookup ---- */
 
-/* Need not take constant time: timing reveals only the hash, not the token. */
+/* The comparison need not take constant time: timing reveals only the hash, not the token. */
 static int principals_compare_hash(const void *hash, const void *item)
 {
 	return memcmp(
@@ -138,7 +139,7 @@ struct td_principal *td_principals_named(const struct td_auth *auth, struct rt_b
 	return found;
 }
 
-/* ---- changes ---- */
+/* ---- expiry and updates ---- */
 
 void td_principal_expire(struct td_principal *principal, uint64_t wall_ms)
 {
@@ -184,7 +185,7 @@ void td_principals_set(struct td_auth *auth, const Troupe__Access__Tokens *token
 	auth->version++;
 }
 
-/* ---- uses ---- */
+/* ---- reporting which tokens were used ---- */
 
 static bool principal_is_untold(
 	const struct td_principal *principal, uint64_t now_ms, uint64_t since_ms)
@@ -195,9 +196,9 @@ static bool principal_is_untold(
 		       principal->validity != TD_VALID || principal->auth->stopping);
 }
 
-/* Builds the report of used tokens. It includes the tokens that would soon be due, so that all busy
- * tokens together cost one event a minute. The report goes by name, so it omits an invalid token
- * whose name a valid token has taken. */
+/* Builds the report of used tokens. It includes the tokens whose report would soon be due, so that
+ * all busy tokens together cost one event a minute. The report identifies tokens by name, so it
+ * omits an invalid token whose name a valid token has taken. */
 static void principals_gather_uses(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Use use = TROUPE__ACCESS__USE__INIT;
@@ -236,7 +237,7 @@ void td_principals_tick(struct td_auth *auth, uint64_t now_ms)
 	}
 }
 
-/* ---- for people ---- */
+/* ---- error messages and status ---- */
 
 struct pr_answer td_principal_denial(const struct td_principal *principal)
 {
@@ -247,8 +248,9 @@ struct pr_answer td_principal_denial(const struct td_principal *principal)
 		.code = TROUPE__CODE__CODE_UNAUTHENTICATED, .error = rt_bytes_str(why)};
 }
 
-/* The notice is the last quarter of a token's life, within bounds. It lasts as long again after the
- * expiry, so that the alert does not end just when callers are locked out. */
+/* Returns true if the token's expiry needs an alert. The alert covers the last quarter of the
+ * token's life, between 1 hour and 14 days. It lasts as long again after the expiry, so that it
+ * does not end just when callers are locked out. */
 static bool principal_needs_notice(const struct td_principal *principal, uint64_t wall_ms)
 {
 	const Troupe__Access__Token *token = principal->token;

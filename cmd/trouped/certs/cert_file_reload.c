@@ -77,7 +77,8 @@ static rt_err cert_files_install(struct td_certs *certs, struct rt_tls *trial,
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would reject the new certificate: %s", why);
 	}
-	/* It would be a member that nobody hears. */
+	/* A node that joined with a rejected certificate would be a member that no other node
+	 * accepts. */
 	if (!fit && certs->config->join.count > 0 && !sh_node_has_data(certs->config->data)) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "other nodes would reject this certificate: %s", why);
@@ -105,10 +106,10 @@ rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info)
 	struct rt_tls_settings settings = {.chain = certs->seen[TD_CERTS_CHAIN],
 		.key = certs->seen[TD_CERTS_KEY],
 		.trust = certs->seen[TD_CERTS_TRUST],
-		.takes_servers = true}; /* The identity key proves who is a member. */
+		.takes_servers = true}; /* the identity key proves membership */
 	struct rt_tls *trial = RT_MUST(rt_tls_new());
 	char *top = NULL;
-	/* Without --tls-ca other nodes have to be of the same authority as this one. */
+	/* Without --tls-ca, other nodes must have the same CA as this node. */
 	if (settings.trust.size == 0 && rt_tls_set(trial, &settings, NULL) == RT_OK) {
 		top = RT_MUST(rt_tls_own_ca(trial));
 		settings.trust = rt_bytes_str(top);

@@ -21,7 +21,7 @@ static void cert_rpc_not_yet(struct ac_call *call)
 		"this node has not received the cluster's CA yet; retry later");
 }
 
-/* Under the lock. */
+/* The caller holds certs->lock. */
 static void cert_rpc_describe(const struct td_certs *certs, struct pr_buffer *text)
 {
 	pr_buffer_str(text, "{");
@@ -120,7 +120,7 @@ bool td_certs_answer(struct td_certs *certs, struct ac_call *call)
 	return true;
 }
 
-/* Under the lock. */
+/* The caller holds certs->lock. */
 static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_buffer *fields)
 {
 	char name[160] = "the certificate of this node";

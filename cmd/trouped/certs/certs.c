@@ -17,11 +17,12 @@
 
 #define IDENTITY       "identity.pem"
 #define REFRESH_MS     500u
-#define HURRY_MS       20u /* between the first tries to announce the certificate */
+#define HURRY_MS       20u /* the delay between the first attempts to announce the certificate */
 #define HURRY_STEPS    8u
-#define QUIET_STEPS    (HURRY_STEPS + 6u) /* tries before the node logs what it is waiting for */
+#define QUIET_STEPS    (HURRY_STEPS + 6u) /* attempts before the node logs why it waits */
 #define HOUR_MS        UINT64_C(3600000)
-#define SAME_EXPIRY_MS 60000u /* certificates that one script has made for the same time */
+/* expiry times this close count as equal, as when one script made both certificates */
+#define SAME_EXPIRY_MS 60000u
 #define WARN_AGAIN_MS  (24 * HOUR_MS)
 
 /* ---- files ---- */
@@ -80,7 +81,8 @@ rt_err td_certs_load(
 	return err == RT_E_NOTFOUND ? RT_OK : err;
 }
 
-/* A new file, so that nobody has it open from a time when others could read it. */
+/* Always creates a new file: another user may still have the old file open from a time when its
+ * mode allowed that. */
 static rt_err certs_write(const char *path, const char *text, mode_t mode, struct rt_errinfo *info)
 {
 	(void)unlink(path);
@@ -135,9 +137,9 @@ static rt_err certs_open_identity(struct td_certs *certs, struct rt_errinfo *inf
 	return err;
 }
 
-/* ---- what is shown ---- */
+/* ---- the active certificate and its expiry ---- */
 
-/* Frees the text. */
+/* Describes the certificate in `pem`, and frees `pem`. */
 static struct rt_certificate_info certs_facts_of(char *pem)
 {
 	struct rt_certificate_info facts = {0};
@@ -161,8 +163,9 @@ static void certs_format_time(uint64_t ms, char out[32])
 	snprintf(out, 32, "%.10s %.8s UTC", instant, instant + 11);
 }
 
-/* Records when to warn of the CA that expires first. A short-lived CA that outlasts the certificate
- * is replaced by the next renewal, so its warning begins in the last quarter of its life. */
+/* Records which CA of the chain expires first, and when to warn of that. A short-lived CA that
+ * outlasts the certificate is replaced by the next renewal, so its warning begins only in the last
+ * quarter of its life. */
 static void certs_note_issuer(struct rt_tls *tls, struct td_active_cert *active)
 {
 	struct rt_certificate_info issuer;
@@ -215,7 +218,7 @@ uint64_t td_certs_expires_ms(const struct td_certs *certs)
 
 bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity)
 {
-	/* By whether a CA expires, and whether the operator's files are used. */
+	/* Indexed by whether a CA is expiring, then by whether --tls-cert is used. */
 	static const char *const advice[2][2] = {
 		{"automatic renewal keeps failing, and the log says why: journalctl -u trouped -g "
 		 "module=tls",
@@ -252,7 +255,7 @@ bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity)
 	return true;
 }
 
-/* ---- the thread ---- */
+/* ---- the renewal thread ---- */
 
 /* Logs the expiry warning once a day, and again at the expiry. */
 static void certs_warn(struct td_certs *certs)
@@ -368,9 +371,10 @@ static void certs_run(void *arg)
 	uv_mutex_unlock(&certs->lock);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
-/* An invitation says whom to trust only until the node is a member: the authority may change. */
+/* Returns the CA to trust when joining, as a fingerprint or a file name. The invitation's
+ * fingerprint applies only until the node is a member, because the CA may be replaced later. */
 static char *certs_join_ca(const struct td_certs *certs)
 {
 	const struct td_config_security *security = &certs->config->security;

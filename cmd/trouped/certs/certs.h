@@ -30,8 +30,8 @@ bool td_certs_answer(struct td_certs *certs, struct ac_call *call);
 /* Appends the status field "tls" and a comma to `fields`, and the certificate's alerts, as JSON
  * strings separated by commas, to `attention`. */
 void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr_buffer *attention);
-/* Hands over the started node, through which the certificate's CA is announced to the cluster. The
- * node is used until td_certs_stop. */
+/* Gives the module the started node, through which it announces the certificate's CA to the
+ * cluster. The module uses the node until td_certs_stop. */
 void td_certs_attach(struct td_certs *certs, struct sh_node *node);
 /* Returns RT_OK if the node has a certificate and the cluster has recorded what it needs about it.
  * Returns RT_E_AGAIN if that is still in progress, RT_E_VERSION if other nodes must be upgraded

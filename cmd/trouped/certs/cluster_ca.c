@@ -17,7 +17,7 @@ static uint64_t cluster_ca_lifetime_ms(const struct td_certs *certs)
 	return certs->config->security.lifetime_s * 1000;
 }
 
-/* text: the key and the chain. It is renewed when a third of its life is left. */
+/* Installs the key and chain in `text`, and schedules renewal for the last third of their life. */
 static rt_err cluster_ca_install(struct td_certs *certs, const char *text, const char *ca,
 	uint64_t life_ms, struct rt_errinfo *info)
 {
@@ -28,7 +28,7 @@ static rt_err cluster_ca_install(struct td_certs *certs, const char *text, const
 	return RT_OK;
 }
 
-/* ---- a member: it signs its own ---- */
+/* ---- a member signs its own certificate ---- */
 
 /* Signs a new certificate. It is installed before it is saved, so that a full disk cannot make the
  * node's certificate expire. */
@@ -59,7 +59,7 @@ static rt_err cluster_ca_sign(struct td_certs *certs, const char *ca, struct rt_
 	return err;
 }
 
-/* Also when the clock was set back, or the lifetime is a shorter one now. */
+/* Renewal is also due if the clock was set back or the configured lifetime was shortened. */
 static bool cluster_ca_is_due(const struct td_certs *certs)
 {
 	uint64_t now_ms = rt_clock_wall_ms();
@@ -102,8 +102,8 @@ static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinf
 				      certs->dir);
 }
 
-/* Reuses the certificate of the last run, which a browser may have been told to accept, and which
- * cannot be replaced without the CA's key. If it is unusable, a new one is issued later. */
+/* Reuses the certificate from before the restart, which a browser may have been told to accept, and
+ * which cannot be replaced without the CA's key. If it is unusable, a new one is issued later. */
 static void cluster_ca_resume(struct td_certs *certs)
 {
 	char *text = NULL;
@@ -135,7 +135,7 @@ rt_err td_cluster_ca_adopt(struct td_certs *certs, const char *authority, struct
 	return err == RT_OK ? td_cluster_ca_refresh(certs, info) : err;
 }
 
-/* ---- a node of the view role alone: a member signs ---- */
+/* ---- a node without the write role asks a member to sign ---- */
 
 static char *cluster_ca_request(const struct td_certs *certs, const char *key)
 {
@@ -203,7 +203,7 @@ static rt_err cluster_ca_certify(struct td_certs *certs, struct rt_errinfo *info
 		       : rt_errinfo_wrap(info, err, "asking %s for a certificate", certs->feed);
 }
 
-/* ---- both ---- */
+/* ---- both kinds of node ---- */
 
 static void cluster_ca_update_names(struct td_certs *certs)
 {
@@ -242,7 +242,8 @@ rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info)
 				"first node without --join, and the others with the line that "
 				"`troupe cluster invite` prints");
 		}
-		/* It may be that of a cluster which was founded here by mistake. */
+		/* Deletes any CA and certificate left by a cluster that was founded here by
+		 * mistake. */
 		return ps_file_remove(certs->dir, TD_CERTS_AUTHORITY, info) == RT_OK
 			       ? ps_file_remove(certs->dir, TD_CERTS_NODE, info)
 			       : info->code;

@@ -28,15 +28,15 @@
 enum kind {
 	TEXT,
 	LIST,
-	COMMAS, /* a list, and each value holds one or more items */
-	WORDS,  /* likewise, of words in lower case */
+	COMMAS, /* a list; each value holds one or more comma-separated items */
+	WORDS,  /* like COMMAS, but the items are words in lower case */
 	NUMBER,
 	BYTES,
-	SECONDS, /* a duration; the field, its limits and a bare number are seconds */
-	MILLIS,  /* likewise in milliseconds */
+	SECONDS, /* a duration; the field, its limits and a number without a unit are in seconds */
+	MILLIS,  /* like SECONDS, but in milliseconds */
 	YES_NO,
 	LEVEL,
-	SWITCH /* yes or no in the file, without a value on the command line */
+	SWITCH /* takes yes or no in the file, and needs no value on the command line */
 };
 
 enum usage {
@@ -55,7 +55,7 @@ struct setting {
 };
 
 #define AT(field) offsetof(struct td_config, field)
-/* In the order of --help. */
+/* All settings, in the order in which --help lists them. */
 static const struct setting settings[] = {
 	{"module", LIST, ANYWHERE, AT(modules), 0, 0, "FILE",
 		"load a shared object with aggregates and projections at startup; repeatable"},
@@ -297,7 +297,8 @@ static bool is_path(const struct setting *setting)
 	       strcmp(setting->name, "view") == 0;
 }
 
-/* raw: as it was given, value: what of it counts. */
+/* Validates and stores a setting. `raw` is as typed; `value` is without quotes, comment or
+ * padding. */
 static rt_err config_apply(struct td_config *config, const struct setting *setting, const char *raw,
 	const char *value, struct rt_errinfo *info)
 {
@@ -334,7 +335,7 @@ struct flag {
 	const char *value;
 };
 
-/* Reads the flag at argv[*at] and moves on. */
+/* Parses the flag at argv[*at], and advances *at past the flag and its value. */
 static rt_err next_flag(
 	int argc, const char *const *argv, int *at, struct flag *out, struct rt_errinfo *info)
 {
@@ -343,7 +344,7 @@ static rt_err next_flag(
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"unexpected argument \"%s\"; options begin with --", word);
 	}
-	size_t size = strcspn(word + 2, "=\r"); /* of a script with the line ends of Windows */
+	size_t size = strcspn(word + 2, "=\r"); /* \r comes from a script with CRLF line endings */
 	out->setting = config_find(word + 2, size);
 	if (out->setting == NULL) {
 		char name[72];
@@ -369,7 +370,7 @@ static bool is_list(const struct setting *setting)
 	return setting->kind == LIST || setting->kind == COMMAS || setting->kind == WORDS;
 }
 
-/* Scripts that were saved with the line ends of Windows put one behind the last word. */
+/* Trims the value first: a script with CRLF line endings leaves a CR after its last word. */
 static rt_err apply_flag(struct td_config *config, const struct flag *flag, struct rt_errinfo *info)
 {
 	struct rt_bytes text = rt_text_trim(rt_bytes_str(flag->value));
@@ -402,13 +403,13 @@ static rt_err apply_flags(
 
 /* ---- the file ---- */
 
-/* Where each setting stood, and what it said. */
+/* The line on which the file has set a setting, and the value, to detect conflicting lines. */
 struct seen {
 	unsigned line;
 	const char *value;
 };
 
-/* A value that names an existing file is taken as it stands, and so is a password. */
+/* Strips a trailing comment, but never from the name of an existing file or from a password. */
 static rt_err trim_value(const struct setting *setting, struct cmd_config_file *lines,
 	struct cmd_config_line *line, struct rt_errinfo *info)
 {
@@ -469,7 +470,7 @@ static rt_err apply_file(struct td_config *config, const char *path, struct rt_e
 	return err;
 }
 
-/* ---- all of it ---- */
+/* ---- defaults, validation and output ---- */
 
 static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 {
@@ -484,7 +485,7 @@ static rt_err apply_defaults(struct td_config *config, struct rt_errinfo *info)
 	return td_address_derive(config, info);
 }
 
-/* A leader must be heard twice before its followers give it up. */
+/* Followers must be able to get two heartbeats within the election timeout. */
 static rt_err check_timing(const struct td_config *config, struct rt_errinfo *info)
 {
 	if (config->node.heartbeat_ms * 2 >= config->node.election_ms) {
@@ -521,7 +522,7 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 	return td_address_check(config, info);
 }
 
-/* --config and --ephemeral provide the settings that the other flags override. */
+/* Applies --config and --ephemeral first, since the other flags override their settings. */
 static rt_err apply_first_flags(
 	int argc, const char *const *argv, struct td_config *config, struct rt_errinfo *info)
 {
@@ -567,7 +568,7 @@ static rt_err config_read(
 	return config_check(out, info);
 }
 
-/* Words about a mistake show what was found, and that may be an invitation in the wrong place. */
+/* Masks tokens in the error, which quotes the bad value, and that may be a misplaced invitation. */
 rt_err td_config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info)
 {
@@ -591,7 +592,7 @@ void td_config_done(struct td_config *config)
 	*config = (struct td_config){0};
 }
 
-/* Between quotes where it would not be read back the same. */
+/* Prints a text setting, in quotes if it would otherwise be read back differently. */
 static void config_print_text(const struct setting *setting, const char *text, FILE *to)
 {
 	bool plain =
@@ -621,9 +622,9 @@ static void config_print_value(const struct setting *setting, const void *field,
 		break;
 	case NUMBER:
 	case BYTES:
-	case SECONDS: /* without a unit, which every release reads */
+	case SECONDS: /* printed without a unit, so that every release can read it */
 	case MILLIS:
-		if (*(const uint64_t *)field < setting->min) { /* not set; the node works it out */
+		if (*(const uint64_t *)field < setting->min) { /* not set; the node derives it */
 			config_print_text(setting, NULL, to);
 			break;
 		}

@@ -10,7 +10,7 @@
 
 #define DIGITS (TD_HOST_ADDRESS_BYTES - 2u)
 
-/* False too for one that is good on a single link only: it ends with the name of that. */
+/* Prints an IP address. Returns false for other families, and for link-local addresses (%zone). */
 static bool host_print_address(const struct sockaddr *address, char out[DIGITS])
 {
 	return address != NULL &&
@@ -41,7 +41,7 @@ void td_host_names(struct rt_hostnames *out)
 	freeifaddrs(all);
 }
 
-/* Connecting a socket of datagrams only chooses the way. */
+/* Finds the source address for `to`. Connecting a UDP socket picks a route and sends nothing. */
 static bool host_route_source(const struct addrinfo *to, char out[DIGITS])
 {
 	struct sockaddr_storage own = {0};

@@ -14,7 +14,7 @@
 #include "proto/client/url.h"
 #include "runtime/base/text.h"
 
-/* The parts of a tcp or http URL, borrowed from it. A host in brackets keeps them. */
+/* The parts of a tcp or http URL; they point into the URL. An IPv6 host keeps its brackets. */
 struct address {
 	const char *scheme, *host, *port;
 	size_t scheme_size, host_size;
@@ -41,7 +41,7 @@ static bool address_of(const char *url, struct address *out)
 	return true;
 }
 
-/* An address that a node can listen on and nobody can call. */
+/* Returns true for a host such as 0.0.0.0, which a node can listen on but nobody can connect to. */
 static bool is_wildcard(const char *url)
 {
 	static const char *const all[] = {"", "*", "0.0.0.0", "[::]", "[::0]"};
@@ -89,7 +89,7 @@ void td_address_advertised(
 		url + (lenient && address_is_tls(url) ? 4 : 0));
 }
 
-/* True: it is for all addresses of the machine. */
+/* Adds the URL's host to `names`. For a wildcard host, adds nothing and returns true. */
 static bool names_add_url(struct rt_hostnames *names, const char *url)
 {
 	struct address address;
@@ -134,8 +134,9 @@ static bool first_address(const struct td_config *config, struct address *out, c
 	return false;
 }
 
-/* A node that listens to all clients and was told of no cluster does not open a second port to
- * everybody: then it is the loopback one. So is that of HTTP. */
+/* Derives the default of --cluster. If the rpc host is a wildcard and no cluster address is
+ * configured, uses loopback, to avoid opening a second port to everybody. derive_http does the
+ * same. */
 static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 {
 	struct address rpc;
@@ -171,8 +172,8 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* The rpc port + 10, or any free port if there is no such one. A node without a tcp URL serves no
- * HTTP. */
+/* Derives the default of --http: the rpc port + 10, or any free port if the rpc port is 0 or too
+ * high. A node without a tcp URL serves no HTTP. */
 static void derive_http(struct td_config *config)
 {
 	struct address rpc = {0};
@@ -216,7 +217,8 @@ static rt_err clean_list(const char *name, struct cmd_list *list, struct rt_erri
 	return RT_OK;
 }
 
-/* A node that was invited is meant to be called by the others, so it listens where they are. */
+/* Derives the default of --rpc: loopback, or for an invited node, which the other nodes must reach,
+ * the local address that has a route to the --join nodes. */
 static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
 {
 	char host[TD_HOST_ADDRESS_BYTES] = "";
@@ -252,7 +254,7 @@ static void address_add_tls(struct cmd_list *list)
 	}
 }
 
-/* Whether nodes speak TLS with each other does not depend on their URLs. */
+/* Strips "tls+" from a cluster URL: the TLS settings, not the URL, decide if nodes use TLS. */
 static rt_err address_drop_tls(
 	const struct td_config *config, const char *name, char *url, struct rt_errinfo *info)
 {
@@ -267,7 +269,7 @@ static rt_err address_drop_tls(
 	return RT_OK;
 }
 
-/* Adds or drops "tls+", so that an open cluster's command lines keep working with TLS. */
+/* Adds or drops "tls+", so that a plaintext cluster's command lines still work once TLS is on. */
 static rt_err derive_schemes(struct td_config *config, struct rt_errinfo *info)
 {
 	const struct td_config_security *security = &config->security;
@@ -352,7 +354,7 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* What others are told must be a URL that they can call. */
+/* Checks that an advertised address is a URL that others can connect to. */
 static rt_err check_advertised(const char *name, const char *url, struct rt_errinfo *info)
 {
 	bool loopback = false;

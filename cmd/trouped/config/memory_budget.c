@@ -13,7 +13,7 @@
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
-#define HTTP_SHARE 3u /* of the budget of connections */
+#define HTTP_SHARE 3u /* HTTP gets a third of the memory budget for connections */
 
 enum {
 	BUDGET_PROGRAM,
@@ -38,7 +38,7 @@ static uint64_t budget_per_connection(const struct td_config *config)
 	return config->security.encrypts ? RT_BUDGET_TLS_BYTES : RT_BUDGET_CONNECTION_BYTES;
 }
 
-/* Half as many streams come on top of them. */
+/* The factor 2/3 leaves memory for event streams: half as many are allowed in addition. */
 uint32_t td_memory_budget_http_connections(const struct td_config *config)
 {
 	if (strcmp(config->http, "none") == 0) {

@@ -9,7 +9,7 @@
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "runtime/base/text.h"
 
-/* Views cost what they hold, so a node has them when something is said about them. */
+/* Views cost resources, so without --roles the view role is on only if a view option is given. */
 static rt_err take_roles(struct td_config *config, struct rt_errinfo *info)
 {
 	bool derive = config->roles.count == 0;
@@ -47,7 +47,7 @@ rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* What belongs to nodes with events. */
+/* Checks a node without the write role: it needs --feed, and takes no options of a member. */
 static rt_err check_view_only(const struct td_config *config, struct rt_errinfo *info)
 {
 	const char *beside = config->join.count > 0      ? "join"

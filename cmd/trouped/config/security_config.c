@@ -13,7 +13,7 @@
 #include "runtime/tls/ca.h"
 
 #define INVITE_VARIABLE "TROUPE_INVITE"
-#define MASK_DIGITS     8u /* fewer are the beginning of some word */
+#define MASK_DIGITS     8u /* with fewer digits, the text is an ordinary word and not a token */
 
 /* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
 static char *security_variable(const char *name)
@@ -23,7 +23,7 @@ static char *security_variable(const char *name)
 }
 /* NOLINTEND(concurrency-mt-unsafe) */
 
-/* TOKEN.FINGERPRINT, as it is pasted. */
+/* Parses an invitation, TOKEN.FINGERPRINT, ignoring whitespace and quotes around it. */
 static rt_err security_read_invitation(
 	struct td_config_security *security, const char *text, struct rt_errinfo *info)
 {
@@ -56,7 +56,7 @@ static rt_err security_read_invitation(
 	return RT_OK;
 }
 
-/* Only its parts are kept, so that the settings are printed without it. */
+/* Keeps only the parsed parts of the invitation, so that --print-config does not show it. */
 static rt_err security_take_invitation(struct td_config *config, struct rt_errinfo *info)
 {
 	struct td_config_security *security = &config->security;
@@ -162,7 +162,7 @@ void td_security_mask_tokens(char *text)
 	}
 }
 
-/* True: the text holds the URL of a database with a password. */
+/* Returns true if `text` holds a database URL with a password. `shown` gets a redacted copy. */
 static bool security_has_password(const char *text, char *shown, size_t capacity)
 {
 	cmd_value_redact_view_url(text, shown, capacity);
@@ -192,7 +192,8 @@ void td_security_hide_secrets(const struct td_config *config, int argc, char **a
 						  security_variable("TROUPE_TOKEN_FILE") != NULL);
 	if (config->security.encrypts || config->security.required || password || token ||
 		config->effects.secrets != NULL) {
-		/* The limit alone does not hold where core files go to a program: core(5). */
+		/* RLIMIT_CORE alone is ignored if core dumps are piped to a program; see
+		 * core(5). */
 		(void)setrlimit(RLIMIT_CORE, &(struct rlimit){0});
 		(void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 	}

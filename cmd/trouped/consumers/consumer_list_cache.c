@@ -14,17 +14,17 @@
 #include "runtime/base/clock.h"
 
 #define VERB_THREADS 3u
-#define REFRESH_MS   1000u  /* the deadline of a refresh */
-#define STALE_MS     10000u /* longer than an election, so that one changes nothing */
+#define REFRESH_MS   1000u  /* the timeout of a refresh */
+#define STALE_MS     10000u /* longer than an election, so an election leaves the cache valid */
 #define RETRY_MS     100u
 
-/* A call that owns its texts, because it may outlive the thread that waits for it. */
+/* A call that owns its strings, because it may outlive the thread that waits for it. */
 struct request {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	struct td_consumers *consumers;
 	uint64_t asked_ms;
 	char *id, *name, *json;
-	bool refreshes, awaited, answered; /* guarded by the lock */
+	bool refreshes, awaited, answered; /* guarded by consumers->lock */
 };
 
 static void request_free(struct request *request)
@@ -36,8 +36,8 @@ static void request_free(struct request *request)
 	free(request);
 }
 
-/* Returns true if the home of some consumer has not responded. Inside a text, the quotes would be
- * escaped. */
+/* Returns true if some consumer's home shard has not responded. The search cannot match inside a
+ * JSON string, where the quotes would be escaped. */
 static bool cache_has_unknown(struct rt_bytes listing)
 {
 	static const char unknown[] = "\"state\":\"unknown\"";
@@ -45,7 +45,8 @@ static bool cache_has_unknown(struct rt_bytes listing)
 	       memmem(listing.data, listing.size, unknown, sizeof(unknown) - 1) != NULL;
 }
 
-/* With the lock. NOT_FOUND comes from a leader of an earlier release, which feeds no consumers. */
+/* Caches the response if it lists all consumers. The caller holds the lock. NOT_FOUND counts as an
+ * empty list: it comes from a leader of an earlier release, which feeds no consumers. */
 static void request_keep_listing(const struct request *request)
 {
 	struct td_consumers *consumers = request->consumers;
@@ -69,7 +70,7 @@ static void request_keep_listing(const struct request *request)
 	consumers->fed_by = out->node;
 }
 
-/* Runs on any thread, that of a shard too, so it only copies. */
+/* May run on any thread, including a shard thread, so it only copies and does not parse. */
 static void consumers_request_done(struct ac_call *call)
 {
 	struct request *request = (struct request *)call;
@@ -130,7 +131,7 @@ static void request_returned(void *arg, const struct troupe_answer *answer)
 	consumers_request_done(call);
 }
 
-/* False: it has failed at once, and its done does not run. */
+/* Returns false if the call failed immediately; its `done` callback then does not run. */
 static bool request_send(struct request *request)
 {
 	const struct td_consumers *consumers = request->consumers;
@@ -157,7 +158,8 @@ static bool request_send(struct request *request)
 	return code == 0;
 }
 
-/* Moves the answer into `out`. A request that is given up frees itself when its answer comes. */
+/* Waits for the response, and moves it into `out`. After a timeout, the request frees itself when
+ * its response arrives. */
 static void request_await(struct request *request, uint64_t deadline_ms, struct ac_call *out)
 {
 	struct td_consumers *consumers = request->consumers;
@@ -234,7 +236,7 @@ static bool cache_is_same_consumer(const json_t *a, const json_t *b)
 	return same;
 }
 
-/* While a home elects a leader, its consumers are shown as they were before. */
+/* While a home shard elects a leader, shows its consumers as the `earlier` list had them. */
 static void cache_fill_unknown(json_t *list, const json_t *earlier)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -289,7 +291,7 @@ void td_consumers_fail_without_views(struct ac_call *call)
 	call->out.lasting = true;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 rt_err td_consumers_open(const struct td_consumers_options *options, struct td_consumers **out,
 	struct rt_errinfo *info)

@@ -2,8 +2,8 @@
  * consumers.h - reports the status of all consumers of the feed (process managers and projections),
  * and executes `troupe projection` for the projections that run in workers.
  *
- * The leader of the meta group feeds the consumers that run in workers (proto/consumers.proto).
- * Each node caches that leader's list of consumers, so that a status never waits for another node.
+ * The leader of the meta group lists the consumers that run in workers (proto/consumers.proto).
+ * Each node caches that list, so that a status never waits for another node.
  *
  * Threads:  call open, stop and free from one thread; the other functions from any.
  * Order:    call stop before the node drains, and free after the node is closed.

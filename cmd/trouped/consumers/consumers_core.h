@@ -25,7 +25,7 @@ struct td_consumers {
 	struct rt_bytes listing;
 	uint64_t asked_ms; /* when the cached list was requested */
 	uint64_t fed_by;   /* the id of the node that sent the list */
-	/* The last list in which no state was unknown, if that is an earlier one; otherwise empty. */
+	/* While `listing` has unknown states, the last list that had none; otherwise empty. */
 	struct rt_bytes complete;
 	uint64_t complete_ms;
 };

@@ -10,12 +10,13 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define LIST_MS 1000u  /* then the cache is used, so that views can be operated without a quorum */
+/* after this timeout the cache is used, so that views can be operated without a quorum */
+#define LIST_MS 1000u
 #define VERB_MS 60000u /* the timeout of a call without a deadline */
 
 static const struct verb {
 	const char *name;
-	const char *command; /* of $consumers; NULL: none */
+	const char *command; /* the command to send to $consumers; NULL if there is none */
 	bool replies;        /* respond with the worker's reply instead of the status */
 } verbs[] = {{"status", NULL, false}, {"pause", "Pause", false}, {"resume", "Resume", false},
 	{"skip", "Skip", false}, {"remove", "Remove", false}, {"rebuild", "Order", false},
@@ -37,7 +38,7 @@ static void verbs_answer(struct ac_call *call, json_t *value)
 	json_decref(value);
 }
 
-/* The projections of workers with this name, or all; the caller owns them. */
+/* Returns the workers' projections with this name, or all if it is NULL. The caller owns them. */
 static json_t *verbs_projections(struct td_consumers *consumers, const char *name, bool fresh)
 {
 	if (fresh) {
@@ -69,7 +70,8 @@ static void verbs_list(struct td_consumers *consumers, struct ac_call *call)
 	json_decref(all);
 }
 
-/* Responds with the status for the named database, or else for the first that is not running. */
+/* Responds with the projection's status in the named database. If none is named, prefers the first
+ * database in which the projection is not running. */
 static void verbs_answer_status(struct td_consumers *consumers, const char *name,
 	const char *database, struct ac_call *call)
 {
@@ -144,8 +146,7 @@ static void verbs_for_workers(
 	if (verb->replies) {
 		verbs_answer_reply(call);
 	} else if (rt_bytes_is(call->in.name, "remove")) {
-		json_decref(
-			verbs_projections(consumers, name, true)); /* Status is to lack it now. */
+		json_decref(verbs_projections(consumers, name, true)); /* updates the cache */
 		verbs_answer(call, json_pack("{s:s}", "removed", name));
 	} else {
 		verbs_answer_status(consumers, name, cmd_text_of(args, "database"), call);

@@ -15,13 +15,13 @@ static void listing_set(json_t *object, const char *name, json_t *value)
 	(void)json_object_set_new(object, name, value);
 }
 
-/* Copies a member that may be missing. */
+/* Copies a member of a JSON object, if the member exists. */
 static void listing_copy(json_t *to, const char *to_name, const json_t *from, const char *name)
 {
 	(void)json_object_set(to, to_name, json_object_get(from, name));
 }
 
-/* Every consumer has these members. null: not known. */
+/* Creates a consumer's JSON with the members that every consumer has. null means unknown. */
 static json_t *listing_consumer_new(const char *name, const char *kind, const char *runs_in)
 {
 	return RT_MUST(json_pack("{s:s,s:s,s:s,s:[],s:s,s:i,s:s,s:n,s:[],s:n,s:n,s:n,s:i,s:i,s:s,"
@@ -34,7 +34,7 @@ static json_t *listing_consumer_new(const char *name, const char *kind, const ch
 		PR_FIELD(rebuilding), false));
 }
 
-/* ---- of workers ---- */
+/* ---- consumers in workers ---- */
 
 static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 {
@@ -43,7 +43,7 @@ static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 	const char *event = cmd_text_of(one, PR_FIELD(stoppedEvent)),
 		   *error = cmd_text_of(one, PR_FIELD(error));
 	size_t size = strlen(event);
-	/* The event is shown beside its error, which need not name it again. */
+	/* The event is shown beside the error, so strip the event's name from the error. */
 	if (size > 0 && strncmp(error, event, size) == 0 && strncmp(error + size, ": ", 2) == 0) {
 		listing_set(one, PR_FIELD(error), json_string(error + size + 2));
 	}
@@ -72,7 +72,7 @@ json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale)
 	return list;
 }
 
-/* ---- in the node ---- */
+/* ---- consumers in the node ---- */
 
 static void listing_follows(json_t *one, const char *const *types, const char *tag)
 {
@@ -119,7 +119,7 @@ static void listing_sum(json_t *one, const char *name, const json_t *part, const
 		one, name, json_integer(cmd_number_of(one, name) + cmd_number_of(part, part_name)));
 }
 
-/* Each thread of a node has a part of each process manager. */
+/* Merges one shard thread's status of a process manager into the total in `one`. */
 static void listing_add_part(json_t *one, const json_t *part)
 {
 	const json_t *halted = json_object_get(part, PR_FIELD(haltedAt));
@@ -198,10 +198,11 @@ void td_consumers_add_own(const struct ac_registry *registry, const json_t *stat
 	}
 }
 
-/* ---- as `troupe projection` shows them ---- */
+/* ---- the form that `troupe projection` shows ---- */
 
-/* Of the generations of one database, the one that counts: with workers before without, then the
- * newest. NULL: there is none that is being rebuilt, or none that is not. */
+/* Returns the generation to show for the projection and database of `like`, among those whose flag
+ * equals `rebuilding`. Prefers a generation with workers, then the newest. Returns NULL if none
+ * matches. */
 static json_t *listing_generation(const json_t *list, const json_t *like, bool rebuilding)
 {
 	json_t *best = NULL, *one;
@@ -238,7 +239,8 @@ static json_t *listing_rebuild(const json_t *builder)
 	return rebuild;
 }
 
-/* live NULL: the first tables are being built, or the workers of the old ones have gone. */
+/* `live` is NULL if the first generation is being built, or the old generation's workers are
+ * gone. */
 static json_t *listing_projection(json_t *live, json_t *builder)
 {
 	json_t *one = RT_MUST(json_copy(live != NULL ? live : builder));

@@ -25,7 +25,7 @@ static bool charset_is_one_of(const char *name, const char *const *names)
 	return *names != NULL;
 }
 
-/* Returns the name for iconv, or NULL if the bytes are to be copied. */
+/* Returns the charset's name for iconv, or NULL if the body needs no conversion. */
 static const char *charset_of_type(const char *content_type, char name[NAME_BYTES])
 {
 	static const char *const utf8[] = {"", "utf-8", "utf8", "us-ascii", "ascii", NULL};

@@ -19,7 +19,7 @@ void td_breaker_begin(struct td_breaker *breaker, const void *request)
 	}
 }
 
-/* Requests that were in flight when the breaker opened do not make the pause longer. */
+/* Requests that were in flight when the breaker opened do not lengthen the backoff. */
 void td_breaker_end(struct td_breaker *breaker, const void *request, bool failed, uint64_t now_ms)
 {
 	bool probe = breaker->probe == request;

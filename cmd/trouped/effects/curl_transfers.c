@@ -37,8 +37,8 @@ static void transfers_act(struct td_transfers *transfers, curl_socket_t fd, int 
 	transfers_collect(transfers);
 }
 
-/* When one address of a name has failed, libcurl 7.88 sets no timer for calling the next one, and
- * watches no socket. So all transfers are run now and then. */
+/* When one address of a host has failed, libcurl 7.88 sets no timer to connect to the next address,
+ * and watches no socket. So this timer runs all transfers periodically. */
 static void transfers_on_sweep(uv_timer_t *timer)
 {
 	struct td_transfers *transfers = timer->data;
@@ -58,7 +58,8 @@ static void transfers_on_time(uv_timer_t *timer)
 	transfers_act(timer->data, CURL_SOCKET_TIMEOUT, 0);
 }
 
-/* After an error libuv watches no more. libcurl learns what it is by reading or writing. */
+/* libuv stops polling after an error. Report the socket as ready, so that libcurl finds the
+ * error. */
 static void transfers_on_socket(uv_poll_t *poll, int status, int events)
 {
 	const struct td_socket *socket = poll->data;
@@ -91,7 +92,7 @@ static void transfers_forget(struct td_socket *socket)
 	td_handle_close_and_free(&socket->poll);
 }
 
-/* NULL: it cannot be watched, and its transfer runs out of time. */
+/* Returns NULL if libuv cannot poll the socket; its transfer then times out. */
 static struct td_socket *transfers_add_socket(struct td_transfers *transfers, curl_socket_t fd)
 {
 	struct td_socket *socket = RT_MUST(malloc(sizeof(*socket)));
@@ -164,7 +165,7 @@ void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transf
 	(void)curl_multi_remove_handle(transfers->multi, transfer->easy);
 }
 
-/* The kernel doubles its pauses from 1 s, so with n retries it gives up after 2^(n+1) - 1 s. */
+/* The kernel's backoff doubles from 1 s, so with n retries it gives up after 2^(n+1) - 1 s. */
 void td_transfer_limit_connect(curl_socket_t fd, uint64_t ms)
 {
 	int retries = 1;

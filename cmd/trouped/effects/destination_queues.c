@@ -20,7 +20,7 @@
 
 static void destination_on_time(uv_timer_t *timer);
 
-/* ---- one ---- */
+/* ---- one destination ---- */
 
 static void destination_publish_stats(struct td_destination *destination)
 {
@@ -83,8 +83,9 @@ bool td_destination_is_responsive(const struct td_destination *destination)
 	       uv_now(destination->all->loop) - destination->root.response_ms < RESPONSIVE_MS;
 }
 
-/* The less is known in a request's favour, the earlier it has to wait for a connection. So
- * receivers that hang cannot take the connections of those that respond. */
+/* Returns true if a request may take one of the node's connections. The less evidence there is that
+ * the destination responds, the smaller the share of connections that it may fill. So receivers
+ * that hang cannot take the connections of receivers that respond. */
 static bool destination_has_connection(const struct td_destination *destination, bool probe)
 {
 	const struct td_destinations *all = destination->all;
@@ -98,7 +99,8 @@ static bool destination_has_connection(const struct td_destination *destination,
 	       uv_now(all->loop) >= destination->not_before_ms;
 }
 
-/* Requests that hang at a stalled path do not count, up to the limit once more. */
+/* Returns the concurrency limit. Requests that hang at stalled paths raise it, to twice the
+ * configured limit at most. */
 static uint32_t destination_limit(const struct td_destination *destination)
 {
 	uint32_t limit = destination->all->limit, stalled = 0;
@@ -120,7 +122,7 @@ static bool destination_path_hangs(
 	       now_ms - path->progress_ms >= STALL_MS + STALL_LATENCIES * usual_ms;
 }
 
-/* Marks as stalled the longest path at which a quarter of the limit hangs, if there is one. */
+/* Flags as stalled the longest path, if any, whose hanging requests fill a quarter of the limit. */
 static void destination_find_stall(struct td_destination *destination, uint64_t now_ms)
 {
 	struct td_path *found = NULL;
@@ -233,7 +235,7 @@ static void destination_on_result(void *arg)
 	} else {
 		destination_end(task);
 	}
-	/* The connection that has become free goes to the others first. */
+	/* Offer the freed connection to the other destinations first. */
 	for (other = TAILQ_LAST(&all->list, td_destination_list);
 		other != NULL && all->in_flight + 1 >= all->tries->connections_max / 4;
 		other = TAILQ_PREV(other, td_destination_list, list)) {
@@ -246,7 +248,7 @@ static void destination_on_result(void *arg)
 	destination_schedule(destination);
 }
 
-/* ---- all ---- */
+/* ---- all destinations ---- */
 
 static void destinations_forget(struct td_destination *destination)
 {

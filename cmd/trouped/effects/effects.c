@@ -30,7 +30,7 @@ struct td_effects {
 	uint64_t deadline_ms; /* the deadline of the current phase of stopping */
 };
 
-/* ---- on their thread ---- */
+/* ---- on the effects thread ---- */
 
 static void effects_close(struct td_effects *effects)
 {
@@ -80,7 +80,7 @@ static void effects_run(void *arg)
 	td_outlets_done(&effects->outlets);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 rt_err td_effects_check(const char *allow, struct rt_errinfo *info)
 {
@@ -186,7 +186,7 @@ void td_effects_free(struct td_effects *effects)
 		return;
 	}
 	td_effects_stop(effects);
-	if (!uv_is_closing((uv_handle_t *)&effects->wakeup)) { /* it has never run */
+	if (!uv_is_closing((uv_handle_t *)&effects->wakeup)) { /* the thread was never started */
 		effects_close(effects);
 		(void)uv_run(&effects->loop, UV_RUN_DEFAULT);
 	}

@@ -20,7 +20,8 @@ static bool target_number(const char *text, uint32_t most, uint32_t *out)
 	return *out <= most;
 }
 
-/* Parses the port, and removes it from the text. A colon inside an IPv6 address starts no port. */
+/* Parses the port and cuts it off `text`. A colon inside an IPv6 address is not a port
+ * separator. */
 static const char *target_take_port(char *text, uint32_t *out)
 {
 	char *colon = strrchr(text, ':');
@@ -78,7 +79,7 @@ static const char *target_read_name(char *text, struct td_target *out)
 		return "a host name must have only ASCII letters, digits, dashes and dots, and may "
 		       "begin with *.";
 	}
-	/* Resolvers take 127.1, 0177.0.0.1 and 0x7f000001 for addresses. */
+	/* Reject numeric names: resolvers read 127.1, 0177.0.0.1 and 0x7f000001 as addresses. */
 	if (last[strspn(last, DIGITS)] == '\0' || strncmp(last, "0x", 2) == 0) {
 		return "an IPv4 address must be four numbers from 0 to 255, without leading zeros";
 	}

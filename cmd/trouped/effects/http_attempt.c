@@ -20,8 +20,9 @@
 
 #define REDIRECTS_MAX   5u
 #define BODY_KEPT       16384u
-#define BODY_UNDECODED  ((size_t)2 * BODY_KEPT + 2) /* UTF-16 shrinks to half */
-#define BODY_READ       (1u << 20)                  /* a longer one is not worth its connection */
+#define BODY_UNDECODED  ((size_t)2 * BODY_KEPT + 2) /* UTF-16 can shrink to half in UTF-8 */
+/* beyond this, closing the connection is cheaper than reading on */
+#define BODY_READ       (1u << 20)
 #define HEAD_READ       (128u << 10)
 #define RETRY_AFTER_MAX (INT64_C(30) * 86400)
 
@@ -38,17 +39,17 @@
 
 /* One HTTP request of an attempt; each redirect is a further hop. */
 struct hop {
-	CURLU *url; /* libcurl goes by the very parts that were checked */
+	CURLU *url; /* passed to libcurl as parsed, so it uses exactly what was checked */
 	struct td_target target;
 	bool tls;
 	struct curl_slist *headers;
 	bool dialled, connected;
-	bool repeated; /* libcurl set about sending the request a second time */
-	bool starved;  /* the node had no descriptor or thread for it */
+	bool repeated; /* libcurl tried to send the request a second time */
+	bool starved;  /* the node had no file descriptor or DNS thread for the request */
 	curl_off_t retry_after_s;
 	bool barred; /* an address was not allowed; barred_ip is the first such address */
 	struct td_ip barred_ip;
-	bool exposed; /* secrets would have crossed the internet in the clear */
+	bool exposed; /* secret headers would have gone to a public address without TLS */
 	size_t head_bytes, body_bytes;
 	struct pr_buffer body;
 	char why[CURL_ERROR_SIZE];
@@ -58,7 +59,7 @@ struct td_attempt {
 	struct td_transfer transfer;
 	struct td_attempts *tries;
 	const Troupe__Timers__Task *task;
-	struct td_secrets *secrets; /* of the task's destination */
+	struct td_secrets *secrets; /* the secrets of the task's destination */
 	struct td_attempt_result *result;
 	/* NULL if the attempt has ended and only its DNS lookup still runs. */
 	void (*done)(void *arg);
@@ -70,8 +71,6 @@ struct td_attempt {
 	bool elsewhere, bodiless; /* see request_headers.h; once set, they stay set */
 	struct hop hop;
 };
-
-/* ---- texts ---- */
 
 void td_attempt_result_set(
 	struct td_attempt_result *result, Troupe__Timers__Verdict verdict, const char *format, ...)
@@ -123,7 +122,7 @@ bool td_attempt_is_allowed(const struct td_allowlist *allow, const Troupe__Timer
 	return out->verdict != UNTRIED;
 }
 
-/* ---- what libcurl asks and tells ---- */
+/* ---- libcurl's callbacks ---- */
 
 static void attempt_end_lookup(struct td_attempt *attempt)
 {
@@ -134,8 +133,8 @@ static void attempt_end_lookup(struct td_attempt *attempt)
 	}
 }
 
-/* When a kept connection closes without a response, libcurl sends the request again by itself, up
- * to five times. Each callback that comes before a request stops that. */
+/* When a reused connection closes without a response, libcurl resends the request by itself, up to
+ * five times. Each callback that precedes a request calls this function to prevent that. */
 static bool attempt_is_repeat(struct hop *hop)
 {
 	hop->repeated = hop->connected;
@@ -147,7 +146,8 @@ static bool attempt_may_look_up(const struct td_attempt *attempt)
 	const struct td_attempts *tries = attempt->tries;
 	const struct td_attempt *other;
 	LIST_FOREACH (other, &tries->lookups, lookup) {
-		/* The other lookup fills libcurl's cache. A redirect cannot wait for that. */
+		/* Wait for a lookup of the same host, which fills libcurl's cache. A redirect
+		 * cannot wait. */
 		if (attempt->redirects == 0 &&
 			td_target_equal(&other->hop.target, &attempt->hop.target)) {
 			return false;
@@ -158,7 +158,8 @@ static bool attempt_may_look_up(const struct td_attempt *attempt)
 	       rt_descriptors_available(LOOKUP_DESCRIPTORS);
 }
 
-/* Runs for a host that is not in libcurl's cache, also if it is an address. Returns 0 to go on. */
+/* Runs for any host, even an IP address, that is not in libcurl's DNS cache. Returns 0 to
+ * proceed. */
 static int attempt_begin_lookup(void *resolver, void *reserved, void *arg)
 {
 	struct td_attempt *attempt = arg;
@@ -200,7 +201,7 @@ static curl_socket_t attempt_open_socket(
 	hop->dialled = true;
 	int fd = rt_descriptors_socket(address->family, address->socktype, address->protocol);
 	hop->starved = hop->starved || (fd < 0 && (errno == EMFILE || errno == ENFILE));
-	/* libcurl gives an address half of its own time limit, which is NEVER_MS. */
+	/* libcurl would give each address half of NEVER_MS, so set a real connect timeout. */
 	if (fd >= 0 && hop->target.name[0] != '\0') {
 		td_transfer_limit_connect(fd, uv_timer_get_due_in(&attempt->timeout) / 2);
 	}
@@ -218,7 +219,7 @@ static bool attempt_has_secret_headers(const struct td_attempt *attempt)
 	return false;
 }
 
-/* Also of a connection that was kept, before a byte of the request leaves. */
+/* Runs before the first byte of each request is sent, also on a reused connection. */
 /* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
 static int attempt_connected(void *arg, char *address, char *own_address, int port, int own_port)
 {
@@ -246,7 +247,7 @@ static size_t attempt_take_head(char *data, size_t one, size_t size, void *arg)
 	if (td_header_is_false_coding(rt_bytes_of(data, size))) {
 		curl_easy_setopt(attempt->transfer.easy, CURLOPT_HTTP_CONTENT_DECODING, 0L);
 	}
-	/* libcurl keeps only the last Retry-After. Of several, the longest counts. */
+	/* libcurl keeps only the last Retry-After header, but the longest delay should count. */
 	curl_easy_getinfo(attempt->transfer.easy, CURLINFO_RETRY_AFTER, &after_s);
 	hop->retry_after_s = after_s > hop->retry_after_s ? after_s : hop->retry_after_s;
 	hop->head_bytes += one * size;
@@ -269,7 +270,7 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	CURL *easy = attempt->transfer.easy;
 	const Troupe__Timers__Task *task = attempt->task;
 	curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, "http,https");
-	curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* whatever the environment says */
+	curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* ignore proxy environment variables */
 	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_FUNCTION, attempt_begin_lookup);
 	curl_easy_setopt(easy, CURLOPT_RESOLVER_START_DATA, attempt);
 	curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, attempt_open_socket);
@@ -283,18 +284,17 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
 	/* Any value makes libcurl decompress whatever the receiver has compressed. */
 	curl_easy_setopt(easy, CURLOPT_ACCEPT_ENCODING, "identity");
-	/* The receiver may be closing an idle connection right now, which the last attempt cannot
-	 * risk. */
+	/* The last attempt uses a new connection: the receiver may be closing an idle one right
+	 * now. */
 	curl_easy_setopt(
 		easy, CURLOPT_FRESH_CONNECT, (long)(task->tries + 1 == task->effect->tries));
-	/* The attempt has its own timer: libcurl's would abandon a lookup without telling when it
-	 * ends. */
+	/* The attempt has its own timer, because libcurl's timeout abandons a DNS lookup without
+	 * reporting when the lookup ends. */
 	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, NEVER_MS);
 	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-	/* Else the whole loop waits for a name that is still being looked up when the node
-	 * stops. */
+	/* Without this, a pending DNS lookup would block the whole loop when the node stops. */
 	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
-	/* A connection for each request, so that one which hangs holds up no other. */
+	/* HTTP/1.1 gives each request its own connection, so a hanging request blocks no other. */
 	curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
 	/* If a CA directory is set besides the file, libcurl reloads all CAs for each
@@ -305,7 +305,7 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	}
 }
 
-/* Returns the body that is sent. */
+/* Sets the request's method and body, and returns the body. */
 static struct rt_bytes attempt_set_method(const struct td_attempt *attempt)
 {
 	CURL *easy = attempt->transfer.easy;
@@ -399,7 +399,7 @@ static void attempt_judge_status(struct td_attempt *attempt, uint32_t status)
 	if (status == 429 || (status >= 502 && status <= 504)) {
 		result->outcome = TD_OUTCOME_UNHEALTHY;
 	}
-	/* The leader decides whether a 409 is retried: it knows the earlier tries. */
+	/* The leader decides whether a 409 is retried, because it knows the earlier attempts. */
 	if ((again || status == 409) && after_s > 0) {
 		result->retry_after_ms =
 			(uint64_t)(after_s < RETRY_AFTER_MAX ? after_s : RETRY_AFTER_MAX) * 1000;
@@ -496,7 +496,7 @@ static void attempt_keep_body(struct td_attempt *attempt)
 	attempt->result->body = RT_MUST(strndup(text, size));
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static void attempt_free(struct td_attempt *attempt)
 {
@@ -548,7 +548,7 @@ static void attempt_transferred(struct td_transfer *transfer, CURLcode code)
 {
 	struct td_attempt *attempt = RT_CONTAINER(transfer, struct td_attempt, transfer);
 	struct td_attempt_result *result = attempt->result;
-	/* The status counts all the same: sending the request again would not help. */
+	/* If the body cannot be decoded, the status still counts: a retry would not help. */
 	bool garbled = code == CURLE_BAD_CONTENT_ENCODING;
 	attempt_end_lookup(attempt);
 	if (attempt->done == NULL) {

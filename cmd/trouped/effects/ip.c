@@ -20,11 +20,11 @@ static const struct range six_to_four = {{{0x20, 0x02}}, 16};
 static const struct range global_v6 = {{{0x20}}, 3};
 
 static const struct range set_aside[] = {
-	{V4(0, 0, 0, 8)}, /* Linux takes it for this machine */
+	{V4(0, 0, 0, 8)}, /* Linux treats it as the local host */
 	{V4(10, 0, 0, 8)},
-	{V4(100, 64, 0, 10)}, /* inside a carrier */
+	{V4(100, 64, 0, 10)}, /* carrier-grade NAT */
 	{V4(127, 0, 0, 8)},
-	{V4(169, 254, 0, 16)}, /* link-local, where clouds keep the secrets of a machine */
+	{V4(169, 254, 0, 16)}, /* link-local, where cloud metadata services hold credentials */
 	{V4(172, 16, 0, 12)},
 	{V4(192, 0, 0, 24)},
 	{V4(192, 0, 2, 24)},
@@ -61,7 +61,7 @@ static struct td_ip ip_of_v4(const void *bytes)
 	return ip;
 }
 
-/* What it stands for. */
+/* Returns the IPv4 address that a NAT64 or 6to4 address embeds, or else the address itself. */
 static struct td_ip ip_meant(const struct td_ip *ip)
 {
 	return ip_begins(ip, &nat64)         ? ip_of_v4(ip->bytes + 12)
@@ -100,7 +100,7 @@ bool td_ip_is_in(const struct td_ip *ip, const struct td_ip *network, uint32_t b
 	const struct range range = {*network, bits};
 	const struct td_ip meant = ip_meant(ip);
 	if (bits < TD_IP_V4_BITS && ip_begins(&meant, &all_v4)) {
-		return false; /* A wide network of IPv6 does not open all of IPv4. */
+		return false; /* A wide IPv6 network must not match all of IPv4. */
 	}
 	return ip_begins(ip, &range) || ip_begins(&meant, &range);
 }

@@ -15,14 +15,14 @@ struct local {
 	uv_async_t wakeup;
 
 	uv_mutex_t lock;
-	struct ac_calls answered; /* guarded by lock, like the next */
+	struct ac_calls answered; /* `lock` guards this field and `closed` */
 	bool closed;
 };
 
 struct pending {
 	struct ac_call call;
 	struct td_leader_call leader_call;
-	uint8_t bytes[]; /* id and payload */
+	uint8_t bytes[]; /* copies of the call's id and payload */
 };
 
 static void local_transport_free_call(struct ac_call *call)
@@ -31,7 +31,7 @@ static void local_transport_free_call(struct ac_call *call)
 	free(RT_CONTAINER(call, struct pending, call));
 }
 
-/* On any thread. */
+/* Runs on any thread, and hands the completed call to the effects thread. */
 static void local_transport_done(struct ac_call *call)
 {
 	struct local *local = call->owner;

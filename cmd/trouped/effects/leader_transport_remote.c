@@ -1,7 +1,7 @@
 /* leader_transport_remote.c - the transport to other nodes. Each call is a separate message,
- * because a message gets one response as a whole. A connection is opened when there is a call to
- * send. If it breaks, times out or serves no call, its calls fail, and later calls go to the next
- * node. */
+ * because the calls of one message get their responses together. A connection is opened when there
+ * is a call to send. If the connection breaks or times out, or the node rejects every call, the
+ * pending calls fail, and later calls go to the next node. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/text.h"
 
-#define CONN_SHARDS 64u /* with three messages each; a node takes 256 of a connection */
+#define CONN_SHARDS 64u /* shards per connection; each has 3 messages, and a node allows 256 */
 #define CONNS       64u
 #define URLS        16u
 #define GREETING_MS 3000u
@@ -34,8 +34,8 @@ struct conn {
 	bool open;
 	uint32_t url, request;
 	uint64_t greeted_by_ms;
-	uint32_t refusals; /* in a row */
-	uv_poll_t *poll;   /* NULL: there is no socket yet */
+	uint32_t refusals; /* consecutive error responses */
+	uv_poll_t *poll;   /* NULL until there is a socket */
 	uv_timer_t timer;
 	struct pending *pending;
 	uint32_t count, cap;
@@ -81,7 +81,7 @@ static void remote_give_up(struct conn *conn, const char *why)
 	conn->count = conn->cap = conn->refusals = 0;
 	remote_disconnect(conn);
 	if (conn->remote->url_count > 1) {
-		pr_link_done(&conn->link); /* a name that is still looked up is another node's */
+		pr_link_done(&conn->link); /* drops any DNS lookup of the previous node */
 		conn->url = (conn->url + 1) % conn->remote->url_count;
 	}
 	for (uint32_t i = 0; i < count; i++) {
@@ -112,7 +112,7 @@ static void remote_deliver(struct conn *conn, uint32_t request, struct rt_bytes 
 	pending.answered(pending.arg, &answer);
 }
 
-/* Returns the time at which the connection is given up unless something arrives. */
+/* Returns the time at which the connection times out unless something arrives. */
 static uint64_t remote_deadline_ms(const struct conn *conn)
 {
 	uint64_t end_ms = conn->link.greeted ? UINT64_MAX : conn->greeted_by_ms;

@@ -19,12 +19,13 @@
 
 #define IDLE_WAIT_MS     20000u
 #define HOLD_WAIT_MS     2000u
-#define ANSWER_MS        5000u /* beyond the wait; both stay within the 10 s of a lease */
+/* a call's timeout beyond its wait; the sum stays within the 10 s lease */
+#define ANSWER_MS        5000u
 #define STALE_MS         10000u
 #define PAUSE_MIN_MS     50u
 #define PAUSE_MAX_MS     2000u
-#define PAUSE_OLDER_MS   30000u /* the leader is of a release without effects */
-#define FAILURES_QUIET   5u     /* as many as an election may cause */
+#define PAUSE_OLDER_MS   30000u /* the backoff if the leader's release has no effects */
+#define FAILURES_QUIET   5u     /* failures before a warning; an election may cause this many */
 #define TASK_BYTES_MIN   4096u
 #define REFUSALS_QUICK   3u
 #define REFUSAL_PAUSE_MS 200u
@@ -43,7 +44,7 @@ struct held {
 /* The retry state of a shard's Take or Report call. */
 struct call_state {
 	uint32_t in_flight;
-	uint32_t failures; /* in a row */
+	uint32_t failures; /* consecutive */
 	uint64_t not_before_ms;
 };
 
@@ -52,8 +53,8 @@ struct td_polled_shard {
 	uint32_t index;
 	uint32_t most; /* tasks to ask for per destination; 0 means the minimum */
 	TAILQ_HEAD(, held) held;
-	uint32_t ended;    /* of these */
-	uint32_t refusals; /* Takes in a row that brought only tasks which were refused */
+	uint32_t ended;    /* how many tasks in `held` have ended */
+	uint32_t refusals; /* consecutive Takes whose tasks this node all refused */
 	struct call_state take, report;
 	uv_timer_t timer;
 };
@@ -89,7 +90,8 @@ static void lease_poll_add_shards(struct td_lease_poll *poller, uint32_t count)
 
 /* ---- tasks ---- */
 
-/* Takes in flight may still bring tasks, so polling stops at a lower threshold than accepting. */
+/* Returns true if tasks use less than this many quarters of the memory. Polling stops at three and
+ * accepting at four, because Takes in flight may still bring tasks. */
 static bool lease_poll_has_space(const struct td_lease_poll *poller, uint32_t quarters)
 {
 	return poller->destinations.bytes < TD_EFFECTS_BYTES / 4 * quarters;
@@ -130,9 +132,9 @@ static void lease_poll_ended(struct td_task *task)
 	lease_poll_wake(held->shard);
 }
 
-/* Finds a task that is already held: a new leader hands out again what the old leader has leased. A
- * task with a higher attempt count is the next attempt, which has overtaken the response to the
- * Report. */
+/* Finds a task that this node already holds, as happens when a new leader leases out the old
+ * leader's tasks again. An ended task does not match if its attempt count differs: `given` is then
+ * the next attempt, which has overtaken the response to the Report. */
 static struct held *lease_poll_find(
 	const struct td_polled_shard *shard, const Troupe__Timers__Task *given)
 {
@@ -145,8 +147,8 @@ static struct held *lease_poll_find(
 	return held;
 }
 
-/* Takes over *place if the task is new and there is memory for it. Returns NULL if the task is not
- * held. */
+/* Takes ownership of *place if the task is new and there is memory for it. Returns the held task,
+ * or NULL if the node refuses it. */
 static struct held *lease_poll_hold(struct td_polled_shard *shard, Troupe__Timers__Task **place)
 {
 	struct td_lease_poll *poller = shard->poller;
@@ -176,7 +178,7 @@ static struct held *lease_poll_hold(struct td_polled_shard *shard, Troupe__Timer
 	return held;
 }
 
-/* ---- how many ---- */
+/* ---- how many tasks to ask for ---- */
 
 static uint32_t lease_poll_fewest(const struct td_lease_poll *poller)
 {
@@ -199,7 +201,7 @@ static void lease_poll_clear_counts(const struct td_polled_shard *shard)
 	}
 }
 
-/* Has a destination all that the shard may give, and could do with more? */
+/* Returns true if a destination has all the tasks that this shard may give, and could use more. */
 static bool lease_poll_wants_more(const struct td_polled_shard *shard)
 {
 	bool few = false;
@@ -223,7 +225,8 @@ static void lease_poll_accept_tasks(struct td_polled_shard *shard, Troupe__Timer
 		plenty = plenty && (held == NULL || held->task.destination->held > 4 * limit);
 		progress = progress || held != NULL;
 	}
-	/* A leader of an earlier release ignores skips, and offers the same tasks again at once. */
+	/* Back off if every task is refused: an older leader ignores skips and offers them again at
+	 * once. */
 	shard->refusals = progress ? 0 : shard->refusals + 1;
 	if (shard->refusals >= REFUSALS_QUICK) {
 		shard->take.not_before_ms = lease_poll_now_ms(shard->poller) + REFUSAL_PAUSE_MS;
@@ -414,7 +417,8 @@ static void lease_poll_report(struct td_polled_shard *shard)
 	lease_poll_send(shard, &report.base, 0, lease_poll_reported);
 }
 
-/* True: it may be asked now. Else *next_ms is brought forward, if only a pause is in the way. */
+/* Returns true if the call may be sent now. If it is in backoff, lowers *next_ms to the backoff's
+ * end. */
 static bool lease_poll_is_due(
 	const struct call_state *call_state, uint64_t now_ms, uint64_t *next_ms)
 {
@@ -443,7 +447,7 @@ static void lease_poll_on_time(uv_timer_t *timer)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void td_lease_poll_open(struct td_lease_poll *poller, uint32_t shard_count)
 {
@@ -461,7 +465,7 @@ void td_lease_poll_stop(struct td_lease_poll *poller)
 	poller->destinations.stopping = true;
 }
 
-/* A Take without tickets ends the one before, and frees the tasks for other nodes. */
+/* A Take without tickets ends the previous Take, and releases the tasks for other nodes. */
 void td_lease_poll_leave(struct td_lease_poll *poller)
 {
 	poller->leaving = true;

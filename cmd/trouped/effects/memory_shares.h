@@ -2,9 +2,9 @@
  * memory_shares.h - decides which effects the node leases, so that no receiver uses up the memory
  * of the others. Effects that the node does not lease stay on the leaders' disks.
  *
- * A URL with an open circuit breaker holds one effect, shortly before its probe, and a stalled path
- * holds only the effects in flight. Any other destination may hold 32 KiB, and beyond that a
- * quarter of the free part of a pool that all destinations share.
+ * For a URL with an open circuit breaker, the node holds one effect, shortly before the probe. For
+ * a stalled path it holds only the effects in flight. Any other destination may use 32 KiB, and
+ * beyond that a quarter of the free part of a pool that all destinations share.
  *
  * Threads:  the effects thread.
  */

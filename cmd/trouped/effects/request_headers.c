@@ -80,7 +80,8 @@ static void headers_add_own(const struct td_headers *headers, struct curl_slist 
 		if (headers_leave_out(headers, line)) {
 			continue;
 		}
-		if (value[strspn(value, " \t")] == '\0') { /* as libcurl wants an empty one */
+		if (value[strspn(value, " \t")] == '\0') {
+			/* libcurl sends "Name;" as an empty header */
 			headers_add(list, "%.*s;", (int)(value - line - 1), line);
 		} else {
 			headers_add(list, "%s", line);

@@ -62,7 +62,8 @@ static bool lint_has_placeholder(const char *value)
 	return lint_has_any(value, openings);
 }
 
-/* A semicolon that separates, as in "a=1; b=2", has no space before it, and an = follows. */
+/* Detects a trailing comment. A separator, as in "a=1; b=2", has no space before it and an =
+ * after. */
 static bool lint_has_comment(const char *header, const char *value)
 {
 	static const char *const marks[] = {" ;", "\t;", "# ", " //", "\t//", " /*", " -- ", NULL};
@@ -81,7 +82,7 @@ static bool lint_has_stray_quotes(const char *value)
 	return count % 2 == 1 || strchr("\"'`", value[0]) != NULL;
 }
 
-/* The credentials of these two schemes are one word of few characters (RFC 9110, 11.2). */
+/* Returns true for Bearer and Basic, whose credentials are a single token68 (RFC 9110, 11.2). */
 static bool lint_is_token(const char *header, const char *value)
 {
 	size_t scheme = strcspn(value, BLANKS);

@@ -16,10 +16,10 @@
 #include "runtime/base/text.h"
 
 #define KEY_PREFIX     "whsec_"
-#define KEY_BYTES_MIN  24u /* as Standard Webhooks has it */
+#define KEY_BYTES_MIN  24u /* the minimum of the Standard Webhooks specification */
 #define ITEMS_MAX      16u
 #define HEADER_MAX     8192u
-#define WORD_CHARS_MIN 8u /* a shorter one in front of another is a scheme or a name */
+#define WORD_CHARS_MIN 8u /* a shorter word before another is a scheme or a name, not a secret */
 #define BETWEEN_WORDS  " \t,;=:\""
 
 /* ---- reading ---- */
@@ -78,7 +78,8 @@ static const char *secrets_read_header(const struct cmd_config_line *line, struc
 	return NULL;
 }
 
-/* Any other property could break an outlet's guarantees, or lead it past the allowlist. */
+/* Allows only safe properties: others could break an outlet's guarantees or bypass the
+ * allowlist. */
 static bool secrets_is_kafka_property(struct rt_bytes name)
 {
 	static const char *const others[] = {"batch.size", "client.id", "compression.codec",
@@ -147,7 +148,7 @@ static const char *secrets_read_item(struct td_secrets *secrets, const struct cm
 	for (uint32_t i = 0; key && i < secrets->count; i++) {
 		if (secrets->items[i].key_size > 0 &&
 			strcmp(secrets->items[i].text, line->value) == 0) {
-			return NULL; /* The same key twice signs once. */
+			return NULL; /* A duplicate key is ignored. */
 		}
 	}
 	RT_ARRAY_GROW(secrets->items, secrets->cap, secrets->count + 1);
@@ -267,7 +268,8 @@ static bool secrets_can_be_sent(const struct td_secrets *secrets, const struct t
 	return false;
 }
 
-/* The destination is not shown: a secret in the wrong line can look like a host name. */
+/* Warns of likely mistakes. Omits the destination, since a misplaced secret can look like a
+ * host. */
 static void secrets_warn_of_slips(struct td_secrets_file *file)
 {
 	file->warning = (struct rt_errinfo){0};
@@ -359,9 +361,10 @@ void td_secrets_file_refresh(struct td_secrets_file *file)
 	}
 }
 
-/* ---- those of a destination ---- */
+/* ---- the secrets of one destination ---- */
 
-/* Under an entry such as HOST:* the forgotten port shows only when a request is made. */
+/* Warns if a request goes to a host that has secrets, but only for ports 80 and 443. With an
+ * allowlist entry such as HOST:*, a forgotten port cannot be detected until a request is made. */
 static void secrets_warn_of_other_port(struct td_secrets_file *file, const struct td_target *target)
 {
 	for (struct td_secrets *at = file->first; at != NULL; at = at->next) {
@@ -382,7 +385,8 @@ static void secrets_warn_of_other_port(struct td_secrets_file *file, const struc
 struct td_secrets *td_secrets_acquire(struct td_secrets_file *file, const struct td_target *target)
 {
 	struct td_secrets *secrets = file->first;
-	/* An address in another form, of NAT64 or 6to4, leads over other machines. */
+	/* The address must match exactly: its NAT64 or 6to4 form is routed through other
+	 * machines. */
 	while (secrets != NULL &&
 		!(td_target_covers(&secrets->to, target) &&
 			memcmp(&secrets->to.ip, &target->ip, sizeof(target->ip)) == 0)) {
@@ -412,7 +416,7 @@ void td_secrets_release(struct td_secrets *secrets)
 	free(secrets);
 }
 
-/* How many bytes at the beginning of the text stand for this character. 0: they do not. */
+/* Returns how many bytes at the start of `text` encode `wanted`, plain or escaped; 0 if none do. */
 static size_t secrets_match_char(const char *text, size_t size, unsigned char wanted)
 {
 	char forms[3][8];
@@ -431,7 +435,7 @@ static size_t secrets_match_char(const char *text, size_t size, unsigned char wa
 	return (unsigned char)text[0] == wanted;
 }
 
-/* Likewise for a word. */
+/* Like secrets_match_char, for a whole word. With `cut`, the text may end inside the word. */
 static size_t secrets_match(const char *text, size_t size, struct rt_bytes word, bool cut)
 {
 	size_t at = 0, matched = 0;
@@ -457,7 +461,7 @@ static bool secrets_mask_word(struct rt_bytes word, char *text, size_t size, boo
 	return found;
 }
 
-/* A receiver may give back the token without its scheme, or one cookie of several. */
+/* Also masks each word: a receiver may echo a token without its scheme, or a single cookie. */
 static bool secrets_mask_value(const char *value, char *text, size_t size, bool cut)
 {
 	bool found = secrets_mask_word(rt_bytes_str(value), text, size, cut);

@@ -99,7 +99,7 @@ static void effect_stats_print_row(const struct td_stats_row *row, struct pr_buf
 	pr_buffer_str(out, "}");
 }
 
-/* Those with an open breaker first, then those with work. */
+/* Prints the destinations with an open breaker first, then those with tasks, then the rest. */
 static void effect_stats_print_rows(const struct td_effect_stats *stats, struct pr_buffer *out)
 {
 	uint32_t shown = 0;

@@ -10,8 +10,8 @@
 
 #define PREFIXES_MAX 5u
 #define IDLE_MAX     4096u
-#define UNUSED_MS    900000u /* longer than the pause between two tries of an effect */
-#define HEALTHY_MS   60000u  /* how long a response speaks for the prefixes of its URL */
+#define UNUSED_MS    900000u /* longer than the backoff between two attempts of an effect */
+#define HEALTHY_MS   60000u  /* how long a response keeps the prefixes of its URL healthy */
 
 /* ---- the tree ---- */
 
@@ -61,7 +61,7 @@ static void path_leave_idle(struct td_path *path)
 	}
 }
 
-/* A path is idle while it has neither tasks nor children. */
+/* Adds the path to an idle list if it has neither tasks nor children. */
 static void path_note_idle(struct td_paths *paths, struct td_path *path)
 {
 	if (path->parent != NULL && path->tasks == 0 && LIST_EMPTY(&path->children)) {
@@ -218,7 +218,7 @@ void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms)
 	}
 }
 
-/* Returns true if a failure behind a connection counts at `path`. child: NULL at the exact URL. */
+/* Returns true if a failure after connecting counts at `path`. `child` is NULL at the exact URL. */
 static bool path_takes_blame(struct td_path *path, struct td_path *child, uint64_t now_ms)
 {
 	if (child == NULL) {

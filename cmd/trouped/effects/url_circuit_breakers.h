@@ -7,7 +7,8 @@
  * A failure to connect counts at the root, which stands for the whole destination. Any other
  * failure counts at its exact URL. It also counts at a prefix, once for each child, if nothing
  * below that prefix has responded within a minute; this catches URLs that contain an id and are
- * used only once. A child that several effects share is left to its own breaker.
+ * used only once. The failures of a child that several effects share do not open its parent's
+ * breaker.
  *
  * Threads:  one. The caller passes the time.
  * Limits:   of the paths that have no task, 4,096 healthy and 4,096 failing ones are remembered.

@@ -13,10 +13,11 @@
 #include "runtime/base/assert.h"
 
 #define COOKIE       "troupe-token"
-#define SECURE       "__Host-" /* browsers take such a cookie only by https, and of this very host */
+/* browsers accept such a cookie only over https and for this exact host */
+#define SECURE       "__Host-"
 #define COOKIE_CHARS 32u
 
-/* ---- where the token stands ---- */
+/* ---- finding the token ---- */
 
 /* Puts the port into the cookie's name. Browsers do not separate cookies by port, and the node at
  * another port may belong to another cluster. */
@@ -62,8 +63,9 @@ static struct rt_bytes cookie_find(const struct td_request *request, bool secure
 	return (struct rt_bytes){0};
 }
 
-/* A proxy or the application may have an Authorization of its own, beside the cookie. Without TLS
- * here, a proxy in front may speak it. */
+/* Finds the token in Authorization, or else in the cookie, since Authorization may belong to a
+ * proxy or the application. The secure cookie counts even without TLS, which a proxy may have
+ * terminated. */
 static void http_auth_find_token(struct td_request *request)
 {
 	struct td_http_identity *identity = &request->identity;
@@ -109,7 +111,7 @@ static char *http_auth_other_cookies(struct td_request *request, const char *res
 	return size == 0 ? NULL : others + 2;
 }
 
-/* Lines that differ are joined, as RFC 9110, 5.3 says; lines that hold a token are left out. */
+/* Joins header lines that differ (RFC 9110, 5.3), and leaves out lines that contain a token. */
 const char *td_http_auth_redacted_header(struct td_request *request, const char *name)
 {
 	bool cookie = strcasecmp(name, "Cookie") == 0, differ = false;
@@ -131,7 +133,7 @@ const char *td_http_auth_redacted_header(struct td_request *request, const char 
 			       : NULL;
 }
 
-/* ---- refusals ---- */
+/* ---- rejections ---- */
 void td_http_auth_challenge(struct td_request *request, int status)
 {
 	troupe_http_header(&request->http, "WWW-Authenticate",
@@ -182,10 +184,11 @@ bool td_http_auth_may(const struct td_request *request, uint32_t kind, const cha
 	return td_auth_may(request->server->options.auth, &request->identity.caller, &in);
 }
 
-/* ---- who ---- */
+/* ---- identifying the caller ---- */
 
-/* Browsers send Sec-Fetch-Site by https and on loopback, and Origin with every write. False: it is
- * known to come from a page of somebody else, or writes and does not say. */
+/* The CSRF check. Returns false if the request comes from a page of another origin, or is a write
+ * of unknown origin. Browsers send Sec-Fetch-Site over https and on loopback, and Origin with every
+ * write. */
 static bool http_auth_check_page(struct td_request *request)
 {
 	const char *site = request->head.known[TD_HEADER_FETCH_SITE];
@@ -248,7 +251,7 @@ bool td_http_authenticate(struct td_request *request)
 	if (http_auth_check_token(request, &refusal)) {
 		return true;
 	}
-	/* Every token may ask which types there are; an invitation may not. */
+	/* This call is permitted for every token except an invitation. */
 	bool good = refusal.code == TROUPE__CODE__CODE_OK &&
 		    td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "");
 	td_http_conn_set_trusted(request->conn, good || !required);
@@ -301,7 +304,7 @@ void td_login_show(struct td_request *request)
 {
 	struct pr_buffer text = {0};
 	td_auth_describe(request->server->options.auth, &request->identity.caller, &text);
-	text.size--; /* its bracket */
+	text.size--; /* removes the closing brace */
 	if (request->identity.refusal != NULL) {
 		pr_buffer_str(&text, ",\"refusal\":");
 		pr_buffer_json_string(&text, rt_bytes_str(request->identity.refusal));

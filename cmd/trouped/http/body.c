@@ -47,13 +47,12 @@ static void begin_gzip(struct td_request *request)
 	}
 }
 
-/* Two names of the same. */
 static bool is_gzip(const char *coding)
 {
 	return strcasecmp(coding, "gzip") == 0 || strcasecmp(coding, "x-gzip") == 0;
 }
 
-/* The body of a route that reads none is neither kept nor unpacked. */
+/* Returns false if the request has a response already or its route reads no body. */
 static bool body_is_wanted(const struct td_request *request)
 {
 	const struct td_route *route = request->match.route;
@@ -112,7 +111,7 @@ static void body_unpack(struct td_request *request, const char *data, size_t siz
 	gzip->next_in = (Bytef *)(uintptr_t)data;
 	gzip->avail_in = (uInt)size;
 	do {
-		if (request->body.unpacked) { /* another member follows */
+		if (request->body.unpacked) { /* another gzip member follows */
 			(void)inflateReset(gzip);
 		}
 		gzip->next_out = (Bytef *)out;
@@ -139,7 +138,8 @@ bool td_body_feed(struct td_request *request, const char *data, size_t size)
 		return false;
 	}
 	if (!body_is_wanted(request) || request->body.too_large) {
-		return true; /* A body that has a length is read to its end, which is near. */
+		/* A body with a Content-Length is bounded, so it is read and discarded. */
+		return true;
 	}
 	if (request->body.files != NULL) {
 		td_files_feed(request, data, size);

@@ -32,7 +32,7 @@ bool td_content_type_is_json(const char *type);
 
 /* ---- upload.c: bodies that are written to files ---- */
 /* Creates a temporary file in `dir`. Returns its descriptor, or -1 with errno set. `flags` is
- * O_TMPFILE for an anonymous file. Where the file system lacks those (overlayfs, NFS; flags of 0
+ * O_TMPFILE for an anonymous file. If the file system lacks O_TMPFILE (overlayfs, NFS; flags of 0
  * simulate that), the file gets a name, and *out_path is set to the path to remove at the end. A
  * route that keeps the file has given it another name by then. */
 int td_files_open(const char *dir, int flags, char **out_path);

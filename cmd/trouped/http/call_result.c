@@ -34,10 +34,10 @@ static int answer_status_of(uint32_t code)
 		return 503; /* nothing was written */
 	case TROUPE__CODE__CODE_UNKNOWN:
 	case TROUPE__CODE__CODE_TIMEOUT:
-		return 504; /* it may have been */
+		return 504; /* the command may have been written */
 	case TROUPE__CODE__CODE_TOO_LARGE:
 		return 413;
-	case TROUPE__CODE__CODE_GONE: /* the position is of another past of this store */
+	case TROUPE__CODE__CODE_GONE: /* the position belongs to another history of this store */
 		return 410;
 	case TROUPE__CODE__CODE_UNAUTHENTICATED:
 		return 401;
@@ -82,7 +82,7 @@ void td_answer_invalid(struct td_request *request, const char *text, char *out_f
 	ac_exchange_invalid(&request->http, of_header ? "X-Depends-On" : out_field, text);
 }
 
-/* 409, as it was promised for If-Match; 412 where the client wants something new. */
+/* Responds with 409, as documented for If-Match, or with 412 for If-None-Match: *. */
 static void respond_conflict(struct td_request *request)
 {
 	char text[80];
@@ -100,7 +100,7 @@ void td_answer_reused(struct td_request *request)
 	troupe_http_respond_text(&request->http, 422, NULL, text, sizeof(text) - 1);
 }
 
-/* The command id follows from the key; nobody else has made one like it. */
+/* The command id is derived from the Idempotency-Key, so a reused id means a reused key. */
 static bool is_reused(const struct td_request *request, const char *error)
 {
 	return request->preconditions.keyed &&
@@ -170,7 +170,7 @@ static uint64_t parked_in(struct rt_bytes view)
 	const char *at = left < sizeof(name) || memcmp(end, name, sizeof(name) - 1) != 0
 				 ? NULL
 				 : memmem(end, left, parked, sizeof(parked) - 1);
-	/* A bracket ends the number. */
+	/* The JSON is not NUL-terminated, but its closing brace stops strtoull. */
 	return at == NULL ? 0 : strtoull(at + sizeof(parked) - 1, NULL, 10);
 }
 
@@ -191,7 +191,7 @@ void td_answer_decode(struct td_request *request)
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW) {
 		request->parked = parked_in(out->payload);
 	}
-	/* A Listing is read by its route, and has no position. */
+	/* These system types return a Listing, which the route parses and which has no position. */
 	bool lists = ac_timers_is_call(&request->call.in) || ac_runs_is_call(&request->call.in) ||
 		     rt_bytes_equal(request->call.in.type, rt_bytes_str(AC_CONSUMERS_TYPE));
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {

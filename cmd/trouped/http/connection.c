@@ -13,20 +13,20 @@
 /* A body may take BODY_MS, and a millisecond more for each BODY_RATE bytes that have arrived. */
 #define BODY_MS              10000u
 #define BODY_RATE            16u
-#define RETRY_MS             1000u  /* the least that Retry-After can say */
-#define LINGER_MS            10000u /* at most, for a client that sends before it reads */
+#define RETRY_MS             1000u  /* the shortest delay that Retry-After can express */
+#define LINGER_MS            10000u /* the limit for a client that sends before it reads */
 #define ENDING_MS            1000u  /* the longest timeout during shutdown */
 #define OVERFLOW_MS          250u /* how long an overflow connection waits for its request header */
 #define UNTRUSTED_READ_BYTES 4096u
-/* The light requests in a row after which a connection moves to a shard thread. Moving costs more
- * than it saves a client that makes only one. */
+/* A connection moves to a shard thread after this many consecutive light requests. For a client
+ * that makes only one request, moving costs more than it saves. */
 #define LIGHT_REQUESTS       2u
 
 /* The timeout of each state, or 0 if it has none. */
 static const uint32_t limits_ms[TD_CONN_STATES] = {
 	[TD_CONN_IDLE] = IDLE_MS,
-	[TD_CONN_HEADER] = 5000, /* from its first byte to its last */
-	[TD_CONN_BODY] = 1000,   /* until its progress is checked again */
+	[TD_CONN_HEADER] = 5000, /* from the header's first byte to its last */
+	[TD_CONN_BODY] = 1000,   /* the interval between checks of the body's progress */
 	[TD_CONN_SENDING] = 60000,
 	[TD_CONN_LINGERING] = 2000,
 	[TD_CONN_THROTTLED] = 200,
@@ -70,7 +70,8 @@ void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state s
 	if (conn->state != TD_CONN_CLOSED) {
 		conn->state = state;
 		conn->since_ms = td_http_loop_of(conn)->now_ms;
-		td_net_conn_set_stalled(&conn->base, false); /* so that it goes to the list's end */
+		/* re-adding moves it to the list's end */
+		td_net_conn_set_stalled(&conn->base, false);
 		td_net_conn_set_stalled(&conn->base, state == TD_CONN_SENDING);
 		http_conn_start_timer(conn);
 	}
@@ -147,7 +148,8 @@ void td_http_conn_send(struct td_http_conn *conn, const struct rt_bytes *parts, 
 		at = rt_bytes_put(at, parts[i]);
 	}
 	(void)http_conn_flush(conn);
-	/* A response that exceeds the limit all by itself does not evict the others. */
+	/* Close stalled connections while too much output is buffered. A single response over the
+	 * limit raises the limit, so it evicts no others. */
 	size_t most = size > TD_HELD_MAX ? size + TD_HELD_MAX : TD_HELD_MAX;
 	while (!TAILQ_EMPTY(&loop->stalled) && td_net_loop_holds_too_much(loop, most)) {
 		td_net_conn_close(TAILQ_FIRST(&loop->stalled));
@@ -267,9 +269,9 @@ static bool http_conn_wants_input(const struct td_http_conn *conn)
 	return (parses && !conn->base.unauth.queued) || conn->state == TD_CONN_LINGERING;
 }
 
-/* A connection that wants no input still polls for it, until some arrives. Mostly none does, which
- * saves four system calls for each request. After that it polls for urgent data, only because libuv
- * reports a reset to no handle that polls for nothing. */
+/* Keeps polling for input even while none is wanted, until some arrives. Usually none does, which
+ * saves four system calls for each request. After that, polls for urgent data, only because libuv
+ * does not report a reset to a handle that polls for nothing. */
 static void http_conn_watch(struct td_http_conn *conn, bool input_waits)
 {
 	bool reads = http_conn_wants_input(conn);
@@ -347,8 +349,8 @@ bool td_http_conn_claim_slot(struct td_http_conn *conn, char *why, size_t why_si
 
 static void http_conn_ready(struct td_net_conn *base, int events);
 
-/* Serves what has arrived; closing over unread input would reset the connection anyway. Then
- * responds with 503 if there is still neither a slot nor a request. */
+/* Serves the input that has arrived, since closing with unread input would reset the connection
+ * anyway. Then responds with 503 if the connection is still not admitted and has no request. */
 static void http_conn_reject(struct td_net_conn *base)
 {
 	struct td_http_conn *conn = http_conn_of(base);

@@ -2,26 +2,27 @@
  * connection.h - one HTTP connection (net/net.h): its input and output, the timeout of each state,
  * and the thread that serves it.
  *
- *   IDLE --> HEADER --> BODY --> WAITING --> SENDING --> IDLE, or LINGERING --> CLOSED
- *    | ^                            ^-----------' an event stream
- *    v |
- *  HANDSHAKE, on a port that offers TLS
+ *    IDLE --> HEADER --> BODY --> WAITING --> SENDING --> IDLE, or LINGERING --> CLOSED
+ *     | ^                            ^-----------' an event stream
+ *     v |
+ *   HANDSHAKE, on a port that offers TLS
  *
  * Requests are served one at a time: a pipelined request is not parsed until the previous response
  * has been handed to the kernel. A request that arrives in one piece and whose response fits the
  * socket's buffer costs one recv and one send.
  *
  * A connection is untrusted until it shows a valid token, or, with TLS but no tokens, until its
- * handshake is complete. An untrusted connection stays on the accept loop, and is evicted when
- * slots run out. Its TLS handshake, and all of its requests after the first, wait in the handshake
- * queue.
+ * handshake is complete. An untrusted connection stays on the accept loop, and is evicted when the
+ * connection limit is reached. Its TLS handshake, and all of its requests after the first, wait in
+ * the handshake queue.
  *
  * A trusted connection moves to a shard thread once it has made a few light requests in a row (see
  * http_core.h), and moves back to the accept loop for any other request.
  *
- * An overflow connection waits for its request header, so that an event stream can still get a
- * stream slot and a rejection has the form that the client expects. After a short time, or when
- * there are too many overflow connections, it gets 503 without its request being read.
+ * An overflow connection, accepted over the limit, waits for its request header, so that an event
+ * stream can still be admitted and a rejection has the form that the client expects. After a short
+ * time, or when there are too many overflow connections, it gets 503 without its request being
+ * read.
  *
  * Threads: the thread of the connection's loop.
  * Memory:  buffers exist only while a header is incomplete, requests are pipelined, or the client
@@ -54,7 +55,7 @@ enum td_http_conn_state {
 };
 
 struct td_http_conn {
-	/* The slot is TD_SLOT_NONE while the request is counted as a stream. */
+	/* base.slot is TD_SLOT_NONE while the request is counted as a stream. */
 	struct td_net_conn base;
 	struct td_http_server *server;
 	struct td_request *request; /* NULL between requests */
@@ -62,11 +63,11 @@ struct td_http_conn {
 	/* The token whose fair share the connection counts against, or NULL. */
 	struct td_principal *owner;
 	enum td_http_conn_state state;
-	uint32_t light_requests; /* in a row, including the current one */
+	uint32_t light_requests; /* consecutive light requests, including the current one */
 	bool trusted;
 	bool close_after; /* close after the current response */
 	bool lingers;     /* enter TD_CONN_LINGERING before closing */
-	/* The connection has had its turn. If it is untrusted, its next request waits in the
+	/* A request was served. If the connection is untrusted, its next request waits in the
 	 * handshake queue. */
 	bool served_once;
 	/* When the state began, and when the timer fires (UINT64_MAX if it is not running). */
@@ -78,8 +79,8 @@ struct td_http_conn {
 	 * so far. */
 	uint64_t began_ms, last_read_ms, body_bytes;
 	struct pr_buffer in;
-	/* The bytes of `in` consumed, and the bytes after those that were already searched for the
-	 * header's end. */
+	/* How many bytes of `in` are consumed, and how many further bytes were already searched for
+	 * the header's end. */
 	size_t taken, looked;
 };
 
@@ -89,7 +90,7 @@ void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state s
 void td_http_conn_set_trusted(struct td_http_conn *conn, bool trusted);
 /* Returns false if the connection's file descriptor is one of those reserved for the store. */
 bool td_http_conn_fd_allowed(const struct td_http_conn *conn);
-/* Claims a slot for an overflow connection. Returns true if the connection has a slot. Otherwise
+/* Tries to admit an overflow connection. Returns true if the connection is admitted. Otherwise
  * writes the reason to `why`. */
 bool td_http_conn_claim_slot(struct td_http_conn *conn, char *why, size_t why_size);
 
@@ -106,8 +107,8 @@ bool td_http_conn_throttle(struct td_http_conn *conn);
 /* Call it last, after a call has completed. Processes the pipelined input, and then polls or moves
  * the connection. Frees a connection that is closed and has no request. */
 void td_http_conn_continue(struct td_http_conn *conn);
-/* Shortens the timeouts of all connections of the accept loop, for shutting down. A td_net_run
- * function. */
+/* Shortens the timeouts of all connections of the accept loop, for shutting down. Call it through
+ * td_net_run. */
 void td_http_conn_begin_closing(struct td_net_loop *accept_loop, void *arg);
 
 #endif

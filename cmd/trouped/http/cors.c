@@ -7,7 +7,8 @@
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
 
-/* The wildcard covers the headers of applications; the names are for browsers that lack it. */
+/* The wildcard exposes applications' headers; the names are for browsers without wildcard
+ * support. */
 #define EXPOSED                                                                        \
 	"ETag, Location, Allow, Retry-After, WWW-Authenticate, X-Position, X-Parked, " \
 	"Idempotent-Replayed, *"
@@ -29,14 +30,16 @@ void td_cors_begin(struct td_request *request)
 	struct td_cors *cors = &request->cors;
 	*cors = (struct td_cors){0};
 	if (origin == NULL) {
-		/* Images, scripts, frames and links send none. A prefetch may not even name its site. */
+		/* Images, scripts, frames and links send no Origin. A prefetch may even send
+		 * Sec-Fetch-Site: none. */
 		cors->foreign = cors_header_is(head, TD_HEADER_FETCH_SITE, "cross-site") ||
 				cors_header_is(head, TD_HEADER_FETCH_SITE, "same-site") ||
 				(cors_header_is(head, TD_HEADER_FETCH_SITE, "none") &&
 					td_fields_find(head->headers, "Sec-Purpose") != NULL);
 		return;
 	}
-	/* Behind a proxy that replaces Host, only the browser knows that a page is the node's. */
+	/* Behind a proxy that rewrites Host, only Sec-Fetch-Site shows that a page is the
+	 * node's. */
 	bool own = td_origins_same(origin, head->known[TD_HEADER_HOST]) ||
 		   (cors_reads(head) && cors_header_is(head, TD_HEADER_FETCH_SITE, "same-origin"));
 	cors->allowed = td_origins_find(&request->server->options.origins, origin);
@@ -61,7 +64,7 @@ static bool cors_admit_host(struct td_request *request, const char *host)
 	if (host == NULL || td_origins_allow_host(&options->origins, host, sender)) {
 		return true;
 	}
-	/* Load balancers probe under names of their own. */
+	/* Load balancers send health checks with a Host header of their own. */
 	if (!sender.browser && td_health_is_path(request->path)) {
 		request->cors.unknown_host = true;
 		return true;
@@ -136,8 +139,8 @@ bool td_cors_admit(struct td_request *request)
 	if (!request->cors.foreign || td_auth_required(request->server->options.auth)) {
 		return true;
 	}
-	/* A link may lead here: its page cannot read the response, and td_http_submit_call lets it send
-	 * no command. */
+	/* Allow navigation by a link: the linking page cannot read the response, and
+	 * td_http_submit_call rejects any command. */
 	return (cors_reads(head) && cors_header_is(head, TD_HEADER_FETCH_DEST, "document")) ||
 	       cors_reject(request);
 }

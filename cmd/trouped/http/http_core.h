@@ -68,7 +68,7 @@ struct td_http_server {
 	struct td_ready_cache {
 		uint64_t at_ms;
 		bool ready;
-		/* The last result of /health/ready, for each role that can be asked for. */
+		/* The last result of /health/ready, for each role that a probe can name. */
 	} ready_cache[3];
 	/* Scratch space of sse.c. */
 	struct ac_codec codec;
@@ -103,9 +103,9 @@ void td_http_loop_clear(struct td_net_loop *base);
 
 struct td_request *td_http_request_acquire(struct td_http_conn *conn);
 void td_http_request_release(struct td_request *request);
-/* Authorizes request->call and submits it; all calls to the node go through here. The result
- * arrives by td_request_answered from a later post. If `own` is true, the call runs with the
- * server's own permissions, and its response must not be shown to the client. */
+/* Authorizes request->call and submits it; all calls to the node go through here. The result is
+ * posted to the connection's thread later, which calls td_request_answered. If `own` is true, the
+ * call runs with the server's own permissions, and its response must not be shown to the client. */
 void td_http_submit_call(struct td_request *request, bool own);
 /* Puts the request into TD_CALLING, and prepares request->call as a handle for an asynchronous
  * result, without submitting it. The component that receives it must run its `done` exactly once,

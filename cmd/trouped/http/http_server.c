@@ -19,9 +19,9 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
-#define IDLE_REQUESTS      2048u /* the most that one loop keeps for reuse */
+#define IDLE_REQUESTS      2048u /* the most request structs that one loop keeps for reuse */
 #define ARENA_BYTES        2048u
-#define HANDSHAKE_QUEUE_NS (5 * RT_NS_PER_MS) /* the most in one loop iteration */
+#define HANDSHAKE_QUEUE_NS (5 * RT_NS_PER_MS) /* the time limit for each loop iteration */
 
 /* ---- calls ---- */
 
@@ -30,8 +30,8 @@ static bool http_server_needs_accept_loop(const struct td_request *request)
 	return request->conn->light_requests == 0 || request->server->net.stopping;
 }
 
-/* Runs the request's next step, if its connection is served on this thread. Otherwise the post
- * follows the connection, or waits until the connection has finished moving or closing. */
+/* Runs the request's next step if its connection is served on this thread. Otherwise posts the
+ * request to the connection again, to run once the connection has finished moving or closing. */
 static void http_server_deliver(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_request *request = RT_CONTAINER(post, struct td_request, post);
@@ -55,7 +55,7 @@ static void http_server_deliver(struct rt_thread *here, struct rt_post *post)
 	td_http_conn_continue(conn);
 }
 
-/* Runs on any thread, also inside td_http_submit_call. */
+/* The `done` callback of all calls. Runs on any thread, possibly inside td_http_submit_call. */
 static void http_server_finished(struct ac_call *call)
 {
 	struct td_request *request = call->owner;
@@ -99,7 +99,7 @@ void td_http_submit_call(struct td_request *request, bool own)
 		http_server_finished(call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 		   !request->identity.trusted_origin) {
-		/* An application may write at a GET, which any page can have a browser send. */
+		/* Prevents CSRF: a route may write on a GET, which any web page can trigger. */
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN, TD_NOT_OUR_PAGE);
 		http_server_finished(call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && request->cors.foreign &&
@@ -175,9 +175,9 @@ void td_http_loop_clear(struct td_net_loop *base)
 	pr_buffer_clear(&loop->head_text);
 }
 
-/* Serves the handshake queue for as long as the accept loop's sockets took in this iteration, up to
- * a limit. So a busy loop still lets new clients in, and a flood of them delays its requests only a
- * little. */
+/* Serves the handshake queue for as long as the accept loop spent on its sockets in this iteration,
+ * up to a limit. So a busy loop still admits new clients, and a flood of new clients delays other
+ * requests only a little. */
 static void http_server_serve_handshakes(uv_check_t *after_poll)
 {
 	struct td_http_server *server = RT_CONTAINER(after_poll, struct td_http_server, after_poll);
@@ -351,7 +351,7 @@ void td_http_server_close(struct td_http_server *server)
 		return;
 	}
 	td_http_server_stop(server);
-	/* This completes the calls that wait for events of other nodes. */
+	/* Closing the client completes the calls that wait for events of other nodes. */
 	troupe_client_close(server->elsewhere);
 	td_net_stop_accepting(&server->net);
 	if (server->net.running) {

@@ -7,7 +7,7 @@
 #include "proto/json_errors.h"
 #include "runtime/base/hash.h"
 
-#define INVALID_MAX 16u /* fields that are named */
+#define INVALID_MAX 16u /* the most invalid fields that a response names */
 
 static bool json_body_report(void *arg, const char *text)
 {

@@ -5,14 +5,14 @@
 #include "cmd/trouped/http/route_groups.h"
 #include "proto/troupe.pb-c.h"
 
-/* The first route indexes of the counters; the router's routes follow. */
+/* The counters' first route indexes are fixed; the router's routes start at FIRST_ROUTE. */
 enum {
 	NO_ROUTE,
 	PAGE,
 	FIRST_ROUTE
 };
 
-/* ---- on the thread of the metrics ---- */
+/* ---- callbacks on the metrics thread ---- */
 static void http_metrics_status(void *arg, struct ac_call *call)
 {
 	const struct td_http_server_options *options = &((struct td_http_server *)arg)->options;
@@ -57,7 +57,7 @@ uint64_t td_http_server_busy(const struct td_http_server *server)
 	       metrics->unrouted;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 void td_http_metrics_init(struct td_http_server *server)
 {
 	struct td_http_metrics *metrics = &server->metrics;
@@ -146,7 +146,8 @@ static void http_metrics_respond(struct td_request *request, enum td_metrics_for
 		td_http_auth_forbid(request, "status");
 	} else {
 		struct ac_call *call = td_http_deferred_call(request);
-		call->in.kind = TROUPE__KIND__KIND_PING; /* its answer changes nothing here */
+		/* a kind whose response has no side effects here */
+		call->in.kind = TROUPE__KIND__KIND_PING;
 		td_metrics_ask(request->server->metrics.metrics, form, call);
 	}
 }

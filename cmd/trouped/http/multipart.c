@@ -5,8 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
-/* Of `word; a=b; c="d"` the value of one name; "": it has none, or one that is too long. A
- * backslash is a letter, as browsers send it. */
+/* Copies the value of the parameter `name` from a line like `word; a=b; c="d"`. Writes "" if it is
+ * missing or too long. A backslash is not an escape, since browsers send it literally. */
 static void multipart_parameter(const char *line, const char *name, char *out, size_t room)
 {
 	out[0] = '\0';
@@ -27,7 +27,7 @@ static void multipart_parameter(const char *line, const char *name, char *out, s
 	}
 }
 
-/* Its first boundary may come without a line before it. False: the type names none. */
+/* Takes the boundary from `type`, or returns false. The first boundary needs no CR LF before it. */
 static bool multipart_set_border(struct td_multipart *form, const char *type)
 {
 	memcpy(form->boundary, "\r\n--", 4);
@@ -51,7 +51,8 @@ static bool multipart_give(struct td_multipart *form, const char *data, size_t s
 	       form->callbacks.content(form->callbacks.arg, data, size);
 }
 
-/* Up to the next boundary. Its only CR is its first byte, so no two tries overlap. */
+/* Consumes content up to the next boundary. A boundary has a CR only as its first byte, so partial
+ * matches cannot overlap. */
 static bool multipart_content(
 	struct td_multipart *form, const char *data, size_t size, size_t *out_taken)
 {
@@ -80,7 +81,7 @@ static bool multipart_content(
 	return multipart_give(form, data, *out_taken);
 }
 
-/* The value of a header of the part; name: with the CR LF before and the colon behind it. */
+/* Returns the value of a part's header, or "". `name` has the form "\r\nname:". */
 static const char *multipart_line(const struct td_multipart *form, const char *name)
 {
 	const char *line = strcasestr(form->header, name);
@@ -110,7 +111,7 @@ static bool multipart_begin_part(struct td_multipart *form)
 	return form->callbacks.part(form->callbacks.arg, form->name, filename);
 }
 
-/* After the last boundary: the form's, or that of several files. */
+/* Handles a closing boundary, which ends either the form or a nested multipart/mixed part. */
 static enum td_multipart_state multipart_end(struct td_multipart *form)
 {
 	if (form->outer[0] == '\0') {
@@ -122,7 +123,8 @@ static enum td_multipart_state multipart_end(struct td_multipart *form)
 	return TD_MULTIPART_PREAMBLE;
 }
 
-/* A byte of the boundary's line or of the headers, which are kept from its CR LF on. */
+/* Consumes one byte after a boundary. The part's headers are buffered with the CR LF before
+ * them. */
 static bool multipart_header(struct td_multipart *form, char c)
 {
 	if (form->header_size == 0 && (c == ' ' || c == '\t')) {

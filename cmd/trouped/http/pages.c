@@ -12,12 +12,13 @@
 
 #define PAGES "cmd/trouped/http/web/"
 
-/* Pages show what anybody may have written, so they run and load nothing but each other. */
+/* Pages show untrusted data, so the Content-Security-Policy lets them load only this node's
+ * files. */
 #define POLICY                                                                      \
 	"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " \
 	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-/* pages.inc is made by the build: a line PAGE(number, "name") for each file. */
+/* The build generates pages.inc, which has a line PAGE(number, "name") for each file. */
 #define PAGE(number, name)                                                                  \
 	__asm__(".section .rodata\n.balign 16\ntd_page_" #number ":\n.incbin \"" PAGES name \
 		"\"\ntd_page_end_" #number ":\n.byte 0\n.previous\n");                      \
@@ -50,7 +51,8 @@ static const char *pages_type_of(const char *name)
 	return "application/octet-stream";
 }
 
-/* With --routes alone their pages stay, and say why they cannot be used. */
+/* If only --routes excludes the examples, their pages are still served and explain why they
+ * fail. */
 bool td_pages_have_examples(const struct td_http_server *server)
 {
 	const struct ac_registry *registry = server->options.registry;
@@ -74,7 +76,7 @@ static bool pages_is_of_example(const struct page *page)
 
 static const struct page *pages_find(const char *path)
 {
-	const char *name = path + 1; /* behind the slash */
+	const char *name = path + 1; /* skips the leading slash */
 	name = name[0] == '\0' ? "index" : name;
 	size_t size = strlen(name);
 	for (const struct page *page = pages; page->name != NULL; page++) {
@@ -99,7 +101,7 @@ bool td_pages_show(struct td_request *request, const char *path)
 	size_t size = (size_t)(page->end - page->begin);
 	snprintf(tag, sizeof(tag), "\"%016llx\"", (unsigned long long)rt_hash(page->begin, size));
 	troupe_http_header(http, "ETag", tag);
-	troupe_http_header(http, "Cache-Control", "no-cache"); /* ask whether it has changed */
+	troupe_http_header(http, "Cache-Control", "no-cache"); /* always revalidate */
 	troupe_http_header(http, "Content-Security-Policy", POLICY);
 	troupe_http_header(http, "X-Content-Type-Options", "nosniff");
 	troupe_http_header(http, "Referrer-Policy", "no-referrer");

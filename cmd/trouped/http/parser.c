@@ -39,11 +39,11 @@ static const struct {
 };
 #undef NAME
 
-/* What is known while the header is read. */
+/* The state that http-parser's callbacks share. */
 struct reading {
 	struct td_parser *head;
 	struct rt_arena *arena;
-	struct td_field *last; /* header */
+	struct td_field *last; /* the last header parsed */
 	uint32_t lengths, codings, hosts;
 	size_t path_size;
 	bool ended;
@@ -93,7 +93,7 @@ size_t td_parser_head_size(const char *bytes, size_t size, size_t looked)
 	return size > TD_HEAD_MAX ? TD_HEAD_MAX + 1 : 0;
 }
 
-/* A zero follows the text. */
+/* Rejects control characters, folded lines and bare CR or LF. `text` must be NUL-terminated. */
 static void parser_check_lines(struct td_parser *head, const char *text, size_t size)
 {
 	for (size_t i = 0; i < size; i++) {
@@ -110,7 +110,7 @@ static void parser_check_lines(struct td_parser *head, const char *text, size_t 
 	}
 }
 
-/* ---- what the library finds; it is given all at once, so each comes in one piece ---- */
+/* ---- http-parser's callbacks; it gets the whole header at once, so no item is split ---- */
 static int parser_on_path(http_parser *parser, const char *at, size_t size)
 {
 	struct reading *reading = parser->data;
@@ -127,7 +127,7 @@ static int parser_on_name(http_parser *parser, const char *at, size_t size)
 	if (parser_token(name, size) != size) {
 		parser_bad_request(reading->head, "the name of a header is malformed");
 	}
-	name[size] = '\0'; /* the colon, which the library is done with */
+	name[size] = '\0'; /* overwrites the colon, which http-parser has already consumed */
 	*header = (struct td_field){.name = name, .value = name + size};
 	*(reading->last == NULL ? &reading->head->headers : &reading->last->next) = header;
 	reading->last = header;
@@ -153,7 +153,7 @@ static int parser_on_value(http_parser *parser, const char *at, size_t size)
 static int parser_on_headers(http_parser *parser)
 {
 	((struct reading *)parser->data)->ended = true;
-	parser->upgrade = 0; /* a wish that may be passed over */
+	parser->upgrade = 0; /* a server may ignore an Upgrade request */
 	return 0;
 }
 
@@ -169,7 +169,7 @@ static int parser_on_end(http_parser *parser)
 	return 0;
 }
 
-/* ---- line and headers ---- */
+/* ---- the request line and headers ---- */
 static void parser_validate(struct reading *reading)
 {
 	struct td_parser *head = reading->head;
@@ -223,7 +223,7 @@ static void parser_reject_twice(struct reading *reading, enum td_header header)
 		reading->head, RT_MUST(rt_arena_copy(reading->arena, text, (size_t)size)));
 }
 
-/* Fills front->known. Each list is joined once, however many lines it has. */
+/* Fills head->known. Each list-valued header is joined only once, however many lines it has. */
 static void parser_collect(struct reading *reading)
 {
 	struct td_parser *head = reading->head;
@@ -245,7 +245,7 @@ static void parser_collect(struct reading *reading)
 	}
 }
 
-/* How the body comes, of headers that were found good. */
+/* Determines the body's framing from the validated headers, and checks their size. */
 static void parser_frame(struct reading *reading, size_t size)
 {
 	struct td_parser *head = reading->head;
@@ -331,7 +331,7 @@ void td_parser_read_head(
 	}
 	text[method] = '\0';
 	head->method = text;
-	/* Which methods there are is for the routes to say; a request is read alike with each. */
+	/* The router decides which methods exist, so http-parser is always given POST. */
 	http_parser_init(&head->parser, HTTP_REQUEST);
 	head->parser.data = &reading;
 	(void)http_parser_execute(&head->parser, &settings, "POST ", 5);

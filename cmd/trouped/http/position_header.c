@@ -7,9 +7,9 @@
 
 #define TOKENS_MAX 64u
 
-/* ---- written ---- */
+/* ---- writing ---- */
 
-/* What stands in a header and in a list as it is; a colon is where the number begins. */
+/* Returns true if the byte needs no %XX escape. A colon needs one, since it starts the number. */
 static bool xposition_is_plain(uint8_t byte)
 {
 	return byte > ' ' && byte < 0x7f && strchr("%,:\"\\", byte) == NULL;
@@ -37,7 +37,7 @@ void td_position_write(
 	pr_buffer_number(out, seq);
 }
 
-/* ---- read ---- */
+/* ---- parsing ---- */
 void td_position_begin(struct td_position *position, const char *text)
 {
 	memset(position, 0, sizeof(*position));
@@ -69,7 +69,7 @@ static struct rt_bytes without_blanks(struct rt_bytes item)
 	return item;
 }
 
-/* Where the digits begin that follow the last colon; size: there is none. */
+/* Returns the index of the digits after the item's last colon, or item.size if there are none. */
 static size_t xposition_number_at(struct rt_bytes item)
 {
 	size_t at = item.size;
@@ -79,8 +79,8 @@ static size_t xposition_number_at(struct rt_bytes item)
 	return at > 0 && item.data[at - 1] == ':' ? at : item.size;
 }
 
-/* How much of the text the next item has, up to its comma. Behind an entity that has no number yet
- * the comma is one of its id: so it was written once. */
+/* Returns the size of the next item, up to its comma. A comma between TYPE| and :SEQ belongs to the
+ * id, because older releases did not escape commas. */
 static size_t item_size(struct rt_bytes text)
 {
 	bool entity = false;
@@ -108,8 +108,8 @@ static struct rt_bytes xposition_take_item(struct rt_bytes *rest)
 	return item;
 }
 
-/* Without its %XX, to `out`. A % that begins none stands for itself, as it did once. False: longer
- * than any name. */
+/* Percent-decodes `text` into `out`. A % that starts no escape is literal, as older releases wrote
+ * it. Returns false if the name is empty or too long. */
 static bool read_name(struct rt_bytes text, char *out, size_t room, struct rt_bytes *name)
 {
 	size_t size = 0;
@@ -143,7 +143,7 @@ static bool read_event(struct td_position *position, struct rt_bytes item, size_
 		       &position->id);
 }
 
-/* A feed's token, of as many shards as there can be. */
+/* Adds the offsets of a feed position token, which may cover up to SH_SHARDS_MAX shards. */
 static bool add_token(struct td_position *position, struct rt_bytes item)
 {
 	uint64_t offsets[SH_SHARDS_MAX];

@@ -16,7 +16,8 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define LOOKUPS_PER_CALL 16u /* so many count as one call against the token's rate */
+/* this many lookups count as one call against the token's rate limit */
+#define LOOKUPS_PER_CALL 16u
 
 static bool lookup_may_know(const struct td_request *request, const struct td_position *position)
 {
@@ -71,7 +72,7 @@ static void lookup_end(struct td_request *request, struct rt_bytes *out)
 	*out = rt_bytes_of(rt_arena_copy(&request->arena, token, strlen(token)), strlen(token));
 }
 
-/* Resolves the header's next item. Returns what td_lookup does. */
+/* Resolves the header's next item. The result has the same meaning as that of td_lookup. */
 static bool lookup_go_on(struct td_request *request, const char *header, struct rt_bytes *out)
 {
 	switch (td_position_next(request->positions.looking)) {

@@ -11,13 +11,14 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* No entity reaches this sequence number, so a command that expects it is told the real one. */
+/* No entity reaches this sequence number, so a command that expects it gets a conflict that reports
+ * the actual number. */
 #define NEVER (UINT64_C(1) << 62)
 
-/* ---- who it is ---- */
+/* ---- the command id ---- */
 
-/* The same key with the same method and path is the same request. Two hashes: the second is of the
- * same text behind the first. */
+/* Hashes the method, path and key, which together identify a request, to 128 bits. The second word
+ * is the hash of the first word followed by the same text. */
 static void preconditions_hash_key(struct td_request *request, const char *method, const char *path,
 	const char *key, uint64_t words[2])
 {
@@ -30,7 +31,8 @@ static void preconditions_hash_key(struct td_request *request, const char *metho
 	words[1] = rt_hash(text, size);
 }
 
-/* A variable that was not set leaves a key without text, which would make one request of all. */
+/* An unset variable in a client yields an empty key, which would make all requests look like
+ * retries. */
 static bool idempotency_key_has_text(const char *key)
 {
 	return key[strspn(key, " \t\"")] != '\0';
@@ -41,13 +43,13 @@ static void preconditions_identify(struct td_request *request, const char *metho
 	const char *key = request->head.known[TD_HEADER_IDEMPOTENCY_KEY];
 	struct rt_random *random = &td_http_loop_of(request->conn)->random;
 	uint64_t words[2] = {rt_random_next(random), rt_random_next(random)};
-	uint8_t version = 0x40; /* random */
+	uint8_t version = 0x40; /* UUID version 4: random */
 	if (key != NULL && request->preconditions.writes && !idempotency_key_has_text(key)) {
 		ac_exchange_invalid(&request->http, "Idempotency-Key",
 			"is empty: give each request a unique key, and reuse it only for retries");
 	} else if (key != NULL) {
 		preconditions_hash_key(request, method, path, key, words);
-		version = 0x80; /* of our own making */
+		version = 0x80; /* UUID version 8: custom */
 		request->preconditions.keyed = request->preconditions.writes;
 	}
 	uint8_t *id = request->command_id;
@@ -66,9 +68,9 @@ static void preconditions_identify(struct td_request *request, const char *metho
 	*at = '\0';
 }
 
-/* ---- how the entity has to stand ---- */
+/* ---- If-Match and If-None-Match ---- */
 
-/* A number as ETag says it, with or without quotes; proxies that pack an answer put W/ in front. */
+/* Parses a sequence number from an ETag, quoted or not. Proxies that compress a response add W/. */
 static bool take_version(const char **text, uint64_t *out)
 {
 	const char *at = *text;
@@ -84,7 +86,7 @@ static bool take_version(const char **text, uint64_t *out)
 	return true;
 }
 
-/* "1", "3" */
+/* Parses a list of ETags, such as "1", "3". */
 static bool read_versions(struct td_preconditions *preconditions, const char *text)
 {
 	while (preconditions->count < TD_VERSIONS_MAX &&
@@ -149,7 +151,7 @@ bool td_preconditions_allow(
 	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected)
 {
 	if (preconditions->exists) {
-		*expected = 0; /* what is there once stays there */
+		*expected = 0; /* an entity that exists never stops existing */
 		return seq > 0;
 	}
 	*expected = seq + 1;

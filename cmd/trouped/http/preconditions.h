@@ -26,7 +26,7 @@ struct td_preconditions {
 	uint64_t versions[TD_VERSIONS_MAX];
 	bool asked;    /* the request's first command has been sent */
 	uint32_t done; /* the request's commands that were accepted */
-	/* Of those, the ones that were duplicates of earlier commands. */
+	/* How many of the accepted commands were duplicates of earlier commands. */
 	uint32_t repeated;
 };
 

@@ -24,7 +24,7 @@ static void proxy_on_answer(void *arg, const struct troupe_answer *answer)
 	uint32_t code = answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
 							 : (uint32_t)answer->code;
 	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED || code == TROUPE__CODE__CODE_FORBIDDEN) {
-		/* The caller's token is good. */
+		/* The caller's token is valid; it is this node's token that was rejected. */
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"cannot forward the read: the nodes that store the events refuse this "
 			"node's own token: %s",
@@ -42,7 +42,7 @@ static void proxy_on_answer(void *arg, const struct troupe_answer *answer)
 	call->done(call);
 }
 
-/* A name that ends with NUL; what is longer is refused by the node. */
+/* A NUL-terminated copy of a name. The node rejects any name that is too long to fit. */
 struct name {
 	char text[256];
 };
@@ -63,7 +63,8 @@ bool td_proxy_forward(struct troupe_client *client, struct ac_call *call)
 			in->kind != TROUPE__KIND__KIND_FEED)) {
 		return false;
 	}
-	/* The session would belong to this node's token, which may read more than the caller's. */
+	/* Not forwarded: a session would get this node's token, which may read more than the
+	 * caller's. */
 	if ((ac_consumers_is_call(in) && !rt_bytes_is(in->name, "List")) || ac_runs_is_call(in)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			"this node only serves views; call %.*s at a node that has the events",

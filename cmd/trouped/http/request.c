@@ -25,7 +25,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 void td_request_reset(struct td_request *request)
 {
 	struct pr_buffer *const texts[] = {
@@ -81,7 +81,8 @@ bool td_request_wants_sse(const struct td_request *request)
 	if (accept == NULL || strcmp(request->head.method, "GET") != 0) {
 		return false;
 	}
-	/* A client that accepts JSON too would take the 200 that puts a stream off for a success. */
+	/* A stream over the limit gets a 200 with a retry delay, which a client that also accepts
+	 * JSON would mistake for success. */
 	return strcmp(request->path, "/v1/feed") == 0 ? strstr(accept, "text/event-stream") != NULL
 						      : strcmp(accept, "text/event-stream") == 0;
 }
@@ -125,7 +126,7 @@ bool td_request_count_as_stream(struct td_request *request, bool follows)
 }
 
 /* Returns false, and sets the response, if the limit on connections or requests is reached. A
- * request that will wait for events needs only a stream slot. */
+ * request that will wait for events is subject only to the limit on streams. */
 static bool request_find_slot(struct td_request *request)
 {
 	struct td_http_server *server = request->server;
@@ -173,7 +174,8 @@ static uint32_t content_of(const struct td_request *request)
 		       : (uint32_t)(request->content >> 32) | AC_CONTENT_GIVEN;
 }
 
-/* Returns what the handler has set, or else the header. The node validates both. */
+/* Returns the metadata that the handler has set, or else Troupe-Metadata. The node validates
+ * both. */
 static struct rt_bytes request_metadata(const struct td_request *request)
 {
 	const char *header = request->head.known[TD_HEADER_METADATA];
@@ -205,7 +207,8 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->metadata = request_metadata(request);
 		td_route_parts_expect(request);
 	} else if (kind == TROUPE__KIND__KIND_QUERY && request->match.route->builtin != NULL) {
-		/* The node rejects it. An application's route may query before it sends a command. */
+		/* Pass the metadata on, so that the node rejects it on a query. An application's
+		 * route is exempt, since it may query before it sends a command. */
 		in->metadata = request_metadata(request);
 	} else if (kind == TROUPE__KIND__KIND_VIEW) {
 		in->position = request->positions.must_see;
@@ -228,7 +231,8 @@ static bool request_may_send(void *arg, const char *type, const char *id, const 
 	return td_http_auth_may(arg, TROUPE__KIND__KIND_COMMAND, type, id, name);
 }
 
-/* A route of an application may take names from its path, on a node that asks for no token. */
+/* Keeps an application's route from calling system types and commands. The route may take names
+ * from its path, on a node that requires no token. */
 static void request_forbid_system_calls(struct troupe_http *http)
 {
 	bool calls = http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY;
@@ -312,7 +316,8 @@ static void begin_steps(struct td_request *request)
 	}
 }
 
-/* The entity of the first command is at a sequence number that the headers allow as well. */
+/* After a conflict, resends the first command if If-Match also allows the actual sequence
+ * number. */
 static bool request_retry_if_match(struct td_request *request)
 {
 	struct ac_call *made = &request->call;
@@ -357,7 +362,7 @@ void td_request_answered(struct td_request *request)
 	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS && !request->call.auth.limited &&
 		code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
 		code != TROUPE__CODE__CODE_FORBIDDEN) {
-		request->server->status_asked_ms = 0; /* whatever the node says */
+		request->server->status_asked_ms = 0; /* any response counts, even an error */
 	}
 	if (request->stream != NULL) {
 		td_sse_answered(request);
@@ -390,7 +395,7 @@ void td_request_answered(struct td_request *request)
 	}
 }
 
-/* ---- from the first byte to the last ---- */
+/* ---- routing, admission and the body ---- */
 void td_request_fail(struct td_request *request, int status, const char *text)
 {
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
@@ -542,8 +547,8 @@ static void request_serve(struct td_request *request)
 	}
 }
 
-/* Responds and closes the connection, because the start of the next request is unknown or too far
- * away. */
+/* Responds and closes the connection, because the start of the next request is unknown or lies
+ * behind too large a body. */
 static void request_refuse_at_once(struct td_request *request)
 {
 	request->conn->close_after = true;
@@ -617,8 +622,8 @@ static bool request_is_light(const struct td_request *request)
 	       route->builtin->handle == td_v1_query || route->builtin->handle == td_v1_together;
 }
 
-/* Admits a light request on any thread. Any other request first has to be on the accept loop; a
- * call that is complete at once takes it there. */
+/* Admits a light request on any thread. Any other request must first move to the accept loop, which
+ * is done by completing a dummy call. */
 static void request_choose_thread(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;

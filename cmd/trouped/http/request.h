@@ -83,7 +83,7 @@ struct td_request {
 	struct td_http_server *server;
 	struct td_http_conn *conn;
 	enum td_request_state state;
-	/* The request has only been routed, and waits until it is on the accept loop. */
+	/* The request is routed, and waits for its connection to move to the accept loop. */
 	bool moves;
 	/* The request waits for events and is counted as a stream. */
 	bool waits;

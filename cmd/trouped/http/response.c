@@ -52,7 +52,9 @@ static void response_add_given(struct td_request *request, struct pr_buffer *hea
 {
 	const struct ac_exchange_header *header = request->http.headers;
 	bool dated = false, is_private = request->identity.by_cookie;
-	if (is_private) { /* caches know Authorization, not cookies; other pages may embed nothing */
+	if (is_private) {
+		/* Caches treat Authorization as private, but not cookies. Also forbid embedding by
+		 * other origins. */
 		response_add(head_text, "Cross-Origin-Resource-Policy", "same-origin");
 		pr_buffer_str(
 			head_text, request->stream == NULL ? "Cache-Control: no-store\r\n" : "");
@@ -98,7 +100,7 @@ static bool response_head(struct td_request *request, struct pr_buffer *head_tex
 	if (request->stream != NULL) {
 		pr_buffer_str(head_text,
 			"Content-Type: text/event-stream\r\nCache-Control: no-store\r\n"
-			"X-Accel-Buffering: no\r\n"); /* for nginx */
+			"X-Accel-Buffering: no\r\n"); /* turns off nginx's buffering */
 		pr_buffer_str(head_text, head->http10 ? "" : "Transfer-Encoding: chunked\r\n");
 	} else if (http->content_type != NULL && strpbrk(http->content_type, "\r\n") == NULL) {
 		response_add(head_text, "Content-Type", http->content_type);
