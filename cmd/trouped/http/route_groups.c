@@ -6,7 +6,7 @@
 
 #include "cmd/suggest.h"
 
-/* In the order of their bits. */
+/* The group names, in the order of their bits in enum td_group. */
 static const char *const names[] = {"application", "v1", "operations", "pages", "examples", NULL};
 
 static uint32_t groups_find(const char *word)

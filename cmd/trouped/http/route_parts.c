@@ -1,4 +1,4 @@
-/* route_parts.c - the commands that an application's route sends together. */
+/* route_parts.c - handles the commands that an application's route sends as one transaction. */
 #include "cmd/trouped/http/route_parts.h"
 
 #include "actors/module/parts.h"
@@ -61,7 +61,7 @@ void td_route_parts_decode(struct td_request *request)
 			in->refused_part = out.call_id;
 		} else if (!rt_bytes_equal(call->type, request->call.in.type) ||
 			   !rt_bytes_equal(call->id, request->call.in.id)) {
-			/* td_answer_decode has added the entity that the call is addressed to. */
+			/* Skips the call's own entity, which td_answer_decode has added. */
 			td_position_write(&request->written, call->type, call->id, out.seq);
 		}
 	}

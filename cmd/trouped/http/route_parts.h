@@ -1,6 +1,6 @@
 /*
- * route_parts.h - completes the call of troupe_http_together, and gives its results to the route's
- * handler. Both functions do nothing for other calls.
+ * route_parts.h - prepares the transaction that a route's handler sends with troupe_http_together,
+ * and gives the results to that handler. Both functions do nothing for other calls.
  *
  * Threads: the thread of the request's connection.
  */
@@ -9,9 +9,10 @@
 
 struct td_request;
 
-/* Moves the call's `expected`, which If-Match has set, to the handler's first part. */
+/* Moves the expected sequence number (from If-Match) from the call to its first command. */
 void td_route_parts_expect(struct td_request *request);
-/* Fills request->in from the response of the completed call, and adds the parts to X-Position. */
+/* Fills request->in with the result of each command in the completed transaction, and adds the
+ * commands' entities to the X-Position header. */
 void td_route_parts_decode(struct td_request *request);
 
 #endif

@@ -14,7 +14,7 @@
 struct td_router {
 	struct td_route routes[ROUTES_MAX];
 	uint32_t count;
-	char *words[ROUTES_MAX]; /* the paths' copies that segments point into */
+	char *words[ROUTES_MAX]; /* copies of the paths, which `segments` point into */
 };
 
 struct td_router *td_router_new(void)
@@ -42,7 +42,8 @@ const struct td_route *td_router_at(const struct td_router *router, uint32_t ind
 
 /* ---- paths ---- */
 
-/* "/a/{b}" into "a" and NULL. `words` is written to. */
+/* Splits a route's path into route->segments, and overwrites the slashes in `words`: "/a/{b}"
+ * becomes "a" and NULL. Returns false if the path is invalid. */
 static bool router_take_apart(char *words, struct td_route *route)
 {
 	uint32_t names = 0;
@@ -173,7 +174,7 @@ const char *td_decode(struct rt_arena *arena, const char *text, size_t size, boo
 	return out;
 }
 
-/* The segments of a request, decoded. False: malformed. */
+/* Splits a request's path into percent-decoded segments. Returns false if it is malformed. */
 static bool router_split(
 	const char *path, struct rt_arena *arena, const char **segments, uint32_t *count)
 {

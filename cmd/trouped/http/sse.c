@@ -20,13 +20,13 @@
 #define TAGS_MAX       16u
 
 struct td_sse {
-	char *position; /* where the next page begins */
+	char *position; /* the feed position where the next page begins */
 	uint8_t *payload;
 	size_t payload_cap;
 	bool begun, ended;
-	bool caught_up; /* and said so */
-	bool owes_id;   /* events were shown since the last id */
-	uint64_t id_ms; /* when the last one was said */
+	bool caught_up; /* The client has been told that it has caught up. */
+	bool owes_id;   /* Events were sent since the last "id:" line. */
+	uint64_t id_ms; /* when the last "id:" line was sent */
 };
 
 /* The position within the page that is being formatted, and that page's end. All streams share one
@@ -43,7 +43,7 @@ static void move_to(struct td_sse *stream, struct rt_bytes position)
 	stream->position = RT_MUST(strndup((const char *)position.data, position.size));
 }
 
-/* ---- asking ---- */
+/* ---- reading the feed ---- */
 void td_sse_fetch(struct td_request *request)
 {
 	struct td_sse *stream = request->stream;
@@ -110,9 +110,9 @@ void td_sse_free(struct td_request *request)
 	}
 }
 
-/* ---- showing ---- */
+/* ---- formatting events ---- */
 
-/* Copies in the codec's arena, with a NUL each. */
+/* Returns a NUL-terminated copy of the bytes in the codec's arena, or "" if memory runs out. */
 static const char *sse_word(struct ac_codec *codec, struct rt_bytes bytes)
 {
 	const char *copy = rt_arena_copy(&codec->arena, bytes.data, bytes.size);
@@ -134,7 +134,7 @@ static void sse_show(struct td_request *request, const struct pr_event *event)
 	struct troupe_event read = {0};
 	codec->id = event->id;
 	if (type == NULL || ac_codec_read(codec, type, &stored, &read, NULL) != RT_OK) {
-		read.message = NULL; /* of a type or version that is not known here */
+		read.message = NULL; /* This node does not know the event's type or version. */
 	}
 	const struct troupe_view_event view = {.type = sse_word(codec, event->type),
 		.id = sse_word(codec, event->id),
@@ -181,8 +181,9 @@ static void put_id(struct td_request *request, const char *position)
 	request->stream->id_ms = rt_clock_now_ms();
 }
 
-/* A mark holds from one place to the next with the same; what lies between two different ones has
- * either, or another. */
+/* Moves one shard of the cursor to `offset`. If the page's start and end have the same history
+ * mark, that mark holds for every offset between them. Otherwise the mark between them is unknown
+ * (0). */
 static void move_shard(struct td_sse_cursor *sse_cursor, uint32_t shard, uint64_t offset)
 {
 	sse_cursor->offsets[shard] = offset;
@@ -193,7 +194,7 @@ static void move_shard(struct td_sse_cursor *sse_cursor, uint32_t shard, uint64_
 	}
 }
 
-/* Advances the cursor past a record, and sends the new position as an id if an event was shown. */
+/* Advances the cursor past a record. If an event was sent, sends the new position as its id. */
 static void end_record(struct td_request *request, const struct pr_event *event)
 {
 	struct td_sse *stream = request->stream;
@@ -316,8 +317,8 @@ static void sse_begin(struct td_request *request)
 	}
 }
 
-/* Sends a comment for a page without matching events. Now and then sends the position instead, so
- * that a client which reconnects does not scan those events again. */
+/* Sends an SSE comment as a keepalive after a page without matching events. Every STREAM_WAIT_MS it
+ * sends the position instead, so that a client which reconnects does not rescan skipped events. */
 static void say_alive(struct td_request *request)
 {
 	struct td_sse *stream = request->stream;
@@ -358,7 +359,7 @@ void td_sse_answered(struct td_request *request)
 		sse_begin(request);
 	} else if (request->call.out.code != TROUPE__CODE__CODE_OK ||
 		   !show_page(request, request->call.out.payload) || http->text.failed) {
-		/* The client comes again with the last id. */
+		/* Ends the stream. The client then reconnects with its last event id. */
 		http->text.size = 0;
 		stream->ended = true;
 		sse_say_why(request);

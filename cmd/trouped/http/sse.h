@@ -22,7 +22,7 @@
  * the feed's end. The response begins only when the feed has confirmed the starting point, so no
  * later event is missed. */
 void td_sse_start(struct td_request *request, const char *position);
-/* Formats the page that the stream's call has returned as the next part of the response. */
+/* Formats the page of events that the feed has returned as the next part of the response. */
 void td_sse_answered(struct td_request *request);
 /* Requests the stream's next page from the feed. */
 void td_sse_fetch(struct td_request *request);

@@ -34,7 +34,8 @@ void td_limits_reject_share(struct td_request *request, const char *what)
 	limits_reject(request, why, 0);
 }
 
-/* A connection counts for the first token that it shows. */
+/* Counts the connection against the fair share of the first token that it presents. Returns false,
+ * and rejects the request, if that token has used up its share. */
 static bool limits_admit_connection(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;
@@ -68,8 +69,8 @@ static bool limits_admit_rate(struct td_request *request)
 	return wait_ms == 0;
 }
 
-/* The routes of an application may make any call or none, so their permissions are only known once
- * they run. The node's own routes that read a body are checked here. */
+/* Checks the permission before the body is read, for built-in routes that send a command. An
+ * application's route may make any call or none, so it can only be checked when it runs. */
 static bool limits_admit_command(struct td_request *request)
 {
 	const struct td_route *route = request->match.route;
@@ -106,7 +107,8 @@ bool td_limits_admit(struct td_request *request, bool identified)
 		(!identified && request->http.status != 403)) {
 		return identified;
 	}
-	/* A foreign page must not use up the rate of the cookie that the browser adds. */
+	/* Checks `identified` before the rate limit: a cross-site page must not use up the rate
+	 * limit of the token in the browser's cookie. */
 	return limits_admit_connection(request) && identified && limits_admit_rate(request) &&
 	       limits_admit_command(request);
 }

@@ -6,7 +6,8 @@
 
 #include "cmd/trouped/http/http_core.h"
 
-/* Two of them are not valid, like a list in one. */
+/* Returns the traceparent header, or NULL if it is missing. Two such headers are invalid, like a
+ * list of values in one header, and also give NULL. */
 static const char *tracing_header(const struct td_field *each)
 {
 	const char *found = NULL;
@@ -21,7 +22,7 @@ static const char *tracing_header(const struct td_field *each)
 	return found;
 }
 
-/* Probes and scrapers would fill a collector with traces that nobody reads. */
+/* Returns true for health probes and metric scrapes, whose traces would only fill the collector. */
 static bool tracing_is_routine(const char *path)
 {
 	return strncmp(path, "/health", 7) == 0 || strcmp(path, "/metrics") == 0;

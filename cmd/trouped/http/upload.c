@@ -24,9 +24,9 @@
 #define UPLOAD "upload-"
 
 struct td_files {
-	struct td_multipart *form; /* NULL: the body is one file */
+	struct td_multipart *form; /* NULL if the body is a single file */
 	struct td_upload_part parts[TD_UPLOAD_PARTS];
-	char *paths[TD_UPLOAD_PARTS]; /* of files that have to have a name until the end */
+	char *paths[TD_UPLOAD_PARTS]; /* the temporary files' names, if O_TMPFILE is unsupported */
 	uint32_t count;
 	struct td_request *request;
 };
@@ -230,7 +230,7 @@ int td_upload_keep(struct td_upload_part *part)
 
 /* ---- serving ---- */
 
-/* The call of a request serves to bring a response back, too. */
+/* A deferred response reuses the request's call: out.seq carries the HTTP status. */
 struct td_upload_later {
 	struct ac_call call;
 };

@@ -16,15 +16,18 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-#define KINDS        (sizeof(pr_kinds) / sizeof(pr_kinds[0])) /* the last: no kind at all */
-#define TYPED_KINDS  (TROUPE__KIND__KIND_STATE + 1u)          /* those of entities come first */
+/* The number of kinds of call. The last entry of pr_kinds stands for all unknown kinds. */
+#define KINDS        (sizeof(pr_kinds) / sizeof(pr_kinds[0]))
+#define TYPED_KINDS  (TROUPE__KIND__KIND_STATE + 1u) /* the kinds that address an entity */
 #define TYPES        (AC_TYPES_MAX + AC_PUBLISHED_MAX)
 #define CODES        32u
-#define LIMITED      (CODES - 1) /* BUSY for the limit of a token, which is no want of the node */
+/* The pseudo-code under which BUSY is counted if a token's limit caused it, and not the node. */
+#define LIMITED      (CODES - 1)
 #define STATUS_FIRST 200
 #define STATUSES     800u
 
-/* Cells: one for each kind, without a type; for each type those of TYPED_KINDS; one for each view. */
+/* The layout of `cells`: first one cell for each kind of call, without a type; then TYPED_KINDS
+ * cells for each aggregate type; then one cell for each view. */
 #define FIRST_TYPED KINDS
 #define FIRST_VIEW  (FIRST_TYPED + (size_t)TYPES * TYPED_KINDS)
 #define VIEWS       256u
@@ -38,11 +41,11 @@ struct cell {
 struct td_thread_counters {
 	struct td_thread_counters *next;
 	const struct td_counters *counters;
-	/* The last type that was found, since a thread's calls are often for the same one. */
+	/* Caches the last type that was found, since consecutive calls often have the same type. */
 	struct rt_bytes type;
 	size_t first_of_type;
-	_Atomic(struct cell *) cells[CELLS];     /* stored with release, when they are made */
-	_Atomic(struct responses *) responses[]; /* one for each route; stored like the cells */
+	_Atomic(struct cell *) cells[CELLS];     /* allocated on first use; release store */
+	_Atomic(struct responses *) responses[]; /* one for each route; allocated like `cells` */
 };
 
 struct responses {
@@ -58,13 +61,13 @@ struct td_counters {
 	const char *protocol;
 	const struct ac_registry *registry;
 	_Atomic(struct td_thread_counters *) threads;
-	const char *views[VIEWS]; /* projections and read models */
+	const char *views[VIEWS]; /* the names of the projections and read models */
 	uint32_t view_count;
 	struct route *routes;
 	uint32_t route_count, route_cap;
 };
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 static void counters_add_view(struct td_counters *counters, const char *name)
 {
 	if (counters->view_count < VIEWS) {
@@ -132,7 +135,8 @@ void td_counters_add_route(struct td_counters *counters, const char *method, con
 
 /* ---- counting ---- */
 
-/* Types keep their place in ac_registry_known_at. 0: it is none of them. */
+/* Returns the index of the type's first cell, or 0 if the type is unknown. The index is stable,
+ * because a type keeps its index in ac_registry_known_at. */
 static size_t counters_find_type(struct td_thread_counters *thread_counters, struct rt_bytes name)
 {
 	const struct ac_registry *registry = thread_counters->counters->registry;
@@ -193,8 +197,8 @@ void td_thread_counters_refusal(
 	counters_error(cell, code, false);
 }
 
-/* The polls for effects and for consumers' events wait long by design, and would pass for slow
- * queries. */
+/* Long polls for effects and for consumers' events are not counted: they wait by design, and would
+ * look like slow queries. */
 static bool counters_is_uncounted(const struct pr_call *in)
 {
 	return in->type.size > 0 && in->type.data[0] == '$' &&
@@ -276,7 +280,7 @@ static uint32_t counters_kind_at(size_t place)
 				    : TROUPE__KIND__KIND_VIEW;
 }
 
-/* The node has not done what was rightly asked of it. */
+/* Returns the number of calls that failed through the node's fault, not the caller's. */
 static uint64_t counters_failures(const struct cell_read *cell)
 {
 	const uint64_t *errors = cell->errors;
@@ -318,7 +322,8 @@ void td_counters_total(const struct td_counters *counters, struct td_totals *tot
 
 /* ---- as metrics ---- */
 
-/* KIND_COMMAND is "command". */
+/* Adds a label with the enum value's name in lower case, without prefix: KIND_COMMAND is
+ * "command". */
 static void counters_label_enum(struct td_exposition *out, const char *label,
 	const ProtobufCEnumDescriptor *descriptor, uint32_t number, const char *otherwise)
 {
@@ -438,7 +443,7 @@ static void counters_expose_routes(
 	}
 }
 
-/* It is there from the start, so that a rate shows the first failure too. */
+/* Writes the failure counter even while it is 0, so that rate() shows the first failure too. */
 static void counters_expose_failures(
 	const struct td_counters *counters, enum part part, struct td_exposition *out)
 {

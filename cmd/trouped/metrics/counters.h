@@ -25,7 +25,7 @@ struct td_thread_counters;
 /* Creates the counters of one server. `protocol` is the value of the label "door". If `registry` is
  * NULL, no type is known. Both must outlive the counters. */
 struct td_counters *td_counters_new(const char *protocol, const struct ac_registry *registry);
-/* Also frees the counters of all threads; accepts NULL. */
+/* Frees the counters, including those of all threads. Accepts NULL. */
 void td_counters_free(struct td_counters *counters);
 /* Creates the counters for one more thread; any thread may call it. */
 struct td_thread_counters *td_counters_add_thread(struct td_counters *counters);

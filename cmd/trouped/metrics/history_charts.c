@@ -1,11 +1,11 @@
-/* history_charts.c - keeps the last hour in steps of ten seconds: rates and latencies over each
- * step, and gauges at its end. */
+/* history_charts.c - keeps the last hour of metrics in steps of ten seconds: rates and latencies
+ * over each step, and gauges at the step's end. */
 #include <inttypes.h>
 #include <math.h>
 
 #include "cmd/trouped/metrics/metrics_core.h"
 
-#define YOUNG_MS 1000u /* a step that has run for less says little */
+#define YOUNG_MS 1000u /* a step that is younger than this has too little data */
 
 enum chart {
 	COMMANDS,
@@ -45,7 +45,8 @@ static const struct {
 	[CPU] = {"cpu", "CPU, of one core", "%"},
 };
 
-/* Of what has come since `before`; between the ends of its step, as histogram_quantile has it. */
+/* Returns the quantile `share` of the latencies recorded since `before`, or NAN if there are none.
+ * Interpolates linearly within a bucket, like Prometheus's histogram_quantile. */
 static double charts_quantile_ms(const struct rt_latency_snapshot *now,
 	const struct rt_latency_snapshot *before, double share)
 {

@@ -35,8 +35,8 @@ struct td_metrics {
 
 /* ---- reading the node ---- */
 
-/* Returns the status that is known without the shard threads. Calls wait while the node opens its
- * store. */
+/* Returns the part of the status that needs no shard thread. While the node opens its store, calls
+ * have to wait, so the status says only that the node is not serving. */
 static json_t *metrics_partial_status(struct sh_node *node)
 {
 	struct pr_buffer text = {0};
@@ -48,8 +48,8 @@ static json_t *metrics_partial_status(struct sh_node *node)
 	return cmd_json_take(&text);
 }
 
-/* Returns the node's status. If the shard threads did not respond in time, their last numbers are
- * filled in. */
+/* Returns the node's status. If the shard threads did not respond in time, the status has their
+ * last known values. */
 static json_t *metrics_status(struct td_metrics *metrics)
 {
 	json_t *status = NULL;
@@ -67,7 +67,7 @@ static json_t *metrics_status(struct td_metrics *metrics)
 		metrics->last = json_pack("{s:O,s:O*}", PR_FIELD(threads), threads, PR_FIELD(nodes),
 			json_object_get(status, PR_FIELD(nodes)));
 		(void)json_object_set_new(status, PR_FIELD(late), json_false());
-		/* The probe's own call does not count. */
+		/* Subtracts this status call from the calls in flight. */
 		json_t *calls = json_object_get(status, PR_FIELD(callsUnderWay));
 		(void)json_integer_set(calls, json_integer_value(calls) - 1);
 	} else if (json_object_get(status, PR_FIELD(store)) != NULL) {
@@ -89,9 +89,9 @@ static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 	return with != NULL ? with : status;
 }
 
-/* Sorts the consumers into the lists that status_to_metrics.c reads. Every node knows those of
- * workers, so only the node that feeds them has their counters, and a sum over the nodes is
- * right. */
+/* Sorts the consumers into the lists that status_to_metrics.c reads. Every node knows the process
+ * managers that run in workers, but only the node that feeds one exports its counters, so that a
+ * sum over all nodes is correct. */
 static void metrics_add_consumers(json_t *status)
 {
 	json_t *known = RT_MUST(json_array()), *processes = RT_MUST(json_array());
@@ -146,7 +146,7 @@ static struct td_metrics_sample metrics_read(struct td_metrics *metrics)
 	return sample;
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 static void metrics_answer(struct ac_calls *calls, struct pr_buffer *text)
 {
 	for (struct ac_call *call; (call = ac_calls_take(calls)) != NULL;) {
@@ -233,7 +233,7 @@ void td_metrics_ask(struct td_metrics *metrics, enum td_metrics_form form, struc
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 rt_err td_metrics_open(
 	const struct td_metrics_options *options, struct td_metrics **out, struct rt_errinfo *info)
 {

@@ -27,7 +27,7 @@ struct td_server_stats {
 };
 
 struct td_metrics_options {
-	struct sh_node *node; /* NULL without the write role */
+	struct sh_node *node; /* NULL if this node lacks the write role */
 	struct td_alerts *alerts;
 	/* These callbacks run on the metrics thread, and must not block. */
 	/* Serves a STATUS call, which may complete on any thread. */

@@ -1,5 +1,5 @@
 /*
- * metrics_core.h - what the sources of metrics.h share. Private to this directory.
+ * metrics_core.h - the private declarations of the metrics module (metrics.h).
  *
  *   metrics.c            the thread that samples the node and responds to requests
  *   counters.c           the servers' request counters (counters.h)

@@ -33,7 +33,8 @@ void td_usage_close(struct td_usage_files *files)
 	}
 }
 
-/* The name may have blanks and brackets, but nothing behind it has. */
+/* Returns a numeric field of /proc/PID/stat, or NAN. Counts from the last ')', because only the
+ * process name (field 2) may contain spaces and parentheses. */
 static double usage_field(const char *stat, int field)
 {
 	const char *at = strrchr(stat, ')');
@@ -43,8 +44,8 @@ static double usage_field(const char *stat, int field)
 	return at == NULL ? (double)NAN : strtod(at, NULL);
 }
 
-/* Since Linux 6.2 the directory's size is the count, so a hundred thousand entries need not be
- * listed. */
+/* Counts the open file descriptors. Since Linux 6.2 the size of /proc/self/fd is that count, which
+ * saves listing what may be a hundred thousand entries. */
 static double usage_descriptors(DIR *dir)
 {
 	struct stat about;

@@ -11,7 +11,7 @@
 
 #define BLANKS " \t"
 
-/* ---- which one ---- */
+/* ---- choosing the format ---- */
 static bool exposition_range_is(const char *range, const char *type)
 {
 	size_t size = strlen(type);
@@ -29,7 +29,7 @@ static double exposition_quality(const char *range, const char *end)
 	return 1;
 }
 
-/* RFC 9110, 12.5.1: the most specific range that fits a type gives its quality. */
+/* The most specific media range that matches a type gives its q-value (RFC 9110, 12.5.1). */
 enum td_metrics_form td_metrics_form_of(const char *accept)
 {
 	static const char *const ranges[2][3] = {
@@ -52,7 +52,8 @@ enum td_metrics_form td_metrics_form_of(const char *accept)
 		}
 		at = end;
 	}
-	/* Who does not name OpenMetrics gets the older format, which browsers show and do not save. */
+	/* On a tie, OpenMetrics wins only if the header names it. Browsers thus get the older text
+	 * format, which they display instead of downloading. */
 	bool wanted = quality[0] > quality[1] || (quality[0] == quality[1] && fit[0] == 3);
 	return wanted && quality[0] > 0 ? TD_METRICS_OPEN : TD_METRICS_TEXT;
 }
@@ -105,7 +106,7 @@ void td_exposition_value(struct td_exposition *out, double value)
 	out->labels.size = 0;
 }
 
-/* Every second step is a bucket. A whole bound is written as OpenMetrics wants it: 1.0. */
+/* Exports every second latency bucket. An integer bound is written as 1.0, as OpenMetrics asks. */
 void td_exposition_histogram(struct td_exposition *out, const struct rt_latency_snapshot *times)
 {
 	size_t own = out->labels.size;

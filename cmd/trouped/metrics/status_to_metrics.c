@@ -14,23 +14,24 @@
 
 #define LABEL_CHARS 24u
 
-/* The value of a family is the sum of `field` over the objects at a place. True is 1, a list its
- * length, and a text 1 unless it is empty. A field that ends with Ms is shown in seconds. */
+/* A metric family. Its value is the sum of `field` over the JSON objects that `place` selects in
+ * the status. A boolean counts as 0 or 1, an array as its length, and a string as 1 unless it is
+ * empty. A field whose name ends with Ms is converted to seconds. */
 struct family {
 	const char *name, *help;
 	const struct place *place;
 	const char *field;
-	const struct place *also; /* a second place with the same label; NULL: none */
+	const struct place *also; /* a second source with the same label, or NULL */
 	const char *also_field;
-	const char *is; /* 1 where the field is this text */
-	bool most;      /* the greatest in place of the sum */
-	bool least;     /* likewise */
-	bool positive;  /* 0 stands for "not known" */
+	const char *is; /* If set, a string counts as 1 only if it equals this text. */
+	bool most;      /* Take the maximum instead of the sum. */
+	bool least;     /* Take the minimum instead of the sum. */
+	bool positive;  /* A value of 0 or less means unknown, and is left out. */
 };
 
 struct place {
-	const char *path[3];     /* members, from the top; a list stands for each that is in it */
-	const char *label, *key; /* objects are told apart by this field; NULL: they are not */
+	const char *path[3];     /* JSON keys from the root; an array selects all its elements */
+	const char *label, *key; /* the metric's label, and the field with its value; or NULL */
 };
 
 static const struct place top = {{NULL}, NULL, NULL};
@@ -55,7 +56,7 @@ static const struct place together = {{PR_FIELD(threads), PR_FIELD(together)}, N
 static const struct place timers = {{PR_FIELD(threads), PR_FIELD(timers)}, NULL, NULL};
 static const struct place projections = {{PR_FIELD(projections)}, "projection", PR_FIELD(name)};
 static const struct place types = {{PR_FIELD(workerTypes)}, "type", PR_FIELD(name)};
-/* metrics.c makes these of "consumers". */
+/* metrics.c derives the next five lists from the status field "consumers". */
 static const struct place all_processes = {{PR_FIELD(allProcesses)}, "process", PR_FIELD(name)};
 static const struct place worker_processes = {
 	{PR_FIELD(workerProcesses)}, "process", PR_FIELD(name)};
@@ -327,7 +328,7 @@ static double families_number(const struct family *family, const char *field, co
 					: (double)NAN;
 }
 
-/* values: by the value of their label. */
+/* Merges one object's value into `values`, which maps each label value to its number. */
 static void families_add(
 	const struct family *family, const char *field, const json_t *object, json_t *values)
 {
@@ -377,7 +378,7 @@ static void families_add_place(const struct family *family, const struct place *
 	json_decref(level);
 }
 
-/* The caller owns the result. */
+/* Returns a JSON object that maps each label value to its number. The caller owns the object. */
 static json_t *families_values(const struct family *family, json_t *status)
 {
 	json_t *values = RT_MUST(json_object());

@@ -9,12 +9,12 @@
 #include "cmd/trouped/net/net_core.h"
 #include "runtime/base/container.h"
 
-#define ACCEPTS       32u /* in a row, before the existing connections are served again */
-/* The most evictions for one slot. Evicting an overflow connection frees no slot. */
+#define ACCEPTS       32u /* the most accepts in a row before open connections are served */
+/* The most evictions to admit one connection. Evicting an overflow connection frees no capacity. */
 #define EVICTIONS_MAX 4u
 #define PAUSE_MS      10u
 
-/* ---- slots ---- */
+/* ---- admission ---- */
 
 void td_net_set_slot(struct td_net_conn *conn, enum td_net_slot slot)
 {
@@ -39,8 +39,8 @@ static int acceptor_new_descriptor(void)
 	return open("/", O_PATH | O_CLOEXEC);
 }
 
-/* The kernel hands out the lowest free descriptor, so a new one shows how many are in use, by any
- * part of the process. */
+/* Returns true if another connection may be admitted. The kernel hands out the lowest free
+ * descriptor, so opening one shows how many the whole process uses. */
 static bool acceptor_has_slot(const struct td_net *net)
 {
 	const struct td_net_limits *limits = &net->options.limits;
@@ -60,8 +60,9 @@ static bool acceptor_is_in_grace(const struct td_net *net, const struct td_net_c
 	       rt_thread_now_ms(net->accept_loop->thread);
 }
 
-/* Closes one unauthenticated connection to free a slot for `favoured`. While there are few of them,
- * each gets grace_ms to send its token; otherwise new clients would keep evicting each other. */
+/* Closes one unauthenticated connection so that `favoured` can be admitted. While few connections
+ * are unauthenticated, each gets grace_ms to send its token, or new clients would keep evicting
+ * each other. */
 static bool acceptor_evict_unauthenticated(struct td_net *net, const struct td_net_conn *favoured)
 {
 	const struct td_net_options *options = &net->options;
@@ -132,7 +133,8 @@ static bool acceptor_spend_spare(struct td_net *net)
 	return true;
 }
 
-/* Replaces a descriptor that is reserved for the store by the one that an eviction has freed. */
+/* If `fd` is in the range reserved for the store, moves the socket to the lowest free descriptor,
+ * which an eviction has just freed. Returns the descriptor to use. */
 static int acceptor_leave_reserve(const struct td_net *net, int fd)
 {
 	int lower = fd < net->options.limits.ceiling ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
@@ -173,8 +175,8 @@ static int acceptor_accept(struct td_net *net, const struct td_listen_socket *so
 	return 0;
 }
 
-/* Accepts a client that is known to wait, at the cost of an overflow connection or of a spare
- * descriptor if necessary. Returns false if that is not possible now. */
+/* Accepts a client that is known to be waiting. If necessary, evicts an overflow connection or
+ * closes a spare descriptor first. Returns false if no client can be accepted now. */
 static bool acceptor_accept_first(struct td_net *net, const struct td_listen_socket *socket)
 {
 	if (acceptor_overflow_full(net) && !acceptor_evict_overflow(net)) {
@@ -208,7 +210,7 @@ static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 		acceptor_pause(net);
 		return;
 	}
-	/* The kernel's queue is not fair, so it is drained faster while handshakes are queued. */
+	/* The kernel's backlog is not fair, so accept more at once while handshakes are queued. */
 	uint32_t most = TAILQ_EMPTY(&net->handshakes.waiting) ? ACCEPTS : 32 * ACCEPTS;
 	for (uint32_t i = 1; i < most; i++) {
 		if (acceptor_overflow_full(net) || acceptor_accept(net, socket) != 0) {

@@ -3,8 +3,8 @@
 #include "cmd/trouped/net/net_core.h"
 #include "runtime/base/container.h"
 
-#define YIELD_BYTES     ((size_t)256 << 10) /* are read before the thread's other work runs */
-#define READ_COST_BYTES 1024u               /* are counted for each read, whatever its size */
+#define YIELD_BYTES     ((size_t)256 << 10) /* the loop yields after reading this much */
+#define READ_COST_BYTES 1024u               /* added to read_bytes for every read */
 
 static const struct td_net_ops *net_conn_ops(const struct td_net_conn *conn)
 {
@@ -30,7 +30,7 @@ static void net_conn_on_poll(uv_poll_t *poll, int status, int events)
 		return;
 	}
 	net_conn_ops(conn)->ready(conn, events);
-	/* libuv first serves all ready sockets, however many, and heartbeats must not wait. */
+	/* Yields, because libuv would serve all ready sockets first and so delay heartbeats. */
 	if (loop->read_bytes >= YIELD_BYTES) {
 		loop->read_bytes = 0;
 		rt_thread_yield(loop->thread);
@@ -58,8 +58,8 @@ static void net_conn_on_timer(struct rt_thread *thread, struct rt_timer *timer)
 
 void td_net_post(struct td_net_conn *conn, struct rt_post *post)
 {
-	/* The post may be the last one that the server waits for, or go to a shard thread that the
-	 * server is leaving. Counting `posting` keeps both alive until this function is done. */
+	/* Once the post has run, the server may be freed, or the shard thread may stop. The server
+	 * waits for `posting` to reach 0, which keeps both alive until this function returns. */
 	struct td_net *net = td_net_conn_loop(conn)->net;
 	atomic_fetch_add(&net->posting, 1);
 	rt_thread_post(atomic_load(&conn->loop)->thread, post);
@@ -113,7 +113,7 @@ static void net_conn_leave(struct td_net_conn *conn, enum td_net_state state, uv
 	uv_close((uv_handle_t *)&conn->poll, then);
 }
 
-/* Frees the slot first, so that a client which sees the end of its connection can reconnect. */
+/* Releases the connection's capacity first, so that a client that sees the close can reconnect. */
 static void net_conn_close_socket(struct td_net_conn *conn)
 {
 	td_net_set_slot(conn, TD_SLOT_NONE);
@@ -184,7 +184,7 @@ static void net_conn_on_left(uv_handle_t *handle)
 	struct td_net_loop *to = net_next_loop(from);
 	atomic_fetch_add(&to->count, 1);
 	conn->arrival = (struct rt_post){.run = net_conn_arrive};
-	atomic_store(&conn->loop, to); /* From here on the connection is the other thread's. */
+	atomic_store(&conn->loop, to); /* From here on the other thread owns the connection. */
 	rt_thread_post(to->thread, &conn->arrival);
 	atomic_fetch_sub(&from->count, 1);
 }

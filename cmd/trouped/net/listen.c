@@ -19,8 +19,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
-#define BACKLOG      65535        /* the kernel takes net.core.somaxconn if that is less */
-#define UNSENT_BYTES (512 * 1024) /* that the kernel keeps for a client which does not read */
+#define BACKLOG      65535        /* the kernel caps this at net.core.somaxconn */
+#define UNSENT_BYTES (512 * 1024) /* the most unsent output that the kernel buffers */
 
 static int listen_socket(int family)
 {
@@ -32,7 +32,8 @@ static void listen_set(int fd, int level, int name, int value)
 	(void)setsockopt(fd, level, name, &value, sizeof(value));
 }
 
-/* Listens on a socket that was bound, or closes it. Returns 0 or an errno value. */
+/* Listens on `fd` and adds it to `sockets`; closes it if `bound` is false or listen fails. Returns
+ * 0 or an errno value. */
 static int listen_add(struct td_listen_sockets *sockets, int fd, bool bound, bool ipc)
 {
 	if (!bound || listen(fd, BACKLOG) != 0) {
@@ -56,7 +57,7 @@ void td_listen_close(struct td_listen_socket *socket)
 
 /* ---- tcp ---- */
 
-/* An IPv6 address has its port at the same offset. */
+/* Returns a pointer to the port of a socket address. IPv4 and IPv6 have it at the same offset. */
 static in_port_t *listen_number_in(void *address)
 {
 	return &((struct sockaddr_in *)address)->sin_port;
@@ -69,7 +70,7 @@ static int listen_open_address(
 	if (fd < 0) {
 		return errno;
 	}
-	/* Connections inherit these. Without keepalive a dead client would keep its slot. */
+	/* Connections inherit these options. Without keepalive a dead client would stay counted. */
 	listen_set(fd, SOL_SOCKET, SO_REUSEADDR, 1);
 	listen_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 	listen_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -140,7 +141,7 @@ static const char *listen_error_text(int code)
 				       : strerrordesc_np(code);
 }
 
-/* Returns NULL, or why it failed, as do the functions for ipc below. */
+/* Returns NULL on success, or else an error message. So do the ipc functions below. */
 static const char *listen_open_tcp(struct td_listen_sockets *sockets, const nng_url *url, int *port)
 {
 	if ((url->u_path[0] != '\0' && strcmp(url->u_path, "/") != 0) || url->u_query != NULL ||
@@ -164,7 +165,7 @@ rt_err td_listen_address(struct td_listen_sockets *sockets, const char *address,
 	if (colon == NULL || (size_t)(colon - address) >= sizeof(host)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "\"%s\" is not HOST:PORT", address);
 	}
-	int brackets = address[0] == '[' && colon[-1] == ']' ? 1 : 0; /* around an IPv6 address */
+	int brackets = address[0] == '[' && colon[-1] == ']' ? 1 : 0; /* as in [::1]:80 */
 	snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - 2 * brackets,
 		address + brackets);
 	const char *name = strcmp(host, "*") == 0 ? "" : host;
@@ -181,8 +182,8 @@ rt_err td_listen_address(struct td_listen_sockets *sockets, const char *address,
 
 /* ---- ipc ---- */
 
-/* Returns true if no process listens on the file, and deleting it loses nothing: a killed process
- * has left it behind. */
+/* Returns true if a killed process has left the file behind: it is a socket or empty, and no
+ * process listens on it. Deleting such a file loses nothing. */
 static bool listen_is_stale(const struct sockaddr_un *address)
 {
 	struct stat file;

@@ -12,7 +12,7 @@
 #include "proto/client/url.h"
 #include "runtime/base/err.h"
 
-#define TD_URLS_MAX 16u /* of one server */
+#define TD_URLS_MAX 16u /* the most URLs that one server listens on */
 
 struct td_listen_socket {
 	uv_poll_t poll;

@@ -113,8 +113,9 @@ static void loops_evacuate(struct td_net_loop *loop, void *arg)
 	}
 }
 
-/* A loop has seen `stopping` once its step has run. So no connection leaves the accept loop after
- * the first step, and one that has left arrives before the step of its new loop. */
+/* td_net_run acts as a barrier: once it has returned, that loop has seen `stopping`. So no
+ * connection leaves the accept loop after the first barrier, and a connection that left earlier
+ * reaches its new loop before that loop is evacuated. */
 void td_net_stop(struct td_net *net)
 {
 	if (atomic_exchange(&net->stopping, true) || !net->running) {

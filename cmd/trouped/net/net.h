@@ -12,7 +12,7 @@
  *
  * A server moves a connection only after it has authenticated. So connecting, TLS handshakes and
  * guessed tokens cost the shard threads nothing. Until then the connection is in the handshake
- * queue (runtime/tls/handshake_queue.h), and may be evicted when slots run out.
+ * queue (runtime/tls/handshake_queue.h), and may be evicted at the connection limit.
  *
  * A connection over the limit is accepted too, as an overflow connection, so that the server can
  * tell the client why. Overflow connections have a small limit of their own, at which the oldest is
@@ -47,7 +47,7 @@ enum td_net_state {
 	TD_NET_CLOSED
 };
 
-/* What a connection is counted as. */
+/* The limit that a connection counts against. */
 enum td_net_slot {
 	TD_SLOT_NONE, /* The server counts the connection against a limit of its own, if any. */
 	TD_SLOT_ADMITTED,
@@ -85,7 +85,7 @@ struct td_net_loop {
 	uint8_t input[TD_NET_READ_BYTES];
 };
 
-/* What a server does with its connections. */
+/* The callbacks through which a server handles its connections. */
 struct td_net_ops {
 	/* The sizes of the server's structs that begin with a td_net_loop and a td_net_conn. This
 	 * layer allocates them, zeroed. */
@@ -109,7 +109,7 @@ struct td_net_ops {
 	void (*serve_queued)(struct td_net_conn *conn);
 	void (*timeout)(struct td_net_conn *conn);
 	/* Sends an overflow connection its last response. The connection is closed afterwards,
-	 * unless it has got a slot. */
+	 * unless it has been admitted meanwhile. */
 	void (*reject)(struct td_net_conn *conn);
 	/* Closes an unauthenticated client that is not in the handshake queue, unless it is
 	 * `favoured` or new. Returns false if none was closed. May be NULL. */
@@ -122,7 +122,7 @@ struct td_net_options {
 	/* If not NULL, clients may speak TLS on the TCP sockets. */
 	struct rt_tls *tls;
 	bool queues; /* New connections start in the handshake queue. */
-	bool evicts; /* The connections in that queue are evicted when slots run out. */
+	bool evicts; /* Connections in that queue are evicted at the connection limit. */
 	/* How long a new connection is safe from eviction, so that it can get a response. */
 	uint32_t grace_ms;
 };
@@ -178,13 +178,13 @@ void td_net_close(struct td_net *net);
 void td_net_done(struct td_net *net);
 
 /* ---- acceptor.c; on the accept loop ---- */
-/* Admits the connection if a slot is free, or can be freed by evicting an unauthenticated
- * connection. Returns false otherwise. */
+/* Admits the connection if the server is below its limit, or can get there by evicting an
+ * unauthenticated connection. Returns false otherwise. */
 bool td_net_admit(struct td_net_conn *conn);
 /* Counts the connection as `slot` from now on, whatever the limit. On a shard thread, neither the
- * old nor the new slot may be TD_SLOT_OVERFLOW. */
+ * old nor the new value may be TD_SLOT_OVERFLOW. */
 void td_net_set_slot(struct td_net_conn *conn, enum td_net_slot slot);
-/* Calls ops->reject for an overflow connection, and closes it unless it has got a slot. */
+/* Calls ops->reject for an overflow connection, and closes it unless that call has admitted it. */
 void td_net_reject(struct td_net_conn *conn);
 
 /* ---- connection.c ---- */
@@ -198,8 +198,8 @@ void td_net_conn_watch(struct td_net_conn *conn, bool reads, int also);
 void td_net_conn_set_stalled(struct td_net_conn *conn, bool stalled);
 /* Records how many bytes are buffered because the client has stalled. */
 void td_net_conn_hold(struct td_net_conn *conn, size_t bytes);
-/* Returns true if all loops together hold more than `most` bytes, and this one more than its share
- * of them. So a loop may exceed its share while the other loops leave theirs unused. */
+/* Returns true if all loops together hold more than `most` bytes, and this loop holds more than an
+ * equal share of `most`. So a loop may exceed its share while other loops leave theirs unused. */
 bool td_net_loop_holds_too_much(const struct td_net_loop *loop, size_t most);
 /* Returns true if the connection is on the accept loop, is admitted and authenticated, and there
  * are shard threads to move it to. */
@@ -215,7 +215,7 @@ void td_net_conn_close(struct td_net_conn *conn);
  * moved on by the time that the post runs. */
 void td_net_post(struct td_net_conn *conn, struct rt_post *post);
 
-/* Any thread may call this function. */
+/* Returns the connection's current loop. Any thread may call it. */
 static inline struct td_net_loop *td_net_conn_loop(const struct td_net_conn *conn)
 {
 	return atomic_load_explicit(&conn->loop, memory_order_acquire);

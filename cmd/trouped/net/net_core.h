@@ -1,10 +1,10 @@
-/* net_core.h - what the files of the connection layer (net.h) call in each other. */
+/* net_core.h - the private declarations of the connection layer (net.h). */
 #ifndef CMD_TROUPED_NET_NET_CORE_H
 #define CMD_TROUPED_NET_NET_CORE_H
 
 #include "cmd/trouped/net/net.h"
 
-/* ---- acceptor.c; on the accept loop, or while that does not run ---- */
+/* ---- acceptor.c; on the accept loop, or while that loop is not running ---- */
 RT_NODISCARD rt_err td_acceptor_start(struct td_net *net, struct rt_errinfo *info);
 void td_acceptor_stop(struct td_net *net);
 

@@ -14,8 +14,8 @@ static ssize_t stream_receive(int fd, uint8_t *into, size_t capacity, int flags)
 	return size > 0 ? size : size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
 }
 
-/* Chooses TLS or plaintext. Returns 1 once that is decided, and otherwise what a read would. A TLS
- * client is disconnected while the node has no certificate. */
+/* Chooses TLS or plaintext by the first byte. Returns 1 once decided, 0 if no byte has arrived, or
+ * -1 to close the connection, as for a TLS client while the node has no certificate. */
 static ssize_t stream_choose(struct td_stream *stream)
 {
 	uint8_t first = 0;
@@ -90,8 +90,8 @@ static ssize_t stream_write(const struct td_stream *stream, struct rt_bytes byte
 ssize_t td_stream_flush(struct td_stream *stream)
 {
 	size_t unsent = td_stream_unsent(stream);
-	/* A handshake advances on reads, which wait in the handshake queue, unless it is blocked on
-	 * a write. */
+	/* Writes during a TLS handshake only if the handshake is blocked on a write. Otherwise
+	 * reads must drive the handshake, because they are scheduled by the handshake queue. */
 	if (unsent == 0 || stream->offer != NULL ||
 		(td_stream_in_handshake(stream) && !stream->blocked)) {
 		return 0;
@@ -120,7 +120,7 @@ bool td_stream_shutdown(struct td_stream *stream)
 void td_stream_close(struct td_stream *stream)
 {
 	if (stream->blocked) {
-		/* Otherwise the kernel would keep the unsent bytes, and keep retrying. */
+		/* Resets the connection, or the kernel would keep retrying the unsent bytes. */
 		const struct linger at_once = {.l_onoff = 1, .l_linger = 0};
 		(void)setsockopt(stream->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
 	}

@@ -13,8 +13,8 @@
 
 struct td_stream {
 	int fd;
-	/* The TLS context on offer. It is non-NULL, and nothing is written, until the client's
-	 * first byte shows whether the client speaks TLS. */
+	/* The TLS context that the client may use. This field stays non-NULL, and nothing is
+	 * written, until the client's first byte shows whether the client speaks TLS. */
 	struct rt_tls *offer;
 	struct rt_tls_stream *tls; /* NULL if plaintext, or not known yet */
 	uint8_t *output;

@@ -1,5 +1,5 @@
-/* attributes.c - derives the headers of a Kafka record, or a CloudEvent's attributes, from an event.
- * It runs for every event, so it formats numbers without printf. */
+/* attributes.c - derives the headers of a Kafka record, or a CloudEvent's attributes, from an
+ * event. It runs for every event, so it formats numbers without printf. */
 #include "cmd/trouped/outlets/attributes.h"
 
 #include <stdio.h>
@@ -26,7 +26,7 @@ static void attributes_put_number(struct td_attributes *out, uint64_t number)
 	attributes_put(out, rt_bytes_of(digits + at, sizeof(digits) - at));
 }
 
-/* Returns what has been put since `from`. */
+/* Returns the text that has been appended to out->text since the offset `from`. */
 static struct rt_bytes attributes_since(const struct td_attributes *out, size_t from)
 {
 	return rt_bytes_of(out->text + from, out->used - from);
@@ -50,7 +50,7 @@ static struct rt_bytes attributes_join(
 	return attributes_since(out, from);
 }
 
-/* Leaves out an attribute without a value. */
+/* Adds an attribute, unless its value is empty. */
 static void attributes_add(struct td_attributes *out, const char *name, struct rt_bytes value)
 {
 	if (value.size > 0) {
@@ -59,7 +59,7 @@ static void attributes_add(struct td_attributes *out, const char *name, struct r
 	}
 }
 
-/* The event's place in the log stays unique when the id of a deleted entity is used again. */
+/* Returns SHARD:OFFSET:INDEX, which stays unique even if a deleted entity's id is reused. */
 static struct rt_bytes attributes_event_id(struct td_attributes *out, const struct pr_event *event)
 {
 	const size_t from = out->used;

@@ -1,6 +1,6 @@
 /*
- * attributes.h - what an outlet says about an event beside its data: the headers of a Kafka record,
- * or the attributes of a CloudEvent (version 1.0).
+ * attributes.h - the metadata that an outlet publishes with an event's data: the headers of a Kafka
+ * record, or the attributes of a CloudEvent (version 1.0).
  *
  * Threads:  any.
  */
@@ -12,8 +12,7 @@
 
 #define TD_ATTRIBUTES_MAX    12u
 #define TD_CLOUD_SOURCE_TEXT 64u
-/* Begins the name of each CloudEvents attribute, as in a Kafka header. JSON has the rest of the
- * name. */
+/* The prefix of CloudEvents attribute names in Kafka headers. JSON uses the names without it. */
 #define TD_CLOUD_PREFIX      "ce_"
 
 /* The values point into the event, into the source, and into `text`, so do not copy the struct. */

@@ -1,5 +1,5 @@
-/* kafka.c - the sink for Kafka: hands each job to a thread of its own, because librdkafka's calls
- * for transactions block. */
+/* kafka.c - the sink for Kafka. Each sink runs its jobs on a dedicated thread, because librdkafka's
+ * transaction functions block. */
 #include <stdlib.h>
 #include <sys/prctl.h>
 
@@ -10,11 +10,12 @@
 struct kafka_sink {
 	struct td_sink sink;
 	struct td_secrets_file *secrets_file;
-	struct td_kafka_producer producer; /* belongs to the thread */
+	struct td_kafka_producer producer; /* owned by the sink's thread */
 	uv_thread_t thread;
-	uv_sem_t started; /* posted for each job, and for the close */
+	uv_sem_t started; /* posted for each job, and to close the sink */
 	uv_async_t finished;
-	/* These two are handed over by `started` and `is_finished`. No job means that the thread ends. */
+	/* `started` passes the next two fields to the sink's thread, and `is_finished` passes them
+	 * back. A NULL job tells the thread to exit. */
 	struct td_sink_job *job;
 	struct td_secrets *secrets;
 	_Atomic bool is_finished;
@@ -56,7 +57,7 @@ static void kafka_sink_on_finished(uv_async_t *handle)
 	job->done(job);
 }
 
-/* The secrets may be filed under any of the URL's brokers. */
+/* Starts the job with the secrets of the first broker in the URL that has any. */
 static void kafka_sink_start(struct td_sink *sink, struct td_sink_job *job)
 {
 	struct kafka_sink *kafka = RT_CONTAINER(sink, struct kafka_sink, sink);

@@ -12,7 +12,7 @@
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
-/* Earlier versions repeat a nonce, which Kafka 4 reports as a wrong password. */
+/* librdkafka before 2.6.1 repeats a SCRAM nonce, which Kafka 4 reports as a wrong password. */
 #define SCRAM_VERSION_MIN 0x02060100
 
 struct kafka_setting {
@@ -21,9 +21,10 @@ struct kafka_setting {
 
 /* The secrets file may override only some of these; secrets.c has that list. */
 static const struct kafka_setting producer_settings[] = {
-	/* Bounds how long readers wait for the transaction of an outlet that has no node left. */
+	/* Limits how long an open transaction blocks readers if no node runs the outlet any
+	 * more. */
 	{"transaction.timeout.ms", "30000"},
-	/* Bounds the calls for transactions that outlast their own timeout if a broker hangs. */
+	/* Limits the transaction calls, which outlast their own timeout if a broker hangs. */
 	{"socket.timeout.ms", "10000"},
 	/* The partitioner of Java's producer, so that topics with the same keys can be joined. */
 	{"partitioner", "murmur2_random"}, {"queue.buffering.max.kbytes", "32768"},
@@ -40,8 +41,8 @@ static const struct kafka_setting shared_settings[] = {{"client.id", "troupe"},
 
 /* ---- callbacks, on librdkafka's threads ---- */
 
-/* librdkafka reports a connection that the allowlist has barred too, but only as "Permission
- * denied". */
+/* Records a connection error. An error from the allowlist (`barred`) takes precedence, because
+ * librdkafka reports the same failure again as a bare "Permission denied". */
 static void kafka_note_error(struct td_kafka_access *access, const char *text, bool barred)
 {
 	pthread_mutex_lock(&access->lock);
@@ -87,7 +88,8 @@ static int kafka_on_socket(int family, int type, int protocol, void *arg)
 	return rt_descriptors_socket(family, type, protocol);
 }
 
-/* Returns NULL if the broker may be called at this address, and otherwise why not. */
+/* Returns NULL if connecting to the broker at this address is allowed, or else the reason why
+ * not. */
 static const char *kafka_check_broker(
 	const struct td_kafka_access *access, const char *broker, const struct sockaddr *address)
 {
@@ -116,7 +118,8 @@ static const char *kafka_check_broker(
 		       : NULL;
 }
 
-/* `broker` is HOST:PORT, also of the brokers that the first one has named. */
+/* Checks the allowlist, and connects. This also runs for brokers that librdkafka has discovered
+ * through the first one. `broker` is HOST:PORT. */
 static int kafka_on_connect(
 	int fd, const struct sockaddr *address, int size, const char *broker, void *arg)
 {
@@ -167,7 +170,7 @@ static rt_err kafka_set_brokers(
 	return kafka_set(conf, "bootstrap.servers", list, info);
 }
 
-/* librdkafka's own error would quote the value. */
+/* Applies the secrets' properties. Discards librdkafka's error text, which would quote a secret. */
 static rt_err kafka_set_secrets(rd_kafka_conf_t *conf, struct td_kafka_access *access,
 	const struct td_secrets *secrets, struct rt_errinfo *info)
 {
@@ -196,7 +199,7 @@ static rt_err kafka_set_secrets(rd_kafka_conf_t *conf, struct td_kafka_access *a
 	return kafka_set(conf, "security.protocol", protocols[access->url.tls][sasl], info);
 }
 
-/* `own` are the settings of this kind of client, which the secrets may override. */
+/* `own` has the producer's or the consumer's settings, which the secrets may override. */
 static rt_err kafka_configure(rd_kafka_conf_t *conf, struct td_kafka_access *access,
 	const struct td_secrets *secrets, const struct kafka_setting *own, struct rt_errinfo *info)
 {
@@ -213,7 +216,7 @@ static rt_err kafka_configure(rd_kafka_conf_t *conf, struct td_kafka_access *acc
 	return kafka_set_secrets(conf, access, secrets, info);
 }
 
-/* Takes ownership of `conf`. `err` is the result of filling it. */
+/* Creates a client, and takes ownership of `conf`. `err` is the result of filling `conf`. */
 static rt_err kafka_create(rd_kafka_type_t type, rd_kafka_conf_t *conf, rt_err err,
 	rd_kafka_t **out, struct rt_errinfo *info)
 {
@@ -255,7 +258,7 @@ rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
 	return kafka_create(RD_KAFKA_CONSUMER, conf, err, out, info);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options)
 {

@@ -14,17 +14,17 @@
 #include "cmd/trouped/outlets/kafka_library.h"
 #include "cmd/trouped/outlets/sink.h"
 
-/* What the clients of one outlet share. It must outlive them. */
+/* The state that the Kafka clients of one outlet share. It must outlive the clients. */
 struct td_kafka_access {
 	struct ac_outlet_url url;
 	char id[96]; /* the transactional.id, and the name of the first consumer group */
 	const struct td_allowlist *allow;
 	const char *authorities;
-	_Atomic bool sends_plain_password; /* SASL without TLS */
+	_Atomic bool sends_plain_password; /* True if SASL is used without TLS. */
 
 	pthread_mutex_t lock;
 	char error[TD_SINK_ERROR_BYTES]; /* the last error of a connection; guarded by the lock */
-	bool barred; /* that error came from the allowlist; guarded by the lock */
+	bool barred; /* True if `error` came from the allowlist; guarded by the lock. */
 };
 
 void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options);
@@ -37,13 +37,13 @@ RT_NODISCARD rt_err td_kafka_client_new_producer(struct td_kafka_access *access,
 	const struct td_secrets *secrets, size_t batch_bytes,
 	void (*on_delivery)(rd_kafka_t *, const rd_kafka_message_t *, void *), rd_kafka_t **out,
 	struct rt_errinfo *info);
-/* Creates a consumer that can read the offsets of `group`. It fails like the producer. */
+/* Creates a consumer for reading the offsets of `group`. Returns the same errors as above. */
 RT_NODISCARD rt_err td_kafka_client_new_consumer(struct td_kafka_access *access,
 	const struct td_secrets *secrets, const char *group, rd_kafka_t **out,
 	struct rt_errinfo *info);
 
-/* Copies the last error of a connection, or "". librdkafka's own calls mostly report a timeout, and
- * this is its cause. */
+/* Copies the last connection error, or "", to `out`. librdkafka's functions mostly report only a
+ * timeout, and this error is the cause. */
 void td_kafka_last_error(struct td_kafka_access *access, char out[TD_SINK_ERROR_BYTES]);
 void td_kafka_clear_error(struct td_kafka_access *access);
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #define LIBRARY     "librdkafka.so.1"
-/* Only since 2.0.0 can a call for transactions be resumed after its timeout. */
+/* Before librdkafka 2.0.0, a transaction call cannot be resumed after its timeout. */
 #define VERSION_MIN 0x02000000
 #define ADVICE      "install librdkafka 2.0 or later on this node (Debian and Ubuntu: librdkafka1)"
 

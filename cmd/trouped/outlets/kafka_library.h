@@ -33,8 +33,8 @@ extern struct td_kafka_library {
 #undef TD_KAFKA_MEMBER
 } td_kafka;
 
-/* Loads the library, unless it is loaded. Returns RT_E_NOTFOUND if it is missing or too old; a later
- * call then looks again. */
+/* Loads the library, unless it is loaded already. Returns RT_E_NOTFOUND if it is missing or too
+ * old; a later call then retries. */
 RT_NODISCARD rt_err td_kafka_load(struct rt_errinfo *info);
 
 #endif

@@ -13,22 +13,24 @@
 #include "runtime/base/container.h"
 #include "sharding/shard.h"
 
-#define SLICE_MS       100    /* between looks at `cancelled`, in the calls that can be resumed */
-#define WAIT_MS        15000u /* for all slices of such a call */
-#define CALL_MS        5000   /* for the other calls */
+#define SLICE_MS       100    /* how often a resumable librdkafka call checks `cancelled` */
+#define WAIT_MS        15000u /* the total timeout of a resumable call */
+#define CALL_MS        5000   /* the timeout of the other librdkafka calls */
 #define ABORT_MS       1000
-#define TRANSACTION_MS 500u /* while catching up, a transaction takes deliveries for so long */
+#define TRANSACTION_MS 500u /* how long a transaction collects deliveries during catch-up */
 #define CAREFUL_MS     30000u
-/* A broker stores 4,096 bytes with an offset, so a position is split over several consumer groups. */
+/* The most shards whose position one consumer group stores. A broker keeps only 4,096 bytes of
+ * metadata with an offset, so a position is split over several groups. */
 #define GROUP_SHARDS   128u
 #define GROUP_TEXT     112u
 #define BATCH_BYTES    1000000u /* librdkafka's default for batch.size */
-#define RECORD_BYTES   100u     /* about what a key and the headers add to a value */
-#define FIXED_FIELDS   6u       /* of a record, beside the headers of its attributes */
+#define RECORD_BYTES   100u     /* the approximate size of a record's key and headers */
+#define FIXED_FIELDS   6u       /* produceva arguments besides the attribute headers */
 
 /* ---- errors ---- */
 
-/* A timeout says nothing about its cause, so the last error of a connection replaces it. */
+/* Sets the error. A timeout says nothing about its cause, so the last connection error replaces
+ * it. */
 static rt_err producer_fail(struct td_kafka_producer *producer, const char *step,
 	rd_kafka_resp_err_t code, const char *why, struct rt_errinfo *info)
 {
@@ -50,7 +52,7 @@ static rt_err producer_check_code(struct td_kafka_producer *producer, const char
 		       : producer_fail(producer, step, code, td_kafka.err2str(code), info);
 }
 
-/* Frees `error`, which is NULL after a success. */
+/* Converts librdkafka's `error`, which is NULL on success, to an rt_err, and frees it. */
 static rt_err producer_check(struct td_kafka_producer *producer, const char *step,
 	rd_kafka_error_t *error, struct rt_errinfo *info)
 {
@@ -85,8 +87,8 @@ static void producer_note_rejection(
 	}
 }
 
-/* Successes are reported too: that wakes a flush at once, and it frees each record on the thread
- * that allocated it. */
+/* The delivery report callback. It is enabled for successes too: that wakes a flush at once, and
+ * frees each record on the thread that allocated it. */
 static void producer_on_delivery(rd_kafka_t *client, const rd_kafka_message_t *record, void *arg)
 {
 	(void)client;
@@ -112,7 +114,8 @@ static rt_err producer_parse_position(const struct td_sink_job *job, const char 
 		       : rt_errinfo_set(info, RT_E_PROTO, "the delivery has an invalid position");
 }
 
-/* Names the consumer group that keeps the shards from `first` on, and returns how many it keeps. */
+/* Writes the name of the consumer group that stores the position of the shards from `first` on.
+ * Returns the number of shards in that group. */
 static uint32_t producer_group(const struct td_kafka_producer *producer,
 	const struct producer_position *position, uint32_t first, char name[GROUP_TEXT])
 {
@@ -120,7 +123,7 @@ static uint32_t producer_group(const struct td_kafka_producer *producer,
 	return position->count - first < GROUP_SHARDS ? position->count - first : GROUP_SHARDS;
 }
 
-/* Returns the one offset that carries a position: that of the topic's partition 0. */
+/* Returns a new list with only the topic's partition 0, whose offset carries the position. */
 static rd_kafka_topic_partition_list_t *producer_offsets_new(
 	const struct td_kafka_producer *producer)
 {
@@ -154,9 +157,9 @@ static rt_err producer_read_group(struct td_kafka_producer *producer,
 	return producer_check_code(producer, "read the outlet's position", code, info);
 }
 
-/* The cluster's position is ahead of Kafka's where it has passed events that were not to be
- * published, or if Kafka has expired the offset. Kafka's is ahead if the cluster has not saved the
- * last transactions. So each shard continues from the later of the two. */
+/* Sets each shard's position to the later of the cluster's and Kafka's. The cluster's is ahead if
+ * it has passed events that are not published, or if Kafka has expired the offset. Kafka's is ahead
+ * if the cluster has not saved the last transactions. */
 static rt_err producer_load_position(struct td_kafka_producer *producer, struct td_sink_job *job,
 	const struct td_secrets *secrets, struct rt_errinfo *info)
 {
@@ -210,7 +213,7 @@ static rt_err producer_store_position(
 		offset->metadata_size = strlen(text);
 		rd_kafka_error_t *error = td_kafka.send_offsets_to_transaction(
 			producer->client, list, group, CALL_MS);
-		offset->metadata = NULL; /* The list would free it. */
+		offset->metadata = NULL; /* Otherwise destroying the list would free `text`. */
 		td_kafka.topic_partition_list_destroy(list);
 		td_kafka.consumer_group_metadata_destroy(group);
 		RT_TRY(producer_check(producer, "store the outlet's position", error, info));
@@ -223,7 +226,8 @@ static rt_err producer_store_position(
 static void producer_disconnect(struct td_kafka_producer *producer)
 {
 	if (producer->began_ms != 0) {
-		/* Otherwise readers wait until the next producer or the broker's timeout aborts it. */
+		/* Aborts the open transaction. Otherwise readers would be blocked until the next
+		 * producer or the broker's timeout aborts it. */
 		(void)producer_check(
 			producer, "", td_kafka.abort_transaction(producer->client, ABORT_MS), NULL);
 	}
@@ -273,15 +277,16 @@ static rt_err producer_find_topic(struct td_kafka_producer *producer, struct rt_
 	return producer_check_code(producer, "use the topic", code, info);
 }
 
-/* After a broker's crash, a group may keep a pending offset of a transaction that has ended, and then
- * never returns a stable one. Aborting a transaction that includes the group discards that offset. */
+/* After a broker crash, a consumer group may keep a pending offset from a finished transaction, and
+ * then never returns a stable offset. Aborting a transaction that includes the group discards the
+ * pending offset. */
 static void producer_discard_pending_offsets(
 	struct td_kafka_producer *producer, const struct td_sink_job *job)
 {
 	if (!producer->cancelled &&
 		producer_check(producer, "", td_kafka.begin_transaction(producer->client), NULL) ==
 			RT_OK) {
-		producer->began_ms = rt_clock_now_ms(); /* The disconnect aborts it. */
+		producer->began_ms = rt_clock_now_ms(); /* producer_disconnect will abort it. */
 		(void)producer_store_position(producer, job, NULL);
 	}
 }
@@ -305,7 +310,7 @@ static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sin
 
 /* ---- transactions ---- */
 
-/* These fill a field in place, because most of its 72 bytes are padding. */
+/* The next two functions fill *field in place, because most of its 72 bytes are padding. */
 static void producer_set_header(rd_kafka_vu_t *field, const char *name, struct rt_bytes value)
 {
 	field->vtype = RD_KAFKA_VTYPE_HEADER;
@@ -321,13 +326,13 @@ static void producer_set_bytes(rd_kafka_vu_t *field, rd_kafka_vtype_t type, stru
 	field->u.mem.size = bytes.size;
 }
 
-/* The record's timestamp stays the time of publishing. With the event's own time, Kafka's retention
- * would remove an old history as soon as it arrives. */
+/* Produces one record, whose timestamp is the time of publishing. With the event's own time,
+ * Kafka's retention would delete old events as soon as they arrive. */
 static rt_err producer_send(struct td_kafka_producer *producer, const struct td_sink_event *item,
 	struct rt_errinfo *info)
 {
 	const struct pr_event *event = &item->event;
-	struct rt_bytes value = {0}; /* a tombstone */
+	struct rt_bytes value = {0}; /* stays NULL, a tombstone, for a deleted entity */
 	if (!ac_event_is_deleted(event->manifest)) {
 		value = event->payload.size > 0 ? event->payload : rt_bytes_str("{}");
 	}
@@ -396,8 +401,9 @@ static rt_err producer_publish(
 			   now_ms < producer->began_ms + TRANSACTION_MS &&
 			   now_ms >= producer->careful_until_ms;
 	const bool commits = producer->began_ms != 0 && !job->provisional;
-	/* The position goes first. While the broker still ends the last transaction, librdkafka
-	 * retries a position after retry.backoff.ms, but a record only after 20 ms. */
+	/* Stores the position before the records. While the broker is still ending the previous
+	 * transaction, librdkafka retries an offset after retry.backoff.ms, but a record only after
+	 * 20 ms. */
 	if (commits) {
 		RT_TRY(producer_store_position(producer, job, info));
 	}
@@ -413,14 +419,15 @@ static rt_err producer_publish(
 	return RT_OK;
 }
 
-/* A broker applies its limit to a whole batch, and librdkafka does not split a batch that was
- * rejected. So the batches shrink until they pass, or until a record that is alone is rejected. */
+/* Disconnects, and fails the job. A broker applies its size limit to a whole batch, and librdkafka
+ * does not split a rejected batch. So batch.size is halved until the batches pass, or until a
+ * single record is rejected. */
 static void producer_report_failure(
 	struct td_kafka_producer *producer, struct td_sink_job *job, const char *error)
 {
 	const struct td_kafka_rejected *rejected = &producer->rejected;
 	const size_t batch_bytes = producer->batch_bytes > 0 ? producer->batch_bytes : BATCH_BYTES;
-	producer_disconnect(producer); /* This collects the last failed records. */
+	producer_disconnect(producer); /* This also reports the last rejected records. */
 	job->status = TROUPE__CONSUMERS__STATUS__STATUS_FAILED;
 	if (rejected->count == 0) {
 		snprintf(job->error, sizeof(job->error), "%s", error);
@@ -450,8 +457,8 @@ void td_kafka_producer_run(struct td_kafka_producer *producer, struct td_sink_jo
 {
 	struct rt_errinfo info = {0};
 	rt_err err = RT_OK;
-	/* If the delivery does not follow the last one, another node has run the outlet meanwhile, or
-	 * the cluster has gone back to its saved position. */
+	/* Reconnects if the delivery does not continue the previous one: another node has run the
+	 * outlet meanwhile, or the cluster has gone back to its saved position. */
 	if (producer->client == NULL || strcmp(producer->position, job->delivery->from) != 0) {
 		err = producer_connect(producer, job, secrets, &info);
 	}

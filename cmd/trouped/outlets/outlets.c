@@ -20,32 +20,32 @@
 #include "runtime/base/log.h"
 
 #define LIST_MS 1000u
-#define TICK_MS 100u /* while there are outlets */
+#define TICK_MS 100u /* the timer's interval while there are outlets */
 #define POLL_MS 1000u
 #define CALL_MS 3000u
-#define SLOW_MS 2000u /* between reports of what a job waits for */
+#define SLOW_MS 2000u /* how often a slow job reports what it is waiting for */
 
 struct td_outlet {
 	LIST_ENTRY(td_outlet) in_outlets;
 	struct td_outlets *outlets;
 	char name[PR_ID_MAX + 1];
-	Troupe__Consumers__Joined *joined; /* the last one; NULL before the first */
+	Troupe__Consumers__Joined *joined; /* the last response to Join, or NULL */
 	struct td_sink *sink;
 	bool in_session;
 	bool ended;        /* the outlet was removed, or this node has left it */
-	uint64_t received; /* the number of the last Work */
-	bool polling;      /* a Join or a Poll is in flight */
-	uint32_t calls;    /* all calls in flight */
+	uint64_t received; /* the number of the last Work message received */
+	bool polling;      /* A Join or Poll call is in flight. */
+	uint32_t calls;    /* the number of calls in flight */
 	uint64_t retry_ms; /* no call starts before this time */
 
-	Troupe__Consumers__Work *work; /* has the delivery of the running job; NULL if none runs */
+	Troupe__Consumers__Work *work; /* holds the running job's delivery; NULL if idle */
 	struct td_sink_job job;
 	uint64_t described_ms;
 
-	/* The packed Report that the leader has not confirmed yet. */
+	/* The packed Report message that the consumer service has not confirmed yet. */
 	struct rt_bytes report;
 	bool reporting, report_changed, leaving;
-	char logged[TD_SINK_ERROR_BYTES]; /* the last error in the log */
+	char logged[TD_SINK_ERROR_BYTES]; /* the error that was logged last */
 };
 
 static void outlet_run(struct td_outlet *outlet);
@@ -73,7 +73,7 @@ static void outlet_ask(struct td_outlet *outlet, const char *name, const Protobu
 	rt_bytes_free(payload);
 }
 
-/* Logs each error once, and its end. */
+/* Logs an error unless it was the last one logged. An empty `error` logs the recovery. */
 static void outlet_log(struct td_outlet *outlet, const char *error)
 {
 	if (strcmp(error, outlet->logged) != 0) {
@@ -83,7 +83,8 @@ static void outlet_log(struct td_outlet *outlet, const char *error)
 	}
 }
 
-/* Returns true if a call of the session has succeeded. */
+/* Updates the session's state after one of its calls has ended. Returns true if the call
+ * succeeded. */
 static bool outlet_take_answer(struct td_outlet *outlet, const struct pr_answer *answer)
 {
 	outlet->calls--;
@@ -115,7 +116,7 @@ static void outlet_drop_report(struct td_outlet *outlet)
 	outlet->report = (struct rt_bytes){0};
 }
 
-/* The next delivery may arrive and finish before the last Report has its response. */
+/* Keeps the report if it has changed: the next delivery may finish while a Report is in flight. */
 static void outlet_on_reported(void *arg, const struct pr_answer *answer)
 {
 	struct td_outlet *outlet = arg;
@@ -154,7 +155,7 @@ static void outlet_on_job_done(struct td_sink_job *job)
 	result.position = cmd_text_field(job->position);
 	result.provisional = job->provisional;
 	outlet_set_report(outlet, &result);
-	/* The consumer service logs the events that fail. */
+	/* Errors of single events are not logged here, because the consumer service logs them. */
 	if (outlet->in_session && job->failed_event == 0 &&
 		(job->count > 0 || job->error[0] != '\0')) {
 		outlet_log(outlet, job->error);
@@ -228,7 +229,7 @@ static void outlet_on_work(void *arg, const struct pr_answer *answer)
 	outlet_run(outlet);
 }
 
-/* An outlet that was removed and added again is another one, with another sink. */
+/* Opens the sink if necessary. An outlet that was removed and added again gets a new sink. */
 static bool outlet_open_sink(struct td_outlet *outlet, const Troupe__Consumers__Joined *joined)
 {
 	struct ac_outlet_url url;
@@ -330,7 +331,7 @@ static void outlet_run_session(struct td_outlet *outlet, uint64_t now_ms)
 	}
 }
 
-/* May free the outlet. */
+/* Takes the next step that the outlet's state allows. May free the outlet. */
 static void outlet_run(struct td_outlet *outlet)
 {
 	const uint64_t now_ms = uv_now(outlet->outlets->loop);
@@ -351,7 +352,7 @@ static void outlet_run(struct td_outlet *outlet)
 		outlet->sink->close(outlet->sink);
 		outlet->sink = NULL;
 	}
-	/* A late response must not be taken for one of the next session. */
+	/* Waits for all calls, so that a late response is not mistaken for the next session's. */
 	if (outlet->calls == 0 && outlet->ended) {
 		outlet_free(outlet);
 	} else if (outlet->calls == 0 && now_ms >= outlet->retry_ms) {

@@ -3,12 +3,12 @@
  * (docs/outlets.md).
  *
  * Every node with the effects role joins every outlet as a consumer (proto/consumers.proto). The
- * leader of the meta group gives an outlet's deliveries to one of these nodes, one at a time, and
- * the node passes them to the outlet's sink (sink.h).
+ * consumer service (actors/consumer/consumers.h) gives an outlet's deliveries to one of these
+ * nodes, one at a time, and the node passes them to the outlet's sink (sink.h).
  *
  * Threads:  the effects thread.
- * Order:    open; stop, then wait until idle; close. The loop ends when all sinks have closed, and
- *           td_outlets_done follows that.
+ * Order:    open; stop, then wait until idle; close. The event loop ends when all sinks have
+ *           closed; call td_outlets_done after that.
  */
 #ifndef CMD_TROUPED_OUTLETS_OUTLETS_H
 #define CMD_TROUPED_OUTLETS_OUTLETS_H
@@ -17,7 +17,7 @@
 #include "cmd/trouped/effects/leader_transport.h"
 
 struct td_outlets {
-	/* Set by the owner before td_outlets_open, and borrowed. */
+	/* The owner sets the next four fields before td_outlets_open. They are borrowed. */
 	uv_loop_t *loop;
 	struct td_transport *transport;
 	struct td_attempts *attempts; /* the allowlist, the secrets and the CAs of effects */
@@ -30,7 +30,7 @@ struct td_outlets {
 };
 
 void td_outlets_open(struct td_outlets *outlets);
-/* Takes no further deliveries, and leaves each session when its delivery has finished. */
+/* Stops taking deliveries, and leaves each outlet's session once its delivery has finished. */
 void td_outlets_stop(struct td_outlets *outlets);
 /* Returns true once all sessions have been left after td_outlets_stop. */
 bool td_outlets_are_idle(const struct td_outlets *outlets);

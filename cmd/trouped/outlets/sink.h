@@ -1,7 +1,7 @@
 /*
- * sink.h - the destination of an outlet, as its session sees it: a webhook or a Kafka topic.
+ * sink.h - the interface to an outlet's destination: a webhook or a Kafka topic.
  *
- * Threads:  the effects thread. While a job runs, only the sink touches it, on any thread.
+ * Threads:  the effects thread. While a job runs, only the sink touches the job, on any thread.
  */
 #ifndef CMD_TROUPED_OUTLETS_SINK_H
 #define CMD_TROUPED_OUTLETS_SINK_H
@@ -14,11 +14,11 @@
 #define TD_SINK_ERROR_BYTES 600u
 
 struct td_sink_event {
-	struct pr_event event; /* its payload is JSON */
-	uint32_t number;       /* its place in the delivery, from 1 */
+	struct pr_event event; /* with a JSON payload */
+	uint32_t number;       /* the event's index in the delivery, from 1 */
 };
 
-/* One delivery. The sink sets the fields of the result; left as they are, they mean success. */
+/* The job of publishing one delivery. The sink sets the result fields; zeroes mean success. */
 struct td_sink_job {
 	const Troupe__Consumers__Delivery *delivery;
 	/* The events to publish: those that pass the filter, and that no operator has skipped. */
@@ -26,7 +26,7 @@ struct td_sink_job {
 	uint32_t count;
 	void (*done)(struct td_sink_job *job);
 
-	/* The result, as in the message Result. */
+	/* The result fields, as in the message Result of consumers.proto. */
 	Troupe__Consumers__Status status;
 	uint32_t failed_event;
 	bool provisional;
@@ -37,15 +37,15 @@ struct td_sink_job {
 struct td_sink {
 	/* Starts a job, whose `done` runs once and later. A sink has one job at a time. */
 	void (*start)(struct td_sink *sink, struct td_sink_job *job);
-	/* Writes what the running job waits for, or "" if that is not known. */
+	/* Writes to `out` what the running job is waiting for, or "" if that is unknown. */
 	void (*describe)(struct td_sink *sink, char out[TD_SINK_ERROR_BYTES]);
-	/* Makes a running job end soon. Its `done` may run before this returns. */
+	/* Makes the running job end soon. The job's `done` may run before `cancel` returns. */
 	void (*cancel)(struct td_sink *sink);
 	/* Frees the sink, possibly later. No job may be running. */
 	void (*close)(struct td_sink *sink);
 };
 
-/* What a sink is made from. The sink copies what it needs, apart from `outlets`. */
+/* The options for opening a sink. The sink copies what it needs, but borrows `outlets`. */
 struct td_sink_options {
 	struct td_outlets *outlets;
 	const char *name;

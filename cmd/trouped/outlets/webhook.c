@@ -3,7 +3,7 @@
  *
  * Each request is sent like one attempt of an effect, with the same allowlist, secrets and
  * signatures. If the receiver rejects the content of a request, the sink halves the batch until the
- * receiver accepts it, or until the one event is found that it rejects.
+ * receiver accepts it, or until a single event is rejected.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,18 +20,18 @@
 
 #define TIMEOUT_MS   15000u
 #define PAUSE_MAX_MS 600000u /* the longest Retry-After that is obeyed */
-#define QUOTED_BYTES 200     /* of the body of a response that is not a success */
+#define QUOTED_BYTES 200     /* how much of a failed response's body an error quotes */
 
 struct webhook {
 	struct td_sink sink;
 	struct td_attempts *attempts;
 	char *url, destination[PS_QUEUE_MAX + 1];
-	char source[TD_CLOUD_SOURCE_TEXT]; /* empty unless it sends CloudEvents */
+	char source[TD_CLOUD_SOURCE_TEXT]; /* empty unless the outlet sends CloudEvents */
 	uv_timer_t timer;                  /* starts the next request */
-	uint64_t paused_until_ms;          /* the receiver's Retry-After */
+	uint64_t paused_until_ms;          /* set from the receiver's Retry-After */
 
 	struct td_sink_job *job;
-	uint32_t sent, span; /* the job's events that were accepted, and the most in a request */
+	uint32_t sent, span; /* events of the job accepted so far; the most events per request */
 
 	/* The request in flight. */
 	struct td_attempt *attempt;
@@ -60,7 +60,8 @@ static void webhook_add_cloud_event(
 	}
 }
 
-/* The key depends on the body alone, so a receiver that skips a key it has seen loses nothing. */
+/* Builds the next request. Its idempotency key depends only on the events in the body, so a
+ * receiver that skips a repeated key loses nothing. */
 static void webhook_fill_request(struct webhook *webhook)
 {
 	const struct td_sink_event *events = webhook->job->events + webhook->sent;
@@ -123,7 +124,8 @@ static void webhook_on_response(void *arg)
 	webhook_send_next(&webhook->timer);
 }
 
-/* Even a job without events checks the allowlist, so that a new outlet shows that mistake at once. */
+/* Sends the next request, or finishes the job. Checks the allowlist even for a job without events,
+ * so that a new outlet reports a forbidden destination at once. */
 static void webhook_send_next(uv_timer_t *timer)
 {
 	struct webhook *webhook = timer->data;

@@ -11,9 +11,9 @@
 #include "runtime/base/log.h"
 
 #define MIB            ((size_t)1 << 20)
-#define BYTES_MAX      ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* of all messages in flight */
+#define BYTES_MAX      ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* all messages in flight */
 #define PEER_BYTES_MAX (32 * MIB)
-/* The capacity for workers' calls beyond the node's limits. */
+/* The extra capacity that workers' calls may use beyond the node's limits. */
 #define WORKERS_CALLS  4096u
 #define WORKERS_BYTES  BYTES_MAX
 #define WARN_EVERY_MS  60000u
@@ -59,7 +59,8 @@ static void admission_put_for_each_call(const struct td_incoming *request, struc
 	}
 }
 
-/* Responds in plaintext, since that is all that such a client can show to its user. */
+/* Responds in plaintext, because a client without TLS could not show any other error to its
+ * user. */
 void td_admission_reject_plaintext(
 	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body)
 {
@@ -147,8 +148,8 @@ static void admission_reject_overflow(const struct td_incoming *request)
 	}
 }
 
-/* Shares are counted only in the upper half of the node's capacity, which spares the usual load the
- * counters. Returns false if the token has its share. */
+/* Charges the message to its token's fair share, but only while the node is over half full, so that
+ * normal load avoids the counters. Returns false if the token has used up its share. */
 static bool admission_take_share(struct td_message *message, uint32_t calls, uint64_t bytes)
 {
 	uint32_t half = message->server->options.calls_max / 2;

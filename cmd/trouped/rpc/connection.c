@@ -20,11 +20,11 @@ struct td_connection {
 	struct td_peer peer;
 	bool needs_tls;
 	struct rt_timer pause_reads;
-	bool paused; /* Reading is paused until the timer above fires. */
+	bool paused; /* Reading is paused until the timer pause_reads fires. */
 	struct td_frames frames;
 	TAILQ_ENTRY(td_connection) in_answered;
-	bool answered;         /* The connection is in its loop's list of that name. */
-	size_t progress_bytes; /* read or written since the connection stalled */
+	bool answered;         /* The connection is in its loop's list `answered`. */
+	size_t progress_bytes; /* bytes read or written since the stall timer started */
 };
 
 static struct td_connection *connection_of(struct td_net_conn *conn)
@@ -60,8 +60,8 @@ static void connection_unanswer(struct td_connection *connection)
 
 /* ---- clients that stall ---- */
 
-/* Closes the connection. A client that is in the middle of a message, and still reads, is told
- * why. */
+/* Closes the connection. If the client is in the middle of sending a message and still reads its
+ * responses, sends it `why` in a BUSY response first. */
 static void connection_cut_off(struct td_net_conn *conn, const char *why)
 {
 	struct td_connection *connection = connection_of(conn);
@@ -79,7 +79,8 @@ static void connection_cut_off(struct td_net_conn *conn, const char *why)
 	td_net_conn_close(conn);
 }
 
-/* Closes the connections that have stalled longest, so that they cannot keep the others out. */
+/* Closes the longest-stalled connections while the loop buffers too much, so that they cannot take
+ * the memory that other clients need. */
 static void connection_evict_stalled(struct td_net_loop *loop, size_t held_bytes_max)
 {
 	for (struct td_net_conn *conn = TAILQ_FIRST(&loop->stalled), *next;
@@ -156,8 +157,8 @@ static uint8_t *connection_reserve(
 	return at;
 }
 
-/* Removes a trusted connection from the handshake queue. If it is waiting there, that happens after
- * its turn. */
+/* Removes an authenticated connection from the handshake queue. A connection that is waiting for
+ * its turn there is removed after that turn. */
 static void connection_check_trusted(struct td_peer *peer)
 {
 	if (peer->trusted && !peer->conn.unauth.queued) {
@@ -203,7 +204,7 @@ static void connection_on_pause_end(struct rt_thread *thread, struct rt_timer *t
 	connection_update(&connection->peer.conn);
 }
 
-/* Polling for input stops at the connection's next update. */
+/* Pauses reading for `ms`. Polling for input stops at the next connection_update. */
 static void connection_pause_reads(struct td_peer *peer, uint32_t ms)
 {
 	struct td_connection *connection = connection_of(&peer->conn);
@@ -252,17 +253,18 @@ static void connection_receive(struct td_net_conn *conn)
 		(void)rpc_connection_flush(conn);
 		td_net_conn_close(conn);
 	} else if (requests > 0 && td_net_conn_may_move(conn)) {
-		/* Responses from the accept loop need not wait for the shard thread. */
+		/* Sends the responses so far before the move, so that they are not delayed. */
 		(void)rpc_connection_flush(conn);
 		td_net_conn_move(conn);
 	} else {
-		/* More requests are no progress for a client that does not read its responses. */
+		/* New requests do not count as progress if the client does not read its
+		 * responses. */
 		if (!conn->stream.blocked) {
 			connection->progress_bytes += requests > 0 ? PROGRESS_BYTES : (size_t)size;
 		}
 		if (connection->answered || conn->stream.blocked) {
 			connection_update(conn);
-		} else { /* the greeting, which had to wait for TLS */
+		} else { /* Sends the greeting, which was held back until TLS was settled. */
 			connection_send_now(conn);
 		}
 	}
@@ -288,8 +290,8 @@ static void connection_ready(struct td_net_conn *conn, int events)
 	}
 }
 
-/* Polls once more, in case this thread has stalled and not the client. Progress restarts the timer,
- * or ends the stall. */
+/* Handles the stall timeout. Polls once more first, in case this thread was slow and not the
+ * client. Any progress restarts or stops the timer; timer.place is 0 while it is not running. */
 static void connection_timeout(struct td_net_conn *conn)
 {
 	connection_ready(conn, conn->events);
@@ -339,7 +341,7 @@ static void connection_closed(struct td_net_conn *conn)
 	connection_free_if_unused(&connection->peer);
 }
 
-/* Each call of an overflow connection has got BUSY already. */
+/* Only flushes, because each call of an overflow connection has already received BUSY. */
 static void connection_reject(struct td_net_conn *conn)
 {
 	(void)rpc_connection_flush(conn);

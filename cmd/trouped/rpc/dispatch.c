@@ -12,13 +12,13 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 
-#define ANSWERS_MAX        (32u << 20) /* of one message */
-#define DEADLINE_MS        30000u      /* of a call that names none */
+#define ANSWERS_MAX        (32u << 20) /* the most bytes of responses to one message */
+#define DEADLINE_MS        30000u      /* for a call without a timeout */
 #define DEADLINE_MAX_MS    (10u * 60u * 1000u)
-#define LIMITED_PAUSE_MS   50u /* of a connection that is over its token's limit */
+#define LIMITED_PAUSE_MS   50u /* how long reading pauses after a token exceeded its limit */
 /* The most messages of one connection that may wait for a token lookup. */
 #define AUTH_PENDING_MAX   16u
-/* The most bytes of such messages on all connections. */
+/* The most bytes of messages that wait for a token lookup, over all connections. */
 #define AUTH_PENDING_BYTES (32u << 20)
 
 static void dispatch_count(_Atomic uint64_t *counter, uint64_t by)
@@ -26,7 +26,7 @@ static void dispatch_count(_Atomic uint64_t *counter, uint64_t by)
 	atomic_fetch_add_explicit(counter, by, memory_order_relaxed);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 /* Pauses reading, so that a client which ignores rejections costs the others little. */
 static void dispatch_pause(struct td_peer *peer, uint32_t ms)
@@ -43,7 +43,7 @@ static uint32_t dispatch_pause_after(const struct ac_call *call)
 	return call->auth.limited ? LIMITED_PAUSE_MS : refused ? TD_REFUSED_PAUSE_MS : 0;
 }
 
-/* Completes the responses, and returns their size. */
+/* Adds routing to each response, fails reads beyond ANSWERS_MAX, and returns the total size. */
 static size_t dispatch_answers_size(struct td_message *message)
 {
 	const struct sh_node *node = message->server->options.node;
@@ -56,7 +56,7 @@ static size_t dispatch_answers_size(struct td_message *message)
 		size_t one = pr_answer_size(&call->out);
 		if (size > 0 && size + one > ANSWERS_MAX &&
 			call->in.kind != TROUPE__KIND__KIND_COMMAND) {
-			/* Reads can be asked for again, one message each. */
+			/* Only reads are failed, because they can safely be sent again. */
 			ac_call_clear(call);
 			call->out = (struct pr_answer){.call_id = call->in.call_id,
 				.code = TROUPE__CODE__CODE_TOO_LARGE,
@@ -101,7 +101,7 @@ static void dispatch_answer(struct td_message *message)
 	dispatch_pause(peer, pause_ms);
 	peer->ops->send(peer, &message->route);
 	free(message);
-	atomic_fetch_sub(&server->active, 1); /* last, since close waits for this */
+	atomic_fetch_sub(&server->active, 1); /* last, because closing the server waits for this */
 }
 
 /* Posts the message to the thread of its peer. */
@@ -112,8 +112,8 @@ static void dispatch_post(
 	td_net_post(&message->peer->conn, &message->post);
 }
 
-/* Runs on any thread, and posts the message on until it reaches the thread of its peer, which may
- * move meanwhile. */
+/* Sends the responses if this is the peer's thread, and otherwise posts the message to that thread.
+ * The peer may move meanwhile, so the post repeats this check. Runs on any thread. */
 static void dispatch_deliver(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
@@ -124,8 +124,8 @@ static void dispatch_deliver(struct rt_thread *here, struct rt_post *post)
 	}
 }
 
-/* Release order publishes a response before the count falls; acquire order lets the last thread see
- * all responses. */
+/* Drops `count` references; the last one sends the responses. Release order publishes a response
+ * before the count falls, and acquire order lets the last thread see all responses. */
 static void dispatch_unref(struct td_message *message, uint32_t count)
 {
 	if (atomic_fetch_sub_explicit(&message->remaining, count, memory_order_acq_rel) == count) {
@@ -188,9 +188,9 @@ static void dispatch_status_done(struct ac_call *call)
 	dispatch_unref(message, 1);
 }
 
-/* ---- handing calls on ---- */
+/* ---- submitting calls ---- */
 
-/* Returns true if the call has its response without going to the node or the views. */
+/* Returns true if the call is handled here, without going to the node or the views. */
 static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *call)
 {
 	const struct pr_kind *kind = pr_kind_of(call->in.kind);
@@ -215,8 +215,8 @@ static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *
 	       td_admission_reject_poll(message, call);
 }
 
-/* Hands the calls to the node as one chain. The message holds one count of its own until this has
- * returned, because the last answer frees it. */
+/* Submits the calls; those for the node go as one linked list. Holds an extra reference to the
+ * message until the end, because the last response would otherwise free the message. */
 static void dispatch_submit(struct td_message *message)
 {
 	const struct td_rpc_server_options *options = &message->server->options;
@@ -250,9 +250,10 @@ static void dispatch_submit(struct td_message *message)
 	dispatch_unref(message, 1);
 }
 
-/* ---- taking apart ---- */
+/* ---- parsing ---- */
 
-/* Returns NULL if memory runs out. */
+/* Allocates a message with `count` calls and a copy of the body. Returns NULL if memory runs
+ * out. */
 static struct td_message *dispatch_message_new(const struct td_incoming *request, uint32_t count)
 {
 	size_t head = sizeof(struct td_message) + count * sizeof(struct ac_call);
@@ -309,7 +310,7 @@ static void dispatch_admit(struct td_message *message)
 	dispatch_submit(message);
 }
 
-/* ---- who calls ---- */
+/* ---- authentication ---- */
 
 static void dispatch_authenticate(
 	const struct td_incoming *request, struct td_message *message, bool waited);
@@ -319,7 +320,7 @@ static size_t dispatch_pending_bytes(const struct td_message *message)
 	return sizeof(*message) + message->count * sizeof(struct ac_call) + message->size;
 }
 
-/* Continues after a token lookup. Finds the peer's thread as dispatch_deliver does. */
+/* Continues after a token lookup. Follows the peer to its thread, as dispatch_deliver does. */
 static void dispatch_resume(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
@@ -368,7 +369,7 @@ static bool dispatch_await_token(struct td_message *message)
 	return true;
 }
 
-/* Takes ownership of the message. */
+/* Authenticates the message, and then submits, parks or rejects it. Takes ownership of it. */
 static void dispatch_authenticate(
 	const struct td_incoming *request, struct td_message *message, bool waited)
 {
@@ -378,7 +379,7 @@ static void dispatch_authenticate(
 	enum td_auth_result found = td_auth_identify(
 		auth, &peer->auth_state, message->token, waited, &message->caller, &refusal);
 	if (found == TD_AUTH_OK && !td_admission_own_connection(peer, &message->caller)) {
-		/* The connection stays unauthenticated, so it gives way to the next one. */
+		/* The connection stays unauthenticated, so a new connection may evict it. */
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			TD_SHARE_EXCEEDED, td_caller_name(&message->caller), "connections");
 	} else if (found == TD_AUTH_OK) {
@@ -441,7 +442,8 @@ void td_dispatch_disconnected(struct td_peer *peer)
 	td_admission_release_connection(peer);
 	peer->closed = true;
 	if (peer->is_worker && !atomic_load(&peer->server->net.stopping)) {
-		/* This may complete the peer's last message, which must not free the peer yet. */
+		/* sh_node_hung_up may complete the last message; the extra count keeps the peer
+		 * alive. */
 		peer->messages++;
 		sh_node_hung_up(peer->server->options.node, peer->id);
 		peer->messages--;

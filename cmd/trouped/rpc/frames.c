@@ -9,7 +9,7 @@
 #define LENGTH_BYTES 8u
 #define HOP_BYTES    4u
 #define IPC_MESSAGE  1u
-#define LAST_HOP     0x80u /* in the first byte of a request id */
+#define LAST_HOP     0x80u /* the bit in a hop's first byte that identifies the request id */
 
 static struct rt_bytes frames_take(struct rt_bytes *input, size_t most)
 {
@@ -18,7 +18,7 @@ static struct rt_bytes frames_take(struct rt_bytes *input, size_t most)
 	return taken;
 }
 
-/* True: the head has so many bytes now. */
+/* Moves input into frames->head. Returns true once the head has `size` bytes. */
 static bool frames_fill_head(struct td_frames *frames, struct rt_bytes *input, size_t size)
 {
 	struct rt_bytes part = frames_take(input, size - frames->head_size);
@@ -27,7 +27,7 @@ static bool frames_fill_head(struct td_frames *frames, struct rt_bytes *input, s
 	return frames->head_size == size;
 }
 
-/* False, here and in the next two: broken. */
+/* This function and the next two return false if the connection must be closed. */
 static bool frames_read_greeting(struct td_frames *frames, struct rt_bytes *input)
 {
 	bool whole = frames_fill_head(frames, input, TD_GREETING_BYTES);
@@ -77,7 +77,7 @@ static bool frames_keep(struct td_frames *frames, struct rt_bytes part)
 	return true;
 }
 
-/* Takes the route off the front. NOTHING: too many hops. */
+/* Removes the reply route from the message's start. Returns TD_FRAMED_NOTHING for too many hops. */
 static enum td_framed frames_split(struct rt_bytes *message, struct td_reply_route *route)
 {
 	for (route->size = 0; route->size < sizeof(route->hops);) {

@@ -19,7 +19,7 @@
 #define TD_GREETING        "\0SP\0\0\x31\0\0" /* The first bytes that a REP socket sends. */
 #define TD_GREETING_BYTES  8u
 #define TD_HOPS_MAX        8u
-#define TD_FRAME_BYTES_MAX (PR_FRAME_MAX + 64u) /* including the reply route */
+#define TD_FRAME_BYTES_MAX (PR_FRAME_MAX + 64u) /* the largest frame, including the reply route */
 
 /* The return address of a request, which its response must carry. */
 struct td_reply_route {
@@ -35,7 +35,7 @@ struct td_reply_route {
 struct td_frames {
 	uint8_t *kept; /* the bytes of an incomplete message */
 	uint32_t kept_size, kept_cap;
-	/* That message's length; 0 until the length has arrived. */
+	/* The length of the incomplete message; 0 until its length prefix has arrived. */
 	uint32_t wanted;
 	uint8_t head[9], head_size;
 	bool ipc; /* IPC framing: a type byte precedes each length */

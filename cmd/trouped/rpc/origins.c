@@ -15,8 +15,9 @@
 
 enum host_kind {
 	HOST_NAME,
-	HOST_ADDRESS,     /* involves no DNS, so it cannot be rebound */
-	HOST_FOR_PROGRAMS /* an address that reaches loopback without the Sec-Fetch headers */
+	HOST_ADDRESS, /* an IP address, which DNS rebinding cannot affect */
+	/* An address by which browsers reach loopback without sending Sec-Fetch headers. */
+	HOST_FOR_PROGRAMS
 };
 
 /* Copies the host of HOST[:PORT] in lower case, without a final dot. Sets *out_port to the colon,
@@ -59,7 +60,7 @@ static enum host_kind origins_kind(const char *host)
 									   : HOST_ADDRESS;
 }
 
-/* A pattern is a name, "*.DOMAIN" or "*". */
+/* Returns true if `host` matches `pattern`, which is a host name, "*.DOMAIN" or "*". */
 static bool origins_match(const char *pattern, const char *host)
 {
 	if (pattern[0] != '*') {
@@ -86,8 +87,8 @@ bool td_origins_allow_host(
 {
 	char name[NAME_BYTES];
 	const char *port;
-	/* Without the setting, a node that other machines may call cannot know all the names that
-	 * their programs use for it. */
+	/* Without --allowed-hosts, accepts any name from a verified sender or a remote program: the
+	 * node cannot know all the names that other machines use for it. */
 	if (settings->host_count == 0 &&
 		(sender.verified || (!sender.browser && !sender.loopback))) {
 		return true;
@@ -96,7 +97,7 @@ bool td_origins_allow_host(
 		return false;
 	}
 	enum host_kind kind = origins_kind(name);
-	/* No web site can own a name without a dot, and many programs send one. */
+	/* No web site can own a name without a dot, and many programs send such a name as Host. */
 	bool for_programs = kind == HOST_FOR_PROGRAMS || strchr(host, '.') == NULL;
 	return kind == HOST_ADDRESS || (for_programs && !sender.browser) ||
 	       origins_know_name(settings, name);
@@ -148,7 +149,7 @@ rt_err td_origins_parse_host(char *entry, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* Browsers send an origin without a final slash and without the default port of its scheme. */
+/* Strips a final slash and the scheme's default port, because browsers send Origin without them. */
 rt_err td_origins_parse_origin(char *entry, struct rt_errinfo *info)
 {
 	char name[NAME_BYTES];

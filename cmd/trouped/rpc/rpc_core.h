@@ -48,15 +48,15 @@ struct td_peer_ops {
 
 /* A connected client of any transport, and the resources that it currently uses. */
 struct td_peer {
-	/* Unless the slot is TD_SLOT_ADMITTED, the peer's calls get BUSY. A WebSocket client has no
-	 * socket here, and uses only `loop`, `slot` and `accepted_ms`. */
+	/* Unless conn.slot is TD_SLOT_ADMITTED, the peer's calls get BUSY. A WebSocket client has
+	 * no socket here, and uses only `loop`, `slot` and `accepted_ms`. */
 	struct td_net_conn conn;
 	struct td_rpc_server *server;
 	const struct td_peer_ops *ops;
 	uint64_t id;
-	uint32_t messages, calls; /* in flight */
-	size_t bytes;             /* of the messages in flight */
-	bool trusted;             /* one of its messages passed authentication */
+	uint32_t messages, calls; /* the numbers in flight */
+	size_t bytes;             /* the size of the messages in flight */
+	bool trusted;             /* One of the peer's messages passed authentication. */
 	uint32_t auth_pending;    /* messages that wait for a token lookup */
 	struct td_auth_state auth_state;
 	/* The token whose fair share the connection counts against, or NULL. */
@@ -85,11 +85,11 @@ struct td_rpc_server {
 	struct td_counters *counters; /* Shared with options.beside, if that is set. */
 	struct td_ws *ws;             /* NULL without a ws:// URL */
 
-	uint64_t last_id;   /* of a peer */
+	uint64_t last_id;   /* the id of the newest peer */
 	uint64_t warned_ms; /* when the connection limit was last logged */
 
 	_Alignas(RT_CACHELINE) _Atomic uint32_t active; /* messages in flight */
-	_Atomic uint32_t polls;                         /* of these, the long polls */
+	_Atomic uint32_t polls;                         /* long polls among those messages */
 	_Atomic uint32_t open_calls;                    /* calls in flight */
 	_Atomic uint64_t bytes;                         /* bytes of the messages in flight */
 	/* The bytes of the messages that wait for a token lookup. */
@@ -102,7 +102,7 @@ static inline struct td_rpc_server *td_rpc_server_of(const struct td_net_loop *l
 	return RT_CONTAINER(loop->net, struct td_rpc_server, net);
 }
 
-/* Any thread may call this function. */
+/* Returns the peer's current loop. Any thread may call it. */
 static inline struct td_rpc_loop *td_peer_loop(const struct td_peer *peer)
 {
 	return RT_CONTAINER(td_net_conn_loop(&peer->conn), struct td_rpc_loop, base);
@@ -127,9 +127,9 @@ extern const struct td_net_ops td_rpc_net_ops;
 /* Listens on the URL through nng. Sets *port to the TCP port that was bound, if there is one. */
 RT_NODISCARD rt_err td_ws_listen(
 	struct td_rpc_server *server, const char *url, int *port, struct rt_errinfo *info);
-/* Closes the oldest admitted WebSocket client that has shown no token, or only a token that is over
- * its share. Spares `favoured` and clients younger than TD_GRACE_MS. Returns false if none was
- * closed. Runs on the accept loop. */
+/* Closes the oldest admitted WebSocket client that has sent no token, or only a token that is over
+ * its fair share. Spares `favoured` and clients younger than TD_GRACE_MS. Returns false if no
+ * client was closed. Runs on the accept loop. */
 bool td_ws_evict(const struct td_net_conn *favoured);
 bool td_ws_has_unsent(const struct td_ws *ws);
 /* Closes the nng socket. Returns false if nng does not finish in time: its threads may then still

@@ -10,7 +10,7 @@
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 
-#define SEND_WITHIN_MS 250u /* for the last responses, at close */
+#define SEND_WITHIN_MS 250u /* how long close waits for the last responses to be sent */
 #define LINGER_MS      20u
 
 /* ---- open ---- */
@@ -122,7 +122,7 @@ static void rpc_server_send_the_rest(struct td_rpc_server *server)
 		uv_sleep(1);
 	}
 	if (atomic_load(&server->net.connections) > 0) {
-		/* nng's REQ socket drops an unread response when its connection ends. */
+		/* Lets clients read: nng's REQ socket drops an unread response on disconnect. */
 		uv_sleep(LINGER_MS);
 	}
 }

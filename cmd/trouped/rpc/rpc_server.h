@@ -7,7 +7,7 @@
  * Threads:  call open, use_threads, stop and close from one thread that is not a shard thread. A
  *           connection starts on the server's accept thread and later moves to a shard thread.
  * Memory:   a message stays allocated until its last call is done, because the calls point into it.
- * Limits:   the options below; 256 MiB of messages in total; 32 MiB and 256 messages for each
+ * Limits:   the options below; up to 256 MiB of messages in total; 32 MiB and 256 messages for each
  *           connection. A message over a limit gets BUSY, as does a message on a connection over
  *           the connection limit. A client is disconnected if it sends more than PR_FRAME_MAX,
  *           stalls inside a message, or does not read its responses. Where tokens are required,
@@ -65,8 +65,8 @@ struct td_rpc_server_options {
 	bool lenient;
 	/* The host names and web origins from which a browser page may connect to ws://. */
 	struct td_origins origins;
-	/* Set only for the node's local socket, and then to the main RPC server: the local socket
-	 * reports that server's statistics and shares its counters. */
+	/* NULL, except in the server of the node's local socket, where it points to the main RPC
+	 * server. The local socket reports that server's statistics and shares its counters. */
 	const struct td_rpc_server *beside;
 	/* The most client connections; 0 allows as many as memory and file descriptors do. An
 	 * eighth of the descriptors is always reserved for the store and the cluster. With 0,
@@ -75,7 +75,7 @@ struct td_rpc_server_options {
 	/* The file descriptors that other servers in this process need for their connections. */
 	uint32_t descriptors_wanted;
 
-	/* Tests lower the remaining limits; 0 selects the default. */
+	/* The remaining limits exist so that tests can lower them; 0 selects the default. */
 
 	/* The most calls in flight on all connections together (default: 65,536). */
 	uint32_t calls_max;

@@ -16,7 +16,8 @@ static bool scheme_is(const char *scheme, const char *const *list)
 	return false;
 }
 
-/* 127.0.0.0/8 in plain dotted form only: what looks odd counts as reachable from elsewhere. */
+/* Returns true for 127.0.0.0/8 in plain dotted form. Any other form counts as remotely
+ * reachable. */
 static bool ipv4_loopback(const char *host)
 {
 	if (strncmp(host, "127.", 4) != 0) {

@@ -14,7 +14,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define CLIENTS_SPARE   32u /* places that unauthenticated clients must leave free */
+#define CLIENTS_SPARE   32u /* capacity that is kept free by evicting unauthenticated clients */
 #define BUCKETS         256u
 #define RECEIVERS       4u
 #define SEND_WITHIN_MS  250
@@ -28,14 +28,14 @@ struct ws_client {
 	bool gone;
 };
 
-/* A connection has come or gone. */
+/* A connect or disconnect, which an nng thread posts to the accept loop. */
 struct ws_event {
 	struct rt_post post;
 	struct td_ws *ws;
 	nng_pipe pipe;
 };
 
-/* One context of nng: receives a message, sends its answer, and is idle until it is needed again. */
+/* One nng context. It receives a message, sends the response, and then waits in the idle list. */
 struct ws_exchange {
 	struct td_ws *ws;
 	struct ws_exchange *next, *next_idle;
@@ -51,9 +51,9 @@ struct td_ws {
 	struct td_rpc_server *server;
 	nng_socket socket;
 	sem_t closed;
-	_Atomic uint32_t count;     /* of clients */
-	_Atomic uint32_t unsent;    /* answers */
-	_Atomic uint64_t warned_ms; /* when a rejected page was last logged */
+	_Atomic uint32_t count;     /* the number of clients */
+	_Atomic uint32_t unsent;    /* the number of responses being sent */
+	_Atomic uint64_t warned_ms; /* when a rejected web page was last logged */
 
 	/* Only the accept loop uses the remaining fields. */
 	LIST_HEAD(, ws_client) clients[BUCKETS];
@@ -138,7 +138,8 @@ bool td_ws_evict(const struct td_net_conn *favoured)
 	return true;
 }
 
-/* nng's threads reject a client when all places are taken, so places are freed before that. */
+/* Evicts the oldest unauthenticated client when the server is nearly full, because nng's threads
+ * reject every new client once TD_WS_CLIENTS_MAX is reached. */
 static void ws_keep_spare_slots(struct td_ws *ws, const struct td_net_conn *newcomer)
 {
 	if (atomic_load(&ws->count) > TD_WS_CLIENTS_MAX - CLIENTS_SPARE &&
@@ -154,7 +155,7 @@ static void ws_keep_spare_slots(struct td_ws *ws, const struct td_net_conn *newc
 
 static void ws_on_completion(struct rt_thread *thread, struct rt_post *post);
 
-/* A thread of nng. */
+/* Runs on an nng thread, and posts the completion to the accept loop. */
 static void ws_on_aio(void *arg)
 {
 	struct ws_exchange *exchange = arg;
@@ -162,7 +163,7 @@ static void ws_on_aio(void *arg)
 	ws_post(exchange->ws, &exchange->post);
 }
 
-/* Returns NULL if memory runs out or the socket is closed. */
+/* Returns an idle or new exchange, or NULL if memory runs out or the socket is closed. */
 static struct ws_exchange *ws_exchange_take(struct td_ws *ws)
 {
 	struct ws_exchange *exchange = ws->idle;
@@ -309,8 +310,8 @@ static void ws_on_disconnect(struct rt_thread *thread, struct rt_post *post)
 	free(event);
 }
 
-/* Returns the setting that would let the page in, or NULL if it may connect. Some clients that are no
- * browsers send the address that they dial as their origin. */
+/* Returns NULL if the web page may connect, or else the option that would allow it. Some clients
+ * other than browsers send the address that they connect to as their Origin. */
 static const char *ws_check_page(const struct td_ws *ws, const char *origin, const char *host)
 {
 	const struct td_rpc_server_options *options = &ws->server->options;
@@ -333,14 +334,15 @@ static const char *ws_printable(char *text)
 	return text != NULL ? text : "(none)";
 }
 
-/* Browsers let any page open a WebSocket to any address, and always name the page in Origin. nng has
- * finished the handshake by now, so only the log can say why the connection ends. */
+/* Returns true if the client may connect. Browsers let any page open a WebSocket to any address,
+ * but always name the page in Origin. nng has already finished the handshake, so a rejection can
+ * only be explained in the log. */
 static bool ws_admit(struct td_ws *ws, nng_pipe pipe)
 {
 	char *origin = NULL, *host = NULL;
 	int failed = nng_pipe_get_string(pipe, NNG_OPT_WS_REQUEST_HEADER "Origin", &origin);
 	if (failed != 0) {
-		return failed == NNG_ENOENT || failed == NNG_ENOTSUP; /* the latter for inproc */
+		return failed == NNG_ENOENT || failed == NNG_ENOTSUP; /* inproc gives ENOTSUP */
 	}
 	(void)nng_pipe_get_string(pipe, NNG_OPT_WS_REQUEST_HEADER "Host", &host);
 	const char *setting = ws_check_page(ws, origin, host);
@@ -356,7 +358,7 @@ static bool ws_admit(struct td_ws *ws, nng_pipe pipe)
 	return setting == NULL;
 }
 
-/* A thread of nng. No message of a connection is received before it was announced here. */
+/* Handles a connect or disconnect on an nng thread, before any message of that connection. */
 static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
 {
 	struct td_ws *ws = arg;
@@ -374,9 +376,9 @@ static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
 	ws_post(ws, &event->post);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
-/* 0, or an error of nng. */
+/* Opens the REP socket. Returns 0, or an nng error code. */
 static int ws_open(struct td_rpc_server *server)
 {
 	nng_socket socket;
@@ -388,7 +390,7 @@ static int ws_open(struct td_rpc_server *server)
 	ws->server = server;
 	ws->socket = socket;
 	sem_init(&ws->closed, 0, 0);
-	/* Before listening: nng's default is no limit at all. */
+	/* Sets the size limit before listening, because nng has no limit by default. */
 	failed = nng_socket_set_size(socket, NNG_OPT_RECVMAXSZ, TD_FRAME_BYTES_MAX);
 	if (failed == 0) {
 		failed = nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, ws_on_pipe, ws);
@@ -429,8 +431,8 @@ static void *ws_close_socket(void *arg)
 	return NULL;
 }
 
-/* nng 1.5.2 can lose track of a connection that is closed in the middle of a message, and then
- * waits for it for ever. */
+/* Closes the socket on a separate thread, with a timeout: nng 1.5.2 can lose track of a connection
+ * that is closed in the middle of a message, and then waits for it forever. */
 bool td_ws_close(struct td_ws *ws)
 {
 	pthread_t thread;
@@ -456,7 +458,7 @@ bool td_ws_close(struct td_ws *ws)
 void td_ws_stop_callbacks(struct td_ws *ws)
 {
 	for (const struct ws_exchange *at = ws->all; at != NULL; at = at->next) {
-		nng_aio_stop(at->aio); /* waits for its callback */
+		nng_aio_stop(at->aio); /* This waits for the aio's callback. */
 	}
 }
 

@@ -18,7 +18,7 @@
 #include "runtime/tls/system_ca.h"
 
 #define PATH              "/v1/traces"
-#define POST_MS           10000L /* as OpenTelemetry's own exporters */
+#define POST_MS           10000L /* the timeout of a POST, as in OpenTelemetry's exporters */
 #define POLL_MS           100
 #define RETRY_AFTER_MAX_S 3600
 #define RESPONSE_BYTES    65536u
@@ -28,7 +28,7 @@
 
 /* ---- the URL ---- */
 
-/* NULL: it has none. Give it to curl_free. */
+/* Returns one part of the URL, or NULL if the URL lacks it. Free the result with curl_free. */
 static char *collector_part(CURLU *url, CURLUPart which)
 {
 	char *part = NULL;
@@ -91,7 +91,7 @@ static rt_err collector_set_url(
 		collector->grpc_port = port != NULL && strcmp(port, GRPC_PORT) == 0;
 		curl_free(port);
 		collector->shown = RT_MUST(collector_part(url, CURLUPART_URL));
-		curl_easy_setopt(collector->easy, CURLOPT_URL, collector->shown); /* copies */
+		curl_easy_setopt(collector->easy, CURLOPT_URL, collector->shown);
 		collector->shown[strcspn(collector->shown, "?")] = '\0';
 	}
 	curl_url_cleanup(url);
@@ -106,14 +106,14 @@ static char *collector_trimmed(const char *text, size_t size)
 	return RT_MUST(strndup(rt_bytes_chars(rest), rest.size));
 }
 
-/* Without blanks around it, to be freed. One that is not set is empty. */
+/* Returns a malloc'd, trimmed copy of an environment variable, or of "" if it is unset. */
 static char *collector_variable(const char *name)
 {
 	const char *text = rt_text_getenv(name);
 	return collector_trimmed(text, strlen(text));
 }
 
-/* The name of the variable for traces if that is set, else of the one for all signals. */
+/* Returns `of_traces` if that environment variable is set, and otherwise `of_all`. */
 static const char *collector_either(const char *of_traces, const char *of_all)
 {
 	char *text = collector_variable(of_traces);
@@ -124,7 +124,8 @@ static const char *collector_either(const char *of_traces, const char *of_all)
 
 typedef void collector_take_fn(struct td_collector *collector, const char *key, const char *value);
 
-/* NULL: it is taken. Else what is wrong, without the value, which may be a secret. */
+/* Parses one name=value pair, and passes it to `take`. Returns NULL on success, or else an error
+ * message that omits the value, which may be a secret. */
 static const char *collector_pair(
 	struct td_collector *collector, const char *pair, collector_take_fn *take)
 {
@@ -181,7 +182,7 @@ static void collector_header(struct td_collector *collector, const char *key, co
 	free(line);
 }
 
-/* Each key stands once: the first to be said counts. */
+/* Adds a resource attribute, unless its key is already present: the first value wins. */
 static void collector_resource(struct td_collector *collector, const char *key, const char *value)
 {
 	struct pr_buffer *resource = &collector->resource;
@@ -231,7 +232,7 @@ static rt_err collector_trust(struct td_collector *collector, struct rt_errinfo 
 	return err;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 /* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's shape */
 static size_t collector_keep_response(char *data, size_t size, size_t count, void *arg)
@@ -243,7 +244,8 @@ static size_t collector_keep_response(char *data, size_t size, size_t count, voi
 	return size * count;
 }
 
-/* This and the next keep the connection and its name lookup out of the store's descriptors. */
+/* This callback and the next keep libcurl's socket and DNS lookup from using the file descriptors
+ * that are reserved for the store. */
 static curl_socket_t collector_open_socket(
 	void *arg, curlsocktype purpose, struct curl_sockaddr *address)
 {
@@ -290,7 +292,7 @@ rt_err td_collector_init(struct td_collector *collector, const struct td_traces_
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, collector->why);
 	curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, POST_MS);
 	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* waits for no name to be looked up */
+	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L); /* Do not wait for a pending DNS lookup. */
 	return collector_trust(collector, info);
 }
 
@@ -335,7 +337,7 @@ static void collector_explain_failure(struct td_collector *collector, CURLcode c
 		collector->starved          ? "the node has no free file descriptor (ulimit -n)"
 		: collector->why[0] != '\0' ? collector->why
 					    : curl_easy_strerror(code));
-	/* A gRPC server opens with a frame of HTTP/2, which libcurl takes for HTTP/0.9. */
+	/* A gRPC server starts with an HTTP/2 frame, which libcurl mistakes for HTTP/0.9. */
 	const char *hint = code == CURLE_UNSUPPORTED_PROTOCOL || code == CURLE_WEIRD_SERVER_REPLY
 				   ? "; this looks like a gRPC port. " GRPC_HINT
 			   : collector->grpc_port ? "; port " GRPC_PORT " is for gRPC. " GRPC_HINT
@@ -343,7 +345,8 @@ static void collector_explain_failure(struct td_collector *collector, CURLcode c
 	snprintf(collector->why, sizeof(collector->why), "%.150s%s", cause, hint);
 }
 
-/* Reads ExportTraceServiceResponse: its field 1 has the number of rejected spans, and then the reason. */
+/* Reads partial_success, field 1 of ExportTraceServiceResponse: the number of rejected spans, and
+ * the reason. */
 static void collector_take_partial_success(struct td_collector *collector)
 {
 	struct rt_bytes rest = rt_bytes_of(collector->response.data, collector->response.size);
@@ -379,7 +382,7 @@ static rt_err collector_judge_response(struct td_collector *collector)
 		collector_take_partial_success(collector);
 		return RT_OK;
 	}
-	/* No others may be repeated, says OTLP. */
+	/* OTLP allows a retry only after 429, 502, 503 and 504. */
 	if (status != 429 && (status < 502 || status > 504)) {
 		return status == 413 ? RT_E_TOOLARGE : RT_E_PROTO;
 	}

@@ -19,12 +19,12 @@ struct td_collector {
 	struct curl_slist *headers;
 	char *shown; /* the URL without its query, for the log */
 	struct pr_buffer resource, request, response;
-	uint64_t rejected;         /* spans of the last POST, although it succeeded */
+	uint64_t rejected;         /* spans that the last POST's success response rejected */
 	char why[CURL_ERROR_SIZE]; /* why the last POST failed, or spans were rejected */
 	uint32_t retry_after_ms;   /* the Retry-After of the last response */
 	bool grpc_port;            /* the URL has port 4317, on which collectors expect gRPC */
 	bool starved;              /* the last POST could not get a file descriptor */
-	/* The shutdown deadline by rt_clock_now_ms; 0 until the shutdown begins. */
+	/* The shutdown deadline, on the clock of rt_clock_now_ms; 0 until the shutdown begins. */
 	_Atomic uint64_t give_up_ms;
 };
 

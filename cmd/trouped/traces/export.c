@@ -17,8 +17,8 @@
 #define PAUSE_MAX_MS 8000u
 #define SAY_EVERY_MS 600000u
 #define CLOSE_MS     1000u
-#define DUE_BYTES    (TD_TRACES_BYTES / 4) /* go without waiting for their time */
-#define POST_BYTES   ((size_t)512 * 1024)  /* nginx takes bodies of 1 MiB by default */
+#define DUE_BYTES    (TD_TRACES_BYTES / 4) /* this much is sent without waiting */
+#define POST_BYTES   ((size_t)512 * 1024)  /* nginx's default body limit is 1 MiB */
 
 void td_export_add(struct td_traces *traces, struct rt_bytes span)
 {
@@ -39,7 +39,7 @@ void td_export_add(struct td_traces *traces, struct rt_bytes span)
 	}
 }
 
-/* Each change is said once. */
+/* Counts the outcome of posting `count` spans. Logs a failure or a recovery only once. */
 static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 {
 	const struct td_collector *collector = &traces->collector;
@@ -78,7 +78,7 @@ static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 	traces->said_full = traces->said_full || dropped > traces->rejected;
 }
 
-/* What could not be sent before goes first. */
+/* Posts one batch of spans: the unsent rest of the previous batch, or else the queued spans. */
 static rt_err export_once(struct td_traces *traces)
 {
 	struct td_batch *sending = &traces->sending;
@@ -104,7 +104,7 @@ static rt_err export_once(struct td_traces *traces)
 		}
 		export_note(traces, err, count);
 		traces->sending_at += err != RT_E_AGAIN ? (uint32_t)part.size : 0;
-		/* A collector that refuses even one span would get a post for each. */
+		/* A single span was too large. Drops the batch, to avoid one POST for each span. */
 		if (err == RT_E_TOOLARGE) {
 			export_note(traces, err, sending->count);
 			traces->post_bytes = POST_BYTES;
@@ -148,7 +148,7 @@ static void export_run(void *arg)
 		}
 	}
 	if (traces->sending.count == 0) {
-		(void)export_once(traces); /* what ended during the last post */
+		(void)export_once(traces); /* Sends the spans that ended during the last POST. */
 	}
 }
 

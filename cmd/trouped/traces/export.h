@@ -34,8 +34,8 @@ struct td_traces {
 	uint32_t sending_at;
 	size_t post_bytes; /* the maximum bytes of spans in one POST; halved after each HTTP 413 */
 	bool said_full;
-	uint64_t rejected;        /* among the dropped ones */
-	uint64_t say_rejected_ms; /* when the log may tell of them again */
+	uint64_t rejected;        /* spans that the collector rejected; part of `dropped` */
+	uint64_t say_rejected_ms; /* the earliest time to log rejected spans again */
 };
 
 void td_export_add(struct td_traces *traces, struct rt_bytes span);

@@ -9,7 +9,7 @@
 #include "proto/utf8.h"
 #include "runtime/base/clock.h"
 
-#define HEAD_BYTES   11u /* of a tag and a length */
+#define HEAD_BYTES   11u /* space that is reserved for a field's tag and length */
 #define STATUS_ERROR 2u
 
 /* Field numbers of opentelemetry/proto/{trace,common,resource}/v1. */
@@ -45,7 +45,7 @@ static uint8_t *otlp_text(uint8_t *at, unsigned number, struct rt_bytes text, si
 	const size_t prefix = sizeof(PR_TOKEN_PREFIX) - 1, whole = text.size;
 	text.size = text.size < most ? text.size : most;
 	uint8_t *end = pr_bytes_put(at, number, text);
-	/* A caller may have put a token into a path or an id. */
+	/* Masks auth tokens, which a caller may have put into a path or an id. */
 	for (size_t i = 0; i + prefix < text.size; i++) {
 		const size_t size = (text.data[i] | 0x20) == PR_TOKEN_PREFIX[0]
 					    ? pr_token_length(rt_bytes_of(text.data + i, whole - i))
@@ -62,7 +62,8 @@ static uint8_t *otlp_text(uint8_t *at, unsigned number, struct rt_bytes text, si
 	return end;
 }
 
-/* What was written from at + HEAD_BYTES up to end becomes a field at `at`. */
+/* Turns the bytes from at + HEAD_BYTES to `end` into a length-delimited field that starts at `at`.
+ * Returns the end of that field. */
 static uint8_t *otlp_close(uint8_t *at, unsigned number, const uint8_t *end)
 {
 	size_t size = (size_t)(end - at) - HEAD_BYTES;

@@ -15,15 +15,15 @@
 
 #define OWN_TYPES "troupe."
 
-/* Of a call, until it is done. */
+/* The span of a call in flight, and the call's fields to restore when it completes. */
 struct followed {
 	struct td_span span;
 	struct td_traces *traces;
-	struct pr_trace trace; /* of the call, before */
+	struct pr_trace trace; /* the call's original trace context */
 	void (*done)(struct ac_call *call);
 };
 
-/* Never 0. */
+/* Returns a random number that is never 0. */
 static uint64_t spans_random(void)
 {
 	static _Thread_local struct rt_random random;
@@ -64,7 +64,7 @@ static void spans_end(struct td_traces *traces, const struct td_otlp_span *span)
 	td_export_add(traces, td_otlp_span(span, buffer));
 }
 
-/* Names as OpenTelemetry's conventions for HTTP have them. */
+/* The span's name and attributes follow OpenTelemetry's semantic conventions for HTTP. */
 void td_traces_served(
 	struct td_traces *traces, const struct td_span *span, const struct td_http_span *served)
 {
@@ -95,7 +95,7 @@ static const char *spans_kind(uint32_t kind)
 	return kind < sizeof(names) / sizeof(names[0]) ? names[kind] : NULL;
 }
 
-/* The node's fault, as 5xx is over HTTP. A refusal is an answer like any other. */
+/* Returns true if the code means the node's fault, like HTTP 5xx. A refusal is not a failure. */
 static bool spans_failed(uint32_t code)
 {
 	return code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE ||
@@ -144,9 +144,9 @@ static void spans_call_done(struct ac_call *call)
 	call->done(call);
 }
 
-/* Returns true if a call without a trace may start one. An HTTP request was sampled already, a
- * process manager's command follows its event's trace, reads of events are mostly polls, and calls
- * to Troupe's own types are not users' requests. */
+/* Returns true if a call without a trace may start one. These calls may not: those of an HTTP
+ * request (sampled already), a process manager's commands (they follow the event's trace), reads of
+ * events (mostly polls), and calls to Troupe's own types (not users' requests). */
 static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&

@@ -16,9 +16,9 @@
 struct td_call_pool {
 	struct td_call_pool_options options;
 	pthread_mutex_t lock;
-	pthread_cond_t changed; /* there is something to serve, or the end */
+	pthread_cond_t changed; /* signalled when a call is ready, or the pool is closing */
 	struct ac_calls ready, waiting;
-	uint32_t count;         /* in the lists and being served */
+	uint32_t count;         /* calls that are ready, waiting or being served */
 	uint64_t retried_at_ms; /* when the waiting calls were last made ready */
 	bool closing;
 	pthread_t threads[THREADS_MAX];
@@ -42,7 +42,7 @@ static void call_pool_wait_for_work(struct td_call_pool *pool)
 	pr_wait_ms(&pool->changed, &pool->lock, TD_CALL_POOL_RETRY_MS);
 }
 
-/* Calls that wait are looked at again even if the threads always have others to serve. */
+/* Retries the waiting calls every TD_CALL_POOL_RETRY_MS, even if the threads are never idle. */
 static void call_pool_retry_if_due(struct td_call_pool *pool)
 {
 	if (pool->waiting.first != NULL &&

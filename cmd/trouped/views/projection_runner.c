@@ -1,6 +1,6 @@
-/* projection_runner.c - connects calls to actors/consumer/projection through two thread pools, one for
- * queries and one for operator actions. A further thread polls the feed's end, so that a status can
- * show the lag without blocking. */
+/* projection_runner.c - passes calls to actors/consumer/projection through two thread pools, one
+ * for queries and one for operator actions. A further thread polls the feed's end, so that a status
+ * can show the lag without blocking. */
 #include "cmd/trouped/views/projection_runner.h"
 
 #include <limits.h>
@@ -26,27 +26,27 @@
 #define VIEW_THREADS   6u
 #define ACTION_THREADS 2u
 #define POLL_MS        1000u
-#define POLL_BEHIND_MS 250u /* until it has caught up */
+#define POLL_BEHIND_MS 250u /* replaces POLL_MS until the projections have caught up */
 #define QUERY_MS       60000u
 #define RETRY_MS       100u
 
 struct td_views {
 	struct td_views_options options;
 	struct td_call_pool *queries, *actions;
-	struct troupe_client *cluster; /* for the catalog; NULL: this process has a node */
-	/* Set by start before it wakes the pools. Only the pools' threads read it. */
+	struct troupe_client *cluster; /* fetches the catalog; NULL with the write role */
+	/* td_views_start sets this field before it wakes the pools. Only pool threads read it. */
 	_Atomic(struct ac_projections *) serving;
 
-	pthread_mutex_t scrubbing; /* keeps `projections` open; it is taken before `lock` */
+	pthread_mutex_t scrubbing; /* keeps `projections` open during a scrub; take before `lock` */
 	pthread_mutex_t lock;
 	pthread_cond_t ends;
-	struct ac_projections *projections; /* guarded by lock; NULL: not yet, or no more */
+	struct ac_projections *projections; /* guarded by `lock`; NULL unless started */
 	bool ending;
 	pthread_t poller;
 	bool polls;
 };
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 static uint32_t views_code_of(rt_err err)
 {
 	switch (err) {
@@ -77,7 +77,7 @@ static uint32_t views_code_of(rt_err err)
 	}
 }
 
-/* Sets the call's response to `text`, which it takes over, or to the error. */
+/* Sets the call's response to `text`, or to the error `err`. Takes ownership of `text`. */
 static void views_answer(
 	struct ac_call *call, rt_err err, struct pr_buffer *text, const struct rt_errinfo *info)
 {
@@ -146,8 +146,8 @@ static enum td_served views_serve_action(void *arg, struct ac_call *call, bool l
 
 /* ---- the pool for queries ---- */
 
-/* Returns the time until the deadline, but at least 1 ms, so that a query that waited still
- * runs. */
+/* Returns the time until the call's deadline, at most QUERY_MS. The result is at least 1 ms, so
+ * that a query that has waited still runs. */
 static uint32_t time_left_ms(const struct ac_call *call)
 {
 	uint64_t now = rt_clock_now_ms();
@@ -215,7 +215,8 @@ static void *views_poll_head(void *arg)
 	while (!views->ending) {
 		struct ac_projections *projections = views->projections;
 		pthread_mutex_unlock(&views->lock);
-		ac_projections_refresh_head(projections); /* stop joins us before it closes them */
+		/* td_views_stop joins this thread before it closes the projections. */
+		ac_projections_refresh_head(projections);
 		if (views->cluster != NULL &&
 			ac_registry_published_count(views->options.registry) > 0) {
 			(void)ac_catalog_fetch(views->options.registry, views->cluster);
@@ -300,7 +301,7 @@ rt_err td_views_scrub(struct td_views *views, uint64_t *cursor, struct rt_errinf
 	return err;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info)
 {
@@ -331,7 +332,8 @@ rt_err td_views_new(
 	return RT_OK;
 }
 
-/* Tells a store that was replaced in its place from a copy that runs elsewhere. */
+/* Returns a hash of the host name and the data directory. It distinguishes a store that was
+ * replaced in place from a copy that runs elsewhere. */
 static uint64_t views_home(const char *data)
 {
 	char place[HOST_NAME_MAX + PATH_MAX + 2] = "";
@@ -345,7 +347,7 @@ static uint64_t views_home(const char *data)
 	return rt_hash(place, strlen(place));
 }
 
-/* Are the views in DATA/views, so that they are copied and moved with the store? */
+/* Returns true if the views are in DATA/views, and so are copied and moved with the store. */
 static bool views_are_private(const struct td_views_options *options)
 {
 	char url[PATH_MAX + 16];
@@ -370,7 +372,7 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 		.arg = views};
 	struct ac_projections *projections = NULL;
 	RT_TRY(ac_projections_open(&options, &projections, info));
-	pthread_mutex_lock(&views->lock); /* A status may be asked for already. */
+	pthread_mutex_lock(&views->lock); /* Status calls may already be arriving. */
 	views->projections = projections;
 	pthread_mutex_unlock(&views->lock);
 	atomic_store(&views->serving, projections);

@@ -150,7 +150,7 @@ static const struct troupe_http_field effect_parameters[] = {
 #define OPERATIONS .group = TD_GROUP_OPERATIONS
 #define OPERATION(serve, list) \
 	.handle = (serve), OPERATIONS, .yields = true, .route.parameters = (list)
-/* Two rows: an operation on one projection, and its deprecated alias under /models. */
+/* Expands to two routes: an operation on one projection, and its deprecated alias in /models. */
 /* clang-format off */
 #define PROJECTION(verb, name, what, serve, list) \
 	{ROUTE(verb, "/v1/projections/{name}/" name, what), OPERATION(serve, list)}, \

@@ -13,10 +13,10 @@
 #include "runtime/base/duration.h"
 
 /* ---- handler_steps.c: the steps that the handlers share ---- */
-/* Refreshes what workers have declared about `type`, possibly at another node; "" refreshes all
- * types and NULL none. Call it first in a handler. Returns true if it has made a call; the handler
- * must then return, and runs again from step 0. If the catalog cannot be read, as on a node that is
- * joining, a request for one type ends with 503. */
+/* Refreshes this node's copy of what workers have declared about `type`, possibly at another node;
+ * "" refreshes all types and NULL none. Call it first in a handler. Returns true if it has made a
+ * call; the handler must then return, and runs again from step 0. If the catalog cannot be read, as
+ * on a node that is joining, a request for one type ends with 503. */
 bool td_v1_fetch_types(struct td_request *request, const char *type);
 /* Returns false if `type` is certainly not an aggregate type, so that a misspelt type is not taken
  * for one without events. Returns true for NULL and "", which mean all types, and on a node that
@@ -37,8 +37,8 @@ bool td_v1_boolean(struct td_request *request, const char *name, bool *out);
 /* Makes a call of the given Troupe__Kind, with `message`, which may be NULL, as its payload. */
 void td_v1_call(struct td_request *request, uint32_t kind, const char *type, const char *id,
 	const char *name, const ProtobufCMessage *message);
-/* Returns true if the last call found nothing or was refused. It has then responded with the call's
- * error, and the status 404 or `refused_status`. */
+/* Returns true if the last call found nothing or was refused. In that case it also responds with
+ * the call's error, and the status 404 or `refused_status` respectively. */
 bool td_v1_failed(struct td_request *request, int refused_status);
 /* Responds with the last call's JSON, or with its error as td_v1_failed does. */
 void td_v1_relay(struct td_request *request, int refused_status);
@@ -58,12 +58,12 @@ void td_v1_usage(struct td_request *request);
 void td_v1_status(struct td_request *request);
 
 /* ---- feed_seek.c ---- */
-/* Runs each step of a feed request that has the parameter `shard`. `read` has its other parameters. */
+/* Handles a feed request that has the parameter `shard`. `read` holds the other parameters. */
 void td_v1_feed_seek(struct td_request *request, Troupe__ReadFeed read);
 
 /* ---- together.c ---- */
 void td_v1_together(struct td_request *request);
-/* Turns the response to that handler's call into the HTTP response, whatever its code. */
+/* Converts the result of td_v1_together's call, success or failure, to the HTTP response. */
 void td_v1_together_answered(struct td_request *request);
 
 /* ---- entity_state_and_search.c ---- */
@@ -77,8 +77,8 @@ void td_projections_consumers(struct td_request *request);
 /* Pauses, resumes or rebuilds a projection, and responds with a summary of its state. */
 void td_projections_control(struct td_request *request);
 void td_projections_rebuild_all(struct td_request *request);
-/* The remaining handlers respond with the JSON of the verbs in actors/consumer/projection/projections.h. An
- * action's verb is the last segment of its path. */
+/* The remaining handlers call an operation (a verb) of actors/consumer/projection/projections.h,
+ * and respond with its JSON. An action's verb is the last segment of its path. */
 void td_projections_status(struct td_request *request);
 void td_projections_parked(struct td_request *request);
 void td_projections_action(struct td_request *request);
@@ -88,7 +88,7 @@ void td_projections_parked_action(struct td_request *request);
 /* ---- process_managers.c ---- */
 void td_processes_action(struct td_request *request);
 void td_processes_start(struct td_request *request);
-/* Returns false, and responds with 400, unless the text of the parameter `event` is SHARD:OFFSET. */
+/* Returns false, and responds with 400, unless the parameter `event` in `text` is SHARD:OFFSET. */
 bool td_processes_check_event(struct td_request *request, const char *text);
 
 /* ---- runs.c ---- */

@@ -75,8 +75,8 @@ static char *entities_scope(struct rt_arena *arena, struct ac_pattern type, stru
 	return scope;
 }
 
-/* Limits the search to the entities of the type whose events the caller may read. If there are
- * none, it asks for the whole type, so that the authorization names the missing permission. */
+/* Limits the search to the entities of `type` whose events the caller may read. If the caller may
+ * read none, searches the whole type, so that the rejection names the missing permission. */
 static void entities_add_scopes(
 	struct td_request *request, const char *type, Troupe__Find__Search *search)
 {

@@ -1,14 +1,15 @@
 /* feed_seek.c - reads one shard of the feed from an offset or from a time, for GET /v1/feed. The
- * first step learns the shard's end. A time is then found by bisection, with one read for each step. */
+ * first step learns the shard's end. A time is then found by binary search, with one read per
+ * step. */
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "proto/event_page.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 
-/* The state between the steps, in request->keep. */
+/* The state of the binary search, which request->keep holds between the handler's steps. */
 struct seek {
-	/* The events up to `low` are too early, and none after `high` is. */
+	/* Events at offsets up to `low` are too early; events after `high` are late enough. */
 	uint64_t low, high;
 	uint32_t shard_count;
 	bool found;

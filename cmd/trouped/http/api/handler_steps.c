@@ -17,7 +17,8 @@ bool td_v1_fetch_types(struct td_request *request, const char *type)
 		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
 		return false;
 	}
-	/* A node that is still joining lists the types that it has, but cannot rule one out. */
+	/* A node that is still joining may list the types that it knows without a refresh. A single
+	 * type still needs the call, because such a node cannot tell that a type does not exist. */
 	if (type == NULL ||
 		(type[0] == '\0' && node != NULL && sh_node_unavailable(node, why, sizeof(why)))) {
 		return false;
@@ -75,7 +76,7 @@ bool td_v1_duration(struct td_request *request, const char *name,
 	return true;
 }
 
-/* Clients of 0.16.0 and older may send these switches without a value. */
+/* Clients of 0.16.0 and older may send these boolean parameters without a value. */
 static bool switch_may_be_bare(const char *name)
 {
 	return strcmp(name, "announce") == 0 || strcmp(name, "clear") == 0 ||

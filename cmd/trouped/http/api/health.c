@@ -19,7 +19,7 @@
 
 #define SILENT_MS 2000u  /* a node whose shard thread is silent for longer is not ready */
 #define FRESH_MS  100u   /* how long the result is cached for callers who get no reasons */
-#define STALE_MS  1000u  /* the same while a status call is in flight */
+#define STALE_MS  1000u  /* replaces FRESH_MS while a status call is in flight */
 #define STUCK_MS  30000u /* a node whose shard thread is silent for longer needs a restart */
 
 static uint64_t silent_ms(const struct td_http_server *server)
@@ -38,8 +38,8 @@ static void health_unavailable(struct td_request *request, const char *why)
 	troupe_http_fail(&request->http, 503, "%s", why);
 }
 
-/* Responds with 503 while the node has no data yet or is opening its store, which may take minutes.
- * It has no shard threads to ask then. */
+/* Responds with 503, and returns true, while the node has no data yet or is opening its store,
+ * which may take minutes. The node has no shard threads to ask during that time. */
 static bool health_fail_not_open(struct td_request *request)
 {
 	struct sh_node *node = request->server->options.node;
@@ -121,8 +121,9 @@ static bool health_fail_halted(struct td_request *request, const json_t *status)
 	return false;
 }
 
-/* In these states a projection answers with old data and nobody is told. A pause was ordered by
- * somebody, and a missing database fails each question. */
+/* Returns true for the states in which a projection silently serves stale data. A pause does not
+ * count, because an operator chose it, nor does a missing database, which makes every query
+ * fail. */
 static bool health_is_stalled(const char *state)
 {
 	return strcmp(state, "stopped") == 0 || strcmp(state, "outdated") == 0 ||
@@ -156,8 +157,8 @@ static bool health_fail_stalled(struct td_request *request)
 	return stalled;
 }
 
-/* Reads the count from the shard threads' status: asking them again here would block on a stuck
- * thread. */
+/* Fails the probe if a shard has no known leader. The count comes from `status`, because asking the
+ * shard threads again would block if one is stuck. */
 static bool health_fail_leaderless(struct td_request *request, const json_t *status)
 {
 	uint64_t sum = cmd_sum_of(json_object_get(status, PR_FIELD(threads)), PR_FIELD(leaderless));
@@ -180,7 +181,9 @@ static bool health_fail_disk_full(struct td_request *request, const json_t *stat
 	return low;
 }
 
-/* A node that no other can relieve stays ready, or a load balancer would have none left. */
+/* Fails the probe if the node is being refilled after data loss, or if its disk is faulty and it
+ * leads no shard. A node whose shards no other node can take over stays ready, or the load balancer
+ * would have no node left. */
 static bool health_fail_sick(struct td_request *request, const json_t *status)
 {
 	const json_t *store = json_object_get(status, PR_FIELD(store));
@@ -212,7 +215,7 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 		json_object_get(status, PR_FIELD(threads)) == NULL) {
 		health_unavailable(request, "a shard thread is not responding");
 	} else if (health_fail_leaderless(request, status) || health_fail_sick(request, status)) {
-		/* Nothing else counts then. */
+		/* The 503 is set, so the remaining checks are skipped. */
 	} else if (views && options->caught_up != NULL && !options->caught_up(options->views.arg)) {
 		health_unavailable(request, "the views have not caught up");
 	} else if (!(writes && (health_fail_disk_full(request, status) ||
@@ -258,7 +261,7 @@ void td_health_ready(struct td_request *request)
 		/* The response is set without a status call. */
 	} else if (!td_auth_ready(server->options.auth)) {
 		health_unavailable(request, "this node has not loaded the cluster's tokens yet");
-		/* Everybody gets this reason, because no token can be checked now. */
+		/* Skips health_redact, because no token can be checked yet. */
 		return;
 	} else if (silent_ms(server) > SILENT_MS) {
 		health_unavailable(request, "a shard thread is not responding");

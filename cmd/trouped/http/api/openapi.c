@@ -88,7 +88,7 @@ struct document {
 	struct rt_arena *arena;
 	struct pr_buffer text;
 	struct td_schemas schemas;
-	bool guarded; /* tokens are required */
+	bool guarded; /* True if the node requires tokens. */
 };
 
 static bool openapi_reads(const struct troupe_route *route)
@@ -96,7 +96,7 @@ static bool openapi_reads(const struct troupe_route *route)
 	return strcmp(route->method, "GET") == 0;
 }
 
-/* POST /accounts/{id}/deposits: postAccountsByIdDeposits */
+/* Appends the operationId: POST /accounts/{id}/deposits becomes postAccountsByIdDeposits. */
 static void add_operation_id(struct pr_buffer *out, const char *method, const char *path)
 {
 	pr_buffer_printf(out, ",\"operationId\":\"%s", method);
@@ -130,7 +130,8 @@ static void openapi_add_parameter(
 	pr_buffer_str(out, "},");
 }
 
-/* path: as the document has it; that of the route may call its parts otherwise. */
+/* Appends the route's parameters. `path` is the path as the document lists it; the route's own path
+ * may name its {placeholders} differently. */
 static void add_parameters(struct pr_buffer *out, const struct td_route *at, const char *path)
 {
 	const struct troupe_route *route = at->route;
@@ -179,7 +180,7 @@ static void add_files(struct pr_buffer *out, const char *const *part)
 	pr_buffer_str(out, "}}}}");
 }
 
-/* The fields that a refusal names, as bits. */
+/* Returns a bit mask of the message's fields that the JSON error response `refusal` names. */
 static uint64_t fields_of(
 	const ProtobufCMessageDescriptor *message, const struct pr_buffer *refusal)
 {
@@ -311,7 +312,7 @@ static void add_route(struct document *document, const struct td_route *at, cons
 	pr_buffer_str(out, "}");
 }
 
-/* ---- all of them ---- */
+/* ---- the whole document ---- */
 
 /* Compares two paths, ignoring the names of their {placeholders}. */
 static bool is_same_path(const struct td_route *a, const struct td_route *b)
@@ -341,7 +342,7 @@ void td_openapi_show(struct td_request *request)
 		"{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"Troupe\",\"version\":\"%s\"},"
 		"\"servers\":[{\"url\":\"/\"}],\"security\":[%s],\"paths\":{",
 		rt_version(), document.guarded ? "{\"token\":[]}" : "");
-	/* Methods of one path follow one another. */
+	/* The router is sorted, so the routes with the same path are adjacent. */
 	for (uint32_t i = 0; i < td_router_count(router); i++) {
 		const struct td_route *route = td_router_at(router, i);
 		if (i > 0 && is_same_path(td_router_at(router, i - 1), route)) {

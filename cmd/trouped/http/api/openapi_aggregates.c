@@ -18,9 +18,9 @@
 
 #define NAME_BYTES 400
 
-/* A message or an enum: by a descriptor of protobuf-c, or as a worker said it for JSON. */
+/* A message or enum type, from a protobuf-c descriptor or a worker's declaration (`said`). */
 struct form {
-	const char *name; /* NULL: there is none */
+	const char *name; /* NULL if there is no such type */
 	const ProtobufCMessageDescriptor *message;
 	const ProtobufCEnumDescriptor *values;
 	const Troupe__Work__Type *said;
@@ -28,17 +28,17 @@ struct form {
 	const Troupe__Work__Enum *words;
 	enum td_schema_use use;
 	bool nullable;
-	json_t *schema; /* among the components */
+	json_t *schema; /* the type's schema in the document's components */
 };
 
 struct typed {
 	const struct td_router *router;
-	const struct ac_type *type; /* that is being written */
-	const char *source;         /* of that type */
+	const struct ac_type *type; /* the aggregate type that is being written */
+	const char *source;         /* see openapi_type_source */
 	json_t *paths, *schemas;
-	json_t *references; /* of this type's forms, by their address */
-	json_t *taken;      /* names, as generators of clients compare them */
-	struct form *empty; /* named, and not filled yet: messages may nest without end */
+	json_t *references; /* the $ref of each form of this type, keyed by its address */
+	json_t *taken;      /* schema names in use, normalized as client generators compare them */
+	struct form *empty; /* schemas yet to be filled; a list, since messages may be recursive */
 	size_t count, cap;
 	bool guarded;
 };
@@ -49,7 +49,7 @@ struct typed_field {
 	const char *name;
 	json_t *schema;
 	bool required;
-	bool plain; /* in a URL it is a word, not JSON text */
+	bool plain; /* In a URL the value is plain text, not JSON. */
 };
 
 static struct form form_of(const Troupe__Work__Type *said, const char *name,
@@ -79,7 +79,8 @@ static json_t *openapi_type_reference(const char *among, const char *name)
 }
 
 /* ---- names ---- */
-/* Leaves the signs that OpenAPI allows. False: the name is another schema's. */
+/* Reserves a schema name, after replacing the characters that OpenAPI forbids with '_'. Returns
+ * false if another schema has that name, ignoring case and punctuation. */
 static bool openapi_type_claim(struct typed *typed, char *name)
 {
 	char folded[NAME_BYTES];
@@ -96,7 +97,7 @@ static bool openapi_type_claim(struct typed *typed, char *name)
 	       json_object_set_new(typed->taken, folded, json_true()) == 0;
 }
 
-/* A new schema among the components; returns the reference to it. */
+/* Adds an empty schema to the components, to be filled later, and returns a $ref to it. */
 static json_t *openapi_type_component(
 	struct typed *typed, struct form *form, const char *before, const char *behind)
 {
@@ -114,7 +115,8 @@ static json_t *openapi_type_component(
 	return openapi_type_reference("schemas", name);
 }
 
-/* OpenAPI 3.0 cannot add null to a reference, so what may be null has a schema of its own. */
+/* Returns a $ref to the form's schema, which it creates on first use. OpenAPI 3.0 cannot make a
+ * $ref nullable, so a nullable form gets a separate schema. */
 static json_t *openapi_type_refer(struct typed *typed, struct form form)
 {
 	const char *behind = form.nullable                    ? ".OrNull"
@@ -151,7 +153,7 @@ static struct typed_field openapi_type_protobuf_field(
 	} else {
 		schema = json_loads(td_schemas_scalar(field->type, use), 0, NULL);
 	}
-	/* Answers have the defaults written out. */
+	/* Responses include these fields even if they have their default value. */
 	bool written = list || (field->label == PROTOBUF_C_LABEL_NONE &&
 				       field->type != PROTOBUF_C_TYPE_MESSAGE &&
 				       (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0);
@@ -189,8 +191,8 @@ static void openapi_type_add_constants(
 	json_object_set_new(schema, "enum", values);
 }
 
-/* Of the value, or of each item of a list or map. OpenAPI 3.0 has no tuples, so each item of one
- * may be of any of its types. */
+/* Returns the schema of the field's value, or of each item if the field is a list or map. OpenAPI
+ * 3.0 has no tuples, so each item of a tuple may have any of the tuple's types. */
 static json_t *openapi_type_json_item(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
 {
@@ -242,7 +244,7 @@ static json_t *openapi_type_json_schema(
 		json_object_set_new(schema, "minItems", json_integer((json_int_t)field->n_tuple));
 		json_object_set_new(schema, "maxItems", json_integer((json_int_t)field->n_tuple));
 	}
-	/* What stands beside a reference is ignored. */
+	/* OpenAPI ignores keys next to a $ref, so only schemas with a "type" get these keys. */
 	if (json_object_get(schema, "type") != NULL) {
 		json_t *value = json_loads(field->default_json, JSON_DECODE_ANY, NULL);
 		if (field->nullable) {
@@ -348,7 +350,7 @@ static json_t *openapi_type_content(json_t *schema)
 	return json_pack("{s:{s:o}}", "application/json", "schema", schema);
 }
 
-/* False: another route has the path, as that of "events". */
+/* Returns false if another route shadows the command's or query's path, as .../events does. */
 static bool openapi_type_is_routed(const struct typed *typed, const char *name, bool command)
 {
 	char path[128];
@@ -362,7 +364,8 @@ static bool openapi_type_is_routed(const struct typed *typed, const char *name, 
 	       match.route->builtin->handle == (command ? td_v1_command : td_v1_query);
 }
 
-/* Takes the schema of the answer; the operation belongs to the paths. */
+/* Adds the operation for a command or query to typed->paths, and returns a borrowed pointer to it.
+ * Takes ownership of `answer`, the schema of the response. */
 static json_t *openapi_type_operation(
 	struct typed *typed, const char *name, bool command, json_t *answer)
 {
@@ -490,7 +493,7 @@ bool td_openapi_is_example(const struct ac_registry *registry, const char *appli
 	return false;
 }
 
-/* Whose type it is, so that the pages can put the user's own first. */
+/* Returns where the type is defined, so that the web UI can list the user's own types first. */
 static const char *openapi_type_source(
 	const struct ac_registry *registry, const struct ac_type *type)
 {

@@ -8,7 +8,8 @@
 
 /* ---- names ---- */
 
-/* Messages of two modules may have the same name; the later one has a number behind it. */
+/* Appends a schema's name. If two modules have messages of the same name, the later message gets a
+ * numeric suffix. */
 static void schemas_add_name(
 	const struct td_schemas *schemas, uint32_t index, struct pr_buffer *out)
 {
@@ -92,7 +93,7 @@ const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use)
 	case PROTOBUF_C_TYPE_SFIXED32:
 		return "{\"type\":\"integer\",\"format\":\"int32\"}";
 	case PROTOBUF_C_TYPE_UINT32:
-	case PROTOBUF_C_TYPE_FIXED32: /* more than an int32 holds */
+	case PROTOBUF_C_TYPE_FIXED32: /* These values can exceed an int32. */
 		return "{\"type\":\"integer\",\"format\":\"int64\"}";
 	default:
 		return use == TD_SCHEMA_SENT ? "{\"type\":\"integer\",\"format\":\"int64\"}"
@@ -153,7 +154,7 @@ static void add_required(
 	pr_buffer_str(out, before[1] == '\0' ? "]" : "");
 }
 
-/* Messages within messages come behind those that have them. */
+/* Printing a schema adds its nested messages to the list, so the loop prints them later. */
 void td_schemas_print(struct td_schemas *schemas, struct pr_buffer *out)
 {
 	for (uint32_t i = 0; i < schemas->count; i++) {

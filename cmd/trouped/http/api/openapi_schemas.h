@@ -28,7 +28,7 @@ struct td_schemas {
 	struct {
 		const ProtobufCMessageDescriptor *message;
 		enum td_schema_use use;
-		/* `missed` has been set for at least one route. */
+		/* True once td_schemas_require has set `missed` for at least one route. */
 		bool looked;
 		/* A bit for each field that the routes require although the message does not. */
 		uint64_t missed;

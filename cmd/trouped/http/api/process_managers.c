@@ -22,7 +22,7 @@ bool td_processes_check_event(struct td_request *request, const char *text)
 	return good;
 }
 
-/* Sends the command whose name is `verb` with a capital initial. */
+/* Sends the command whose name is `verb` with its first letter in upper case. */
 static void processes_command(struct td_request *request, const char *verb)
 {
 	bool at_event = strcmp(verb, "skip") == 0 || strcmp(verb, "continue") == 0;
@@ -76,14 +76,14 @@ static bool processes_is_listed(const struct troupe_http_answer *answer)
 	return listed;
 }
 
-/* The cluster takes a Skip for any name, so a mistyped one is looked up first. */
+/* The cluster accepts a Skip for any name, so this handler first checks that the name exists. */
 void td_processes_action(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
 	const char *verb = td_v1_operation(request);
-	/* Without the permission, which Continue needs too, the lookup is skipped and the
-	 * authorization rejects the command. */
+	/* If the caller lacks the permission (the same as for Continue), skips the lookup, so that
+	 * the authorization check rejects the command. */
 	bool looks =
 		strcmp(verb, "skip") == 0 && td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND,
 						     AC_CONSUMERS_TYPE, name, "Continue");

@@ -13,8 +13,8 @@
 #include "runtime/base/assert.h"
 #include "sharding/shard.h"
 
-/* Calls a verb of projections.h with the arguments `fields`, which it frees. `name` is the
- * projection, or NULL for a verb that takes none. */
+/* Calls an operation (a verb) of projections.h with the arguments `fields`, and frees `fields`.
+ * `name` is the projection, or NULL for a verb that takes no projection. */
 static void projections_api_call(
 	struct td_request *request, const char *verb, const char *name, json_t *fields)
 {
@@ -141,8 +141,8 @@ void td_projections_control(struct td_request *request)
 	}
 }
 
-/* Starts one rebuild in each step, and counts them in `keep`. Step 0 first checks that the caller
- * may rebuild every view. */
+/* Starts one rebuild in each step of the handler, and counts the rebuilds in `keep`. Step 0 first
+ * checks that the caller may rebuild every view. */
 void td_projections_rebuild_all(struct td_request *request)
 {
 	const struct ac_registry *registry = request->server->options.registry;
@@ -156,7 +156,7 @@ void td_projections_rebuild_all(struct td_request *request)
 			.payload = request->http.payload,
 			.json = true};
 		if (!td_auth_may(request->server->options.auth, &request->identity.caller, &in)) {
-			return; /* This call is rejected, before any rebuild has started. */
+			return; /* The pending call will be rejected before any rebuild starts. */
 		}
 		ac_exchange_begin(&request->http);
 	}
@@ -170,8 +170,8 @@ void td_projections_rebuild_all(struct td_request *request)
 	}
 }
 
-/* ---- verbs as they are ---- */
-/* Responds with the result of the last call. Returns false in step 0, where there is none. */
+/* ---- verbs whose result is returned unchanged ---- */
+/* Responds with the result of the last call. Returns false in step 0, before the first call. */
 static bool projections_api_pass_answer(struct td_request *request)
 {
 	json_t *answer = request->in.step == 0 ? NULL : projections_api_take_answer(request);

@@ -10,7 +10,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define RUNS_MAX    1000u /* of runs.proto */
+#define RUNS_MAX    1000u /* the largest `limit` that runs.proto allows */
 #define WAIT_MAX_MS 25000u
 
 static char *runs_parameter(struct td_request *request, const char *name)
@@ -18,7 +18,7 @@ static char *runs_parameter(struct td_request *request, const char *name)
 	return cmd_text_field(troupe_http_parameter(&request->http, name));
 }
 
-/* Reads the parameter `event` into the call's id and offset. Responds with 400 if it is malformed. */
+/* Parses the parameter `event` (SHARD:OFFSET). Returns false, and responds 400, if malformed. */
 static bool runs_read_event(struct td_request *request, const char **shard, uint64_t *offset)
 {
 	const char *event = runs_parameter(request, "event");

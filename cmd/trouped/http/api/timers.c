@@ -12,7 +12,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
-#define ITEMS_MAX 1000u /* of timers.proto */
+#define ITEMS_MAX 1000u /* the largest `limit` that timers.proto allows */
 #define TIMES_MAX 100u
 
 static const char *const kind_names[] = {
@@ -104,7 +104,7 @@ static bool timers_read_all(struct td_request *request, protobuf_c_boolean *out)
 	return true;
 }
 
-/* An empty filter, as from a variable that is not set, would widen what is cleared. */
+/* Rejects an empty filter, such as from an unset shell variable: it would clear too many timers. */
 static bool timers_check_filters(struct td_request *request)
 {
 	static const char *const filters[] = {"entity", "type", "name", "state"};

@@ -1,5 +1,5 @@
-/* together.c - POST /v1/together: sends the commands in the body as one transaction. Payloads are cut
- * out of the body and not printed again, so their numbers keep all their digits. */
+/* together.c - POST /v1/together: sends the commands in the body as one transaction. Payloads are
+ * copied from the body as text, not re-serialized, so their numbers keep all their digits. */
 #include "proto/together.h"
 
 #include <inttypes.h>
@@ -11,7 +11,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-/* ---- well-formed JSON ---- */
+/* ---- splitting JSON text that has been validated ---- */
 
 static struct rt_bytes together_trim(struct rt_bytes text)
 {
@@ -24,7 +24,7 @@ static struct rt_bytes together_trim(struct rt_bytes text)
 	return text;
 }
 
-/* Takes the brackets off *text. Returns false if it does not begin with `bracket`. */
+/* Strips the outer brackets from *text. Returns false if it does not begin with `bracket`. */
 static bool together_open(struct rt_bytes *text, uint8_t bracket)
 {
 	const struct rt_bytes whole = together_trim(*text);
@@ -43,7 +43,7 @@ static struct rt_bytes together_take_item(struct rt_bytes *rest)
 	return item;
 }
 
-/* Returns the member's name, in the request's arena. */
+/* Takes the next "name":value pair from *rest. Returns the name, in the request's arena. */
 static const char *together_take_member(
 	struct td_request *request, struct rt_bytes *rest, struct rt_bytes *out_value)
 {
@@ -63,7 +63,7 @@ static const char *together_take_member(
 
 /* ---- the request ---- */
 
-/* Returns NULL, or what is wrong with the member. */
+/* Stores one JSON member in *part. Returns NULL on success, or else an error message. */
 static const char *together_read_member(
 	struct td_request *request, const char *name, struct rt_bytes raw, struct pr_call *part)
 {

@@ -23,7 +23,7 @@ static void v1_add_json(struct pr_buffer *text, const struct troupe_http_answer 
 	}
 }
 
-/* 422 {"error":...,"reply":{...}} */
+/* Responds to a refused call with 422 and {"error":...,"reply":{...}}. */
 static void v1_respond_refused(struct td_request *request)
 {
 	struct pr_buffer text = {0};
@@ -58,10 +58,10 @@ void td_v1_command(struct td_request *request)
 	td_v1_respond(request, 200, &text);
 }
 
-/* Parameters become fields: text in quotes, where the field is text. */
+/* The state for converting query parameters to JSON fields. Values of text fields are quoted. */
 struct fields {
 	struct td_request *request;
-	const struct ac_type *type; /* that has the query; NULL: all are text */
+	const struct ac_type *type; /* the query's aggregate type; if NULL, all fields are text */
 	int query;
 	struct pr_buffer *text;
 };
@@ -100,8 +100,8 @@ static bool v1_is_text(const struct fields *fields, const char *name)
 						field->type == PROTOBUF_C_TYPE_ENUM));
 }
 
-/* A value that is not valid JSON is sent as a string, so that the error names its field. So is
- * null for a protobuf field, where it would otherwise mean the default. */
+/* Returns false if the value must be sent as a string: invalid JSON, so that the error names its
+ * field, or null for a protobuf field, where null would silently mean the default. */
 static bool v1_is_json(const struct fields *fields, const char *value)
 {
 	json_t *json = json_loads(value, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL, NULL);
@@ -150,7 +150,7 @@ static const char *parameters_as_json(
 	return request->http.want == AC_EXCHANGE_NOTHING ? json : NULL;
 }
 
-/* Finds a release of the type that has the query. During a deploy, not all may have it. */
+/* Finds a release of the type that has the query. During a deploy, some releases may lack it. */
 static const struct ac_type *v1_type_of_query(struct td_request *request, int *out_query)
 {
 	const struct ac_registry *registry = request->server->options.registry;
@@ -211,7 +211,7 @@ static bool v1_read_paging(struct td_request *request, uint32_t *out_limit, uint
 	return good;
 }
 
-/* {"events":[...],...} of an EventPage; false: malformed. */
+/* Appends {"events":[...] for an EventPage, unclosed. Returns false if the page is malformed. */
 static bool add_events(struct pr_buffer *text, struct rt_bytes body)
 {
 	struct pr_event event;
