@@ -13,9 +13,9 @@
 
 #define REST_PERCENT_MAX 400u
 #define FILES_UNHURRIED  44u /* a compaction of command ids begins at 32 files */
-#define FILES_URGENT     60u /* a second one begins at 64 */
+#define FILES_URGENT     60u /* a second compaction begins at 64 files */
 #define PACE_ROWS        512u
-#define PACE_WORK_MAX_NS 2000000u /* a longer time includes the pause between two compactions */
+#define PACE_WORK_MAX_NS 2000000u /* cap, to exclude idle time between compactions */
 
 void ps_background_enter(void)
 {
@@ -24,15 +24,15 @@ void ps_background_enter(void)
 		PRIO_PROCESS, self, getpriority(PRIO_PROCESS, self) + PS_BACKGROUND_NICENESS);
 }
 
-/* RocksDB's C API can only put its pool at nice 19, which leaves it a seventieth of a busy core.
- * But a thread begins with the priority of the one that starts it. */
+/* Starts RocksDB's thread pool from a low-priority thread, whose priority the pool inherits.
+ * RocksDB's C API can only set nice 19, which leaves the pool 1/70 of a busy core. */
 static void start_pool(void *arg)
 {
 	(void)arg;
 	ps_background_enter();
 	rocksdb_env_t *env = rocksdb_create_default_env();
 	rocksdb_env_set_background_threads(env, PS_COMPACTIONS);
-	rocksdb_env_destroy(env); /* only the handle: the default environment stays */
+	rocksdb_env_destroy(env); /* frees only the handle, not the default environment */
 }
 
 /* If no thread can be started here, RocksDB starts its pool itself when it opens. */
@@ -60,8 +60,8 @@ uint32_t ps_background_rest_percent(uint64_t files)
 						  (FILES_URGENT - FILES_UNHURRIED);
 }
 
-/* A low priority is not enough. While a checkpoint and a compaction occupy two cores, every wake-up
- * of a shard thread or the writer has to preempt one of them. */
+/* Compactions must sleep, because a low priority is not enough: while a checkpoint and a compaction
+ * occupy two cores, every wake-up of a shard thread or the writer has to preempt one. */
 void ps_background_pace(uint32_t rest_percent)
 {
 	static _Thread_local uint32_t rows;

@@ -24,8 +24,8 @@
 void ps_background_enter(void);
 /* Starts the compaction threads that all stores of the process share, unless they are running. */
 void ps_background_compactions(void);
-/* Returns how long a compaction should rest, in percent of the time that it works, while its family
- * has this many files in level 0. The rest shrinks to 0 as new files pile up. */
+/* Returns how long a compaction should sleep, in percent of the time that it works, while its
+ * column family has this many files in level 0. The result falls to 0 as files pile up. */
 uint32_t ps_background_rest_percent(uint64_t files);
 /* Called by a compaction for each row. Sleeps now and then, for at most a few milliseconds. */
 void ps_background_pace(uint32_t rest_percent);

@@ -10,7 +10,7 @@
 struct ps_bulk_load {
 	struct ps_store *store;
 	struct rt_arena records;
-	struct ps_log_row *rows; /* of one log */
+	struct ps_log_row *rows; /* buffered rows, all of the same log */
 	size_t count, cap;
 };
 

@@ -11,17 +11,17 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
-#define TABLES_MIB       110u /* one memtable of each family, at the sizes below */
-#define TABLES_LEAST     2u   /* of a family: one is written out while the next fills */
+#define TABLES_MIB       110u /* total of one memtable per family, at the sizes below */
+#define TABLES_LEAST     2u   /* memtables per family: one is flushed while the next fills */
 #define TABLES_MAX       4u
 #define LOCK_TRIES       60
 #define LOCK_WAIT_MS     50u
-#define FILES_SHARE      16u /* of the descriptors that the process may have, for table files */
-#define CACHE_BITS       1   /* two parts, each with a lock */
+#define FILES_SHARE      16u /* table files may use 1/16 of the process's file descriptors */
+#define CACHE_BITS       1   /* splits a cache into two parts, each with its own lock */
 #define TIMERS_CACHE     (2u << 20)
 #define FILES_MAX        65536u
 #define MANIFEST_LEAST   (256u << 10)
-#define MANIFEST_OF_FILE 1024u /* about five times the entry of a table file */
+#define MANIFEST_OF_FILE 1024u /* MANIFEST bytes per table file; about five times its entry */
 
 static const char *const family_names[PS_FAMILIES] = {
 	"default", "log", "index", "dedupe", "tags", "snapshots", "meta"};
@@ -31,9 +31,10 @@ const char *ps_store_family_name(uint32_t index)
 	return index < PS_FAMILIES ? family_names[index] : NULL;
 }
 
-/* What holds for the database and is repeated for each family. The info log only speaks when it is
- * fatal: this library is built with assertions and one of them is a full disk under its log.
- * The table cache has few parts, so that the open files reach their limit early and stay there. */
+/* Database-wide options, repeated for each family. The info log gets only fatal messages, because
+ * the packaged RocksDB has assertions enabled and aborts if the disk is full when it logs. The
+ * table cache has few parts, so that the number of open files reaches its limit early and stays
+ * there. */
 #define COMMON                                                                         \
 	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                          \
 	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
@@ -42,7 +43,7 @@ const char *ps_store_family_name(uint32_t index)
 	"target_file_size_base=67108864;table_cache_numshardbits=2;"                   \
 	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
 	"compression=kLZ4Compression;bottommost_compression=kZSTD;compression_opts={level=1};"
-/* Whole shards lie in files of their own, so that a shard can be dropped by the file. */
+/* Never mixes shards in one table file, so that a shard can be dropped by deleting files. */
 #define BY_SHARD "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=2;};"
 
 /* RocksDB holds up a flush or an ingestion when level 0 is one file short of the slowdown trigger,
@@ -54,11 +55,12 @@ const char *ps_store_family_name(uint32_t index)
 	"compaction_style=kCompactionStyleUniversal;level0_slowdown_writes_trigger=512;" \
 	"level0_stop_writes_trigger=768;"
 
-/* RocksDB gives every family a ttl of 30 days, which for a universal one means that it is rewritten
- * whole. That frees nothing where no row expires. */
+/* RocksDB gives every family a TTL of 30 days, after which universal compaction rewrites the whole
+ * family. These options turn that off for families whose rows never expire. */
 #define NEVER_EXPIRES "ttl=0;periodic_compaction_seconds=0;"
 
-/* Loading a cold entity reads one row of such a family, and pays for decompressing a whole block. */
+/* Options for families from which a cold entity's load reads a single row. That read has to
+ * decompress a whole block, so they use the faster LZ4. */
 #define LOOKED_UP "memtable_prefix_bloom_size_ratio=0.02;bottommost_compression=kLZ4Compression;"
 
 static const char *const family_options[PS_FAMILIES] = {
@@ -72,7 +74,8 @@ static const char *const family_options[PS_FAMILIES] = {
 	"write_buffer_size=1048576;level0_file_num_compaction_trigger=1;"
 	"level0_slowdown_writes_trigger=4096;level0_stop_writes_trigger=8192;compression=kZSTD;"
 	"max_bytes_for_level_base=536870912;max_bytes_for_level_multiplier=1000",
-	/* Many small additions, merged by age: levels would rewrite everything for each few. */
+	/* Gets many small additions, so it uses universal compaction. Leveled compaction would
+	 * rewrite everything after every few additions. */
 	[PS_INDEX] = COMMON BY_AGE NEVER_EXPIRES LOOKED_UP
 	"write_buffer_size=67108864;level0_file_num_compaction_trigger=8",
 	[PS_DEDUPE] =
@@ -85,7 +88,7 @@ static const char *const family_options[PS_FAMILIES] = {
 	[PS_META] = COMMON "write_buffer_size=1048576",
 };
 
-/* The prefix of a key with a name inside is all but its number. */
+/* Prefix extractor for keys with a pid: the prefix is the key without its trailing number. */
 static char *named_prefix(void *state, const char *key, size_t size, size_t *out_size)
 {
 	(void)state;
@@ -118,8 +121,8 @@ static void no_destructor(void *state)
 	(void)state;
 }
 
-/* Dedupe rows older than the window go when a compaction meets them. This family has a row for each
- * command, so its compactions are the longest, and are paced here. */
+/* Compaction filter that drops dedupe rows older than the deduplication window. This family has a
+ * row for each command, so its compactions are the longest, and the filter also paces them. */
 /* NOLINTBEGIN(readability-function-size,readability-non-const-parameter): RocksDB's type */
 static unsigned char dedupe_filter(void *state, int level, const char *key, size_t key_size,
 	const char *value, size_t value_size, char **new_value, size_t *new_size,
@@ -134,7 +137,7 @@ static unsigned char dedupe_filter(void *state, int level, const char *key, size
 	}
 	uint32_t shard = ps_get_u16((const uint8_t *)key);
 	uint64_t offset = ps_get_u64((const uint8_t *)key + key_size - 8);
-	/* Compactions begin inside the open. Acquire: pairs with the release at its end. */
+	/* Compactions can start before the store is open. Acquire pairs with the open's release. */
 	if (!atomic_load_explicit(&store->loaded, memory_order_acquire) ||
 		shard >= store->log_count) {
 		return 0;
@@ -171,7 +174,8 @@ static bool db_misses_file(const char *message)
 	return strstr(message, "No such file") != NULL && ps_health_find_file(message, file);
 }
 
-/* A read of one log may fail in the first block of the next. */
+/* Returns the shard of the log file that the error message names, or else `asked`. The two can
+ * differ, because a read of one shard's log may fail in the first block of the next shard's. */
 static uint32_t db_find_shard(struct ps_store *store, uint32_t asked, const char *message)
 {
 	char name[PS_FILE_NAME_BYTES];
@@ -258,8 +262,8 @@ rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info)
 			       : ps_db_fail(store, message, info, "compact");
 }
 
-/* A block that is larger than its part of the cache is read again for each use. RocksDB would make
- * parts of a megabyte, which the filter of a million entities exceeds. */
+/* Creates a cache with few, large parts. A block that is larger than its part is read again for
+ * each use, and RocksDB's default parts of 1 MiB cannot hold the filter of a million entities. */
 static rocksdb_cache_t *make_cache(size_t bytes)
 {
 	rocksdb_lru_cache_options_t *options = rocksdb_lru_cache_options_create();
@@ -270,14 +274,14 @@ static rocksdb_cache_t *make_cache(size_t bytes)
 	return cache;
 }
 
-/* RocksDB reads a file's filters and indexes into the cache when it opens the file. With a small
- * cache of their own, any number of pending timers evict no other data. */
+/* Gives the timers a small cache of their own, so that any number of pending timers evict no other
+ * data. RocksDB reads a file's filters and indexes into the cache when it opens the file. */
 static void cache_timers_apart(rocksdb_block_based_table_options_t *table)
 {
 	rocksdb_cache_t *cache = make_cache(TIMERS_CACHE);
 	rocksdb_block_based_options_set_block_cache(table, cache);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 0);
-	rocksdb_cache_destroy(cache); /* The options share it. */
+	rocksdb_cache_destroy(cache); /* `table` keeps its own reference. */
 }
 
 static rocksdb_block_based_table_options_t *table_options(
@@ -297,9 +301,10 @@ static rocksdb_block_based_table_options_t *table_options(
 			table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
 		rocksdb_block_based_options_set_whole_key_filtering(table, family == PS_TIMERS);
 	}
-	/* The filters of all command ids or timers, and the indexes of all log files, do not fit the
-	 * cache, so a lookup must not read them whole. Not for the named families: with such parts
-	 * SeekForPrev misses rows before RocksDB 9.5. */
+	/* Partition filters and indexes, so that a lookup need not read them whole: those of all
+	 * command ids, timers and log files do not fit the cache. The index and snapshot families
+	 * are left out, because before RocksDB 9.5 SeekForPrev misses rows with partitioned
+	 * filters. */
 	if (family == PS_DEDUPE || family == PS_TIMERS || family == PS_LOG) {
 		rocksdb_block_based_options_set_index_type(
 			table, rocksdb_block_based_table_index_type_two_level_index_search);
@@ -311,7 +316,7 @@ static rocksdb_block_based_table_options_t *table_options(
 	return table;
 }
 
-/* Where memory is short there are fewer of them first, and then smaller ones. */
+/* Fits the memtables to the memory budget, first by using fewer, and then by shrinking them. */
 static void fit_memtables(rocksdb_options_t *options)
 {
 	uint64_t budget_mib = rt_budget(RT_BUDGET_MEMTABLES) >> 20;
@@ -378,7 +383,8 @@ static rocksdb_options_t *family_option(
 	return options;
 }
 
-/* A large store has more files than the process may have open, and clients need descriptors too. */
+/* Returns how many files RocksDB may keep open. A large store has more files than the process has
+ * descriptors, and clients need descriptors too. */
 static int files_allowed(void)
 {
 	struct rlimit limit;
@@ -386,10 +392,10 @@ static int files_allowed(void)
 	return (int)(share < FILES_MAX ? share : FILES_MAX);
 }
 
-/* The MANIFEST grows with every flush and compaction, until RocksDB writes it anew at this size, which
- * cannot be changed later. A new one lists all table files, and would be written again for each change
- * if that list were over the limit. So the limit allows for the files that exist, and for the small
- * ones that each shard collects between merges. */
+/* Returns the size at which RocksDB rewrites the MANIFEST, which grows with every flush and
+ * compaction. The limit cannot be changed later. A new MANIFEST lists all table files, and would be
+ * rewritten for each change if that list alone were over the limit. So the limit allows for the
+ * existing files, and for the small files that each shard collects between merges. */
 static size_t manifest_limit(const struct ps_store *store, const char *dir)
 {
 	uv_fs_t request;
@@ -420,7 +426,7 @@ static rt_err make_options(
 		ps_legacy_detect(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
 				      : rocksdb_skip_any_corrupted_records_recovery);
 	rocksdb_options_set_create_if_missing(store->rocks.options[PS_TIMERS], create);
-	/* A crash may have come between the drop of a family and its creation. */
+	/* A rebuild may have crashed after it dropped a family and before it created it again. */
 	rocksdb_options_set_create_missing_column_families(
 		store->rocks.options[PS_TIMERS], create || ps_rebuild_is_due(store));
 	return RT_OK;
@@ -428,7 +434,7 @@ static rt_err make_options(
 
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
-	ps_background_compactions(); /* not flushes: they are small, and others wait for them */
+	ps_background_compactions(); /* flushes keep normal priority: others wait for them */
 	store->rocks.cache = make_cache(rt_budget(RT_BUDGET_BLOCKS));
 	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();
@@ -446,7 +452,7 @@ rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct r
 		if (message == NULL || strstr(message, "LOCK: Resource temporarily") == NULL) {
 			break;
 		}
-		/* A process that was killed holds its lock until its memory is given back. */
+		/* A killed process holds the lock until the kernel has freed its memory. */
 		uv_sleep(LOCK_WAIT_MS);
 	}
 	if (message == NULL) {
@@ -466,7 +472,7 @@ void ps_db_close(struct ps_store *store)
 {
 	if (store->rocks.db != NULL) {
 		rocksdb_cancel_all_background_work(store->rocks.db, 1);
-		/* The library asserts that no handle is left when it closes. */
+		/* RocksDB asserts that no family handle is left when it closes. */
 		for (int i = 0; i < PS_FAMILIES; i++) {
 			rocksdb_column_family_handle_destroy(store->rocks.family[i]);
 		}

@@ -26,7 +26,7 @@
 #include "persistence/sweep/sweep_state.h"
 
 enum ps_family {
-	PS_TIMERS, /* RocksDB's "default", which every store has; its options are the database's */
+	PS_TIMERS, /* RocksDB's "default" family, whose options are also the database's */
 	PS_LOG,
 	PS_INDEX,
 	PS_DEDUPE,
@@ -37,33 +37,33 @@ enum ps_family {
 };
 
 /* One shard's log offsets. first, last and durable are written under the journal's lock, and
- * watermark by the indexer and during a wipe. Writers release and readers acquire, so the data that
- * an offset promises is visible along with it. */
+ * watermark by the indexer and during a wipe. Stores use release and loads use acquire, so a thread
+ * that sees an offset also sees the data up to it. */
 struct ps_shard {
 	_Atomic uint64_t first;     /* first offset in the log */
 	_Atomic uint64_t last;      /* last written; may not be durable yet */
 	_Atomic uint64_t durable;   /* last synced */
 	_Atomic uint64_t watermark; /* last indexed */
-	/* Last staged offset, written by the shard thread; see ps_shard_stage. */
+	/* Last offset queued for the indexer. The shard thread writes it; see ps_shard_stage. */
 	_Atomic uint64_t staged;
 	uint64_t committed;  /* under `tails`: the committed offset that the journal records */
-	struct ps_tail tail; /* `tails` */
+	struct ps_tail tail; /* under the lock `tails` */
 	/* Under `indexing`: a crash may have left index rows above the watermark, up to this
 	 * offset. */
 	uint64_t chunk_end;
-	/* Under `indexing`: no timer of a later record has ever been written to the rows. */
+	/* Under `indexing`: the timer rows have never held a timer from beyond this offset. */
 	uint64_t timers_upto;
-	/* Under `indexing`: a watermark that is not stored yet; 0 if there is none. */
+	/* Under `indexing`: an index watermark that is not stored yet; 0 if there is none. */
 	uint64_t unsaved;
 	/* A sequence lock, which is odd while records are being removed from the log. */
 	_Atomic uint64_t cuts;
-	/* Number of wipes written. Records staged under another count are dropped. */
+	/* How often the log was wiped. Records staged under an earlier count are dropped. */
 	_Atomic uint32_t wipes;
 	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
 	uint32_t wipes_done;
-	bool dirty;                    /* the journal's lock: written since the last sync */
+	bool dirty;                    /* under the journal's lock: has unsynced writes */
 	_Atomic uint8_t has_deletions; /* a bit for each family that may have range deletions */
-	_Atomic uint32_t replacements; /* of table files, by repairs; raised under `indexing` */
+	_Atomic uint32_t replacements; /* under `indexing`: table files replaced by repairs */
 	uint64_t rebuild_upto;         /* if `was_rebuilt`: the committed offset at open */
 	struct ps_sweep_state sweep;
 };
@@ -74,7 +74,7 @@ struct ps_shard {
 static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 {
 	uint64_t word = (uint64_t)shard->wipes_done << PS_STAGED_BITS | offset;
-	/* Relaxed, because the record was published long before. */
+	/* Relaxed is enough, because other threads could see the record long before. */
 	atomic_store_explicit(
 		&shard->staged, offset >> PS_STAGED_BITS == 0 ? word : 0, memory_order_relaxed);
 }
@@ -94,15 +94,15 @@ struct ps_rocks {
 
 /* The net effect of an append, which log.c computes before it writes. */
 struct ps_plan {
-	struct ps_change *changes; /* by shard */
-	struct ps_kept *kept;      /* the records that no later row takes away */
+	struct ps_change *changes; /* one for each shard in the batch */
+	struct ps_kept *kept;      /* records that no later cut or wipe in the batch removes */
 	size_t change_count, change_cap, kept_count, kept_cap;
 };
 
 struct ps_writing {
-	struct ps_plan plan; /* the writer thread's */
+	struct ps_plan plan; /* owned by the writer thread */
 	uint32_t dirty_count;
-	uint32_t *dirty; /* the journal's lock: shards written since the last sync */
+	uint32_t *dirty; /* under the journal's lock: the shards written since the last sync */
 };
 
 /* The state of checkpointing, which keeps the journal short: see checkpoint.h. */
@@ -112,96 +112,100 @@ struct ps_checkpoint_state {
 	_Atomic uint64_t fresh; /* bytes appended since the last completed checkpoint began */
 	/* True while waiting for disk space. The writer then does not wait for the checkpoint. */
 	_Atomic bool waits;
-	_Atomic bool asked;        /* there is something to do */
+	_Atomic bool asked;        /* true if the checkpointer has work to do */
 	_Atomic uint32_t requests; /* a set of enum ps_checkpoint_request */
 	_Atomic uint64_t replaced; /* how often PS_CHECKPOINT_REPLACE has succeeded */
-	uv_cond_t wake;            /* with the store's lock */
-	uint64_t saved;            /* RocksDB has the meta rows and erasures up to this group */
-	bool erased;               /* `indexing`: rows were deleted since then */
+	uv_cond_t wake;            /* wakes the checkpointer; used with the store's lock */
+	/* last journal group whose meta rows and erasures are saved in RocksDB */
+	uint64_t saved;
+	bool erased; /* under `indexing`: rows were deleted since that save */
 };
 
-/* For status pages. */
+/* Counters for the status pages. */
 struct ps_counts {
 	_Atomic uint64_t syncs, appended_records, appended_bytes, loads;
 	_Atomic uint64_t logged;          /* see ps_progress_logged */
-	_Atomic uint64_t staged, indexed; /* records handed to and done by the indexer */
-	_Atomic uint64_t stall_ns; /* that the writer has waited for the indexer or a checkpoint */
-	struct rt_latency sync_times;   /* under the journal's lock, */
-	_Atomic uint64_t sync_began_ns; /* likewise; 0 if no sync is in progress */
+	_Atomic uint64_t staged, indexed; /* records queued for, and finished by, the indexer */
+	_Atomic uint64_t stall_ns;      /* the writer's total wait for the indexer or checkpoints */
+	struct rt_latency sync_times;   /* written under the journal's lock */
+	_Atomic uint64_t sync_began_ns; /* same lock; 0 if no sync is in progress */
 };
 
 #define PS_READ_POOL_THREADS  7u
-/* The checkpointer and the indexer get one more thread for so many shard threads. */
+/* The checkpointer and the indexer each get one extra thread per this many shard threads. */
 #define PS_THREADS_PER_HELPER 3u
 
 struct ps_store {
 	/* Set at open. */
 	struct ps_rocks rocks;
-	char *dir;         /* as given */
+	char *dir;         /* the data directory, as in the options */
 	char *db_dir;      /* dir/db */
-	char *tmp_dir;     /* dir/tmp: table files on their way into db */
-	char manifest[64]; /* the name of that found at open, before it was replaced */
+	char *tmp_dir;     /* dir/tmp: table files that await ingestion */
+	char manifest[64]; /* name of the MANIFEST file found at open, before it was replaced */
 	char id[33];
-	uint32_t shards_expected; /* by the options, until RocksDB is open and tells shard_count */
+	uint32_t shards_expected; /* from the options; used until shard_count has been read */
 	uint32_t shard_count;
 	uint32_t log_count;         /* shard_count + 1 */
-	uint64_t free_low;          /* as in the options */
-	uint64_t slow_read_ns;      /* a record that takes so long has come from the disk */
-	struct ps_shard *shards;    /* log_count */
+	uint64_t free_low;          /* free_space_low_bytes of the options */
+	uint64_t slow_read_ns;      /* a slower read of a record counts as a disk read */
+	struct ps_shard *shards;    /* has log_count entries */
 	struct ps_journal *journal; /* NULL if a legacy store is opened read-only */
-	/* RocksDB is opened although it cannot read some table file, and compacts nothing by itself. */
+	/* If true, RocksDB opens despite unreadable table files, and never compacts by itself. */
 	bool is_lenient;
-	bool was_rebuilt;    /* this open has dropped derived families */
-	_Atomic bool loaded; /* shards is complete: RocksDB's threads may look */
+	bool was_rebuilt;    /* true if this open dropped derived families to rebuild them */
+	_Atomic bool loaded; /* true once RocksDB's threads may read `shards` */
 
 	struct ps_writing writing;
 	struct ps_checkpoint_state checkpoint;
 	struct ps_meta meta;
-	/* RocksDB as packaged runs the reads of one MultiGet one after the other. Without this pool,
-	 * loading a cold entity would cost one disk latency for each record. */
+	/* RocksDB as packaged runs the reads of one MultiGet one after the other. Without this
+	 * pool, loading a cold entity would cost one disk latency for each record. */
 	struct ps_pool read_pool;
 	struct ps_pool checkpoint_pool, index_pool;
 
-	/* Any thread. */
+	/* Any thread may use the following fields. */
 	struct ps_counts counts;
 	struct ps_health health;
 	_Atomic uint64_t free_space, reserve;
-	_Atomic uint64_t file_number; /* of table files in tmp_dir */
+	_Atomic uint64_t file_number; /* numbers the next table file in tmp_dir */
 	_Atomic bool space_low;
-	_Atomic uint32_t rest_percent; /* of compactions of command ids; see background.h */
+	_Atomic uint32_t rest_percent; /* paces compactions of command ids; see background.h */
 	/* True while the indexer waits for disk space. The writer then does not wait for the
 	 * indexer. */
 	_Atomic bool index_waits;
 	_Atomic bool failed;
 	bool failed_by_damage; /* under `lock` */
-	uv_mutex_t lock;       /* guards the two texts, and goes with the condition `space` */
+	uv_mutex_t lock;       /* guards `failure` and `sweep_stall`; used with `space` */
 	uv_cond_t space;       /* signalled when a backlog shrinks or the store fails */
 	char failure[256], sweep_stall[256];
-	/* The sweeper's: the format says that the store is swept; many command ids were deleted. */
+	/* Owned by the sweeper. `swept`: the stored format is that of a swept store.
+	 * `dedupe_is_stale`: a sweep has deleted many command ids. */
 	bool swept, dedupe_is_stale;
-	uv_mutex_t indexing; /* rows are being added to RocksDB or erased */
-	uv_mutex_t tails;    /* briefly */
-	/* Readers hold it while they take their view of the log's files, and a repair while one is missing. */
+	uv_mutex_t indexing; /* held while rows are added to RocksDB or erased */
+	uv_mutex_t tails;    /* guards the shards' tails (tail.h); held only briefly */
+	/* Readers hold this lock while they get the current list of the log's table files. A repair
+	 * holds it exclusively while it has removed a file and not yet added the replacement. */
 	uv_rwlock_t replacing;
-	_Atomic bool has_hole; /* a repair has failed at that moment, so no gap can be trusted */
+	/* True if a repair failed to replace a file, so a gap in a log may be lost data. */
+	_Atomic bool has_hole;
 };
 
-/* Converts and frees a RocksDB error message. Returns RT_E_NOSPACE, RT_E_CORRUPT or RT_E_IO, and
- * sets `info` to "what: message". */
+/* Converts and frees a RocksDB error message. Returns RT_E_NOSPACE, RT_E_CORRUPT, RT_E_CLOSED or
+ * RT_E_IO, and sets `info` to "what: message". */
 rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what);
 /* Like ps_db_error, for a failed read, which counts against the store's health. */
 rt_err ps_db_read_error(struct ps_store *store, uint32_t shard, char *message,
 	struct rt_errinfo *info, const char *what);
 /* Like ps_db_error, for a failed write. The store accepts no more writes afterwards. */
 rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what);
-/* If err is an error, fails the store with the text in `info`. Returns err. */
+/* If err is an error, puts the store into the failed state, with `info` as reason. Returns err. */
 rt_err ps_db_stop(struct ps_store *store, rt_err err, const struct rt_errinfo *info);
 /* Returns RT_OK, or RT_E_CLOSED once a write has failed. */
 rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info);
 
-/* Fails the store if a flush or compaction of RocksDB has failed. Returns like ps_db_writable. */
+/* Fails the store if a RocksDB flush or compaction has failed. Returns RT_OK if it is writable. */
 rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info);
-/* Durably raises the store's format, because its logs are about to get gaps. */
+/* Durably raises the store's format version, because a sweep is about to leave gaps in its logs. */
 rt_err ps_store_mark_swept(struct ps_store *store, struct rt_errinfo *info);
 
 /* Opens or creates the database in dir with all families; fills db, family, options, cache. */
@@ -221,20 +225,20 @@ rt_err ps_db_decode_number(const struct ps_store *store, struct rt_bytes value, 
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info);
 
-/* An iterator over keys in [lower, upper) of one shard, or of `meta`. After an error it stays invalid. */
+/* Iterates over the keys in [lower, upper) of one shard or of `meta`. An error ends it for good. */
 struct ps_iter {
 	rocksdb_iterator_t *it, *judge;
-	char *message; /* the first error */
+	char *message; /* RocksDB's first error message, or NULL */
 	struct ps_store *store;
-	uint32_t shard; /* or PS_NO_SHARD */
+	uint32_t shard; /* the shard being read, or PS_NO_SHARD */
 	rocksdb_readoptions_t *options;
 	uint8_t lower[PS_KEY_NAMED + 1], upper[PS_KEY_NAMED + 1];
 	size_t lower_size;
 };
 struct ps_range {
 	struct rt_bytes lower, upper;
-	bool total;       /* the range is wider than one prefix */
-	size_t readahead; /* bytes; 0: RocksDB's own adaptive one, blocks go to the cache */
+	bool total;       /* true if the range spans more than one key prefix */
+	size_t readahead; /* in bytes; 0 uses RocksDB's adaptive readahead and fills the cache */
 };
 void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
 	const struct ps_range *range);
@@ -251,10 +255,10 @@ struct rt_bytes ps_iter_key(const struct ps_iter *iter);
 struct rt_bytes ps_iter_value(const struct ps_iter *iter);
 /* Destroys the iterator. Returns an error if it stopped for any reason other than its bounds. */
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what);
-/* Deletes the rows of one shard in [low, high). Iterators overlook any other range deletion. */
+/* Deletes one shard's rows in [low, high). Iterators honour only range deletions made this way. */
 rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struct rt_bytes low,
 	struct rt_bytes high, struct rt_errinfo *info);
-/* Looks for the range deletions of earlier runs. Call it once `shards` exists. */
+/* Finds the range deletions that earlier processes have left. Call it once `shards` exists. */
 void ps_iter_find_deletions(struct ps_store *store);
 
 /* The result of ps_dedupe_find: a malloc'd copy of the newest record with an entity's command id,
@@ -286,6 +290,6 @@ void ps_store_update_space(struct ps_store *store);
 uint64_t ps_db_property(const struct ps_store *store, int family, const char *name);
 uint64_t ps_store_backlog(const struct ps_store *store);
 
-#define PS_META_STORE "\0store" /* format, number of shards, id */
+#define PS_META_STORE "\0store" /* meta key of the format, shard count and id */
 
 #endif

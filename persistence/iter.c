@@ -1,16 +1,17 @@
 /*
- * iter.c - iterators over a family, and the range deletions that they have to allow for.
+ * iter.c - iterators over a column family, and their handling of range deletions.
  *
- * An iterator of RocksDB 7.8 that honours range deletions drops the error of reading a level's next
- * file, and then passes over that level's rows. So ours ignore range deletions. In a shard that may have
- * some, a second iterator is asked about each row. A seek to a row that exists hides no error.
+ * A RocksDB 7.8 iterator that honours range deletions loses the error of reading a level's next
+ * file, and then skips that level's rows. So the main iterator ignores range deletions. In a shard
+ * that may have some, a second iterator, `judge`, seeks to each row to check that it is not
+ * deleted. A seek to a row that exists hides no error.
  */
 #include <stdio.h>
 
 #include "persistence/db.h"
 #include "runtime/base/assert.h"
 
-#define LAST_LEVEL 6 /* whose files have no rows that a range deletion covers */
+#define LAST_LEVEL 6 /* files at this level have no rows that a range deletion covers */
 
 typedef void iter_step_fn(rocksdb_iterator_t *it);
 
@@ -19,7 +20,7 @@ typedef void iter_step_fn(rocksdb_iterator_t *it);
 static bool iter_level_has_deletions(const struct ps_store *store, int family, int level)
 {
 	char name[64];
-	if (store->is_lenient) { /* RocksDB may abort at a file that was cut. */
+	if (store->is_lenient) { /* RocksDB may abort if it reads a truncated file. */
 		return true;
 	}
 	snprintf(name, sizeof(name), "rocksdb.aggregated-table-properties-at-level%d", level);
@@ -52,8 +53,9 @@ rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struc
 	if (ps_iter_done(&iter, NULL, "delete rows") == RT_OK && !has_rows) {
 		return RT_OK;
 	}
-	/* A seek jumps over the deleted rows of older memtables and files, but walks those in the
-	 * deletion's own memtable, which would make a scan quadratic. An open has written no rows. */
+	/* Flush first: a seek jumps over deleted rows in older memtables and files, but steps
+	 * through those in the deletion's own memtable, which would make a scan quadratic. During
+	 * open no rows have been written yet. */
 	if (store->loaded) {
 		RT_TRY(ps_db_flush_soon(store, family, info));
 	}
@@ -66,7 +68,7 @@ rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struc
 	return err;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static rocksdb_iterator_t *iter_create(
 	struct ps_iter *iter, enum ps_family family, bool ignores_deletions)
@@ -76,8 +78,8 @@ static rocksdb_iterator_t *iter_create(
 	return rocksdb_create_iterator_cf(rocks->db, iter->options, rocks->family[family]);
 }
 
-/* Both iterators see the same writes. A snapshot would do that too, but makes a compaction keep rows that
- * were erased. */
+/* Creates the iterators, and retries until no write came between the two, so that both see the same
+ * data. A RocksDB snapshot would do that too, but would make compactions keep erased rows. */
 static void iter_open(struct ps_iter *iter, enum ps_family family)
 {
 	const struct ps_store *store = iter->store;
@@ -175,7 +177,7 @@ struct rt_bytes ps_iter_value(const struct ps_iter *iter)
 	return rt_bytes_of(value, size);
 }
 
-/* Passes over the deleted rows after a move. The next seek would clear an error, so it is kept. */
+/* Skips deleted rows after a move. Saves any error, because the next seek would clear it. */
 static void iter_settle(struct ps_iter *iter, iter_step_fn *step)
 {
 	for (; iter->judge != NULL && ps_iter_valid(iter); step(iter->it)) {

@@ -15,14 +15,14 @@
 #define SLOTS_AT    4096u
 #define GROUP_BYTES (1024u * 1024u)
 
-/* The file has this, in the machine's byte order; then two slots for each log, of which the higher
- * good one counts. Its version 1 has none for the last log. */
+/* The header of the HIGHWATER file, in native byte order. Two entries follow for each log, and the
+ * higher one with a valid checksum counts. Version 1 has no entries for the last log. */
 struct highwater_head {
 	char magic[24];
 	uint32_t version;
 	uint32_t log_count;
 	char id[32];
-	uint64_t check; /* of the bytes before it */
+	uint64_t check; /* checksum of the preceding bytes */
 };
 
 struct highwater_slot {
@@ -42,7 +42,7 @@ rt_err ps_legacy_clean_up(struct ps_store *store, struct rt_errinfo *info)
 	return ps_file_remove(store->db_dir, HIGHWATER, info);
 }
 
-/* ---- as it was left ---- */
+/* ---- loading a legacy store ---- */
 
 static uint64_t highwater_mix(uint64_t value, uint64_t seed)
 {
@@ -108,7 +108,7 @@ static rt_err highwater_load(struct ps_store *store, uint64_t *marks, struct rt_
 	return err;
 }
 
-/* The row holds the last offset that is of the new log. */
+/* Completes an interrupted wipe. Its meta row holds the last offset that belongs to the new log. */
 static rt_err legacy_finish_wipe(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	uint64_t first = 1;
@@ -151,9 +151,9 @@ rt_err ps_legacy_load(struct ps_store *store, const char *wal_names, struct rt_e
 	return err;
 }
 
-/* ---- into a journal ---- */
+/* ---- copying records into a journal ---- */
 
-/* Records that wait to be one run. */
+/* Records that are buffered to be written to the journal as one run (group.h). */
 struct legacy_page {
 	struct rt_bytes records[PS_FETCH_MAX];
 	struct ps_run run;

@@ -4,8 +4,8 @@
 #include "persistence/db.h"
 
 struct ps_meta_kept {
-	struct ps_meta_row row; /* one allocation, that of the key */
-	bool is_new;            /* RocksDB does not have it */
+	struct ps_meta_row row; /* key and value share one allocation, freed through the key */
+	bool is_new;            /* true if not yet written to RocksDB */
 };
 
 void ps_meta_init(struct ps_meta *meta)
@@ -32,7 +32,7 @@ static struct ps_meta_row meta_copy(const struct ps_meta_row *row)
 		rt_bytes_of(bytes + row->key.size, row->value.size)};
 }
 
-/* The index of the first row that is not before the key. *same: it has that key. */
+/* Returns the index of the first row at or after `key`, and sets *same if its key is equal. */
 static size_t meta_find(const struct ps_meta *meta, struct rt_bytes key, bool *same)
 {
 	size_t low = 0;
@@ -111,7 +111,8 @@ rt_err ps_store_meta_get(
 	return same ? RT_OK : RT_E_NOTFOUND;
 }
 
-/* A copy of the first row from that key on, or after it; without a key when there is none. */
+/* Returns a copy of the first row at or after `key`, or strictly after it if `after` is set. The
+ * result has an empty key if there is no such row. */
 static struct ps_meta_row meta_next(struct ps_meta *meta, struct rt_bytes key, bool after)
 {
 	struct ps_meta_row row = {0};

@@ -17,7 +17,7 @@
 
 struct ps_meta {
 	uv_mutex_t lock;
-	struct ps_meta_kept *rows; /* by key */
+	struct ps_meta_kept *rows; /* sorted by key */
 	size_t count, cap;
 };
 
@@ -31,8 +31,8 @@ void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
 
 /* The keys of this module's own meta rows start with a NUL. The rows below hold one number for each
  * shard. */
-#define PS_META_FLOOR "\0floor" /* the first offset of its log */
-#define PS_META_WIPE  "\0wipe " /* legacy_format.h */
+#define PS_META_FLOOR "\0floor" /* the first offset of the shard's log */
+#define PS_META_WIPE  "\0wipe " /* an unfinished wipe; see legacy_format.h */
 #define PS_META_SHARD 8u        /* bytes of such a key */
 struct rt_bytes ps_meta_key(uint8_t out[PS_META_SHARD], const char name[6], uint32_t shard);
 void ps_meta_put_number(

@@ -17,16 +17,16 @@
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
-#define FORMAT_JOURNAL  3u /* the newest records are in one, of which an older build knows nothing */
-#define FORMAT_TIMERS   4u  /* have rows; an older build would index records without making them */
-#define FORMAT_SWEPT    5u  /* rows of the logs are missing on purpose */
-#define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
-#define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */
-#define DIR_MAX         400u   /* bytes of its path */
+#define FORMAT_JOURNAL  3u     /* the newest records are in a journal, unknown to older builds */
+#define FORMAT_TIMERS   4u     /* timers have rows, which older builds would not write */
+#define FORMAT_SWEPT    5u     /* sweeps have deliberately removed rows from the logs */
+#define STORE_ROW_BYTES 40u    /* version u32, shard count u32, id */
+#define SLOW_READ_NS    35000u /* twice the time to decompress a block from the page cache */
+#define DIR_MAX         400u   /* maximum bytes of the data directory's path */
 #define SHARDS_MAX      65535u
 #define SHARDS_DEFAULT  64u
-/* Twice what the indexer puts into a chunk: a chunk that a crash left half written lies within the
- * first one made again here, so its rows come out with the same keys. */
+/* Twice the size of the indexer's chunks. A chunk that a crash left half written thus lies within
+ * the first chunk that is reindexed here, so its rows get the same keys again. */
 #define REINDEX_CHUNK   (2u * PS_CHUNK_RECORDS)
 
 static uint32_t shards_wanted(const struct ps_store_options *options)
@@ -86,10 +86,10 @@ static void store_free(struct ps_store *store)
 	free(store);
 }
 
-/* ---- a new store: made beside its place and moved there whole ---- */
+/* ---- a new store: created in db.new, and then renamed atomically ---- */
 
-/* Writes the row durably. During open the other meta rows that were put go with it. Later they may
- * be ahead of the journal's last sync, and wait for a checkpoint. */
+/* Durably writes the row with the store's format. During open, all other new meta rows are written
+ * too. After open they wait for a checkpoint, as they may be ahead of the journal's last sync. */
 static rt_err write_format(
 	struct ps_store *store, uint32_t version, uint32_t shards, struct rt_errinfo *info)
 {
@@ -163,7 +163,7 @@ static rt_err opening_create(const struct ps_store_options *options, struct rt_e
 	return err;
 }
 
-/* ---- an existing one ---- */
+/* ---- opening an existing store ---- */
 
 static rt_err read_identity(struct ps_store *store, const struct ps_store_options *options,
 	uint32_t *out_version, struct rt_errinfo *info)
@@ -198,7 +198,7 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"%s: the row with the store's format version is damaged", store->db_dir);
 	}
-	store->log_count = store->shard_count + 1; /* one more, of the cluster itself */
+	store->log_count = store->shard_count + 1; /* the extra log is the cluster's own */
 	if (options->shard_count != 0 && options->shard_count != store->shard_count) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s was created with %u shards and cannot be opened with %u", store->dir,
@@ -207,7 +207,7 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 	return RT_OK;
 }
 
-/* ---- rows that a crash took from the index are made again from the log ---- */
+/* ---- rebuilding, from the log, the index rows that a crash has lost ---- */
 
 struct reindex {
 	struct ps_store *store;
@@ -293,18 +293,19 @@ static rt_err opening_reindex(struct ps_store *store, struct rt_errinfo *info)
 	rt_arena_done(&job.staged);
 	ps_chunk_free(job.chunk);
 	if (err == RT_OK && behind >= REINDEX_CHUNK) {
-		err = ps_chunk_save(store, true, info); /* not again after the next crash */
+		/* so that a crash does not repeat the work */
+		err = ps_chunk_save(store, true, info);
 	}
 	return err;
 }
 
-/* RocksDB says "missing" of a file in several ways; in an existing store all are damage. */
+/* Turns RocksDB's various "missing" errors into RT_E_CORRUPT: an existing store lacks no file. */
 static rt_err missing_is_corrupt(rt_err err, struct rt_errinfo *info)
 {
 	if (err == RT_E_IO && (strstr(info->text, "No such file") != NULL ||
 				      strstr(info->text, "does not exist") != NULL ||
 				      strstr(info->text, "Column family not found") != NULL)) {
-		/* Which of the two is damaged cannot be told, so both are named. */
+		/* Either CURRENT or the manifest may be at fault, so the message names both. */
 		return strstr(info->text, "MANIFEST") == NULL
 			       ? rt_errinfo_wrap(info, RT_E_CORRUPT, "a file is missing")
 			       : rt_errinfo_wrap(info, RT_E_CORRUPT,
@@ -345,8 +346,8 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 	return err;
 }
 
-/* The new format number is written when the journal is whole. Until then the store is the old
- * one. */
+/* Loads a legacy store, and upgrades it unless it is opened read-only. The new format number is
+ * written only once the journal is complete, so an earlier crash leaves the legacy store. */
 static rt_err open_older(struct ps_store *store, const struct ps_store_options *options,
 	const char *wal_names, struct rt_errinfo *info)
 {
@@ -360,13 +361,14 @@ static rt_err open_older(struct ps_store *store, const struct ps_store_options *
 
 #define WAL_NAMES_BYTES 200u
 
-/* Opens all but the journal. `wal_names` gets the write-ahead logs that the open replaces. */
+/* Opens everything but the journal. `wal_names` gets the names of RocksDB's old write-ahead
+ * logs. */
 static rt_err open_tables(struct ps_store *store, const struct ps_store_options *options,
 	char wal_names[WAL_NAMES_BYTES], uint32_t *out_version, struct rt_errinfo *info)
 {
 	ps_file_names(store->db_dir, ".log", wal_names, WAL_NAMES_BYTES);
 	RT_TRY(open_database(store, wal_names, info));
-	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* left by a crash; ours now */
+	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* may hold files left by a crash */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
 	RT_TRY(read_identity(store, options, out_version, info));
 	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
@@ -375,7 +377,7 @@ static rt_err open_tables(struct ps_store *store, const struct ps_store_options 
 	return ps_repair_resume(store, info);
 }
 
-/* Drops the derived families if that was asked for, in an open of its own. */
+/* Drops the derived families if a rebuild was requested. Opens the database just for that. */
 static rt_err open_rebuild(
 	const struct ps_store_options *options, bool *out_has_run, struct rt_errinfo *info)
 {
@@ -415,7 +417,7 @@ static rt_err open_existing(
 		store->shards[i].timers_upto = store->shards[i].last;
 		store->shards[i].rebuild_upto = store->shards[i].committed;
 	}
-	/* Release: pairs with the compaction filter of dedupe. */
+	/* Release: pairs with the acquire in dedupe_filter (db.c). */
 	atomic_store_explicit(&store->loaded, true, memory_order_release);
 	return options->leave_tail || options->read_only ? RT_OK : opening_reindex(store, info);
 }
@@ -448,7 +450,7 @@ rt_err ps_store_open(
 	return RT_OK;
 }
 
-/* Returns the remedy for a file that fails the open, and asks for it if it is a rebuild. */
+/* Returns the remedy for a file that prevents the open. If that is a rebuild, also requests it. */
 static enum ps_remedy open_diagnose(const struct ps_store_options *options, const char *file)
 {
 	char wal_names[WAL_NAMES_BYTES];
@@ -457,7 +459,8 @@ static enum ps_remedy open_diagnose(const struct ps_store_options *options, cons
 	struct ps_store *store = store_new(options);
 	char *path = ps_path(store->db_dir, file);
 	store->is_lenient = true;
-	/* A truncated manifest also names missing files, and an open would delete those that it lacks. */
+	/* Do not open if the file is missing: the cause may be a truncated manifest, and RocksDB
+	 * would then delete the files that the manifest no longer lists. */
 	enum ps_remedy remedy =
 		ps_exists(path) &&
 				open_tables(store, options, wal_names, &version, &info) == RT_OK &&
@@ -524,6 +527,6 @@ void ps_store_close(struct ps_store *store)
 		    ps_synced_sync(&store->journal->synced, NULL) == RT_OK &&
 		    ps_db_flush(store, PS_SNAPSHOTS, NULL) == RT_OK &&
 		    ps_chunk_save(store, true, NULL) == RT_OK;
-	RT_MAYBE(good); /* else the next open finds what a crash leaves */
+	RT_MAYBE(good); /* after a failure, the next open recovers as from a crash */
 	store_free(store);
 }

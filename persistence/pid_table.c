@@ -6,14 +6,14 @@
 
 #define MALLOC_OVERHEAD 16u
 
-/* Returns the key of a slot. Its data is NULL if the slot is free. */
+/* Returns the key of the entry at `index`. Its data is NULL if the entry is free. */
 static struct rt_bytes *pid_table_key(const struct ps_pid_table *table, size_t index)
 {
 	return (struct rt_bytes *)(void *)(table->slots + index * table->entry_size);
 }
 
-/* Returns the pid's slot, or the free one where it belongs. The hash is mixed because the pids of
- * one shard share some of its bits. */
+/* Returns the pid's entry, or the free entry where it belongs. The hash is mixed because the pids
+ * of one shard share some of its bits. */
 static struct rt_bytes *pid_table_slot(const struct ps_pid_table *table, struct rt_bytes pid)
 {
 	for (size_t at = rt_hash_mix(rt_hash(pid.data, pid.size));; at++) {
@@ -68,7 +68,7 @@ void *ps_pid_table_put(struct ps_pid_table *table, struct rt_bytes pid)
 	return key;
 }
 
-/* No entry may lie behind a free slot, so those that follow the removed one are placed again. */
+/* Linear probing stops at a free entry, so the entries after the removed one are reinserted. */
 void ps_pid_table_remove(struct ps_pid_table *table, struct rt_bytes pid)
 {
 	struct rt_bytes *key = ps_pid_table_find(table, pid);

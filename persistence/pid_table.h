@@ -11,7 +11,7 @@
 
 #include "runtime/base/bytes.h"
 
-struct ps_pid_table { /* zeroed but for entry_size, it is empty */
+struct ps_pid_table { /* to initialize, zero it and set entry_size */
 	size_t entry_size;
 	uint8_t *slots;
 	size_t size, count; /* `size` is 0 or a power of two */

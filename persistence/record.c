@@ -46,7 +46,7 @@ struct field {
 	uint32_t number, wire;
 	uint64_t number_value;
 	struct rt_bytes bytes;
-	const uint8_t *start; /* of the tag */
+	const uint8_t *start; /* the field's first byte, which is its tag */
 };
 
 static bool take_varint_slowly(const uint8_t **at, const uint8_t *end, uint64_t *out)
@@ -106,8 +106,8 @@ static inline bool record_take_field(const uint8_t **at, const uint8_t *end, str
 	return true;
 }
 
-/* Ascending numbers, equal ones only for the repeated field: one spelling per record, so that a
- * record read and written again is the same bytes. */
+/* Returns true if field numbers ascend; only the repeated field may recur. A record thus has only
+ * one encoding, so decoding and encoding it again gives the same bytes. */
 static bool in_order(uint32_t last, uint32_t number, uint32_t repeated)
 {
 	return number > last || (number == last && number == repeated);
@@ -240,7 +240,7 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
 	case REC_SENDER:
-		/* Another form is a later release's, and is skipped like an unknown field. */
+		/* Any other form is from a later release, and is skipped like an unknown field. */
 		if (f->wire == PR_WIRE_BYTES && f->bytes.size == SENDER_BYTES) {
 			record->permissions = (uint32_t)rt_get_le(f->bytes.data, 4);
 			record->fingerprint = rt_get_le(f->bytes.data + 4, 8);
@@ -338,7 +338,7 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	return RT_OK;
 }
 
-/* Finds the fields after the events that a feed shows. The events are skipped without being parsed. */
+/* Decodes the fields that follow the events and that a feed shows. Skips the events unparsed. */
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
@@ -396,7 +396,7 @@ bool ps_record_next_event(struct rt_bytes *cursor, struct ps_event *out)
 		return false;
 	}
 	int found = ps_record_step(cursor, out);
-	RT_ASSERT(found == 1); /* decode saw every event of this run */
+	RT_ASSERT(found == 1); /* ps_record_decode has validated all events */
 	return true;
 }
 

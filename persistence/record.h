@@ -32,19 +32,19 @@ enum ps_kind {
 	PS_KIND_PATCH = 7, /* changes earlier events of its entity (patch.h) */
 };
 
-/* Says that an entity's earlier records are not needed to load it, so that a sweep may remove them. */
+/* Says that an entity loads without its earlier records, so that a sweep may remove them. */
 enum ps_boundary {
 	PS_BOUNDARY_NONE,
-	/* The record is a tombstone: its last event is PS_DELETED_EVENT, and the entity is deleted. */
+	/* A tombstone: the last event is PS_DELETED_EVENT, and the entity is deleted. */
 	PS_BOUNDARY_ENDS,
 	PS_BOUNDARY_BEGINS /* the record's events alone give the entity's state */
 };
 #define PS_DELETED_EVENT "$Deleted"
-#define PS_CHANGED_EVENT "$Changed" /* as which a feed shows a patch */
+#define PS_CHANGED_EVENT "$Changed" /* the event type under which a feed shows a patch */
 
 enum ps_stripped {
 	PS_STRIPPED_NOT,
-	PS_STRIPPED, /* a sweep has taken out what the command may have echoed; it had no reply */
+	PS_STRIPPED, /* a sweep removed data that may echo the command; it had no reply */
 	PS_STRIPPED_REPLY
 };
 
@@ -103,7 +103,7 @@ struct ps_record {
 	struct rt_bytes traceparent; /* the W3C traceparent; empty if the command was not traced */
 	struct rt_bytes metadata;    /* the caller's own metadata as JSON; empty if none */
 	struct rt_bytes timers;      /* the encoded timers; see timer.h */
-	struct rt_bytes together;    /* see together.h; empty unless it is of a transaction */
+	struct rt_bytes together;    /* see together.h; empty unless part of a transaction */
 	struct rt_bytes owners;      /* see actors/call/owners.h; empty in nearly all records */
 	/* Fingerprint of what the command asked for; 0 if the record has none. */
 	uint32_t content;
@@ -113,10 +113,11 @@ struct ps_record {
 	/* The number of catalog entries that the leader knew; 0 in nearly all records. */
 	uint64_t catalog_mark;
 	uint32_t boundary; /* an enum ps_boundary */
-	/* A log with this record must apply the sweep with this number before it is served; or 0. */
+	/* The number of a sweep that a log with this record must apply before it is served, or
+	 * 0. */
 	uint64_t needs_sweep;
-	uint32_t patches;  /* Only patches set it. ps_record_encode leaves it out. */
-	uint32_t stripped; /* an enum ps_stripped, from a sweep or a restore */
+	uint32_t patches;  /* number of patches applied; ps_record_encode omits it */
+	uint32_t stripped; /* an enum ps_stripped, set by a sweep or a restore */
 };
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them
@@ -125,8 +126,8 @@ RT_NODISCARD rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *ou
 /* Decodes only term, kind, time_ms, pid and first_seq, for filters. The rest is not examined. */
 RT_NODISCARD rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
 
-/* Decodes all fields except the refusal and the timers, for a single pass over a record. The events
- * are not validated yet, so iterate over them with ps_record_step. */
+/* Decodes the fields up to the command id and those that a feed shows, for a single pass over a
+ * record. The events are not validated yet, so iterate over them with ps_record_step. */
 RT_NODISCARD rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
 /* Iterates over events that may not be validated yet. *cursor starts as record->events. Returns 1
  * for an event, 0 at the end, and -1 if the event is malformed. */

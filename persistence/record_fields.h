@@ -1,5 +1,5 @@
-/* record_fields.h - rewrites a record field by field, so that fields which this version does not know
- * stay. Private to this module. */
+/* record_fields.h - rewrites a record field by field, which preserves fields that this version does
+ * not know. Private to this module. */
 #ifndef PERSISTENCE_RECORD_FIELDS_H
 #define PERSISTENCE_RECORD_FIELDS_H
 
@@ -18,7 +18,7 @@ static inline void ps_record_copy_fields(
 	}
 }
 
-/* Appends a field with a number from 16 on, unless its value is 0. */
+/* Appends a varint field, unless its value is 0. The field number must be 16 or higher. */
 static inline void ps_record_put_number(struct pr_buffer *out, uint32_t number, uint64_t value)
 {
 	uint8_t field[12] = {0};

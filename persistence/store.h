@@ -138,8 +138,8 @@ RT_NODISCARD rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *inf
 typedef bool ps_visit_fn(void *arg, uint64_t offset, struct rt_bytes record);
 RT_NODISCARD rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t upto, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
-/* Says for which offsets of a gap, a run of removed records, a visitor gets placeholders. It gets
- * those that are stored as such in any case. */
+/* Selects the offsets of a gap (consecutive removed records) for which a visitor gets placeholders.
+ * Placeholders that are stored in the log are always passed. */
 enum ps_gaps {
 	PS_GAPS_EVERY,
 	PS_GAPS_LAST,
@@ -165,8 +165,8 @@ RT_NODISCARD rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_
 struct ps_log_hash {
 	uint64_t first, last; /* last < first if there are no records */
 	uint64_t hash;
-	/* The newest sweep that was applied. Only hashes with the same one can be compared, and none
-	 * while `sweeping`. */
+	/* The newest sweep that was applied. Two hashes are comparable only if this field is equal
+	 * and neither has `sweeping` set. */
 	uint64_t sweep;
 	bool sweeping;
 };
@@ -230,8 +230,8 @@ RT_NODISCARD rt_err ps_store_meta_get(
 	struct ps_store *store, struct rt_bytes key, struct rt_bytes *out, struct rt_errinfo *info);
 
 /* An entity's state after the event `seq`, whose record is at `offset`. Losing a snapshot only
- * costs replay time. A snapshot replaces the entity's previous one. ps_store_snapshot_get returns it
- * with a malloc'd state, or RT_E_NOTFOUND if there is none with seq <= upto_seq. */
+ * costs replay time. A snapshot replaces the entity's previous one. ps_store_snapshot_get returns
+ * it with a malloc'd state, or RT_E_NOTFOUND if there is none with seq <= upto_seq. */
 struct ps_snapshot {
 	uint64_t seq, offset;
 	uint32_t version; /* version of the aggregate's snapshot format */
@@ -251,24 +251,24 @@ struct ps_verify_report {
 RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *line),
 	void *arg, struct ps_verify_report *out, struct rt_errinfo *info);
 
-#define PS_STORE_PARTS 8u /* the journal, and the column families */
+#define PS_STORE_PARTS 8u /* the journal and the seven column families */
 
 /* The store's metrics. Any thread may call ps_store_stats. */
 struct ps_store_stats {
 	struct ps_store_part {
 		const char *name;
 		uint64_t bytes;
-	} parts[PS_STORE_PARTS]; /* they add up to disk_bytes */
+	} parts[PS_STORE_PARTS]; /* their sizes add up to disk_bytes */
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes, reserve_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
 	struct rt_latency_snapshot sync_times;
 	uint64_t stall_ns;   /* how long writes have waited for indexing or checkpoints, in total */
 	uint64_t syncing_ms; /* how long the sync in progress has been running */
 	bool failed;         /* true if a write or sync failed; `failure` has the reason */
-	bool is_damaged;     /* it has failed because of damaged data */
+	bool is_damaged;     /* true if the failure was caused by damaged data */
 	bool space_low;
 	char failure[256];
-	char sweep_stall[256]; /* why a sweep or a purge cannot go on; empty if it can */
+	char sweep_stall[256]; /* why a sweep or a purge is stalled; empty if none is */
 };
 void ps_store_stats(struct ps_store *store, struct ps_store_stats *out);
 

@@ -11,7 +11,7 @@ void ps_table_init(
 		.few = rows > 0 && rows <= PS_TABLE_FEW && !ps_store_space_low(store)};
 }
 
-/* ---- few rows ---- */
+/* ---- few rows: write batches ---- */
 static void table_write_batch(struct ps_table *table)
 {
 	if (table->message == NULL) {
@@ -44,7 +44,7 @@ static rt_err end_batches(struct ps_table *table, struct rt_errinfo *info)
 		       : ps_db_fail(table->store, table->message, info, "write rows");
 }
 
-/* ---- a file ---- */
+/* ---- many rows: a table file ---- */
 
 static bool table_begun(struct ps_table *table)
 {
@@ -79,7 +79,8 @@ void ps_table_delete(struct ps_table *table, struct rt_bytes key)
 	}
 }
 
-/* The file is not in the database yet, so after a full disk it can be written again later. */
+/* Removes the file after an error. A full disk does not fail the store, because the file is not in
+ * the database yet and can be written again later. */
 static rt_err fail_file(struct ps_table *table, struct rt_errinfo *info)
 {
 	(void)remove(table->path);
@@ -112,7 +113,8 @@ rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const ch
 	rocksdb_ingest_external_file_cf(
 		store->rocks.db, store->rocks.family[family], paths, count, options, &message);
 	rocksdb_ingestexternalfileoptions_destroy(options);
-	/* RocksDB reads the block that follows each new file, before it changes anything. */
+	/* Damage in an existing file counts as a failed read, and does not fail the store: RocksDB
+	 * reads the block that follows each new file before it changes anything. */
 	char file[PS_FILE_NAME_BYTES];
 	if (message != NULL && family == PS_LOG && strncmp(message, "Corruption", 10) == 0 &&
 		ps_health_find_file(message, file)) {

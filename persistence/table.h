@@ -21,7 +21,7 @@ struct ps_table {
 	enum ps_family family;
 	rocksdb_envoptions_t *env;
 	rocksdb_sstfilewriter_t *writer; /* NULL before the first row */
-	rocksdb_writebatch_t *batch;     /* of few rows; NULL before the first one */
+	rocksdb_writebatch_t *batch;     /* used if `few` is set; NULL before the first row */
 	bool few;
 	char *message;
 	char path[512];
@@ -35,14 +35,14 @@ struct ps_table {
 void ps_table_init(
 	struct ps_table *table, struct ps_store *store, enum ps_family family, size_t rows);
 void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes value);
-/* Deletes a row. The table must be a file. */
+/* Deletes a row. The table must be written as a file, not as batches. */
 void ps_table_delete(struct ps_table *table, struct rt_bytes key);
 /* Ingests the rows, if there are any, and ends the table. */
 RT_NODISCARD rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info);
 
-/* Ingestion in two steps, for many files at once. ps_table_finish ends a table that is a file with
- * rows, and leaves it at table->path. ps_tables_move_in ingests files atomically; they must not
- * overlap. */
+/* Ingest many files at once, in two steps. ps_table_finish completes a table file, which must have
+ * rows, and leaves it at table->path. ps_tables_move_in ingests such files atomically; their key
+ * ranges must not overlap. */
 RT_NODISCARD rt_err ps_table_finish(struct ps_table *table, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family,
 	const char *const *paths, size_t count, struct rt_errinfo *info);

@@ -1,6 +1,6 @@
 /*
- * together.h - what a log holds of a transaction: troupe.Together of persistence/record.proto, and the
- * rows of locks and verdicts, which are stored as timers.
+ * together.h - how a transaction is stored in a log: troupe.Together of persistence/record.proto,
+ * and the rows of locks and verdicts (commit or failure), which are stored as timers.
  *
  * Memory: decoded values borrow the bytes that they were decoded from.
  */
@@ -10,9 +10,10 @@
 #include "persistence/record.h"
 #include "proto/together.h"
 
-#define PS_TOGETHER_BYTES 64u /* the most that ps_together_pack writes */
-/* The owner and the queue of the rows. A lock has the part's prepared record in `what`, and the
- * message for the next part in `payload`. A verdict has a Together in `what`, and no payload. */
+#define PS_TOGETHER_BYTES 64u /* maximum size of ps_together_pack's output */
+/* The pid and queue of the timers that store locks and verdicts. A lock has its part's prepared
+ * record in `what`, and the message for the next part in `payload`. A verdict has a Together in
+ * `what`, and no payload. */
 #define PS_TOGETHER_PID   "$together|all"
 #define PS_TOGETHER_QUEUE "$together"
 
@@ -29,7 +30,8 @@ struct rt_bytes ps_together_pack(
 /* Returns false if the bytes are empty or malformed. */
 bool ps_together_unpack(struct rt_bytes packed, struct ps_together *out);
 
-/* Returns true if the record takes a lock. *out is then the record that the release will write. */
+/* Returns true if the record takes a lock. *out is then the prepared record, which is written when
+ * the lock is released. */
 bool ps_together_prepared(const struct ps_record *record, struct ps_record *out);
 
 #endif

@@ -9,7 +9,7 @@
 
 /* The cache keeps at most half of its capacity for filters and block indexes. */
 #define METADATA_FACTOR 2u
-#define LOG_SHARE       256u /* the log's block indexes take about this part of its files */
+#define LOG_SHARE       256u /* the log's block indexes take about 1/256 of its files' size */
 
 /* Returns a property that RocksDB reports only as text, or NULL. Free it with rocksdb_free. */
 static char *tuning_text(const struct ps_store *store, enum ps_family family, const char *name)
@@ -26,7 +26,8 @@ void ps_tuning_pace_compactions(struct ps_store *store)
 	rocksdb_free(files);
 }
 
-/* Adds the number of a field like "index block size (...)=123; ". Returns false if it is missing. */
+/* Adds the value of a field like "index block size (...)=123; " to *sum. Returns false if
+ * absent. */
 static bool tuning_add_field(const char *text, const char *name, uint64_t *sum)
 {
 	const char *field = text == NULL ? NULL : strstr(text, name);
@@ -51,7 +52,7 @@ static uint64_t tuning_file_bytes(const struct ps_store *store, enum ps_family f
 
 static void tuning_shrink_cache(struct ps_store *store, uint64_t *fitted_bytes)
 {
-	/* One more, so that the first call never finds its own value. */
+	/* Add 1, so that an empty store differs from the initial *fitted_bytes of 0. */
 	const uint64_t file_bytes =
 		1 + tuning_file_bytes(store, PS_INDEX) + tuning_file_bytes(store, PS_SNAPSHOTS);
 	if (file_bytes == *fitted_bytes) {

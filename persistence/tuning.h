@@ -1,8 +1,8 @@
 /*
- * tuning.h - adapts RocksDB's block cache and the pace of its compactions to the state of the store.
- * Private to this module.
+ * tuning.h - adapts RocksDB's block cache and the pace of its compactions to the state of the
+ * store. Private to this module.
  *
- * Threads:  the indexer's.
+ * Threads:  call these functions on the indexer thread.
  * Blocking: ps_tuning_fit_cache may read the properties of table files.
  */
 #ifndef PERSISTENCE_TUNING_H
@@ -11,20 +11,20 @@
 #include "persistence/db.h"
 
 #define PS_CACHE_BASE_BYTES (UINT64_C(32) << 20)
-#define PS_CACHE_BUSY_LOADS 100u /* so many loads between two calls make the cache grow */
-#define PS_CACHE_CALM_CALLS 10u  /* it shrinks after so many calls with fewer */
+#define PS_CACHE_BUSY_LOADS 100u /* this many entity loads between two calls grow the cache */
+#define PS_CACHE_CALM_CALLS 10u  /* the cache shrinks after this many calls with fewer loads */
 
-struct ps_tuning {      /* zeroed means new */
-	uint64_t loads; /* the store's count at the last call */
+struct ps_tuning {      /* zero it to initialize */
+	uint64_t loads; /* the store's count of entity loads at the last call */
 	uint32_t calm_calls;
-	uint64_t file_bytes; /* that the small cache was sized for; 0 while the cache is large */
+	uint64_t file_bytes; /* file size that the shrunk cache was fitted to; 0 if not shrunk */
 };
 
-/* Sets the pace of compactions from the number of files that wait for them (background.h). */
+/* Sets the pace of compactions from the number of files that await compaction (background.h). */
 void ps_tuning_pace_compactions(struct ps_store *store);
-/* Sizes the block cache; call it about once a second. While entities are being loaded, the cache gets
- * its whole budget, because their events share blocks. Otherwise it shrinks to what the filters and
- * block indexes need, which evicts the blocks of deleted files. */
+/* Sizes the block cache; call it about once a second. While entities are being loaded, the cache
+ * gets its whole budget, because their events share blocks. Otherwise it shrinks to what the
+ * filters and block indexes need, which evicts the blocks of deleted files. */
 void ps_tuning_fit_cache(struct ps_store *store, struct ps_tuning *tuning);
 
 #endif

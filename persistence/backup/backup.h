@@ -3,9 +3,9 @@
  * cluster, in incremental parts.
  *
  * A full part has the logs from their beginning, and each later part has the records added since. A
- * full part and the parts that follow it are a generation, which depends on no other generation.
- * Parts are numbered across generations. A backup is either a directory with one file for each
- * part, or a single file with the parts of one generation concatenated. A finished part never
+ * full part and the parts that follow it are a backup set (`generation` in the code), which depends
+ * on no other set. Parts are numbered across sets. A backup is either a directory with one file for
+ * each part, or a single file with the parts of one set concatenated. A finished part never
  * changes, and an unfinished part is treated as absent. docs/backup.md describes the format.
  *
  * Threads:    one thread. A process that adds a part locks the backup; readers need no lock.
@@ -39,27 +39,28 @@ struct ps_backup_end {
 };
 
 struct ps_backup_generation {
-	uint32_t first; /* the number of its full part, which also names the generation */
-	/* The time of that part. It is 0 if the part is from before 0.12.0 and was not read. */
+	uint32_t first; /* the number of the set's full part, which also names the backup set */
+	/* The time of the full part. It is 0 if that part is from before 0.12.0 and was not
+	 * read. */
 	uint64_t time_ms;
 };
 
-/* Identifies the key of an encrypted generation. Both fields are 0 if it is not encrypted. */
+/* Identifies the key of an encrypted backup set. Both fields are 0 if it is not encrypted. */
 struct ps_backup_key_id {
-	uint64_t set;         /* random, and the same for all generations of one backup */
-	uint64_t fingerprint; /* tells a wrong key from a damaged block */
+	uint64_t set;         /* random, and the same for all backup sets of one backup */
+	uint64_t fingerprint; /* hash of the key; tells a wrong key from a damaged block */
 };
 
 struct ps_backup_part {
 	uint32_t number; /* the part's number, starting at 1 */
-	/* The latest clock reading of any leader during the first round. */
+	/* The latest clock reading of any leader while the logs' ends were first sampled. */
 	uint64_t time_ms;
 	uint64_t records, bytes;    /* what this part adds to the backup */
 	struct ps_backup_end *ends; /* one for each log */
 	struct ps_backup_block *blocks;
 	uint32_t block_count, block_cap;
 	struct ps_backup_generation generation;
-	/* The earlier generations that had not expired when this part was written, oldest first. */
+	/* The earlier backup sets that had not expired when this part was written, oldest first. */
 	struct ps_backup_generation *earlier;
 	uint32_t earlier_count;
 	struct ps_backup_key_id key;
@@ -73,7 +74,7 @@ struct ps_backup {
 	bool is_dir;
 	char cluster[PS_BACKUP_CLUSTER + 1];
 	uint32_t log_count; /* one log for each shard, followed by the cluster's own log */
-	/* The parts of one generation. If `newest_only` is set, just the last of them. */
+	/* The parts of one backup set. If `newest_only` is set, just the last of them. */
 	struct ps_backup_part *parts;
 	uint32_t part_count, part_cap;
 	bool newest_only;
@@ -82,13 +83,13 @@ struct ps_backup {
 	struct ps_backup_files *files;
 };
 
-/* Opens the generation that has the part with number `most`, or the newest generation if there are
- * fewer parts. Reads the block tables (but not the records) of its parts up to that number. Returns
+/* Opens the backup set that has the part with number `most`, or the newest set if there are fewer
+ * parts. Reads the block tables (but not the records) of its parts up to that number. Returns
  * RT_E_NOTFOUND if there is no backup, and RT_E_VERSION if a later release wrote it. */
 RT_NODISCARD rt_err ps_backup_open(
 	const char *path, uint32_t most, struct ps_backup **out, struct rt_errinfo *info);
-/* Like ps_backup_open, but reads only the newest part of a directory. That part lists the
- * generations. Records cannot be read through this handle. */
+/* Like ps_backup_open, but reads only the newest part of a directory. That part lists the backup
+ * sets. Records cannot be read through this handle. */
 RT_NODISCARD rt_err ps_backup_open_newest(
 	const char *path, struct ps_backup **out, struct rt_errinfo *info);
 /* Closes the backup, abandoning an unfinished part. Does nothing if backup is NULL. */
@@ -97,14 +98,14 @@ void ps_backup_close(struct ps_backup *backup);
 const struct ps_backup_part *ps_backup_last(const struct ps_backup *backup);
 /* Returns the number of the part that a file with this name holds, or 0 for any other name. */
 uint32_t ps_backup_number_of(const char *name);
-/* Returns true if a directory has the file of any part from number `first` to `last`. */
+/* Returns true if the backup's directory has the file of any part numbered `first` to `last`. */
 bool ps_backup_has_files(const struct ps_backup *backup, uint32_t first, uint32_t last);
-/* Returns the hash by which `part` recognizes the last record of a log. */
+/* Returns a record's hash as `part` stores it to identify the last record of a log. */
 uint64_t ps_backup_hash(const struct ps_backup_part *part, struct rt_bytes record);
 
-/* Reads the key of the open generation from the directory `keys`, which may be NULL. Call it before
- * reading records. Does nothing if the generation is not encrypted. Returns RT_E_INVAL if `keys` is
- * NULL or the key is wrong, and RT_E_NOTFOUND if its file is missing. */
+/* Reads the key of the open backup set from the directory `keys`, which may be NULL. Call it before
+ * reading records. Does nothing if the set is not encrypted. Returns RT_E_INVAL if `keys` is NULL
+ * or the key is wrong, and RT_E_NOTFOUND if its file is missing. */
 RT_NODISCARD rt_err ps_backup_unlock(
 	struct ps_backup *backup, const char *keys, struct rt_errinfo *info);
 
@@ -131,10 +132,10 @@ bool ps_backup_is_dir(const char *path);
  * lock. */
 RT_NODISCARD rt_err ps_backup_lock(
 	const char *path, bool newest_only, struct ps_backup **out, struct rt_errinfo *info);
-/* What a new part does to the generations. retention.h computes it. */
+/* Says whether a new part begins a backup set, and which sets expire. retention.h computes it. */
 struct ps_backup_plan {
-	bool full; /* the part begins a generation; a file has only one */
-	/* The part no longer lists the generations before the one with this number. */
+	bool full; /* the part begins a backup set; a single-file backup has only one set */
+	/* Backup sets with a lower number have expired, and the new part does not list them. */
 	uint32_t oldest_kept;
 	/* The directory of the keys, or NULL. It must be set if the last part is encrypted. A full
 	 * part gets a new key there. */

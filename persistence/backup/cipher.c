@@ -49,7 +49,7 @@ rt_err ps_cipher_encrypt(struct ps_cipher *cipher, struct rt_bytes place, uint8_
 	size_t *size, struct rt_errinfo *info)
 {
 	uint8_t *nonce = block + *size, *tag = nonce + NONCE_BYTES;
-	int written = 0; /* GCM holds nothing back, so its final step writes no bytes. */
+	int written = 0; /* required by OpenSSL; GCM's final step writes no bytes */
 	RT_TRY(ps_cipher_random(nonce, NONCE_BYTES, info));
 	if (!cipher_transform(cipher, true, place, block, *size) ||
 		EVP_CipherFinal_ex(cipher->context, tag, &written) != 1 ||

@@ -2,7 +2,7 @@
  * cipher.h - encrypts and authenticates a backup's blocks with AES-256-GCM, using OpenSSL.
  *
  * An encrypted block is the ciphertext, a random nonce of 12 bytes, and a tag of 16 bytes. Random
- * nonces are safe for 2^32 blocks under one key, and each generation has a key of its own.
+ * nonces are safe for 2^32 blocks under one key, and each backup set has a key of its own.
  *
  * Threads: one thread for each cipher.
  */
@@ -32,7 +32,7 @@ RT_NODISCARD bool ps_cipher_decrypt(
 
 /* Returns the first eight bytes of the SHA-256 of `bytes`, as a little-endian number. */
 uint64_t ps_cipher_digest(struct rt_bytes bytes);
-/* Fills `out` with random bytes that are fit for a key. Returns RT_E_IO if there are none. */
+/* Fills `out` with cryptographically secure random bytes. Returns RT_E_IO if OpenSSL fails. */
 RT_NODISCARD rt_err ps_cipher_random(uint8_t *out, size_t size, struct rt_errinfo *info);
 
 #endif

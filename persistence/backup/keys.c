@@ -1,4 +1,4 @@
-/* keys.c - creates and reads the key files of encrypted generations. */
+/* keys.c - creates and reads the key files of encrypted backup sets. */
 #include "persistence/backup/keys.h"
 
 #include <ctype.h>
@@ -15,7 +15,7 @@
 #define KEY_DIGITS     ((size_t)2 * PS_CIPHER_KEY_BYTES)
 #define FILE_MAX_BYTES 512u
 
-/* All that holds a key while its file is read or written, so that one call wipes it. */
+/* All buffers that hold a key while its file is read or written, so that one call wipes them. */
 struct key_buffers {
 	uint8_t file[FILE_MAX_BYTES];
 	char utf8[2 * FILE_MAX_BYTES];

@@ -1,5 +1,5 @@
 /*
- * keys.h - creates and reads the key files of encrypted generations. Private to this directory.
+ * keys.h - creates and reads the key files of encrypted backup sets. Private to this directory.
  *
  * A key file holds 64 hexadecimal digits. It is never overwritten, because a copy of the backup may
  * depend on it.
@@ -10,8 +10,8 @@
 #include "persistence/backup/backup.h"
 #include "persistence/backup/cipher.h"
 
-/* Gives the generation that begins with `part` a key in the directory `keys`, and sets part->key.
- * The key is on the disk when this returns. A key that an interrupted run has left is used again. */
+/* Creates a key in the directory `keys` for the backup set that begins with `part`, and sets
+ * part->key. The key is durable on return. A key left by an interrupted backup is reused. */
 RT_NODISCARD rt_err ps_keys_create(const char *keys, struct ps_backup_part *part,
 	struct ps_cipher **out, struct rt_errinfo *info);
 

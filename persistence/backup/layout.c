@@ -6,8 +6,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-/* Format 2 adds generations and encryption. A part that uses neither is written as format 1, so
- * that older releases can still read it. */
+/* Format 2 adds multiple backup sets and encryption. A part that uses neither is written as format
+ * 1, so that older releases can still read it. */
 #define FORMAT_MAX       2u
 #define GENERATION_BYTES 12u
 #define LOGS_MAX         1025u
@@ -161,7 +161,8 @@ static bool layout_take_block(const uint8_t **at, uint32_t log_count, struct ps_
 	return true;
 }
 
-/* Returns false unless the generations are in order, and before the part's own. */
+/* Decodes the list of earlier backup sets. Returns false unless they ascend and precede this
+ * set. */
 static bool layout_take_earlier(
 	const uint8_t **at, const struct ps_part_head *head, struct ps_backup_part *part)
 {
@@ -212,8 +213,8 @@ struct rt_bytes ps_part_block_place(const struct ps_backup_part *part,
 	return rt_bytes_of(out, PS_PART_PLACE_BYTES);
 }
 
-/* The table is never encrypted, and rt_hash can be inverted, which would reveal eight bytes of the
- * record. */
+/* Encrypted backups use SHA-256. The block table is never encrypted, and rt_hash can be inverted,
+ * which would reveal eight bytes of the record. */
 uint64_t ps_backup_hash(const struct ps_backup_part *part, struct rt_bytes record)
 {
 	return part->key.set != 0 ? ps_cipher_digest(record) : rt_hash(record.data, record.size);

@@ -40,7 +40,7 @@ struct ps_backup_files {
 	uint8_t *packed, *plain; /* buffers for one block, compressed and not */
 	ZSTD_CCtx *packer;
 	ZSTD_DCtx *unpacker;
-	struct ps_cipher *cipher;   /* has the key of the generation in use; NULL without a key */
+	struct ps_cipher *cipher;   /* has the current backup set's key; NULL without a key */
 	struct ps_backup_part next; /* the part being written; its path is NULL if there is none */
 };
 

@@ -11,13 +11,13 @@
 #include "persistence/files.h"
 #include "runtime/base/array.h"
 
-/* One part in its open file. */
+/* The state of reading one part from its open file. */
 struct finding {
 	struct ps_backup *backup;
 	struct ps_backup_part part;
 	struct ps_part_head head;
 	int fd;
-	uint64_t left; /* bytes from its head to the end of the file */
+	uint64_t left; /* bytes from the start of the part to the end of the file */
 };
 
 struct ps_backup *ps_backup_new(const char *path, bool is_dir)
@@ -105,14 +105,14 @@ struct ps_backup_part ps_backup_new_part(const struct ps_backup *backup, uint32_
 
 /* ---- one part ---- */
 
-/* RT_E_AGAIN: it is not finished. */
+/* Reads and decodes the part's header. Returns RT_E_AGAIN if the part is unfinished. */
 static rt_err finding_read_head(struct finding *finding, struct rt_errinfo *info)
 {
 	static const uint8_t zeroes[PS_PART_HEAD];
 	const struct ps_backup_part *part = &finding->part;
 	uint8_t bytes[PS_PART_HEAD] = {0};
 	size_t size = finding->left < sizeof(bytes) ? (size_t)finding->left : sizeof(bytes);
-	bool alone = finding->backup->is_dir; /* such a file gets its name when it is finished */
+	bool alone = finding->backup->is_dir; /* in a directory, only finished parts have a name */
 	RT_TRY(ps_file_read_at(finding->fd, part->path, part->at, bytes, size, info));
 	if (!alone && finding->left <= sizeof(bytes) && memcmp(bytes, zeroes, sizeof(bytes)) == 0) {
 		return RT_E_AGAIN;
@@ -190,7 +190,7 @@ static rt_err finding_read(struct finding *finding, struct rt_errinfo *info)
 	struct ps_backup_part *part = &finding->part;
 	RT_TRY(finding_read_head(finding, info));
 	if (!backup->is_dir && ps_backup_last(backup) == NULL) {
-		/* The full part of any generation can be read as a backup of its own. */
+		/* The full part of any backup set can be read as a backup of its own. */
 		part->number = finding->head.number;
 	}
 	RT_TRY(finding_check_head(finding, info));
@@ -245,7 +245,7 @@ static rt_err backup_find_part(struct ps_backup *backup, uint32_t number, struct
 	return err;
 }
 
-/* ---- a generation ---- */
+/* ---- a backup set ---- */
 
 static rt_err backup_load_file(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
 {
@@ -269,7 +269,7 @@ static rt_err backup_find_last(
 	return RT_OK;
 }
 
-/* The last part is read first, alone, because only its header says where its generation begins. */
+/* Reads the last part first, because only its header says where its backup set begins. */
 static rt_err backup_load_dir(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
 {
 	const bool newest_only = backup->newest_only;

@@ -1,4 +1,4 @@
-/* retention.c - decides when generations begin and expire, and removes the expired ones. */
+/* retention.c - decides when backup sets begin and expire, and removes the expired ones. */
 #include "persistence/backup/retention.h"
 
 #include "persistence/backup/names.h"
@@ -9,16 +9,17 @@ uint32_t ps_retention_oldest_kept(const struct ps_backup_part *part)
 	return part->earlier_count > 0 ? part->earlier[0].first : part->generation.first;
 }
 
-/* A generation that a wrong clock has dated far ahead is replaced too, or it would never be. */
+/* Returns true if a new backup set is due. That includes the case that a wrong clock has dated the
+ * current set far in the future, or that set would never be replaced. */
 static bool retention_is_due(uint64_t keep_ms, uint64_t began_ms, uint64_t now_ms)
 {
 	const uint64_t age_ms = now_ms > began_ms ? now_ms - began_ms : began_ms - now_ms;
 	return keep_ms != PS_RETENTION_FOREVER && age_ms >= keep_ms / PS_RETENTION_GENERATIONS;
 }
 
-/* Goes from the oldest generation up to the first successor that is too young. A generation that a
- * wrong clock has dated in the past thus expires none of its predecessors early. One that is dated
- * in the future is skipped, so that its successor decides instead. */
+/* Returns the oldest backup set to keep. Walks from the oldest set, and stops at the first
+ * successor that is too young. A set that a wrong clock has dated in the past thus expires none of
+ * its predecessors early. A set dated in the future is skipped, so that its successor decides. */
 static uint32_t retention_find_oldest(
 	const struct ps_backup_part *last, uint64_t keep_ms, uint64_t cluster_ms, uint64_t local_ms)
 {
@@ -55,7 +56,7 @@ struct ps_backup_plan ps_retention_plan(const struct ps_retention *retention,
 	return plan;
 }
 
-/* The keys go first, because that ends all copies of a generation, wherever they are. */
+/* Removes the keys first, because that makes every copy of their backup sets unreadable. */
 rt_err ps_retention_remove(const struct ps_backup *backup, const struct ps_backup_plan *plan,
 	bool dry_run, struct ps_retention_removed *out, struct rt_errinfo *info)
 {

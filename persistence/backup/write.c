@@ -13,8 +13,9 @@
 #include "runtime/base/array.h"
 
 #define LEVEL       1
-#define UNFINISHED  "unfinished" /* the file of a directory that is being written */
-/* Written out at a time. On the disk of a node, its syncs would wait for a whole backup else. */
+#define UNFINISHED  "unfinished" /* in a directory, the name of the part being written */
+/* Sync after this many bytes. Otherwise a node on the same disk could have its syncs wait for a
+ * whole backup to be written out. */
 #define FLUSH_BYTES (UINT64_C(2) << 20)
 
 bool ps_backup_is_dir(const char *path)
@@ -29,7 +30,7 @@ bool ps_backup_is_dir(const char *path)
 	return dot == NULL || dot == name || dot[1] == '\0';
 }
 
-/* malloc'd. */
+/* Returns the malloc'd path of the directory that holds the backup's files. */
 static char *writing_dir_of(const struct ps_backup *backup)
 {
 	const char *slash = strrchr(backup->path, '/');
@@ -45,7 +46,7 @@ static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
 	rt_err err = ps_dir_make(dir, info);
 	free(dir);
 	RT_TRY(err);
-	/* NFS locks only what is open for writing, so a directory has a file for that. */
+	/* NFS locks only files that are open for writing, so a directory gets a lock file. */
 	char *path = backup->is_dir ? ps_path(backup->path, "lock") : ps_concat(backup->path, "");
 	files->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (files->lock < 0 || flock(files->lock, LOCK_EX | LOCK_NB) != 0) {
@@ -79,7 +80,7 @@ rt_err ps_backup_lock(
 	return RT_OK;
 }
 
-/* ---- the part ---- */
+/* ---- writing a part ---- */
 
 static struct ps_part_head writing_head(const struct ps_backup *backup)
 {
@@ -184,7 +185,7 @@ void ps_backup_give_up(struct ps_backup *backup)
 	if (files->next.path == NULL) {
 		return;
 	}
-	/* What stays if this fails is not finished, and so counts as absent. */
+	/* A failure here is harmless: the leftover part is unfinished, and so counts as absent. */
 	bool gone = backup->is_dir
 			    ? ps_file_remove(backup->path, UNFINISHED, NULL) == RT_OK
 			    : files->fd >= 0 && ftruncate(files->fd, (off_t)files->next.at) == 0;

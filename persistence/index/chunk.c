@@ -15,20 +15,21 @@
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
-#define KEY_BYTES     6u    /* that items are sorted by: all of a command id's hash */
-#define PAIRS_PER_ROW 1024u /* one row of a hot entity stays below a block or two */
+#define KEY_BYTES     6u    /* bytes of the sort key; enough for a command id's whole hash */
+#define PAIRS_PER_ROW 1024u /* records per index row; keeps a row within a block or two */
 
-/* With the key beside it, sorting does not touch the records. */
+/* A record with a copy of its sort key, so that sorting does not have to read the record. */
 struct chunk_item {
 	uint64_t key;
 	const struct ps_staged *staged;
 };
 
-/* The records by shard, and within a shard first by offset and then by a hash. */
+/* The chunk's records sorted by shard. Within a shard they are in offset order until sort_shard
+ * sorts them by a hash. */
 struct chunk_order {
 	const struct ps_staged **sorted;
 	size_t cap;
-	struct chunk_item *keyed; /* twice those of a shard */
+	struct chunk_item *keyed; /* radix sort buffer, twice the size of a shard's records */
 	size_t keyed_cap;
 };
 
@@ -37,9 +38,9 @@ struct ps_chunk {
 	const struct ps_staged **items; /* in order of arrival */
 	size_t count, cap;
 	struct chunk_order by_id, by_entity;
-	uint64_t *last;  /* per shard: highest offset, 0 when untouched */
-	uint16_t *wipes; /* per shard: of what was added */
-	size_t *start;   /* per shard: counting sort */
+	uint64_t *last;  /* per shard: highest offset added, or 0 if none */
+	uint16_t *wipes; /* per shard: the wipe count of the added records */
+	size_t *start;   /* per shard: its position for the counting sort */
 	rocksdb_writebatch_t *batch;
 };
 
@@ -57,8 +58,8 @@ static size_t tags_size(const struct ps_record *record)
 	return size;
 }
 
-/* A sweep's record or a patch is staged with a pid of one byte, no events, and its tags. Returns their
- * size, and writes them if `at` is given. */
+/* Stages a sweep's record or a patch: a pid of one byte, no events, and its tags. Returns the size
+ * of the pid and tags, and writes them unless `at` is NULL. */
 static size_t staged_put_sweep(struct ps_staged *at, const struct ps_record *record)
 {
 	struct ps_sweep_tags tags;
@@ -175,7 +176,8 @@ static void chunk_forget(struct ps_chunk *chunk, uint32_t shard)
 	chunk->last[shard] = 0;
 }
 
-/* The caller holds `indexing`, so no log is wiped until the rows are written. */
+/* Drops the records of logs that were wiped after they were staged. The caller holds `indexing`, so
+ * no log is wiped until the rows are written. */
 static void forget_wiped(struct ps_chunk *chunk)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
@@ -281,7 +283,7 @@ static bool same_entity(const struct ps_staged *a, const struct ps_staged *b)
 	       memcmp(a->bytes, b->bytes, a->pid_size) == 0;
 }
 
-/* One row from items[0] on; returns how many went in. */
+/* Encodes one index row from consecutive records of items[0]'s entity. Returns how many it used. */
 static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *value, size_t *size)
 {
 	uint8_t *at = value;
@@ -303,8 +305,8 @@ static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *v
 	return used;
 }
 
-/* Rows that a crash left above the watermark may begin at other records: they would overlap with
- * the row that these went into. */
+/* Deletes stale index rows that begin at any of these records but the first. A crash may have left
+ * such rows above the watermark, and they would overlap the row that now holds these records. */
 static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
 	struct rt_errinfo *info)
 {
@@ -329,7 +331,7 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 		size_t size;
 		const struct ps_staged *first = items[i];
 		if (first->events == 0) {
-			i++; /* without events no entity needs it; its id is in the dedupe family */
+			i++; /* needs no index row; its command id is in the dedupe family */
 			continue;
 		}
 		size_t used = index_row(&items[i], count - i, value, &size);
@@ -449,7 +451,7 @@ static void put_mark(
 		&(struct ps_meta_row){key, rt_bytes_of(value, sizeof(value))});
 }
 
-/* How far the chunk goes, before its first row: see drop_stale. */
+/* Records the chunk's last offset in each shard before any index row is written: see drop_stale. */
 static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
@@ -486,7 +488,7 @@ struct chunk_job {
 	struct rt_errinfo info[PS_CHUNK_PARTS];
 };
 
-/* After a full disk all parts are written again, which gives the same rows. */
+/* Writes one part of a chunk. After a full disk all parts are retried, which is idempotent. */
 static void chunk_write_part(void *arg, size_t index)
 {
 	static rt_err (*const parts[PS_CHUNK_PARTS])(struct ps_chunk *, struct rt_errinfo *) = {
@@ -503,8 +505,8 @@ static void chunk_write_part(void *arg, size_t index)
 static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	if (chunk->start[chunk->store->log_count - 1] == 0) {
-		/* Only watermarks move. A full disk must not hold that up, and a gap in the lists of
-		 * ids only slows down the next start. */
+		/* The chunk has no rows, so only watermarks move. On a full disk, skip the id lists
+		 * rather than block: a gap in them only slows down the next start. */
 		return ps_store_space_low(chunk->store) ? RT_OK : write_dedupe(chunk, info);
 	}
 	struct chunk_job job = {.chunk = chunk};
@@ -530,7 +532,7 @@ static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)
 		}
 		if (chunk->last[shard] != 0) {
 			store->shards[shard].unsaved = chunk->last[shard];
-			/* Release: pairs with readers that look for the rows below it. */
+			/* Release: a reader that sees the watermark also sees the rows below it. */
 			atomic_store_explicit(&store->shards[shard].watermark, chunk->last[shard],
 				memory_order_release);
 		}
@@ -550,7 +552,8 @@ rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info)
 	return err;
 }
 
-/* A watermark is in the family of the index rows, so it never reaches the disk before them. */
+/* Flushes the other derived families, and then writes the watermarks. These are in the same family
+ * as the index rows, so they never reach the disk before those rows. */
 static rt_err save_watermarks(struct ps_store *store, struct rt_errinfo *info)
 {
 	RT_TRY(ps_db_flush(store, PS_DEDUPE, info));

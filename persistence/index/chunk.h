@@ -36,8 +36,8 @@ struct ps_staged {
  * copies the record into 8-aligned memory of that size. */
 size_t ps_staged_size(const struct ps_record *record);
 size_t ps_staged_bytes(const struct ps_staged *staged);
-/* Returns how many records this one counts as in chunks and in the backlog, which bound memory.
- * Timers add weight, because the shard's leader also holds them until the record is indexed. */
+/* Returns the record's weight in the limits on chunk size and backlog, which bound memory. Timers
+ * add weight, because the shard's leader also holds them until the record is indexed. */
 static inline uint32_t ps_staged_weight(const struct ps_staged *staged)
 {
 	return 1 + staged->timers_size / 32;
@@ -45,7 +45,7 @@ static inline uint32_t ps_staged_weight(const struct ps_staged *staged)
 void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record);
 
-/* Command ids, index rows, and tags with timers can be written at the same time. */
+/* A chunk is written in three parallel parts: command ids, index rows, and tags with timers. */
 #define PS_CHUNK_PARTS 3u
 
 struct ps_chunk;

@@ -73,13 +73,13 @@ static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size)
 /* ---- index ---- */
 
 struct index_walk {
-	uint64_t from_seq, watermark, next_seq; /* next_seq: what the next row has to begin with */
+	uint64_t from_seq, watermark, next_seq; /* the next row must begin at next_seq */
 	struct ps_offsets list;
-	bool sweeping; /* the log may lack records of the entity; its reader then checks that */
+	bool sweeping; /* a sweep may have left gaps between rows, which the caller then checks */
 };
 
-/* Takes the next record of a row: its offset, stored as the distance from the one before, and its
- * number of events. False: the row is damaged. */
+/* Decodes the next record of an index row: its offset, stored as a delta from the previous one, and
+ * its number of events. Returns false if the row is damaged. */
 static bool next_record(const uint8_t **at, const uint8_t *end, uint64_t *offset, uint64_t *events)
 {
 	uint64_t delta = 0;
@@ -89,17 +89,17 @@ static bool next_record(const uint8_t **at, const uint8_t *end, uint64_t *offset
 	return *at != NULL && delta != 0 && *events <= PS_EVENTS_MAX;
 }
 
-/* Adds the records of one row that hold events from from_seq on. */
+/* Adds the offsets of the row's records that hold events from from_seq on to walk->list. */
 static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes value)
 {
 	const uint8_t *at = value.data;
 	const uint8_t *end = at + value.size;
 	uint64_t offset = 0;
 	if (pr_varint_get(at, end, &offset) != NULL && offset > walk->watermark) {
-		return RT_E_FULL; /* of a chunk that is being written, or was when a crash came */
+		return RT_E_FULL; /* the row is from an unfinished or interrupted chunk */
 	}
 	if (walk->next_seq != 0 && seq != walk->next_seq && !walk->sweeping) {
-		return RT_E_CORRUPT; /* rows follow each other without gap or overlap */
+		return RT_E_CORRUPT; /* rows must follow each other without gap or overlap */
 	}
 	offset = 0;
 	while (at < end) {
@@ -134,7 +134,8 @@ static void derived_open_named(struct ps_iter *iter, struct ps_store *store, enu
 	ps_iter_init(iter, store, family, &range);
 }
 
-/* `err` is what the rows were found to be. */
+/* Closes the iterator, and returns its error or else `err`, the result of decoding the rows.
+ * RT_E_FULL only ends a walk, and becomes RT_OK. */
 static rt_err index_end(struct ps_store *store, struct ps_iter *iter, const struct ps_id *entity,
 	rt_err err, struct rt_errinfo *info)
 {
@@ -165,7 +166,7 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 		rt_err err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
 		return derived_give(walk.list, index_end(store, &iter, entity, err, info), out);
 	}
-	/* The row that from_seq lies in begins at or before it. */
+	/* Find the row that contains from_seq, which begins at or before that number. */
 	(void)ps_key_named(at, entity->shard, entity->pid, from_seq);
 	if (from_seq <= 1 || !seek_back(&iter, at, size)) {
 		ps_iter_rewind(&iter);
@@ -192,16 +193,16 @@ static uint64_t row_offset(const struct ps_iter *iter)
 }
 
 /* Seeks the last row that begins at or before span->from, or the first row. Rows are sorted by
- * sequence number and their offsets ascend with them, so it is found by halving. */
+ * sequence number and their offsets ascend too, so a binary search finds it. */
 static void seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
 {
 	uint8_t key[PS_KEY_NAMED];
 	size_t size = ps_key_named(key, span->shard, span->pid, UINT64_MAX);
 	bool found = seek_back(iter, key, size);
 	if (found && row_offset(iter) <= span->from) {
-		return; /* a reader near the end */
+		return; /* the last row matches, as for a reader near the end */
 	}
-	uint64_t low = 0; /* a row that begins at or before it has this number */
+	uint64_t low = 0; /* bounds of the binary search, as sequence numbers */
 	uint64_t high = found ? derived_key_number(iter) - 1 : 0;
 	while (low < high) {
 		uint64_t middle = low + (high - low + 1) / 2;
@@ -218,8 +219,8 @@ static void seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
 	}
 }
 
-/* Adds those records of a row that lie in the span. RT_E_FULL: the span ends here, or the list is
- * full. */
+/* Adds the offsets of the row's records that lie in the span. Returns RT_E_FULL if the span ends in
+ * this row or the list is full. */
 static rt_err derived_take_row(
 	const struct ps_entity_span *span, struct rt_bytes value, struct ps_offsets *list)
 {
@@ -298,8 +299,8 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 	return ps_iter_done(&iter, info, "scan command ids");
 }
 
-/* Reads the record that a row points to. RT_E_NOTFOUND: it is of another command, or was
- * trimmed meanwhile. */
+/* Reads the record that a dedupe row points to. Returns RT_E_NOTFOUND if the record belongs to
+ * another command, or was trimmed meanwhile. */
 static rt_err derived_take_record(struct ps_store *store, const struct ps_id *id, uint64_t offset,
 	struct ps_found *out, struct rt_errinfo *info)
 {
@@ -319,7 +320,8 @@ static rt_err derived_take_record(struct ps_store *store, const struct ps_id *id
 				      store->db_dir, id->shard, (unsigned long long)offset);
 }
 
-/* Looks through the rows of one hash, of this version or of earlier ones. */
+/* Finds the command's newest record among the dedupe rows with this hash. The hash may be of the
+ * current kind, or of the id alone (PS_DEDUPE_PLAIN) as earlier versions wrote it. */
 static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t hash,
 	struct ps_found *out, struct rt_errinfo *info)
 {

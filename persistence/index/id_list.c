@@ -25,7 +25,7 @@ struct rt_bytes ps_id_list_encode(
 	return rt_bytes_of(list, (size_t)(at - list));
 }
 
-/* `last` is the last offset of the list's chunk. Returns false if the scan cannot go on. */
+/* Visits one list's ids. `last` is its chunk's last offset. Returns false if the scan must stop. */
 static bool id_list_visit(struct ps_id_scan *scan, uint64_t last, struct rt_bytes list)
 {
 	if (list.size < 8 || ps_get_u64(list.data) > scan->after) {

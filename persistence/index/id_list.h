@@ -23,12 +23,12 @@ struct rt_bytes ps_id_list_encode(
 
 struct ps_id_scan {
 	uint32_t shard;
-	uint64_t after, upto; /* the ids are wanted whose offsets are in (after, upto] */
+	uint64_t after, upto; /* selects the ids whose offsets are in (after, upto] */
 	ps_visit_id_fn *visit;
 	void *arg;
 };
-/* Visits the wanted ids up to the first gap in the lists, and advances scan->after past them. If the
- * visitor stops, scan->after becomes scan->upto. A damaged list counts as a gap. */
+/* Visits the selected ids up to the first gap in the lists, and advances scan->after past them. If
+ * the visitor stops, scan->after becomes scan->upto. A damaged list counts as a gap. */
 RT_NODISCARD rt_err ps_id_list_scan(
 	struct ps_store *store, struct ps_id_scan *scan, struct rt_errinfo *info);
 

@@ -5,7 +5,7 @@
 
 #include "persistence/db.h"
 
-#define AROUND_PID (2u + 1u + 8u) /* bytes of a key: key.h */
+#define AROUND_PID (2u + 1u + 8u) /* bytes of an index key besides the pid; see key.h */
 
 struct ps_ids {
 	struct ps_iter iter;
@@ -17,7 +17,7 @@ struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
 {
 	struct ps_ids *ids = RT_MUST(calloc(1, sizeof(*ids)));
 	uint8_t end[PS_KEY_NAMED + 1];
-	*ps_put_u16(ids->key, shard) = 1; /* after the watermark's rows */
+	*ps_put_u16(ids->key, shard) = 1; /* start after the shard's watermark rows */
 	const struct ps_range range = {
 		rt_bytes_of(ids->key, 3), ps_key_shard_end(end, shard), true, 0};
 	ps_iter_init(&ids->iter, store, PS_INDEX, &range);
@@ -65,7 +65,7 @@ struct rt_bytes ps_ids_next(struct ps_ids *ids)
 		struct rt_bytes key = ps_iter_key(&ids->iter);
 		if (key.size == ids->pid_size + AROUND_PID &&
 			memcmp(key.data, ids->key, size) == 0) {
-			ids->key[size] = 1; /* after all rows of this entity */
+			ids->key[size] = 1; /* skip the remaining rows of this entity */
 			ps_iter_seek(&ids->iter, rt_bytes_of(ids->key, size + 1));
 		}
 	}

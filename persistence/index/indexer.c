@@ -19,35 +19,34 @@
 #define BLOCKS_KEPT     128u
 #define TICK_MS         250u
 #define HOUSEKEEPING_MS 1000u
-#define RETRY_MS        500u           /* on a full disk */
-#define FLUSH_RECORDS   524288u        /* index rows of so many records may be lost in a crash */
-#define SNAPSHOT_BATCH  (256u * 1024u) /* bytes of one write; so many wake the indexer */
+#define RETRY_MS        500u           /* delay between attempts while the disk is full */
+#define FLUSH_RECORDS   524288u        /* records per flush; a crash may lose their index rows */
+#define SNAPSHOT_BATCH  (256u * 1024u) /* bytes per write; this many queued wake the indexer */
 #define SNAPSHOT_BYTES  rt_budget(RT_BUDGET_SNAPSHOTS)
 
-/* Staged records, end to end. A shard thread appends, the indexer reads what was published. */
+/* A buffer of staged records. A shard thread appends, and the indexer reads up to `published`. */
 struct block {
-	_Atomic(struct block *) next; /* set once, when this one is full */
+	_Atomic(struct block *) next; /* set once, when this block is full */
 	_Atomic size_t published;
-	size_t used;  /* shard thread */
-	size_t taken; /* indexer */
+	size_t used;  /* owned by the shard thread */
+	size_t taken; /* owned by the indexer */
 	size_t cap;
-	struct block *link; /* list of blocks that a chunk still points into, or of free ones */
+	struct block *link; /* next in the indexer's `held` or `spare` list */
 	_Alignas(8) uint8_t bytes[];
 };
 
 struct ps_stage {
 	struct ps_indexer *indexer;
-	struct block *tail;                        /* shard thread */
-	uint64_t unflushed;                        /* shard thread: records since the last flush */
-	_Alignas(RT_CACHELINE) struct block *head; /* indexer */
+	struct block *tail;                        /* the shard thread appends here */
+	uint64_t unflushed;                        /* records that it staged since the last flush */
+	_Alignas(RT_CACHELINE) struct block *head; /* the indexer reads here */
 };
 
 struct snapshot_node {
 	struct snapshot_node *next;
 	uint32_t shard;
-	uint32_t wipes; /* of the shard when it was staged */
-	uint64_t
-		sweep; /* likewise its newest sweep; a later one may remove the snapshot's events */
+	uint32_t wipes; /* the shard's wipe count when the snapshot was staged */
+	uint64_t sweep; /* the newest sweep at that time; a later one may remove the events */
 	struct rt_bytes pid;
 	struct ps_snapshot snapshot;
 	size_t size;
@@ -61,7 +60,7 @@ struct ps_indexer {
 	uint32_t stage_count;
 	uv_thread_t thread;
 
-	/* Under lock. */
+	/* Guarded by `lock`. */
 	uv_mutex_t lock;
 	uv_cond_t wake;
 	bool woken, stopping;
@@ -71,14 +70,14 @@ struct ps_indexer {
 	size_t snapshot_bytes;
 	struct ps_barrier *barriers;
 
-	/* Indexer thread. */
+	/* Owned by the indexer thread. */
 	struct ps_chunk *chunk;
-	struct block *held; /* read to the end, still pointed into by the chunk */
-	uint64_t pending;   /* records in the chunk, those without rows too */
-	uint64_t since_ms;  /* of the first pending one */
-	uint64_t unsaved;   /* records indexed since the last flush of the family */
-	uint64_t kept_ms;   /* last housekeeping */
-	uint64_t syncs;     /* of the journal, that the file SYNCED has on disk */
+	struct block *held; /* fully read blocks that the chunk still points into */
+	uint64_t pending;   /* records in the chunk, including those without rows */
+	uint64_t since_ms;  /* when the first pending record was added */
+	uint64_t unsaved;   /* records indexed since the index was last flushed */
+	uint64_t kept_ms;   /* when housekeeping last ran */
+	uint64_t syncs;     /* the journal's sync count when SYNCED was last synced */
 	uint64_t full_ms;   /* when the disk was last full; 0 if it has space */
 	struct ps_tuning tuning;
 	struct ps_barrier *waiting;
@@ -100,7 +99,7 @@ static struct block *block_new(struct ps_indexer *indexer, size_t size)
 		size = BLOCK_BYTES;
 	}
 	if (block == NULL) {
-		/* A committed record must not go missing. */
+		/* Abort if out of memory, because a committed record must not be dropped. */
 		block = RT_MUST(malloc(sizeof(*block) + size));
 		block->cap = size;
 	}
@@ -140,7 +139,7 @@ void ps_stage_record(
 	if (block->cap - block->used < size) {
 		struct block *more = block_new(stage->indexer, size);
 		ps_stage_flush(stage);
-		/* Release: pairs with the indexer's acquire; it leaves the old block for good. */
+		/* Release pairs with the indexer's acquire, after which it leaves the old block. */
 		atomic_store_explicit(&block->next, more, memory_order_release);
 		stage->tail = block = more;
 		if (ps_store_backlog(stage->indexer->store) >= PS_CHUNK_RECORDS) {
@@ -244,8 +243,8 @@ static void indexer_fail(struct ps_indexer *indexer, const char *text)
 	(void)ps_db_fail(indexer->store, RT_MUST(strdup(text)), NULL, "index");
 }
 
-/* Keeps the chunk while the disk is full, for a later retry. Nothing is lost: the node rejects
- * commands meanwhile, and entities keep their unindexed events in memory. */
+/* Pauses indexing on a full disk, and returns false. The chunk is kept for a retry. Nothing is
+ * lost: the node rejects commands meanwhile, and entities keep unindexed events in memory. */
 static bool indexer_disk_full(struct ps_indexer *indexer, const struct rt_errinfo *info)
 {
 	if (indexer->full_ms == 0) {
@@ -260,7 +259,7 @@ static bool indexer_disk_full(struct ps_indexer *indexer, const struct rt_errinf
 	return false;
 }
 
-/* False: the disk is full. */
+/* Writes the chunk. Returns false, and keeps the chunk, if the disk is full. */
 static bool write_chunk(struct ps_indexer *indexer)
 {
 	struct ps_store *store = indexer->store;
@@ -280,13 +279,13 @@ static bool write_chunk(struct ps_indexer *indexer)
 	}
 	indexer->full_ms = 0;
 	atomic_store(&store->index_waits, false);
-	/* After a failure the rows are made again from the log at the next open. */
+	/* Clear the chunk even after a failure: the next open rebuilds its rows from the log. */
 	ps_chunk_clear(indexer->chunk);
 	ps_tuning_pace_compactions(store); /* The chunk may have added a file. */
 	release_blocks(indexer);
 	indexer->unsaved += indexer->pending;
 	uv_mutex_lock(&store->lock);
-	/* Under the lock, so that a writer between its look and its wait is not missed. */
+	/* Update under the lock, so that a writer that is about to wait cannot miss the signal. */
 	atomic_fetch_add_explicit(&store->counts.indexed, indexer->pending, memory_order_release);
 	uv_cond_broadcast(&store->space);
 	uv_mutex_unlock(&store->lock);
@@ -294,7 +293,7 @@ static bool write_chunk(struct ps_indexer *indexer)
 	return true;
 }
 
-/* Takes the records that one thread published, until the chunk is full. */
+/* Adds the records that one shard thread has published to the chunk, until the chunk is full. */
 static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 {
 	for (;;) {
@@ -313,7 +312,8 @@ static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 			}
 			indexer->pending += ps_staged_weight(staged);
 		}
-		/* next was read before published: all of a block with a successor is seen. */
+		/* `next` was read before `published`, so `end` is final if there is a next
+		 * block. */
 		if (block->taken < end || next == NULL) {
 			return;
 		}
@@ -342,7 +342,7 @@ static struct snapshot_node *write_snapshot_batch(
 		node = next;
 	}
 	rt_err err = ps_snapshots_write(store, batch, NULL);
-	RT_MAYBE(err != RT_OK); /* The store has failed then. */
+	RT_MAYBE(err != RT_OK); /* an error has already failed the store */
 	uv_mutex_unlock(&store->indexing);
 	rocksdb_writebatch_destroy(batch);
 	return node;
@@ -381,11 +381,12 @@ static void indexer_housekeeping(struct ps_indexer *indexer)
 		ps_db_writable(store, NULL) == RT_OK) {
 		indexer->unsaved = 0;
 		rt_err err = ps_chunk_save(store, false, NULL);
-		RT_MAYBE(err != RT_OK); /* the store has failed then */
+		RT_MAYBE(err != RT_OK); /* an error has already failed the store */
 	}
 }
 
-/* What was staged before a barrier was published before it, so the next look sees it. */
+/* Waits for work, and takes over the new barriers. Returns false if the thread must stop. Records
+ * staged before a barrier were published before it, so the next drain_stage sees them. */
 static bool indexer_wait_for_work(struct ps_indexer *indexer)
 {
 	uv_mutex_lock(&indexer->lock);
@@ -408,7 +409,7 @@ static void release_barriers(struct ps_indexer *indexer)
 {
 	while (indexer->waiting != NULL) {
 		struct ps_barrier *barrier = indexer->waiting;
-		indexer->waiting = barrier->next; /* posted, it is the thread's */
+		indexer->waiting = barrier->next; /* read first: posting hands the barrier over */
 		barrier->post.next = NULL;
 		rt_thread_post(barrier->thread, &barrier->post);
 	}

@@ -35,18 +35,18 @@ void ps_indexer_stop(struct ps_indexer *indexer);
 struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t thread);
 uint64_t ps_indexer_backlog(const struct ps_indexer *indexer);
 
-/* Queues a committed record for indexing. A record that is not a command only advances the index
- * watermark. If the shard is wiped, records that were staged before its thread learned of the wipe
- * are dropped. */
+/* Queues a committed record for indexing. A record that is not a command, a patch or part of a
+ * sweep only advances the index watermark. If the shard is wiped, records that were staged before
+ * its thread learned of the wipe are dropped. */
 void ps_stage_record(
 	struct ps_stage *stage, uint32_t shard, uint64_t offset, const struct ps_record *record);
 /* Queues a copy of a snapshot for writing. All its events must be committed. If the queue is full,
  * the snapshot is silently dropped. */
 void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes pid,
 	const struct ps_snapshot *snapshot);
-/* A request for ps_stage_barrier. The indexer writes all that this thread has staged, without
- * waiting for more, and runs `post` on the thread once the rows are on disk. If the store fails or
- * the indexer stops first, `post` never runs, because the thread would read an incomplete index. */
+/* A request for ps_stage_barrier. The indexer immediately writes all records that this thread has
+ * staged, and runs `post` on the thread once the rows are on disk. If the store fails or the
+ * indexer stops first, `post` never runs, because the thread would read an incomplete index. */
 struct ps_barrier {
 	struct rt_post post;
 	struct rt_thread *thread;

@@ -1,6 +1,6 @@
 /*
- * rebuild.c - drops the derived families at open. The index watermarks go with them, so the store then
- * looks as after a crash that has lost all of its index. Only the state of sweeps is carried over.
+ * rebuild.c - drops the derived families at open, with the index watermarks. The store then looks
+ * as if a crash had lost its whole index. Only the state of sweeps is carried over.
  */
 #include "persistence/files.h"
 #include "persistence/log/merge.h"
@@ -43,8 +43,9 @@ rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct 
 
 /* ---- the state of sweeps ---- */
 
-/* Finds what the log itself says of its sweeps. A sweep changes rows only once its last record is a row
- * too, so nothing above the newest such record is missing. All sweeps are then applied again. */
+/* Recovers the state of sweeps by reading the log backwards to the newest sweep's last record. A
+ * sweep changes rows only once that record is in RocksDB too, so no row above it is missing. All
+ * sweeps are then applied again. */
 static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;
@@ -68,7 +69,7 @@ static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 		}
 		expected = offset - 1;
 	}
-	/* The unreadable part may have any sweep. */
+	/* If part of the log is unreadable, assume that a sweep ends there. */
 	if (ps_iter_done(&iter, NULL, "read log") != RT_OK) {
 		if (expected == 0) {
 			(void)ps_live_files_find_end(store, shard, &expected);
@@ -81,11 +82,13 @@ static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 static void rebuild_keep_sweeps(struct ps_store *store, uint32_t shard, bool is_swept)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;
-	/* The row is also missing if a crash has interrupted an earlier rebuild. */
+	/* The row with the sweep state is also missing if a crash interrupted an earlier
+	 * rebuild. */
 	if ((ps_sweep_rows_load(store, shard, NULL) != RT_OK || state->begun == 0) && is_swept) {
 		rebuild_find_sweeps(store, shard);
 	}
-	/* A log that is half swept may have a timer without its end, so it must not be served. */
+	/* A half-swept log may have a timer but not the record that cleared it, so the log must not
+	 * be served until the sweep is applied again. */
 	state->needed = ps_sweep_state_source(state);
 	state->residue |= state->needed != 0 ? PS_RESIDUE_TIMERS : 0;
 }
@@ -111,7 +114,8 @@ static rt_err rebuild_drop_family(
 	return RT_OK;
 }
 
-/* RocksDB's default family cannot be dropped. The files of level 0 can only go last, the oldest first. */
+/* Deletes the timers' table files, because RocksDB's default family cannot be dropped. Files of
+ * level 0 can only be deleted last, and oldest first. */
 static rt_err rebuild_drop_timers(struct ps_store *store, struct rt_errinfo *info)
 {
 	uint8_t high[PS_KEY_NAMED + 1];

@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#define NUMBERED_HEAD 12u        /* offset u64, version u32 */
+#define NUMBERED_HEAD 12u        /* size of an old row's header: offset u64, version u32 */
 #define CURRENT       UINT64_MAX /* the number in the key of the current row */
 
 struct snapshot_search {
@@ -32,8 +32,8 @@ static rt_err snapshots_take_row(
 	struct ps_snapshot found = {.offset = ps_get_u64(value.data),
 		.version = ps_get_u32(value.data + 8),
 		.seq = number == CURRENT ? ps_get_u64(value.data + NUMBERED_HEAD) : ~number};
-	/* A crash may have taken events that were committed by other replicas, and not yet synced
-	 * here. */
+	/* The snapshot may be ahead of this log: a crash may have lost events that other replicas
+	 * had committed, but that were not yet synced here. */
 	if (found.seq > search->upto_seq || found.offset > search->last_offset) {
 		return RT_E_NOTFOUND;
 	}
@@ -128,7 +128,7 @@ rt_err ps_snapshots_write(
 	char *message = NULL;
 	rt_err err = ps_db_writable(store, info);
 	if (err == RT_OK && rocksdb_writebatch_count(batch) > 0) {
-		/* On a disk that has just run full, the write-ahead log would fail the store. */
+		/* Skip RocksDB's write-ahead log on a full disk, where it would fail the store. */
 		ps_store_update_space(store);
 		rocksdb_write(store->rocks.db,
 			ps_store_space_low(store) ? store->rocks.no_wal : store->rocks.wal, batch,

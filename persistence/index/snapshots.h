@@ -10,10 +10,10 @@
 
 #include "persistence/db.h"
 
-#define PS_SNAPSHOT_HEAD 20u /* offset u64, version u32, seq u64 */
+#define PS_SNAPSHOT_HEAD 20u /* size of a row's header: offset u64, version u32, seq u64 */
 
-/* Writes the key of the entity's row, and the part of its value that precedes the state. Returns the
- * size of the key. */
+/* Writes the key of the entity's row, and the part of its value that precedes the state. Returns
+ * the size of the key. */
 size_t ps_snapshots_row(uint8_t key[PS_KEY_NAMED], uint8_t head[PS_SNAPSHOT_HEAD],
 	const struct ps_id *entity, const struct ps_snapshot *snapshot);
 void ps_snapshots_add(struct ps_store *store, rocksdb_writebatch_t *batch,

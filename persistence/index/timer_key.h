@@ -16,9 +16,9 @@
 
 #define PS_TIMER_DUE   'd'
 #define PS_TIMER_NAMED 'n'
-#define PS_KEY_TIMER   (4u + PS_PID_MAX + PS_TIMER_NAME_MAX) /* the longest of both */
+#define PS_KEY_TIMER   (4u + PS_PID_MAX + PS_TIMER_NAME_MAX) /* maximum size of either key */
 
-/* What all keys of a queue or a pid begin with. Returns the end. */
+/* Writes the prefix that all keys of a queue or of a pid share. Returns the end of the prefix. */
 static inline uint8_t *ps_key_timers(
 	uint8_t out[PS_KEY_TIMER], uint32_t shard, uint8_t kind, struct rt_bytes name)
 {

@@ -12,7 +12,7 @@ struct rows {
 	bool damaged;
 };
 
-/* Over the keys that begin so, but for their last byte, which goes up to `last`. */
+/* Opens an iterator over all keys with the prefix `low`, whose last byte may range up to `last`. */
 static void rows_open(
 	struct rows *rows, const struct ps_timer_walk *walk, struct rt_bytes low, uint8_t last)
 {
@@ -96,7 +96,8 @@ rt_err ps_timers_fronts(const struct ps_timer_walk *walk)
 	return rows_close(&rows);
 }
 
-/* One iterator goes to and fro, so both rows of a timer are of the same moment. */
+/* A single iterator alternates between the rows by name and by due time, so both rows of a timer
+ * are read from the same consistent view. */
 rt_err ps_timers_named(const struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes from)
 {
 	uint8_t key[PS_KEY_TIMER + 1], due[PS_KEY_TIMER];

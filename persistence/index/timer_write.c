@@ -6,13 +6,13 @@
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 
-#define SAID_RECORDS 1000000u /* a search of this many records is logged */
+#define SAID_RECORDS 1000000u /* an upgrade that reads this many records is logged */
 
 struct change {
 	struct rt_bytes pid, name, packed;
 	uint64_t ticket;
 	uint32_t shard;
-	bool has_no_row; /* none of this name exists, unless an earlier change of the batch is for it */
+	bool has_no_row; /* the timer has no row yet, apart from earlier changes in this batch */
 };
 
 struct changes {
@@ -21,7 +21,7 @@ struct changes {
 	size_t count, cap;
 	rt_err err;
 	struct rt_errinfo *info;
-	uint32_t shard; /* that is searched */
+	uint32_t shard; /* the shard that ps_timers_find is reading */
 };
 
 static void changes_add(struct changes *changes, uint32_t shard, uint64_t offset,
@@ -38,7 +38,7 @@ static void changes_add(struct changes *changes, uint32_t shard, uint64_t offset
 	}
 }
 
-/* 0: of the same timer. */
+/* Compares by shard, pid and name. Returns 0 if both changes are for the same timer. */
 static int change_compare_names(const struct change *a, const struct change *b)
 {
 	int order = (a->shard > b->shard) - (a->shard < b->shard);
@@ -90,7 +90,7 @@ static rt_err change_write(struct ps_store *store, rocksdb_writebatch_t *batch,
 	return RT_OK;
 }
 
-/* Of each timer only the last change is written, so none has to see another of its batch. */
+/* Writes only the last change of each timer, so no change depends on another in the same batch. */
 static rt_err changes_write(struct changes *changes)
 {
 	if (changes->count == 0) {

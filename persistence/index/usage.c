@@ -15,7 +15,7 @@ struct log_usage {
 	uint64_t first, next,
 		end; /* offsets below `next` are counted; the pass stops before `end` */
 	uint32_t wipes;
-	uint64_t sweep; /* the newest that was applied when the counting began */
+	uint64_t sweep; /* the newest applied sweep when the counting began */
 };
 
 struct ps_usage {
@@ -69,7 +69,7 @@ struct usage_slice {
 	uint32_t shard;
 	struct log_usage *log;
 	size_t bytes_left;
-	bool malformed; /* the record at log->next */
+	bool malformed; /* true if the record at log->next cannot be decoded */
 };
 
 static struct rt_bytes usage_type_name(const struct ps_record *record)
@@ -82,7 +82,7 @@ static struct rt_bytes usage_type_name(const struct ps_record *record)
 			   : rt_bytes_of(record->pid.data, (size_t)(bar - record->pid.data));
 }
 
-/* Returns true for the oldest record that is left of an entity. */
+/* Returns true if this is the oldest remaining record of its entity. */
 static bool usage_begins_entity(
 	const struct usage_slice *slice, uint64_t offset, const struct ps_record *record)
 {
@@ -120,7 +120,7 @@ static bool usage_count_record(void *arg, uint64_t offset, struct rt_bytes bytes
 	return slice->bytes_left > 0;
 }
 
-/* Moves the end of the pass to the log's committed offset. Drops the counts of a wiped or swept log. */
+/* Extends the pass to the log's committed offset. Drops the counts of a wiped or swept log. */
 static void usage_begin_log(struct ps_usage *usage, uint32_t shard)
 {
 	struct ps_store *store = usage->store;
@@ -150,7 +150,7 @@ static rt_err usage_count_log(
 		err = ps_store_read_span(usage->store, &span, usage_count_record, slice, info);
 	}
 	if (atomic_load(&usage->store->shards[shard].wipes) != log->wipes) {
-		usage_begin_log(usage, shard); /* An error was about the old log. */
+		usage_begin_log(usage, shard); /* Ignore any error: it was about the old log. */
 		return RT_OK;
 	}
 	if (slice->malformed) {

@@ -19,12 +19,12 @@
 
 struct ps_type_usage {
 	struct rt_bytes type; /* malloc'd */
-	uint64_t entities;    /* that have an event */
+	uint64_t entities;    /* entities that have at least one event */
 	uint64_t events, records;
-	uint64_t bytes; /* of the records, before compression */
+	uint64_t bytes; /* size of the records, before compression */
 };
 
-/* A list in the byte order of the types' names. All zero is an empty list. */
+/* A list sorted by the bytes of the types' names. A zeroed struct is an empty list. */
 struct ps_type_usages {
 	struct ps_type_usage *at;
 	size_t count, cap;
@@ -46,7 +46,7 @@ RT_NODISCARD rt_err ps_usage_count(struct ps_usage *usage, size_t bytes, struct 
 struct ps_usage_sum {
 	struct ps_type_usages types;
 	uint64_t counted, records; /* the pass is complete when they are equal */
-	uint32_t shards;           /* that have records in this store */
+	uint32_t shards;           /* shards that have records in this store */
 };
 /* Adds up the counts of all logs. The caller frees out->types. */
 void ps_usage_sum(const struct ps_usage *usage, struct ps_usage_sum *out);

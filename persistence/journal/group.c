@@ -12,7 +12,7 @@
 
 /* ---- the head ---- */
 
-/* Never zero, which is what an unused file is full of. */
+/* Returns the marker that starts a group. It is never 0, because unused files are full of zeros. */
 static uint32_t group_marker(uint64_t salt)
 {
 	return (uint32_t)salt | 1u;
@@ -103,10 +103,10 @@ bool ps_group_record_is_good(uint32_t shard, uint64_t offset, struct rt_bytes re
 	       group_record_check(rt_hash(record.data, record.size), shard, offset);
 }
 
-/* ---- taken apart: checked without a visitor, shown with one ---- */
+/* ---- decoding: validates the entries without a visitor, or passes them to one ---- */
 
 struct cursor {
-	const uint8_t *at, *end; /* at is NULL once something did not fit */
+	const uint8_t *at, *end; /* `at` becomes NULL after a read past `end` */
 	uint64_t sum;
 	uint32_t log_count;
 	const struct ps_group_visitor *visitor;

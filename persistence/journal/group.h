@@ -23,7 +23,7 @@
 
 #define PS_GROUP_HEAD   40u
 #define PS_GROUP_ALIGN  8u
-#define PS_GROUP_MAX    (UINT32_MAX - PS_GROUP_ALIGN) /* bytes of entries */
+#define PS_GROUP_MAX    (UINT32_MAX - PS_GROUP_ALIGN) /* maximum bytes of a group's entries */
 #define PS_ENTRY_HEAD   40u                           /* maximum size of the header of any entry */
 #define PS_RECORD_CHECK 4u
 
@@ -77,7 +77,7 @@ struct ps_group_visitor {
 	void (*meta)(void *arg, const struct ps_meta_row *row);
 	void *arg;
 };
-/* Returns true if all entries are well-formed, and their checksums and `sum` are right. */
+/* Returns true if all entries are well-formed, and their checksums and `sum` are correct. */
 bool ps_group_is_whole(struct rt_bytes entries, uint64_t sum, uint32_t log_count);
 /* Visits entries that ps_group_is_whole has accepted. */
 void ps_group_walk(struct rt_bytes entries, const struct ps_group_visitor *visitor);

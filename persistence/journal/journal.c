@@ -9,8 +9,8 @@
 
 #define DRAFT_BYTES   (1024u * 1024u)
 #define POSITION_MASK (UINT64_MAX >> PS_PLACE_SIZE_BITS)
-#define SPAN_OPEN     (POSITION_MASK / 2) /* of a segment that is not full yet */
-#define GAP_BYTES     1024u /* between two records: cheaper to read along than another call */
+#define SPAN_OPEN     (POSITION_MASK / 2) /* `span` of a segment that is not full yet */
+#define GAP_BYTES     1024u /* a smaller gap between records is read too, to save a call */
 #define SPARES_WANTED 2u
 #define SPARE_LEAST   (1024u * 1024u)
 
@@ -65,7 +65,7 @@ void ps_journal_release(struct ps_journal *journal)
 	uv_rwlock_rdunlock(&journal->files);
 }
 
-/* ---- to write ---- */
+/* ---- writing ---- */
 
 rt_err ps_journal_sync(struct ps_journal *journal, struct rt_errinfo *info)
 {
@@ -83,7 +83,7 @@ void ps_journal_advance(struct ps_journal *journal)
 	struct ps_segment *next = journal->segments[journal->current];
 	next->base = full->base + journal->at;
 	next->first_group = journal->number + 1;
-	/* Release: a reader that passes over this one finds the base of the next. */
+	/* Release: a reader that sees this segment's final span also sees the next one's base. */
 	atomic_store_explicit(&full->span, journal->at, memory_order_release);
 	journal->at = PS_SEGMENT_HEAD;
 	journal->spares--;
@@ -104,7 +104,7 @@ void ps_journal_begin(
 	}
 	bool fits = journal->at + ps_group_bytes(most) <= journal->segments[journal->current]->size;
 	if (!fits && journal->spares > 0) {
-		/* A group in a segment proves that those before it are whole. */
+		/* Sync first, so that a group in a segment proves all earlier segments complete. */
 		draft->err = ps_journal_sync(journal, info);
 		ps_journal_advance(journal);
 	}
@@ -174,8 +174,8 @@ rt_err ps_journal_end(struct ps_journal *journal)
 	uint8_t apart[PS_GROUP_HEAD];
 	bool large = draft->written > 0;
 	ps_group_put_head(large ? apart : draft->bytes, segment->salt, journal->at, &head);
-	/* To the end of the page: the system would read one from the disk that is written in
-	 * part. */
+	/* Pad to the end of the page, because the kernel would have to read a partly written page
+	 * from the disk first. */
 	size_t zeros = (PS_PAGE - (journal->at + size) % PS_PAGE) % PS_PAGE;
 	memset(draft->bytes + draft->used, 0, zeros);
 	draft->used += zeros;
@@ -195,7 +195,7 @@ rt_err ps_journal_end(struct ps_journal *journal)
 	return RT_OK;
 }
 
-/* ---- to read ---- */
+/* ---- reading ---- */
 
 static uint64_t journal_at(const struct ps_segment *segment, uint64_t place)
 {
@@ -219,8 +219,8 @@ const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, ui
 	return journal->segments[i];
 }
 
-/* Reads the record with that index, and those that follow closely, to memory + *used. Returns how
- * many in *index. */
+/* Reads record number *index of the fetch, and those that follow closely, into memory + *used with
+ * one call. Advances *index and *used past them. */
 static rt_err journal_fetch_near(struct ps_journal *journal, struct ps_fetch *fetch, size_t *index,
 	size_t *used, struct rt_errinfo *info)
 {
@@ -270,7 +270,7 @@ rt_err ps_journal_fetch(struct ps_journal *journal, struct ps_fetch *fetch, stru
 
 /* ---- segments ---- */
 
-/* Readers first: the writer does not wait while they finish. */
+/* Takes both locks, `files` first, so that the writer is not blocked while readers finish. */
 static void journal_lock_files(struct ps_journal *journal)
 {
 	uv_rwlock_wrlock(&journal->files);
@@ -304,7 +304,7 @@ const struct ps_segment *ps_journal_recent(const struct ps_journal *journal, uin
 	return journal->segments[i];
 }
 
-/* Bytes of all spares, and of the newest segment. */
+/* Returns the total size of the spare segments, and sets *newest to the newest segment's size. */
 static uint64_t journal_spare_bytes(struct ps_journal *journal, uint64_t *newest)
 {
 	uint64_t bytes = 0;
@@ -328,7 +328,7 @@ rt_err ps_journal_provide(struct ps_journal *journal, uint64_t size, struct rt_e
 		uint64_t newest;
 		uint64_t spare = journal_spare_bytes(journal, &newest);
 		if (spare > 0 && newest < size) {
-			break; /* a store that has seen little stays small */
+			break; /* one spare is enough while the journal is small */
 		}
 		uint64_t half = journal->bytes / 2 / PS_PAGE * PS_PAGE;
 		uint64_t grown = half > SPARE_LEAST ? half : SPARE_LEAST;
@@ -379,7 +379,8 @@ rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before, uint64_t siz
 	return RT_OK;
 }
 
-/* The newest goes first, and durably, so that a crash leaves no hole in the numbers. */
+/* Deletes the newest spare first, and syncs each deletion, so that a crash leaves no gap in the
+ * segment numbers. */
 rt_err ps_journal_drop_spares(struct ps_journal *journal, struct rt_errinfo *info)
 {
 	for (;;) {

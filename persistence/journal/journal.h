@@ -52,17 +52,17 @@ struct ps_journal {
 	/* A thread holds `gate` while it waits for `lock`, so the writer cannot overtake it. */
 	uv_mutex_t gate, lock;
 	uv_rwlock_t files;
-	struct ps_segment **segments; /* changed with `files` and `lock` */
+	struct ps_segment **segments; /* changing it needs both `files` and `lock` */
 	size_t count, cap;
-	_Atomic uint64_t bytes; /* of all files */
+	_Atomic uint64_t bytes; /* total size of all segment files */
 
-	/* Under lock. */
+	/* Guarded by `lock`. */
 	size_t current;
 	uint64_t at;     /* position of the next group in the current segment */
-	uint64_t number; /* of the last group */
+	uint64_t number; /* number of the last group written */
 	struct ps_synced synced;
 	struct ps_draft draft;
-	_Atomic size_t spares; /* any thread may look */
+	_Atomic size_t spares; /* number of spare segments; any thread may read it */
 };
 
 /* The first segment and group that recovery still needs. */
@@ -78,8 +78,8 @@ struct ps_journal_options {
 	uint32_t log_count;
 	struct ps_start start;
 	uint64_t synced; /* number of a group that is known to have been synced */
-	/* Called for each group in order. place_at is the place of a record of size 0 whose
-	 * checksum would be at the first byte of the entries. */
+	/* Called for each group in order. place_at is the place (see ps_place_of) of the first byte
+	 * of `entries`, with a size of 0. */
 	rt_err (*replay)(void *arg, uint64_t number, struct rt_bytes entries, uint64_t place_at);
 	void *arg;
 };
@@ -90,7 +90,7 @@ RT_NODISCARD rt_err ps_journal_open(
 	const struct ps_journal_options *options, struct ps_journal **out, struct rt_errinfo *info);
 void ps_journal_close(struct ps_journal *journal); /* NULL is a no-op */
 
-/* ---- to write ---- */
+/* ---- writing ---- */
 void ps_journal_lock(struct ps_journal *journal);
 void ps_journal_unlock(struct ps_journal *journal);
 /* Starts a group. `entries` is the number of runs, records and meta rows that will follow, and
@@ -107,14 +107,14 @@ void ps_journal_add_meta(struct ps_journal *journal, const struct ps_meta_row *r
 RT_NODISCARD rt_err ps_journal_end(struct ps_journal *journal);
 RT_NODISCARD rt_err ps_journal_sync(struct ps_journal *journal, struct rt_errinfo *info);
 
-/* ---- to read ---- */
+/* ---- reading ---- */
 struct ps_fetch {
 	uint32_t shard;
 	size_t count;
-	uint64_t offsets[PS_FETCH_MAX], places[PS_FETCH_MAX]; /* ascending */
-	/* output; the bytes are in `memory`. */
+	uint64_t offsets[PS_FETCH_MAX], places[PS_FETCH_MAX]; /* input, in ascending order */
+	/* Output: the records, whose bytes are in `memory`. */
 	struct rt_bytes records[PS_FETCH_MAX];
-	/* reused by the next fetch; the caller frees it. */
+	/* A buffer that the next fetch reuses. The caller frees it. */
 	uint8_t *memory;
 	size_t memory_cap;
 };

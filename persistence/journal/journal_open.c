@@ -28,22 +28,22 @@ struct reading {
 	const struct ps_journal_options *options;
 	struct ps_journal *journal;
 	struct rt_errinfo *info;
-	/* A piece of a segment. */
+	/* The read buffer: `size` bytes of `segment`, starting at position `from`. */
 	const struct ps_segment *segment;
 	uint8_t *window;
 	size_t size, cap;
 	uint64_t from;
-	/* What was found after the journal's end. */
-	uint64_t synced; /* the newest group of which that is known */
+	/* The results of the search beyond the journal's end. */
+	uint64_t synced; /* the newest group that is known to have been synced */
 	struct leftover *leftovers;
 	size_t leftover_count, leftover_cap;
-	bool rewritten; /* groups of the current segment */
+	bool rewritten; /* true if groups of the current segment were rewritten and need a sync */
 };
 
 /* ---- files ---- */
 
-/* Removes the segments with numbers below that one, and what was being made. *last: the highest
- * number of the others, or 0. */
+/* Removes the segments numbered below `below`, and any half-created segment. Sets *last to the
+ * highest remaining number, or to 0. */
 static rt_err sweep_segments(
 	const struct ps_journal_dir *home, uint64_t below, uint64_t *last, struct rt_errinfo *info)
 {
@@ -78,7 +78,8 @@ rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *i
 	rt_err err = ps_synced_open(&synced, home, true, info);
 	ps_synced_close(&synced);
 	RT_TRY(err);
-	RT_TRY(ps_segment_make(home, 1, FIRST_BYTES, &segment, info)); /* syncs both names */
+	/* also syncs SYNCED's name */
+	RT_TRY(ps_segment_make(home, 1, FIRST_BYTES, &segment, info));
 	ps_segment_close(segment);
 	return RT_OK;
 }
@@ -103,7 +104,7 @@ static rt_err reading_open_files(struct reading *reading)
 
 /* ---- groups ---- */
 
-/* *out: at least size bytes from `at` on, fewer only at the end of the file. */
+/* Sets *out to at least `size` bytes from position `at` on, or fewer at the end of the file. */
 static rt_err reading_look(struct reading *reading, const struct ps_segment *segment, uint64_t at,
 	uint64_t size, struct rt_bytes *out)
 {
@@ -127,7 +128,7 @@ static rt_err reading_look(struct reading *reading, const struct ps_segment *seg
 	return RT_OK;
 }
 
-/* head->number is 0 when there is none. */
+/* Reads the group head at `at`. Sets head->number to 0 if there is no valid head. */
 static rt_err reading_head(struct reading *reading, const struct ps_segment *segment, uint64_t at,
 	struct ps_group_head *head)
 {
@@ -161,8 +162,8 @@ static rt_err reading_group(struct reading *reading, const struct ps_segment *se
 	return RT_OK;
 }
 
-/* What is not known to be synced is written again. After a sync that failed, the system may show
- * pages that it has given up writing. */
+/* Replays a group. If it is not known to be synced, writes it again first: after a failed sync, the
+ * page cache may still hold pages that the kernel has given up writing. */
 static rt_err reading_take(struct reading *reading, struct rt_bytes group)
 {
 	struct ps_journal *journal = reading->journal;
@@ -184,8 +185,8 @@ static rt_err reading_take(struct reading *reading, struct rt_bytes group)
 	return RT_OK;
 }
 
-/* At the end of the current segment's groups. *out: the first of the next one, which is the current
- * one then; or nothing. */
+/* Called after the current segment's last group. If the next segment begins with the next group,
+ * makes that segment current and sets *out to the group. Otherwise *out stays empty. */
 static rt_err reading_turn(struct reading *reading, struct rt_bytes *out)
 {
 	struct ps_journal *journal = reading->journal;
@@ -222,7 +223,7 @@ static rt_err reading_groups(struct reading *reading)
 
 /* ---- after the journal's end ---- */
 
-/* Notes the heads that begin at from or later, and before upto. */
+/* Adds the group heads that begin in [from, upto) to reading->leftovers. */
 static rt_err reading_search(
 	struct reading *reading, const struct ps_segment *segment, uint64_t from, uint64_t upto)
 {
@@ -306,7 +307,8 @@ static rt_err reading_end(struct reading *reading)
 	uint64_t known = reading->options->synced;
 	reading->synced = journal->synced.number > known ? journal->synced.number : known;
 	for (size_t i = journal->current; i < journal->count; i++) {
-		/* A power cut reaches no further than the next segment. */
+		/* Unsynced groups reach at most into the next segment. In later segments, check
+		 * only the first position. */
 		RT_TRY(reading_search(reading, journal->segments[i],
 			i == journal->current ? journal->at : PS_SEGMENT_HEAD,
 			i <= journal->current + 1 ? UINT64_MAX : PS_SEGMENT_HEAD + 1));

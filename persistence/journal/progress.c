@@ -1,4 +1,4 @@
-/* progress.c - reads the store's progress. */
+/* progress.c - reads the store's synced group numbers and committed offsets. */
 #include "persistence/journal/progress.h"
 
 #include "persistence/db.h"

@@ -10,14 +10,14 @@
 struct replay {
 	struct ps_store *store;
 	struct rt_errinfo *info;
-	uint64_t *erase; /* for each shard: from which offset on its rows have to go */
+	uint64_t *erase; /* per shard: erase its rows in RocksDB from this offset on */
 	/* The group that is being read. */
 	uint64_t number, place_at;
 	const uint8_t *entries;
 	rt_err err;
 };
 
-/* A tail that begins at 0 was not met yet. */
+/* Applies a run to its shard's tail. tail.from is 0 until the shard's first run is replayed. */
 static void replay_run(void *arg, const struct ps_run *run)
 {
 	struct replay *replay = arg;
@@ -81,7 +81,7 @@ static rt_err replay_journal(struct replay *replay)
 	RT_TRY(ps_checkpoint_load(store, &options.start, replay->info));
 	options.synced = store->checkpoint.saved;
 	rt_err err = ps_journal_open(&options, &store->journal, replay->info);
-	/* Which of the two it is cannot be told, so both are named. */
+	/* Either the manifest is truncated or a segment is missing, so the message names both. */
 	return err != RT_E_NOTFOUND ? err
 				    : rt_errinfo_wrap(replay->info, RT_E_CORRUPT,
 					      "%s is truncated, or", store->manifest);

@@ -19,7 +19,7 @@
 #define SALT_AT     56u
 #define CHECK_AT    64u
 #define HEAD_BYTES  72u
-#define ZEROS_BYTES (512u * 1024u) /* per write, since a group's sync queues after it */
+#define ZEROS_BYTES (512u * 1024u) /* per write; small, as the writer's sync queues behind it */
 
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number)
 {
@@ -69,7 +69,7 @@ rt_err ps_segment_sync(const struct ps_segment *segment, struct rt_errinfo *info
 
 void ps_segment_forget(const struct ps_segment *segment, uint64_t at)
 {
-	(void)posix_fadvise(segment->fd, (off_t)at, 0, POSIX_FADV_DONTNEED); /* only advice */
+	(void)posix_fadvise(segment->fd, (off_t)at, 0, POSIX_FADV_DONTNEED);
 }
 
 static void segment_head(
@@ -82,7 +82,7 @@ static void segment_head(
 	ps_put_u64(head + CHECK_AT, rt_hash(head, CHECK_AT));
 }
 
-/* The name comes last: a file that has it has the head too. */
+/* Renames the file last, so that a file with the new name always has the new header. */
 rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_journal_dir *home,
 	uint64_t number, struct rt_errinfo *info)
 {

@@ -33,14 +33,15 @@ struct ps_segment {
 	int fd;
 	char *path;
 	uint64_t number, salt;
-	uint64_t size; /* of the file */
+	uint64_t size; /* size of the file in bytes */
 	/* The segment's position in the journal, set by journal.c when its first group is
 	 * written. */
 	uint64_t base, first_group;
-	_Atomic uint64_t span; /* bytes of the journal from base on that are in this file */
+	_Atomic uint64_t span; /* how many journal bytes from `base` on are in this file */
 };
 
-char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number); /* malloc'd */
+/* returns a malloc'd path */
+char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number);
 /* Creates a segment file of `size` bytes, atomically and durably. */
 RT_NODISCARD rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number,
 	uint64_t size, struct ps_segment **out, struct rt_errinfo *info);

@@ -6,10 +6,10 @@
  * The file is written after every sync of the journal, so it is exact after a killed process. It is
  * synced about once a second, so after a power cut it lags by at most that much.
  *
- * Format:  two slots, each a number u64 and a checksum u64. They are written alternately, so a torn
- *          write leaves the other slot intact.
+ * Format:  two entries, each a number u64 and a checksum u64. They are written alternately, so a
+ *          torn write leaves the other entry intact.
  * Threads: one thread at a time calls set. Any thread may call sync concurrently.
- * Failure: one bad slot is ignored. Two bad slots, or a missing file, give RT_E_CORRUPT with the
+ * Failure: one bad entry is ignored. Two bad entries, or a missing file, give RT_E_CORRUPT with the
  *          file's name.
  */
 #ifndef PERSISTENCE_JOURNAL_SYNCED_H
@@ -21,10 +21,10 @@
 
 struct ps_synced {
 	int fd;
-	char *path;    /* NULL: not open */
-	uint64_t seed; /* of the checks: a hash of the store's id */
+	char *path;    /* NULL if the file is not open */
+	uint64_t seed; /* seed of the checksums: a hash of the store's id */
 	uint64_t number;
-	unsigned turn; /* the slot to write next */
+	unsigned turn; /* which of the two entries to write next */
 };
 
 /* Opens the file or, with `create`, makes a new synced one with the number 0. Call ps_synced_close

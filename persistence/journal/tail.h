@@ -19,7 +19,7 @@ struct ps_tail {
 	size_t count, cap;
 };
 
-/* The offset of the next record. */
+/* Returns the offset that the next appended record will have. */
 static inline uint64_t ps_tail_end(const struct ps_tail *tail)
 {
 	return tail->from + tail->count;

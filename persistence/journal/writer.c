@@ -11,7 +11,7 @@
 #include "persistence/log/checkpoint.h"
 #include "runtime/base/array.h"
 
-#define ROUNDS_KEPT   64u /* recycled per writer */
+#define ROUNDS_KEPT   64u /* maximum released rounds that are kept for reuse */
 #define STALL_STEP_NS UINT64_C(250000000)
 #define BYTES_KEPT    (2u * 1024 * 1024)
 
@@ -22,20 +22,20 @@ struct ps_writer {
 	struct rt_system *system;
 	struct ps_checkpointer *checkpointer;
 
-	/* Under lock. */
+	/* Guarded by `lock`. */
 	uv_mutex_t lock;
 	uv_cond_t queued;
 	struct ps_round *head, **tail;
 	struct ps_round *idle;
 	uint32_t idle_count;
-	uint32_t rounds_out; /* acquired and not released; the last one frees a stopped writer */
+	uint32_t rounds_out; /* unreleased rounds; the last release frees a stopped writer */
 	bool waiting, stopping, stopped;
 
-	/* Writer thread. */
+	/* Owned by the writer thread. */
 	struct ps_log_row *rows;
 	struct ps_meta_row *meta;
 	size_t row_cap, meta_cap;
-	size_t *start; /* counting sort by shard */
+	size_t *start; /* per shard: its position for the counting sort */
 	rt_err failed; /* the first error: every later round gets it */
 };
 
@@ -62,7 +62,7 @@ static void writer_free(struct ps_writer *writer)
 	free(writer);
 }
 
-/* ---- rounds, on threads ---- */
+/* ---- rounds, on the shard threads ---- */
 
 struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread)
 {
@@ -140,7 +140,7 @@ void ps_round_drop(struct ps_round *round, uint32_t entry)
 
 rt_err ps_round_add_meta(struct ps_round *round, struct rt_bytes key, struct rt_bytes value)
 {
-	RT_ASSERT(key.size > 0 && key.data[0] != 0); /* a NUL begins this module's own keys */
+	RT_ASSERT(key.size > 0 && key.data[0] != 0); /* keys with a leading NUL are reserved */
 	bool space = RT_ARRAY_RESERVE(round->meta, round->meta_cap, round->meta_count + 1);
 	uint8_t *copy = space ? malloc(key.size + value.size) : NULL;
 	if (copy == NULL) {
@@ -165,7 +165,7 @@ void ps_round_release(struct ps_round *round)
 	round->done = NULL;
 	round->arg = NULL;
 	if (round->byte_cap > BYTES_KEPT) {
-		free(round->bytes); /* one huge round is no reason to stay huge */
+		free(round->bytes); /* do not keep the buffer of an unusually large round */
 		round->bytes = NULL;
 		round->byte_cap = 0;
 	}
@@ -186,7 +186,7 @@ void ps_round_release(struct ps_round *round)
 	}
 }
 
-/* From here on the thread stages records of the new logs. */
+/* Counts the round's wipes as done, so that records staged from now on belong to the new logs. */
 static void writer_count_wipes(const struct ps_round *round)
 {
 	for (uint32_t i = 0; i < round->entry_count; i++) {
@@ -223,9 +223,9 @@ void ps_writer_submit(struct ps_writer *writer, struct ps_round *round)
 	}
 }
 
-/* ---- the thread ---- */
+/* ---- the writer thread ---- */
 
-/* Everything that queued, or NULL when it is time to stop. */
+/* Waits for rounds, and returns all that are queued. Returns NULL if the thread must stop. */
 static struct ps_round *writer_take(struct ps_writer *writer)
 {
 	uv_mutex_lock(&writer->lock);
@@ -253,7 +253,7 @@ static bool writer_reserve(struct ps_writer *writer, const struct ps_round *roun
 	       RT_ARRAY_RESERVE(writer->meta, writer->meta_cap, meta);
 }
 
-/* Sorted by shard; within a shard in the order of submits and adds. */
+/* Fills writer->rows, sorted by shard and then by order of submission. Returns the row count. */
 static size_t sort_rows(struct ps_writer *writer, const struct ps_round *rounds)
 {
 	size_t *start = writer->start;
@@ -287,8 +287,7 @@ static size_t sort_rows(struct ps_writer *writer, const struct ps_round *rounds)
 static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *rounds)
 {
 	if (!writer_reserve(writer, rounds)) {
-		/* Nothing was written. Later rounds are refused too, else the log would have a
-		 * gap. */
+		/* Nothing was written. Later rounds fail too, or the log would have a gap. */
 		return RT_E_NOMEM;
 	}
 	size_t count = sort_rows(writer, rounds);
@@ -302,8 +301,8 @@ static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *roun
 	return ps_store_sync(writer->store, NULL);
 }
 
-/* One chain of posts per thread, so that each is woken once. A round that was posted may be in use
- * again at once, so it leaves the list first. */
+/* Returns the rounds to their shard threads, as one chain of posts per thread so that each wakes
+ * once. A posted round may be reused immediately, so it is removed from the list first. */
 static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err err)
 {
 	for (uint32_t i = 0; rounds != NULL && i < rt_system_thread_count(writer->system); i++) {
@@ -332,7 +331,9 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 	RT_ASSERT(rounds == NULL); /* every round belongs to a thread of this system */
 }
 
-/* On a full disk either could take for ever; the node refuses commands already. */
+/* Returns true if the writer must wait for the indexer or a checkpoint. It does not wait for one
+ * that is stalled by a full disk: that could take forever, and the node already rejects
+ * commands. */
 static bool writer_is_ahead(struct ps_store *store)
 {
 	return (ps_store_backlog(store) > PS_BACKLOG_RECORDS &&
@@ -347,7 +348,7 @@ static void writer_wait_for_space(struct ps_store *store)
 	}
 	uv_mutex_lock(&store->lock);
 	while (writer_is_ahead(store) && !atomic_load(&store->failed)) {
-		/* The timeout lets the metric grow during a long stall. */
+		/* The timeout keeps stall_ns up to date during a long stall. */
 		const uint64_t began_ns = uv_hrtime();
 		(void)uv_cond_timedwait(&store->space, &store->lock, STALL_STEP_NS);
 		store->counts.stall_ns += uv_hrtime() - began_ns;

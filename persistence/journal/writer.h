@@ -66,9 +66,9 @@ void ps_writer_stop(struct ps_writer *writer);
 
 /* Returns an empty round, reusing a released one if possible. */
 struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread);
-/* Adds an entry for a record of `size` bytes. Returns where to write the record, and stores the
- * entry's index in *out_entry. The round's buffer may move. The caller links the entry's `next`,
- * and sets its `offset`. */
+/* Adds an entry for a record of `size` bytes. Returns where to write the record, or NULL if out of
+ * memory, and stores the entry's index in *out_entry. The round's buffer may move. The caller links
+ * the entry's `next`, and sets its `offset`. */
 uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint32_t *out_entry);
 /* Adds an entry that truncates the shard's log from `offset` on. The next record goes to `offset`,
  * or to the end of the log if that is shorter. Only uncommitted records may be cut: cutting a

@@ -8,19 +8,19 @@
 
 #include "persistence/table.h"
 
-#define FILE_BYTES   (64u * 1024u * 1024u) /* of records in one table file */
+#define FILE_BYTES   (64u * 1024u * 1024u) /* record bytes per table file */
 #define SEGMENT_MAX  (32u * 1024u * 1024u)
-#define SEGMENTS     8u  /* for the bytes of a checkpoint */
-#define SHORT_SHARE  16u /* all short tails together have no more of a checkpoint than this part */
-#define RECENT_SHARE 16u /* so much of the journal stays: it may not be committed yet */
+#define SEGMENTS     8u  /* journal segments per checkpoint */
+#define SHORT_SHARE  16u /* tails too short for a file total at most 1/16 of a checkpoint */
+#define RECENT_SHARE 16u /* the newest 1/16 of a checkpoint stays: it may be uncommitted */
 #define META_JOURNAL "\0journal"
 #define JOURNAL_BYTES \
 	24u /* of that row: first segment, its first group, the group that was saved */
 
-/* A table file that waits to be moved in. */
+/* A finished table file that awaits ingestion into RocksDB. */
 struct piece {
 	uint32_t shard, wipes;
-	uint64_t end; /* the offset after its last */
+	uint64_t end; /* the offset after the file's last record */
 	char *path;
 };
 
@@ -28,9 +28,9 @@ struct checkpoint {
 	struct ps_store *store;
 	const _Atomic bool *stop;
 	struct rt_errinfo *info;
-	uint64_t bytes; /* that made it due */
-	uint64_t least; /* of a tail that gets a file; UINT64_MAX if only sweeps count */
-	/* Guards the pieces, the first error with `info`, and the making of spare segments. */
+	uint64_t bytes; /* journal growth at which a checkpoint is due */
+	uint64_t least; /* minimum bytes of a tail that gets a file; UINT64_MAX: sweeps only */
+	/* Guards `pieces`, the first error with its `info`, and the creation of spare segments. */
 	uv_mutex_t lock;
 	struct piece *pieces;
 	size_t piece_count, piece_cap;
@@ -47,7 +47,7 @@ struct checkpoint_part {
 	struct rt_errinfo info;
 };
 
-/* ---- spares ---- */
+/* ---- spare segments ---- */
 
 static uint64_t checkpoint_segment_bytes(const struct ps_store *store)
 {
@@ -55,7 +55,7 @@ static uint64_t checkpoint_segment_bytes(const struct ps_store *store)
 	return size < SEGMENT_MAX ? size : SEGMENT_MAX;
 }
 
-/* The last space on the disk is left to RocksDB. */
+/* Creates spare segments. If disk space is low and a spare exists, leaves the space to RocksDB. */
 static rt_err checkpoint_provide(struct ps_store *store, struct rt_errinfo *info)
 {
 	atomic_store(&store->checkpoint.asked, false);
@@ -64,8 +64,7 @@ static rt_err checkpoint_provide(struct ps_store *store, struct rt_errinfo *info
 	}
 	rt_err err = ps_journal_provide(store->journal, checkpoint_segment_bytes(store), info);
 	if (err == RT_E_NOSPACE) {
-		ps_store_update_space(
-			store); /* commands are refused before the spares are used up */
+		ps_store_update_space(store); /* reject commands before the spares run out */
 		return err;
 	}
 	return ps_db_stop(store, err, info);
@@ -103,7 +102,7 @@ static bool checkpoint_was_wiped(
 	return atomic_load(&checkpoint->store->shards[shard].wipes) != wipes;
 }
 
-/* A disk that runs full under RocksDB fails the store, so a checkpoint keeps away from that. */
+/* Returns RT_E_NOSPACE if disk space is low, since a full disk in RocksDB would fail the store. */
 static rt_err checkpoint_has_space(struct ps_store *store, struct rt_errinfo *info)
 {
 	ps_store_update_space(store);
@@ -136,7 +135,7 @@ static rt_err checkpoint_write_file(struct checkpoint_part *part, uint32_t wipes
 	return err != RT_OK ? err : part->err;
 }
 
-/* Of the first count records, but it stops counting at enough. */
+/* Returns the size of the tail's first `count` records, but stops counting at `enough` bytes. */
 static uint64_t checkpoint_tail_bytes(const struct ps_tail *tail, uint64_t count, uint64_t enough)
 {
 	uint64_t bytes = 0;
@@ -146,7 +145,7 @@ static uint64_t checkpoint_tail_bytes(const struct ps_tail *tail, uint64_t count
 	return bytes;
 }
 
-/* Needs `tails`. */
+/* Like ps_checkpoint_is_wanted, for a caller that holds `tails`. */
 static bool checkpoint_holds_sweep(const struct ps_shard *at)
 {
 	const uint64_t newest = at->sweep.newest;
@@ -198,7 +197,8 @@ static void checkpoint_write_part(void *arg, size_t shard)
 	uv_mutex_unlock(&checkpoint->lock);
 }
 
-/* With `indexing`, so no log is erased meanwhile. */
+/* Ingests the finished files, and drops their records from the tails. The caller holds `indexing`,
+ * so no log is erased meanwhile. */
 static rt_err checkpoint_move_in(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;
@@ -224,7 +224,7 @@ static rt_err checkpoint_move_in(struct checkpoint *checkpoint)
 	return err;
 }
 
-/* What was written before the disk had no more space is moved in all the same. */
+/* Writes and ingests the table files. Finished files are ingested even if the disk filled up. */
 static rt_err checkpoint_write_files(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;
@@ -240,17 +240,17 @@ static rt_err checkpoint_write_files(struct checkpoint *checkpoint)
 		err = moved != RT_OK ? moved : err;
 	}
 	for (size_t i = 0; i < checkpoint->piece_count; i++) {
-		(void)remove(checkpoint->pieces[i].path); /* gone already, if it was moved in */
+		(void)remove(checkpoint->pieces[i].path); /* already gone if it was ingested */
 		free(checkpoint->pieces[i].path);
 	}
 	free(checkpoint->pieces);
 	return err;
 }
 
-/* ---- tails that stay ---- */
+/* ---- tails that stay in the journal ---- */
 
-/* With the journal's lock, under which no tail changes. The whole tail is one run of one group,
- * which replaces it in a replay as it does here. */
+/* Rewrites a shard's tail at the end of the journal, as one run of one group, so that a replay also
+ * replaces the whole old tail. The caller holds the journal's lock, so no tail changes. */
 static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	struct ps_journal *journal = store->journal;
@@ -287,7 +287,8 @@ static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errin
 	return ps_db_stop(store, err, info);
 }
 
-/* With the journal's lock: the segment in which a tail begins, if that is before the one given. */
+/* Returns the segment in which the shard's tail begins, or `start` if that is earlier. The caller
+ * holds the journal's lock. */
 static const struct ps_segment *carry_begins(
 	struct ps_store *store, uint32_t shard, const struct ps_segment *start)
 {
@@ -297,8 +298,9 @@ static const struct ps_segment *carry_begins(
 	return segment->number < start->number ? segment : start;
 }
 
-/* Tails that begin before *start are written again. If they are more than half of what that would
- * free, as while a long one waits for a majority, *start goes back instead. */
+/* Rewrites the tails that begin before *start, so that older segments can be dropped. If they
+ * exceed half of the space that this frees, as while a long tail waits for a quorum, moves *start
+ * back instead. */
 static rt_err checkpoint_carry(struct checkpoint *checkpoint, const struct ps_segment **start)
 {
 	struct ps_store *store = checkpoint->store;
@@ -324,7 +326,7 @@ static rt_err checkpoint_carry(struct checkpoint *checkpoint, const struct ps_se
 	return err;
 }
 
-/* ---- what RocksDB knows of the journal ---- */
+/* ---- the journal's start position, saved in RocksDB ---- */
 
 static struct rt_bytes checkpoint_key(void)
 {
@@ -350,7 +352,8 @@ rt_err ps_checkpoint_load(struct ps_store *store, struct ps_start *out, struct r
 			      store->db_dir);
 }
 
-/* Takes what is durable in the journal at one moment, at which no erasure is half done. */
+/* Syncs the journal, and adds its start position and the new meta rows to the batch. The locks
+ * ensure that the batch has only durable data, and that no erasure is half done. */
 static rt_err checkpoint_gather(struct ps_store *store, const struct ps_segment *start,
 	rocksdb_writebatch_t *batch, bool *erased, struct rt_errinfo *info)
 {
@@ -415,15 +418,15 @@ static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force, bool rec
 	RT_TRY(checkpoint_has_space(store, checkpoint->info));
 	RT_TRY(checkpoint_carry(checkpoint, &start));
 	RT_TRY(checkpoint_save_from(store, start, checkpoint->info));
-	/* More than the next checkpoint's bytes: spares are wanted up to its end. */
+	/* Keep spares for two checkpoints, because the writer continues while the next one runs. */
 	rt_err err = ps_journal_drop(journal, start->number, checkpoint_segment_bytes(store),
 		recycles ? 2 * checkpoint->bytes : 0, checkpoint->info);
 	store->checkpoint.fresh -= fresh;
 	return ps_db_stop(store, err, checkpoint->info);
 }
 
-/* A recycled segment keeps its old bytes, so the spares go too. The journal moves on to a new
- * segment, and a forced checkpoint then deletes all before that. */
+/* Replaces all segment files, including the spares, because a recycled segment keeps its old bytes.
+ * The journal moves on to a new segment, and a forced checkpoint deletes all earlier ones. */
 static rt_err checkpoint_replace_segments(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;

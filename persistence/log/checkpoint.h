@@ -27,7 +27,8 @@
  * true. After RT_E_NOSPACE, retry later. */
 RT_NODISCARD rt_err ps_checkpoint_step(
 	struct ps_store *store, bool force, const _Atomic bool *stop, struct rt_errinfo *info);
-/* Returns true if the shard has a sweep to apply that is still in the journal. */
+/* Returns true if the shard has a committed, unapplied sweep whose record is still in the
+ * journal. */
 bool ps_checkpoint_is_wanted(struct ps_store *store, uint32_t shard);
 /* Makes all meta rows and erasures so far durable in RocksDB. */
 RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
@@ -35,17 +36,17 @@ RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo
 RT_NODISCARD rt_err ps_checkpoint_load(
 	struct ps_store *store, struct ps_start *out, struct rt_errinfo *info);
 
-/* ---- the thread ---- */
+/* ---- the checkpointer thread ---- */
 struct ps_checkpointer;
-/* Starts the threads of checkpointer, merger and sweeper. Returns NULL if they cannot be started. */
+/* Starts the checkpointer, merger and sweeper threads. Returns NULL if they cannot be started. */
 struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store);
 void ps_checkpointer_stop(struct ps_checkpointer *checkpointer); /* NULL is a no-op */
 enum ps_checkpoint_request {
-	PS_CHECKPOINT_SWEEPS = 1, /* a checkpoint for the shards of ps_checkpoint_is_wanted */
-	PS_CHECKPOINT_REPLACE = 2 /* a checkpoint that deletes all segments which exist by then */
+	PS_CHECKPOINT_SWEEPS = 1, /* checkpoint the shards that ps_checkpoint_is_wanted selects */
+	PS_CHECKPOINT_REPLACE = 2 /* checkpoint, and delete all existing journal segments */
 };
-/* Asks the thread for a checkpoint. The request stays in store->checkpoint.requests until the thread
- * has tried. */
+/* Asks the checkpointer for a checkpoint. The request stays in store->checkpoint.requests until the
+ * checkpointer has attempted it. */
 void ps_checkpoint_request(struct ps_store *store, enum ps_checkpoint_request request);
 /* Accounts for an append of `bytes`. took_spare is true if the append began a new segment. */
 void ps_checkpoint_note(struct ps_store *store, uint64_t bytes, bool took_spare);

@@ -11,10 +11,10 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define RETRY_MS    500u /* on a full disk */
-#define SPACE_SHARE 8u /* of the space on the disk for a checkpoint: the journal has up to three */
+#define RETRY_MS    500u /* delay between attempts while the disk is full */
+#define SPACE_SHARE 8u   /* a checkpoint gets 1/8 of the space; the journal holds up to 3 */
 #define LEAST_BYTES (1024u * 1024u)
-#define MERGE_EVERY 16u /* checkpoints; a plan of merges lists all files */
+#define MERGE_EVERY 16u /* checkpoints per merge plan, since planning lists all files */
 
 struct ps_checkpointer {
 	struct ps_store *store;
@@ -63,7 +63,7 @@ bool ps_checkpoint_is_behind(const struct ps_store *store)
 	return store->checkpoint.fresh >= 2 * store->checkpoint.bytes && !store->checkpoint.waits;
 }
 
-/* Tells the writer how the step ended, and waits until there is another to take. */
+/* Tells the writer whether checkpoints are paused, and waits until the next step is due. */
 static void checkpointer_rest(struct ps_checkpointer *checkpointer, bool indexer_disk_full)
 {
 	struct ps_store *store = checkpointer->store;

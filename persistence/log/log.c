@@ -11,10 +11,10 @@
 
 struct ps_change {
 	struct ps_run run;
-	uint64_t first; /* of the log, as it will be */
-	size_t kept;    /* index of its first record in the plan */
+	uint64_t first; /* the log's first offset after the batch */
+	size_t kept;    /* index of the shard's first record in plan->kept */
 	uint32_t wipes;
-	bool cut; /* of records that were there before */
+	bool cut; /* true if records from before this batch are truncated */
 };
 
 struct ps_kept {
@@ -51,7 +51,7 @@ uint64_t ps_shard_committed(const struct ps_shard *shard)
 	return known < durable ? known : durable;
 }
 
-/* ---- rows into a plan ---- */
+/* ---- reducing a batch's rows to a plan ---- */
 
 static struct ps_change *plan_shard(struct ps_store *store, struct ps_plan *plan, uint32_t shard)
 {
@@ -66,7 +66,7 @@ static struct ps_change *plan_shard(struct ps_store *store, struct ps_plan *plan
 	return change;
 }
 
-/* False: a cut would take what is committed. */
+/* Applies one row to the shard's change. Returns false if a cut would remove committed records. */
 static bool plan_row(struct ps_plan *plan, struct ps_change *change, const struct ps_log_row *row)
 {
 	struct ps_run *run = &change->run;
@@ -75,7 +75,7 @@ static bool plan_row(struct ps_plan *plan, struct ps_change *change, const struc
 		plan->kept[change->kept + run->count++].row = row;
 		run->committed = row->committed ? row->offset : run->committed;
 	} else if (row->kind == PS_ROW_WIPE) {
-		/* A log that never had a record has no rows anywhere. */
+		/* A log that never had a record has no rows in RocksDB to erase. */
 		bool had = change->wipes == 0 && (run->from > 1 || change->cut);
 		run->flags |= PS_RUN_WIPE | (had ? PS_RUN_ERASE : 0);
 		change->first = run->from = row->offset;
@@ -95,7 +95,7 @@ static bool plan_row(struct ps_plan *plan, struct ps_change *change, const struc
 	return true;
 }
 
-/* With `tails`. Nobody else changes the logs of these rows. */
+/* Builds the plan. The caller holds `tails`, and no other thread changes these rows' logs. */
 static rt_err plan_rows(struct ps_store *store, struct log_batch *batch, struct rt_errinfo *info)
 {
 	struct ps_plan *plan = batch->plan;
@@ -132,7 +132,7 @@ static rt_err plan_batch(struct ps_store *store, struct log_batch *batch, struct
 	return err;
 }
 
-/* ---- the plan onto the disk, with the journal's lock ---- */
+/* ---- writing the plan, under the journal's lock ---- */
 
 static rt_err log_write_group(
 	struct ps_store *store, const struct log_batch *batch, struct rt_errinfo *info)
@@ -170,8 +170,8 @@ static rt_err log_write_group(
 	return RT_OK;
 }
 
-/* Called before and after a batch that takes records away: `cuts` is odd in between. So a reader
- * that misses one sees that the number has changed. */
+/* Increments the sequence lock `cuts` of each shard that loses records. Called before and after the
+ * batch, so `cuts` is odd in between, and a reader that misses a record can tell why. */
 static void step_cuts(struct ps_store *store, const struct ps_plan *plan)
 {
 	for (size_t i = 0; i < plan->change_count; i++) {
@@ -182,8 +182,8 @@ static void step_cuts(struct ps_store *store, const struct ps_plan *plan)
 	}
 }
 
-/* With `tails`. Stores with release: a thread that sees a position can read the records up to
- * it. */
+/* Updates a shard's tail and offsets; the caller holds `tails`. The stores use release, so a thread
+ * that sees an offset can read the records up to it. */
 static void publish_change(
 	struct ps_store *store, const struct ps_plan *plan, const struct ps_change *change)
 {
@@ -250,8 +250,8 @@ static rt_err log_commit(
 	return batch->erases ? ps_log_sync(store, info) : RT_OK;
 }
 
-/* The wipe is durable before the first row is deleted. The indexer and the checkpointer wait
- * meanwhile, then find another number of wipes, and drop what they have of the old log. */
+/* Plans and writes a batch. A wipe is durable before the first row is deleted. The indexer and the
+ * checkpointer wait meanwhile, then see a new wipe count, and drop their data of the old log. */
 static rt_err log_append(struct ps_store *store, struct log_batch *batch, struct rt_errinfo *info)
 {
 	const struct ps_plan *plan = batch->plan;
@@ -276,12 +276,12 @@ static rt_err log_append(struct ps_store *store, struct log_batch *batch, struct
 	return err;
 }
 
-/* ---- what the writer calls ---- */
+/* ---- functions for the writer thread ---- */
 
 rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, size_t row_count,
 	const struct ps_meta_row *meta, size_t meta_count, struct rt_errinfo *info)
 {
-	struct rt_errinfo local = {0}; /* ps_db_stop keeps the text */
+	struct rt_errinfo local = {0}; /* ps_db_stop needs the text even if `info` is NULL */
 	struct log_batch batch = {rows, meta, row_count, meta_count, &store->writing.plan, false};
 	info = info == NULL ? &local : info;
 	RT_TRY(ps_db_writable(store, info));
@@ -302,7 +302,7 @@ rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info)
 	return err;
 }
 
-/* ---- logs that nobody writes ---- */
+/* ---- erasing logs that no thread is writing ---- */
 
 static int by_shard(const void *left, const void *right)
 {

@@ -2,7 +2,7 @@
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/hash.h"
 
-/* Placeholders are left out, because a gap has one or several, depending on how it is stored. */
+/* Adds a record to the hash. Skips placeholders, whose number depends on how a gap is stored. */
 static bool log_hash_add(void *arg, uint64_t offset, struct rt_bytes record)
 {
 	struct ps_log_hash *sum = arg;
@@ -27,7 +27,8 @@ rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto, stru
 		.sweep = ps_sweep_status_of(store, shard).applied};
 	RT_TRY(ps_store_read_span(store, &span, log_hash_add, out, info));
 	const struct ps_sweep_status after = ps_sweep_status_of(store, shard);
-	/* A sweep that a current log needs but lacks was lost in a restore, and will never come. */
+	/* If an up-to-date log needs a sweep that it lacks, a restore has lost that sweep for
+	 * good. */
 	out->sweeping =
 		after.newest > out->sweep || (after.needed > out->sweep && !after.is_current);
 	return RT_OK;

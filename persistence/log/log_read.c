@@ -2,27 +2,27 @@
  * log_read.c - reads a shard's log: from RocksDB up to the start of its tail, and from the journal
  * after that. This boundary only moves forward, and only after the rows are in RocksDB.
  *
- * A removed record has no row, and is read as a placeholder. That has the term of the row before it,
- * because no sweep removes the first record of a term.
+ * A record that a sweep has removed has no row, and is read as a placeholder. The placeholder gets
+ * the term of the preceding row, because no sweep removes the first record of a term.
  */
 #include "persistence/db.h"
 #include "runtime/base/clock.h"
 
 #define SCAN_READAHEAD  (2u * 1024u * 1024u)
-#define SCAN_LONG       4096u /* records: worth reading so far ahead for */
+#define SCAN_LONG       4096u /* reads of more records use SCAN_READAHEAD */
 #define PIECE_READAHEAD (256u * 1024u)
-#define PIECE_LONG      128u /* records: a longer read is not worth a place in the cache */
-#define FETCH_BYTES     (256u * 1024u) /* of the journal at a time, and one record more */
-#define PART_ROWS       2u             /* that one thread reads at a time */
-#define PARTS_LEAST     4u             /* fewer are not worth waking the pool */
+#define PIECE_LONG      128u           /* reads of more records use readahead, and skip the cache */
+#define FETCH_BYTES     (256u * 1024u) /* bytes per journal read, plus at most one record */
+#define PART_ROWS       2u             /* rows that one pool thread reads at a time */
+#define PARTS_LEAST     4u             /* fewer parts are not worth waking the pool */
 
 struct log_reader {
 	struct ps_store *store;
 	struct ps_shard *at;
 	struct rt_errinfo *info;
-	uint64_t cuts; /* when it began */
+	uint64_t cuts; /* the shard's `cuts` when the read began */
 	uint32_t wipes;
-	uint64_t sure; /* what was read up to here is committed */
+	uint64_t sure; /* records read up to this offset are known to be committed */
 	struct ps_fetch fetch;
 };
 
@@ -41,8 +41,8 @@ static void read_begin(
 	reader->fetch.memory_cap = 0;
 }
 
-/* Whether records of the shard were taken away meanwhile. Called after one was missed: the number
- * changes before it goes. */
+/* Returns true if the log was cut or wiped during this read. Call it after a record was found
+ * missing: `cuts` changes before any record is removed. */
 static bool read_was_cut(const struct log_reader *reader)
 {
 	return reader->cuts % 2 != 0 || atomic_load(&reader->at->cuts) != reader->cuts;
@@ -59,8 +59,8 @@ static rt_err read_gap(const struct log_reader *reader, uint64_t offset)
 
 #define PLACEHOLDER_BYTES 32u
 
-/* Returns true if a row that was missed belongs to a removed record. A sweep raises its reach before
- * it deletes rows, and so does a wipe with its count. */
+/* Returns true if a row is missing because a sweep removed its record. A sweep raises `reach`
+ * before it deletes rows, and a wipe likewise raises `wipes` first. */
 static bool read_is_removed(const struct log_reader *reader, uint64_t offset)
 {
 	return offset <= reader->at->sweep.reach && reader->at->wipes == reader->wipes &&
@@ -99,8 +99,8 @@ static struct rt_bytes read_placeholder(
 
 /* ---- the journal ---- */
 
-/* With `tails`: finds the places of the first of count offsets in the fetch. None, if records that
- * were read before may have been replaced since: the two would not fit together. */
+/* Finds the journal places of up to `count` offsets of the fetch; the caller holds `tails`. Finds
+ * none if records that were already read may have been replaced, as old and new would not match. */
 static void read_find_places(struct log_reader *reader, size_t count)
 {
 	struct ps_fetch *fetch = &reader->fetch;
@@ -124,8 +124,8 @@ static void read_find_places(struct log_reader *reader, size_t count)
 	}
 }
 
-/* Reads the first of count offsets in the fetch, as far as the journal has them. *settled: where
- * the tail begins. */
+/* Reads up to `count` offsets of the fetch, as far as the journal has them. Sets *settled to the
+ * tail's first offset; earlier records are in RocksDB. */
 static rt_err read_journal(struct log_reader *reader, size_t count, uint64_t *settled)
 {
 	struct ps_store *store = reader->store;
@@ -148,10 +148,10 @@ static rt_err read_journal(struct log_reader *reader, size_t count, uint64_t *se
 	return err;
 }
 
-/* ---- in order ---- */
+/* ---- sequential reads ---- */
 
-/* Each iterator reads all of it, so no more than what is wanted. Blocks hold more records on disk
- * than in memory: half of the bytes is plenty. */
+/* Returns the readahead in bytes. Each iterator reads that much, so it is capped at half of the
+ * wanted `bytes`, which is plenty because blocks are compressed on disk. */
 static size_t ahead_of(uint64_t records, size_t bytes)
 {
 	if (records <= PIECE_LONG) {
@@ -167,7 +167,7 @@ struct log_visit {
 	uint64_t next;
 	bool go;
 	enum ps_gaps gaps;
-	uint64_t term; /* of the row before `next`; 0 if it is not known */
+	uint64_t term; /* Raft term of the row before `next`; 0 if it is not known */
 };
 
 /* Visits the offsets up to `upto`, whose rows are missing. */
@@ -228,7 +228,7 @@ static rt_err read_on(struct log_reader *reader, struct log_visit *to, uint64_t 
 	if (to->next < settled) {
 		return read_rows(reader, to, upto < settled ? upto : settled - 1, bytes);
 	}
-	to->go = fetch->count > 0; /* else it was cut meanwhile */
+	to->go = fetch->count > 0; /* no records means that the log was cut meanwhile */
 	for (size_t i = 0; to->go && i < fetch->count; i++) {
 		to->go = to->visit(to->arg, to->next++, fetch->records[i]);
 	}
@@ -257,7 +257,7 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 	return err;
 }
 
-/* ---- by offsets ---- */
+/* ---- reads of selected offsets ---- */
 
 struct log_rows {
 	const struct ps_rocks *rocks;
@@ -282,11 +282,11 @@ static void pick_part(void *arg, size_t index)
 	pick_get(arg, (1 + index) * PART_ROWS, PART_ROWS);
 }
 
-/* The records of an entity lie far apart, a block for each. The first ones show whether the disk
- * has to be waited for. */
+/* Reads all rows. An entity's records lie far apart, each in another block. If the first rows are
+ * slow enough to have come from the disk, the rest are read in parallel. */
 static void pick_get_all(struct ps_store *store, struct log_rows *rows)
 {
-	size_t parts = (rows->count - 1) / PART_ROWS; /* after the first */
+	size_t parts = (rows->count - 1) / PART_ROWS; /* not counting the first part */
 	if (parts < PARTS_LEAST) {
 		pick_get(rows, 0, rows->count);
 		return;
@@ -311,7 +311,7 @@ static rt_err pick_missing(struct log_reader *reader, uint64_t offset, ps_take_f
 	return take(arg, offset, read_placeholder(reader, term, bytes));
 }
 
-/* The first count of the fetch. */
+/* Reads the fetch's first `count` offsets from RocksDB, and passes the records to `take`. */
 static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *take, void *arg)
 {
 	const uint64_t *offsets = reader->fetch.offsets;
@@ -348,7 +348,7 @@ static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *tak
 	return err;
 }
 
-/* Takes some of the offsets from *done on. */
+/* Passes the next few records, from index *done on, to `take`, and advances *done. */
 static rt_err pick_some(struct log_reader *reader, const struct ps_picks *picks, size_t *done,
 	ps_take_fn *take, void *arg)
 {

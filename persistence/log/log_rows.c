@@ -18,7 +18,8 @@ static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t en
 	*out = found ? ps_get_u64(ps_iter_key(&iter).data + 2) : 0;
 	struct rt_errinfo own = {0};
 	const rt_err err = ps_iter_done(&iter, &own, "find the end of the log");
-	/* A damaged block is left to the repair, which needs an open store. */
+	/* If a block is damaged, use the files' metadata instead: the repair needs an open
+	 * store. */
 	if (err == RT_OK || (err == RT_E_CORRUPT && end == UINT64_MAX &&
 				    ps_live_files_find_end(store, shard, out))) {
 		return RT_OK;
@@ -26,8 +27,8 @@ static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t en
 	return rt_errinfo_set(info, err, "%s", own.text);
 }
 
-/* Whole files go, which is usually all. A deletion is written only for what is left: files that are
- * moved in later would have to be merged with it. */
+/* Deletes whole table files, which usually covers all rows. Writes a range deletion only for the
+ * remaining rows, because files that are ingested later would have to be merged with it. */
 rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t end,
 	struct rt_errinfo *info)
 {

@@ -11,19 +11,19 @@
 #define FORCE_OPTIMIZED \
 	3 /* of RocksDB's BottommostLevelCompaction, which its C API does not name */
 #define SWEPT_BYTES  (4u << 20) /* files of swept records are merged up to this size */
-#define PAUSE_FACTOR 9u         /* times the duration of a merge */
+#define PAUSE_FACTOR 9u         /* after a merge, pause for this many times its duration */
 
 struct ps_merger {
 	struct ps_store *store;
 	uv_thread_t thread;
 	uv_mutex_t lock;
 	uv_cond_t wake;
-	_Atomic bool asked, stopping; /* set under the lock */
+	_Atomic bool asked, stopping; /* written only under `lock` */
 };
 
 /* ---- choosing ---- */
 
-/* Returns the length of the run that begins with files[0], or 0 if it is not due. */
+/* Returns the number of files in the run that begins with files[0], or 0 if it needs no merge. */
 static size_t merge_run_from(const struct ps_log_file *files, size_t count, struct ps_log_file *out)
 {
 	struct ps_log_file run = files[0];
@@ -70,8 +70,8 @@ static int merge_compare_files(const void *left, const void *right)
 	return a->first < b->first ? -1 : a->first > b->first;
 }
 
-/* Returns the log's files in the last level, malloc'd and sorted. A gap of removed records counts as
- * part of the file after it. */
+/* Returns the log's files in the last level, malloc'd and sorted. A gap of removed records counts
+ * as part of the file after it. */
 static struct ps_log_file *merge_list_files(struct ps_store *store, size_t *out_count)
 {
 	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
@@ -126,8 +126,9 @@ static bool merge_note_record(void *arg, uint64_t offset, struct rt_bytes record
 	return check->stop == NULL || !atomic_load_explicit(check->stop, memory_order_relaxed);
 }
 
-/* A damaged block or a full disk would fail the compaction, and with it the store, again after each
- * start. So the run is read first. Returns RT_E_NOTFOUND if the log was wiped since the plan. */
+/* Checks that a run can be merged, by reading it first. A damaged block or a full disk would fail
+ * the compaction, and with it the store, again after each restart. Returns RT_E_NOTFOUND if the log
+ * was wiped since the merge was planned. */
 static rt_err merge_check_run(struct ps_store *store, const struct ps_log_file *run,
 	const _Atomic bool *stop, struct rt_errinfo *info)
 {
@@ -144,8 +145,8 @@ static rt_err merge_check_run(struct ps_store *store, const struct ps_log_file *
 	return check.last == run->last ? RT_OK : RT_E_NOTFOUND;
 }
 
-/* Compacts a range of keys, or with `records` NULL the whole family. `force` includes the files that
- * are in the last level already. */
+/* Compacts a range of keys, or the whole family if `records` is NULL. `force` includes the files
+ * that are in the last level already. */
 static void merge_compact(struct ps_store *store, enum ps_family family,
 	const struct ps_log_file *records, bool force)
 {
@@ -190,7 +191,7 @@ uint64_t ps_merge_measure(struct ps_store *store, const struct ps_log_file *reco
 	char *message = NULL;
 	rocksdb_approximate_sizes_cf(store->rocks.db, store->rocks.family[PS_LOG], 1, &start, &size,
 		&limit, &size, &bytes, &message);
-	rocksdb_free(message); /* The read of the records reports it. */
+	rocksdb_free(message); /* Ignored: the later read of these records reports the error. */
 	return bytes;
 }
 
@@ -242,9 +243,9 @@ void ps_merge_family(struct ps_store *store, enum ps_family family)
 	merge_compact(store, family, NULL, true);
 }
 
-/* ---- the thread ---- */
+/* ---- the merger thread ---- */
 
-/* Returns false if the thread is to stop. */
+/* Sleeps until `until_ns`. Returns false if the thread must stop. */
 static bool merger_pause(struct ps_merger *merger, uint64_t until_ns)
 {
 	uv_mutex_lock(&merger->lock);
@@ -256,7 +257,7 @@ static bool merger_pause(struct ps_merger *merger, uint64_t until_ns)
 	return go;
 }
 
-/* Returns false if the thread is to stop. */
+/* Waits for ps_merger_wake. Returns false if the thread must stop. */
 static bool merger_wait_for_work(struct ps_merger *merger)
 {
 	uv_mutex_lock(&merger->lock);
@@ -326,7 +327,7 @@ void ps_merger_stop(struct ps_merger *merger)
 	if (merger != NULL) {
 		merger_set(merger, &merger->stopping);
 		rocksdb_disable_manual_compaction(
-			merger->store->rocks.db); /* ends a running merge */
+			merger->store->rocks.db); /* aborts a running merge */
 		uv_thread_join(&merger->thread);
 		rocksdb_enable_manual_compaction(merger->store->rocks.db);
 		merger_free(merger);

@@ -1,9 +1,10 @@
 /*
  * merge.h - merges the small table files of a shard's log into large ones. Private to this module.
  *
- * Each checkpoint adds a file to each busy shard, so a terabyte of records would make 250,000 files.
- * A run of neighbouring files is merged when it has PS_MERGE_FILES files or fills a large one, and
- * only if that at least doubles the size of each record's file. So a record is rewritten few times.
+ * Each checkpoint adds a file to each busy shard, so a terabyte of records would make 250,000
+ * files. A run of neighbouring files is merged when it has PS_MERGE_FILES files or fills a large
+ * one, and only if that at least doubles the size of each record's file. So a record is rewritten
+ * few times.
  *
  * Threads: the merger has a thread of its own, which works at most a tenth of the time.
  * Failure: a run that has a damaged block is left as it is, and logged. Nothing is merged while
@@ -17,16 +18,16 @@
 #define PS_MERGE_FILES 32u
 #define PS_MERGE_BYTES (60u * 1024u * 1024u) /* RocksDB splits its output at 64 MiB */
 
-/* A table file, or a run of files, with the records first..last of one shard. */
+/* A table file, or a run of neighbouring files, with the records first..last of one shard. */
 struct ps_log_file {
 	uint32_t shard;
 	uint64_t first, last, bytes;
 };
 
 /* Takes files that are sorted by shard and offset, and overwrites the start of the array with the
- * runs that are due. Returns their number. */
+ * runs of files that should be merged. Returns the number of runs. */
 size_t ps_merge_choose(struct ps_log_file *files, size_t count);
-/* Returns the store's runs that are due, in a malloc'd array. */
+/* Returns the store's runs of files that should be merged, in a malloc'd array. */
 struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count);
 /* Merges the files of a run, and blocks meanwhile. It gives up early when *stop becomes true. */
 void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop);
@@ -34,11 +35,12 @@ void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _
 /* ---- for sweeps; all of these block ---- */
 /* Returns the approximate bytes that these records take in table files. */
 uint64_t ps_merge_measure(struct ps_store *store, const struct ps_log_file *records);
-/* Checks that the files with these records can be rewritten: all their blocks can be read, and the
- * disk has space for them. Otherwise the compaction would fail the store, again after each start. */
+/* Checks that the files with these records can be rewritten: all blocks are readable, and the disk
+ * has space. Otherwise the compaction would fail the store, again after each restart. */
 RT_NODISCARD rt_err ps_merge_check(
 	struct ps_store *store, const struct ps_log_file *records, struct rt_errinfo *info);
-/* Compacts the changes to these records into the last level, which drops the rows that they replace. */
+/* Compacts the changes to these records into the last level, dropping the rows that they
+ * replace. */
 void ps_merge_down(struct ps_store *store, const struct ps_log_file *records);
 /* Merges the tiny files that sweeps have left of a shard's old records. */
 void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *stop);
@@ -46,7 +48,7 @@ void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *
 void ps_merge_family(struct ps_store *store, enum ps_family family);
 
 struct ps_merger;
-/* Returns NULL if the thread cannot be started. */
+/* Starts the merger thread. Returns NULL if it cannot be started. */
 struct ps_merger *ps_merger_start(struct ps_store *store);
 /* Makes the thread plan again, once it has merged the runs of its current plan. */
 void ps_merger_wake(struct ps_merger *merger);

@@ -36,7 +36,7 @@ void ps_pool_done(struct ps_pool *pool)
 	uv_mutex_destroy(&pool->lock);
 }
 
-/* With the lock, which it gives up for the part. */
+/* Runs the job's next part. The caller holds the lock, which is released while the part runs. */
 static void pool_take_part(struct ps_pool *pool, struct ps_pool_job *job)
 {
 	size_t index = job->taken++;

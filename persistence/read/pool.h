@@ -16,8 +16,10 @@
 #define PS_POOL_THREADS_MAX 21u
 
 struct ps_pool {
-	const char *name; /* of its threads */
-	size_t limit; /* of threads, set before the first use; with 0 the caller runs the parts in order */
+	const char *name; /* the name of the pool's threads */
+	/* Maximum threads; set it before the first use. With 0 the caller runs all parts in
+	 * order. */
+	size_t limit;
 	uv_mutex_t lock;
 	uv_cond_t work, done;
 	TAILQ_HEAD(, ps_pool_job) jobs; /* jobs that still have unclaimed parts */

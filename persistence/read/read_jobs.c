@@ -12,16 +12,16 @@
 
 #define LOAD_BYTES      (1024u * 1024u)
 #define SCAN_BYTES      (256u * 1024u)
-#define SCAN_LOOKS      262144u /* records that one scan looks at, copied or not */
+#define SCAN_LOOKS      262144u /* maximum records that one scan visits, copied or not */
 #define INDEX_PAGE      1024u
-#define RECORD_OVERHEAD 32u /* of the lists, counted against max_bytes */
+#define RECORD_OVERHEAD 32u /* bookkeeping bytes per record, counted against max_bytes */
 
-/* ---- copied records, the result of a read ---- */
+/* ---- pages of copied records ---- */
 
 struct load_page {
 	uint8_t *memory;
 	size_t used, cap;
-	struct rt_bytes *records; /* without data until load_page_finish */
+	struct rt_bytes *records; /* their data pointers are NULL until load_page_finish */
 	uint64_t *offsets;
 	size_t count, record_cap, offset_cap;
 };
@@ -40,7 +40,7 @@ static rt_err load_page_add(struct load_page *page, uint64_t offset, struct rt_b
 	return RT_OK;
 }
 
-/* Makes records point at their bytes; nothing is added after it. */
+/* Sets the records' data pointers. No record may be added afterwards, as `memory` could move. */
 static void load_page_finish(struct load_page *page)
 {
 	const uint8_t *at = page->memory;
@@ -50,7 +50,7 @@ static void load_page_finish(struct load_page *page)
 	}
 }
 
-/* ---- many records by offset ---- */
+/* ---- reading many records by offset ---- */
 
 struct batch {
 	struct ps_store *store;
@@ -72,7 +72,7 @@ static rt_err get_all(const struct batch *batch, const uint64_t *offsets, size_t
 	return ps_log_pick(batch->store, &picks, take, arg, batch->info);
 }
 
-/* ---- an entity ---- */
+/* ---- loading an entity ---- */
 
 struct loading {
 	struct ps_load *load;
@@ -102,19 +102,19 @@ static rt_err load_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		return not_a_record(&loading->batch, offset);
 	}
 	if (record.needs_sweep != 0 && record.event_count == 0) {
-		return RT_E_AGAIN; /* A sweep has removed it since the index was read. */
+		return RT_E_AGAIN; /* A sweep removed the record after the index was read. */
 	}
 	if (record.kind != PS_KIND_COMMAND || !rt_bytes_equal(record.pid, load->pid)) {
 		return not_a_record(&loading->batch, offset);
 	}
-	/* Only the first record may begin before what was asked for. */
+	/* Only the page's first record may begin before the wanted sequence number. */
 	bool follows = record.first_seq == loading->next_seq ||
 		       (loading->page.count == 0 && record.first_seq < loading->next_seq &&
 			       record.first_seq + record.event_count > loading->next_seq);
 	const bool skips =
 		record.first_seq > loading->next_seq && record.boundary != PS_BOUNDARY_NONE;
 	if (skips && loading->page.count > 0) {
-		return RT_E_FULL; /* The next page begins with it. */
+		return RT_E_FULL; /* The next page begins with this record. */
 	}
 	if (!follows && !skips && load_is_being_swept(loading)) {
 		return RT_E_AGAIN;
@@ -144,7 +144,7 @@ static rt_err find_snapshot(struct ps_load *load, struct ps_store *store)
 	if (err == RT_E_NOTFOUND) {
 		return RT_OK;
 	}
-	if (err == RT_E_CORRUPT) { /* it only saved time */
+	if (err == RT_E_CORRUPT) { /* not fatal, since a snapshot only saves time */
 		rt_log(RT_LOG_ERROR, "store",
 			"%.*s: cannot read the snapshot, so the entity's events are replayed "
 			"instead: %s",
@@ -226,7 +226,7 @@ void ps_load_clear(struct ps_load *load)
 	load->record_count = 0;
 }
 
-/* ---- a command id ---- */
+/* ---- looking up a command id ---- */
 
 void ps_lookup_run(struct ps_lookup *lookup, struct ps_store *store)
 {
@@ -259,7 +259,7 @@ void ps_lookup_clear(struct ps_lookup *lookup)
 	lookup->found = false;
 }
 
-/* ---- a feed ---- */
+/* ---- reading a feed ---- */
 
 struct walking {
 	struct ps_walk *walk;
@@ -280,7 +280,7 @@ static rt_err walk_record(void *arg, uint64_t offset, struct rt_bytes record)
 	return walk_visit(arg, offset, record) ? RT_OK : RT_E_FULL;
 }
 
-/* Adds the rows of the walk's other tag, and keeps the first found->max of both. */
+/* Merges the offsets of the walk's other tag into `found`, and keeps the lowest found->max. */
 static rt_err find_other_rows(struct walking *walking, uint64_t end, struct ps_offsets *found)
 {
 	const struct ps_walk *walk = walking->walk;
@@ -317,7 +317,7 @@ static rt_err find_rows(struct walking *walking, uint64_t end, struct ps_offsets
 	return ps_store_index_span(store, &span, found, walking->batch.info);
 }
 
-/* What the rows cover is read by them. */
+/* Visits the matching records up to the index watermark, using the tag or entity index. */
 static rt_err loading_walk_rows(struct walking *walking)
 {
 	struct ps_walk *walk = walking->walk;

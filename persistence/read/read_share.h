@@ -16,14 +16,14 @@
 
 #define PS_READ_SHARE          4
 #define PS_READ_SHARE_SLICE_NS INT64_C(1000000)  /* the credit that a low-priority read needs */
-#define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* of credit and of debt */
+#define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* cap on credit and on debt */
 
-struct ps_read_share {     /* zeroed means new */
-	int64_t credit_ns; /* of low-priority reads */
+struct ps_read_share {     /* zero it to initialize */
+	int64_t credit_ns; /* reader time that is owed to low-priority reads */
 };
 
-/* Returns true if a low-priority read should start although other reads wait. It then has used up
- * the credit, so that the other threads do not all follow. */
+/* Returns true if a low-priority read should start although other reads wait. The credit is then
+ * reset, so that the other threads do not all start low-priority reads too. */
 static inline bool ps_read_share_take(struct ps_read_share *share)
 {
 	const bool due = share->credit_ns >= PS_READ_SHARE_SLICE_NS;
@@ -31,7 +31,7 @@ static inline bool ps_read_share_take(struct ps_read_share *share)
 	return due;
 }
 
-/* Accounts for a finished read that had started while reads of the other kind waited. */
+/* Accounts for a finished read that started while reads of the other priority were waiting. */
 static inline void ps_read_share_note(
 	struct ps_read_share *share, bool low_priority, int64_t took_ns)
 {

@@ -12,7 +12,7 @@
 #include "runtime/base/container.h"
 
 #define THREADS_MAX 64u
-#define HOLD_NS     1000000u /* how long finished jobs may wait for others */
+#define HOLD_NS     1000000u /* how long finished jobs may be held back for batching */
 
 STAILQ_HEAD(queue, ps_job);
 
@@ -29,7 +29,7 @@ struct ps_reader {
 	struct reader_thread *threads;
 	uint32_t thread_count;
 
-	/* Under lock. */
+	/* Guarded by `lock`. */
 	uv_mutex_t lock;
 	uv_cond_t queued;
 	struct queue jobs, low_priority;
@@ -37,9 +37,9 @@ struct ps_reader {
 	struct ps_read_share share;
 	bool stopping;
 
-	struct ps_job probe; /* belongs to no shard thread */
+	struct ps_job probe; /* the job of ps_reader_probe, which has no shard thread */
 	_Atomic bool is_probing;
-	_Atomic uint64_t probe_ms[2]; /* of the last two */
+	_Atomic uint64_t probe_ms[2]; /* durations of the last two probes */
 };
 
 static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
@@ -49,7 +49,7 @@ static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
 	job->done(job);
 }
 
-/* What one reader thread is doing. */
+/* The job that one reader thread is running. */
 struct reader_current {
 	struct ps_job *job;
 	bool low_priority;
@@ -93,7 +93,7 @@ static struct reader_current reader_next_job(struct ps_reader *reader)
 	return (struct reader_current){job, low_priority, both ? uv_hrtime() : 0};
 }
 
-/* Accounts for the previous job, and waits for the next. Returns false if the thread is to stop. */
+/* Accounts for the previous job, and waits for the next. Returns false if the thread must stop. */
 static bool reader_take(
 	struct reader_thread *self, struct reader_current *current, struct reader_held *held)
 {
@@ -239,7 +239,7 @@ static uint64_t reader_cpu_ns(const struct reader_thread *one)
 uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
 {
 	uint64_t most_ms = 0;
-	uv_mutex_lock(&reader->lock); /* A thread that is working cannot end meanwhile. */
+	uv_mutex_lock(&reader->lock); /* Keeps busy threads from exiting while they are read. */
 	for (struct reader_thread *one = reader->threads;
 		one < reader->threads + reader->thread_count; one++) {
 		const uint64_t cpu_ns = one->is_working ? reader_cpu_ns(one) : 0;

@@ -38,19 +38,20 @@ RT_NODISCARD rt_err ps_reader_start(
 /* Finishes the queued jobs and stops the threads. Does nothing if reader is NULL. */
 void ps_reader_stop(struct ps_reader *reader);
 uint32_t ps_reader_threads(const struct ps_reader *reader);
-/* Returns for how long a job has been running without using the CPU, as when a read hangs. It counts only
- * the `elapsed_ms` between its calls, which must all come from one thread. */
+/* Returns the longest time that a running job has gone without using the CPU, as when a read hangs.
+ * `elapsed_ms` is the time since the previous call. All calls must come from one thread. */
 uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms);
-/* Has a reader thread time one read from the disk itself, unless it is still at the last one. Returns the
- * ms that the quicker of the last two took. Any thread may call it. */
+/* Makes a reader thread time one uncached read from the disk, unless the previous probe is still
+ * running. Returns the milliseconds of the faster of the last two probes. Any thread may call
+ * it. */
 uint64_t ps_reader_probe(struct ps_reader *reader);
 RT_NODISCARD rt_err ps_reader_submit(
 	struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job);
 
 /* A job that loads an entity: its newest snapshot with seq <= upto_seq if want_snapshot is set, and
  * the records after that, in pages of about max_bytes. While `more` is set, run it again with
- * from_seq = next_seq. If a sweep has removed the wanted events, the page begins with a later record
- * that has a boundary. RT_E_AGAIN means that a sweep removed them during the read. */
+ * from_seq = next_seq. If a sweep has removed the wanted events, the page begins with a later
+ * record that has a boundary. RT_E_AGAIN means that a sweep removed them during the read. */
 struct ps_load {
 	struct ps_job job;
 	uint32_t shard;
@@ -60,7 +61,8 @@ struct ps_load {
 	uint64_t from_seq;
 	uint64_t upto_seq; /* the last event to load; UINT64_MAX for all */
 	bool want_snapshot;
-	/* If the snapshot has this offset, the caller knows that no record follows it; or 0. */
+	/* The offset of the entity's last record if the caller knows it, or 0. If the snapshot has
+	 * this offset, no records are read. */
 	uint64_t last_offset;
 	size_t max_bytes; /* approximate page size; 0 means 1 MiB */
 	/* The remaining fields are the results, which ps_load_clear frees. */
@@ -118,7 +120,7 @@ struct ps_walk {
 RT_NODISCARD rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *visit,
 	void *arg, struct rt_errinfo *info);
 
-/* A job that reads a shard's records from..upto, and keeps copies of all but Raft's own. */
+/* A job that reads a shard's records from..upto, and copies all but Raft's own entries. */
 struct ps_scan {
 	struct ps_job job;
 	uint32_t shard;

@@ -12,12 +12,12 @@
 #include "proto/wire.h"
 
 #define TAIL_AT       41
-#define CHECKSUM_LAST 4u         /* 0 is none at all */
-#define BLOCK_MAX     (1u << 20) /* of metaindex and properties */
+#define CHECKSUM_LAST 4u         /* highest checksum type; 0 means no checksum */
+#define BLOCK_MAX     (1u << 20) /* maximum size of a metaindex or properties block */
 #define KEY_MAX       256u
 #define PROPERTIES    "rocksdb.properties"
 
-/* Version 5, as the options in db.c have it, and a table of blocks. */
+/* The end of a valid footer: format version 5, as set in db.c, and the block-based table magic. */
 static const uint8_t tail[] = {5, 0, 0, 0, 0xf7, 0xcf, 0xf4, 0x85, 0xb7, 0x41, 0xe2, 0x88};
 
 static bool footer_read(int fd, uint8_t footer[PS_FOOTER_BYTES])
@@ -35,7 +35,7 @@ bool ps_footer_is_good(const uint8_t footer[PS_FOOTER_BYTES])
 
 /* ---- blocks of names and values ---- */
 
-/* malloc'd; handle: where it is and its size, two numbers. */
+/* Reads a block into malloc'd memory. `handle` has its position and size as two varints. */
 static struct rt_bytes block_read(int fd, struct rt_bytes handle)
 {
 	uint64_t at = 0;
@@ -51,7 +51,8 @@ static struct rt_bytes block_read(int fd, struct rt_bytes handle)
 	return rt_bytes_of(block, block == NULL ? 0 : size);
 }
 
-/* One entry; the key has the beginning of the one before. NULL: there is none that fits. */
+/* Decodes one entry, whose key shares a prefix with the previous key. Returns the position after
+ * it, or NULL if the entry is malformed or out of order. */
 static const uint8_t *block_entry(const uint8_t *at, const uint8_t *end, char key[KEY_MAX],
 	size_t *key_size, struct rt_bytes *value)
 {
@@ -81,7 +82,7 @@ bool ps_block_find(struct rt_bytes block, const char *prefix, struct rt_bytes *v
 	if (block.size < 4) {
 		return false;
 	}
-	const uint8_t *last = block.data + block.size - 4; /* how many offsets are before it */
+	const uint8_t *last = block.data + block.size - 4; /* the number of restart offsets */
 	uint64_t offsets = rt_get_le(last, 4);
 	if (offsets > (block.size - 4) / 4) {
 		return false;
@@ -143,7 +144,7 @@ rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info)
 	const rocksdb_livefiles_t *files = rocksdb_livefiles(db);
 	int count = rocksdb_livefiles_count(files);
 	for (int i = 0; err == RT_OK && i < count; i++) {
-		const char *name = rocksdb_livefiles_name(files, i); /* "/000012.sst" */
+		const char *name = rocksdb_livefiles_name(files, i); /* such as "/000012.sst" */
 		char *path = ps_path(dir, name + (name[0] == '/'));
 		if (!table_is_good(path, false)) {
 			err = rt_errinfo_set(info, RT_E_CORRUPT,

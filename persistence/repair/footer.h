@@ -16,18 +16,19 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
-/* The kind of checksum, where metaindex and index are, version, magic number. */
+/* A footer holds the checksum type, the metaindex and index handles, a version and a magic
+ * number. */
 #define PS_FOOTER_BYTES 53
 
 bool ps_footer_is_good(const uint8_t footer[PS_FOOTER_BYTES]);
-/* Searches a metaindex or a block of properties, and sets *value if a name has this prefix. Returns
- * false if the block is malformed. */
+/* Searches a metaindex or properties block, and sets *value if an entry's key has this prefix.
+ * Returns false if the block is malformed. */
 bool ps_block_find(struct rt_bytes block, const char *prefix, struct rt_bytes *value);
 
-/* Checks the table files of an open database. RT_E_CORRUPT names the first file that no store can
- * have written. */
+/* Checks the footers of an open database's table files. Returns RT_E_CORRUPT, naming the first file
+ * whose footer this store cannot have written. */
 RT_NODISCARD rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info);
-/* Returns true for a file that cannot be read, too. */
+/* Returns false if the file's footer is damaged. Returns true if it is valid or unreadable. */
 bool ps_footer_of_file_is_good(const char *path);
 /* Call this after an open has failed with RT_E_CORRUPT. If a table's footer is the cause, that
  * table is named at the start of `info`. */

@@ -10,7 +10,7 @@
 #define ACUTE_MS     5000u
 #define LASTS_MS     10000u
 #define LASTS_MAX_MS 640000u
-#define RELAPSE_MS   600000u /* after the end of the last ailment */
+#define RELAPSE_MS   600000u /* a symptom this soon after an ailment ended is a relapse */
 
 bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
 {
@@ -22,7 +22,7 @@ bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES])
 		while (name > text && isdigit((unsigned char)name[-1])) {
 			name--;
 		}
-		/* The files in tmp/ have numbers of their own. */
+		/* Skip files in tmp/, whose numbers are unrelated to the database's. */
 		if (ending > 0 && name < dot &&
 			(name - text < 4 || strncmp(name - 4, "tmp/", 4) != 0)) {
 			snprintf(out, PS_FILE_NAME_BYTES, "%.*s", (int)(dot - name) + ending, name);
@@ -75,7 +75,7 @@ void ps_health_note_read(struct ps_store *store, uint32_t shard, rt_err err, con
 		uv_mutex_unlock(&health->lock);
 	}
 	const uint64_t count = atomic_fetch_add(&health->failed_reads, 1) + 1;
-	if ((count & (count - 1)) == 0) { /* A reader may retry without a pause. */
+	if ((count & (count - 1)) == 0) { /* log only at powers of two: readers may retry quickly */
 		rt_log(RT_LOG_WARN, "store", "failed read number %llu: %s%s",
 			(unsigned long long)count, place, why);
 	}
@@ -158,7 +158,8 @@ uint64_t ps_health_stall_ns(const struct ps_store *store)
 	return atomic_load(&store->counts.stall_ns);
 }
 
-/* A node that leads nothing reads little, so a disk that stays bad seems to recover. */
+/* Relapses double an ailment's duration, because a node that leads no shard reads little, so a disk
+ * that is still bad seems to recover. */
 void ps_health_note_symptom(struct ps_store *store, enum ps_ailment ailment, uint64_t now_ms)
 {
 	struct ps_health *health = &store->health;
