@@ -107,7 +107,7 @@ static void add_control(struct pr_buffer *text, uint8_t byte)
 	}
 }
 
-/* What is no UTF-8 becomes U+FFFD byte by byte: the output is JSON whatever came in. */
+/* Each byte that is not valid UTF-8 becomes U+FFFD, so the output is always valid JSON. */
 void pr_buffer_json_string(struct pr_buffer *text, struct rt_bytes bytes)
 {
 	pr_buffer_add(text, "\"", 1);

@@ -1,7 +1,7 @@
 /* call_kinds.c - the routing table for the kinds of calls. */
 #include "proto/call_kinds.h"
 
-/* The last one stands for all numbers that are no kind. */
+/* The last entry is used for all unknown kinds. */
 const struct pr_kind pr_kinds[PR_KIND_LAST + 2] = {
 	[TROUPE__KIND__KIND_COMMAND] = {PR_BY_ENTITY, false, PR_WAITS_NEVER},
 	[TROUPE__KIND__KIND_QUERY] = {PR_BY_ENTITY, true, PR_WAITS_NEVER},

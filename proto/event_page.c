@@ -34,7 +34,7 @@ enum {
 	PAGE_MORE,
 };
 
-/* The run goes from the first tag to the end of the last one, whatever stands between them. */
+/* Extends *run to the end of this tag. *run spans all tags, including any fields between them. */
 static bool take_tag(const struct pr_field *field, const uint8_t *start, struct rt_bytes *run)
 {
 	if (field->wire != PR_WIRE_BYTES || !pr_utf8_valid(field->bytes)) {
@@ -94,8 +94,8 @@ static bool event_page_field(
 	}
 }
 
-/* A field as nearly all are: tag and length of one byte, or a number. Any other is left where it
- * is, for pr_field_next. */
+/* The fast path of pr_field_next: decodes a field with a one-byte tag, and either a varint or a
+ * one-byte length. For any other field, returns false and leaves the cursor unchanged. */
 static inline bool take_plain(struct rt_bytes *cursor, struct pr_field *out)
 {
 	const uint8_t *at = cursor->data;
@@ -185,7 +185,7 @@ bool pr_event_next_tag(struct rt_bytes *cursor, struct rt_bytes *out_tag)
 	return false;
 }
 
-/* The same lengths and bytes under our number. */
+/* Copies the encoded tags in `run`, and changes their field number to EV_TAG. */
 static uint8_t *tags_put(uint8_t *at, struct rt_bytes run)
 {
 	struct pr_field field = {0};

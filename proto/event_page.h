@@ -28,8 +28,8 @@ struct pr_event {
 	uint32_t shard, version, index;
 };
 
-/* Returns when the event entered this cluster's log. Unlike time_ms, that grows within a shard even
- * after an import. */
+/* Returns when the event entered this cluster's log. Unlike time_ms, this time increases within a
+ * shard even after an import. */
 static inline uint64_t pr_event_logged_ms(const struct pr_event *event)
 {
 	return event->written_ms != 0 ? event->written_ms : event->time_ms;
@@ -47,7 +47,7 @@ struct pr_page {
 #define PR_SEQ_NEWEST (UINT64_MAX / 2)
 #define PR_NO_BACKWARDS \
 	"reading backwards needs nodes of version 0.17.0 or later; upgrade them first"
-/* Returns false if the response to a backward read is from a node that has read forwards. */
+/* Returns false if a node responded to a backward read by reading forwards, as old versions do. */
 static inline bool pr_page_is_backward(const struct pr_page *page, uint64_t from_seq)
 {
 	return page->next_seq == 0 || page->next_seq < from_seq;

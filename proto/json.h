@@ -46,7 +46,8 @@ void pr_json_raw(struct pr_buffer *out, const char *name, const char *json);
 void pr_json_uint(struct pr_buffer *out, const char *name, uint64_t value);
 void pr_json_bool(struct pr_buffer *out, const char *name, bool value);
 void pr_json_text(struct pr_buffer *out, const char *name, const char *value);
-void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes value); /* as text */
+/* as a string */
+void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes value);
 /* Appends a string as one item of a JSON array, after a comma unless the buffer is empty or ends
  * with '[' or ','. */
 void pr_json_item(struct pr_buffer *out, struct rt_bytes value);

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #define NAME_BYTES 64u
-#define DIGITS_MAX 18 /* so many always fit into a json_int_t */
+#define DIGITS_MAX 18 /* this many digits always fit into a json_int_t */
 
 struct flat_cursor {
 	const uint8_t *at, *end;
@@ -45,7 +45,7 @@ static bool flat_string(struct flat_cursor *in, struct rt_bytes *out)
 	return plain;
 }
 
-/* A fraction, an exponent or further digits stay unread, so the caller declines them. */
+/* Reads an integer. A fraction, an exponent or excess digits stay unread, so the parse declines. */
 static json_t *flat_integer(struct flat_cursor *in)
 {
 	const bool negative = flat_take(in, "-");
@@ -88,7 +88,7 @@ static bool flat_member(struct flat_cursor *in, json_t *object)
 	}
 	memcpy(key, name.data, name.size);
 	key[name.size] = '\0';
-	/* jansson refuses a NULL value. A name that is repeated does not add a member. */
+	/* jansson rejects a NULL value. A duplicate key is detected because it adds no member. */
 	const size_t members = json_object_size(object);
 	return json_object_set_new_nocheck(object, key, flat_value(in)) == 0 &&
 	       json_object_size(object) > members;

@@ -2,9 +2,9 @@
  * json_flat.h - a fast path for the JSON of most commands: an object of plain strings, integers,
  * booleans and nulls.
  *
- * jansson reads one byte at a time through a callback, which took a tenth of the shard thread's time
- * for a command over HTTP. This parser reports no errors. It declines whatever it is not sure of,
- * and leaves that to jansson.
+ * jansson reads one byte at a time through a callback, which took a tenth of the shard thread's
+ * time for a command over HTTP. This parser reports no errors. It declines any text that it cannot
+ * handle with certainty, and the caller then uses jansson.
  *
  * Threads: any thread.
  */

@@ -14,7 +14,7 @@
 
 #define PATH_BYTES 192u
 
-/* jansson allows 2,048 levels of recursion, and a thread's stack is no place for that. */
+/* jansson recurses up to 2,048 levels, which is too deep for a thread's stack. */
 bool pr_json_is_shallow(struct rt_bytes json)
 {
 	uint32_t depth = 0;
@@ -39,14 +39,14 @@ bool pr_json_is_shallow(struct rt_bytes json)
 
 /* ---- errors that name a field -------------------------------------------------------------- */
 
-/* Where the reader was: the names around it. */
+/* A location in JSON text, as the names of the enclosing members. */
 struct place {
-	struct rt_bytes names[PR_DEPTH_MAX + 1]; /* size 0: in an array */
+	struct rt_bytes names[PR_DEPTH_MAX + 1]; /* empty for an array level */
 	uint32_t depth;
-	size_t value; /* where the last value began */
+	size_t value; /* the offset at which the last value began */
 };
 
-/* What stands before `end` is JSON, as far as it goes. */
+/* Finds the location of offset `end`. The text before `end` must be a prefix of valid JSON. */
 static void find_place(struct rt_bytes json, size_t end, struct place *out)
 {
 	struct rt_bytes text = {0};
@@ -82,7 +82,7 @@ static size_t run_of(struct rt_bytes json, size_t at, const char *bytes)
 	return end - at;
 }
 
-/* Puts the names of the outermost `levels` before the problem, and returns RT_E_INVAL. */
+/* Writes the outermost `levels` field names and `problem` to `info`, and returns RT_E_INVAL. */
 static rt_err refuse_at(
 	const struct place *place, uint32_t levels, const char *problem, struct rt_errinfo *info)
 {

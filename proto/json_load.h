@@ -20,13 +20,15 @@
 /* Parses the text; empty text is read as "{}". Returns RT_E_INVAL if the text is not JSON, or has a
  * number too large for any type, in which case `info` names the field. */
 RT_NODISCARD rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
-/* Like pr_json_load, but also accepts integers beyond 64 bits, as which JavaScript writes large
- * floats. All numbers of such a text are rounded to doubles, so pass on the text, not the value. */
+/* Like pr_json_load, but also accepts integers beyond 64 bits, since JavaScript prints large floats
+ * that way. All numbers in such a text are rounded to doubles, so forward the text, not *out. */
 RT_NODISCARD rt_err pr_json_load_wide(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
 
 enum pr_json_nul {
 	PR_NUL_ANYWHERE,
-	PR_NUL_IN_KEYS /* The error names only the outermost field, and so no key of a map in it. */
+	/* Checks only keys. The error names only the outermost field, so it reveals no key of a
+	 * map. */
+	PR_NUL_IN_KEYS
 };
 /* Returns RT_E_INVAL, and names the field, if a string of the JSON text has an escaped NUL. */
 RT_NODISCARD rt_err pr_json_check_nul(

@@ -20,7 +20,7 @@ struct parse {
 	char path[PATH_MAX_BYTES];
 	size_t path_size;
 	rt_err err;
-	pr_json_error_fn *report; /* NULL: the first error ends the parse */
+	pr_json_error_fn *report; /* if NULL, the first error ends the parse */
 	void *arg;
 	bool reported;
 };
@@ -28,7 +28,7 @@ struct parse {
 static bool put_message(struct parse *parse, const ProtobufCMessageDescriptor *descriptor,
 	json_t *object, bool top);
 
-/* ---- the path in messages ------------------------------------------------------------------ */
+/* ---- the field path for error messages ---- */
 
 static size_t path_push(struct parse *parse, const char *name)
 {
@@ -109,13 +109,13 @@ static void put_tag(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 	put_varint(parse, (uint64_t)field->id << 3 | (uint64_t)wire);
 }
 
-/* Makes room for the length in front of what was packed since `start`. */
+/* Inserts a varint length in front of the bytes that were packed since `start`. */
 static void put_length_before(struct parse *parse, size_t start)
 {
 	struct pr_buffer *packed = &parse->packed;
 	size_t size = packed->size - start;
 	size_t shift = pr_varint_size(size);
-	put_fixed(parse, 0, 8); /* room, taken back below */
+	put_fixed(parse, 0, 8); /* only reserves capacity; the size is restored below */
 	if (packed->failed) {
 		return;
 	}
@@ -144,7 +144,8 @@ static int base64_value(char letter)
 	return letter == '/' || letter == '_' ? 63 : -1;
 }
 
-/* Padding may be missing, as proto3 allows; bits that mean nothing must be zero. */
+/* Decodes base64 into `packed`. Padding is optional, as in proto3. Unused final bits must be
+ * zero. */
 static bool put_base64(struct parse *parse, const json_t *value)
 {
 	if (!json_is_string(value)) {
@@ -198,7 +199,7 @@ static void put_bits(struct parse *parse, enum pr_wire wire, uint64_t bits)
 
 /* ---- fields -------------------------------------------------------------------------------- */
 
-/* Text, bytes or a message, with its tag. */
+/* Packs a length-delimited value (a string, bytes or a message), with its field tag. */
 static bool put_run(struct parse *parse, const ProtobufCFieldDescriptor *field, json_t *value)
 {
 	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
@@ -297,7 +298,7 @@ static bool put_field(struct parse *parse, const ProtobufCFieldDescriptor *field
 	return true;
 }
 
-/* some_name -> someName */
+/* Converts some_name to someName. */
 static const char *parse_camel(const char *name, char *out, size_t out_size)
 {
 	size_t used = 0;
@@ -315,7 +316,8 @@ static const char *parse_camel(const char *name, char *out, size_t out_size)
 	return out;
 }
 
-/* The member of the object that is meant for this field. NULL: none, or named twice. */
+/* Returns the object's member for this field, by its name or its lowerCamelCase name. Returns NULL
+ * if the member is missing, or if both names occur, which also fails the parse. */
 static json_t *member_of(
 	struct parse *parse, const ProtobufCFieldDescriptor *field, json_t *object, size_t *used)
 {
@@ -335,7 +337,7 @@ static json_t *member_of(
 	return value;
 }
 
-/* Is another member of this field's oneof given as well? Earlier fields are enough to look at. */
+/* Returns true if the object also sets an earlier field of this field's oneof. */
 static bool oneof_taken(struct parse *parse, const ProtobufCMessageDescriptor *descriptor,
 	unsigned index, json_t *object)
 {
@@ -355,7 +357,7 @@ static bool oneof_taken(struct parse *parse, const ProtobufCMessageDescriptor *d
 	return false;
 }
 
-/* Names the members of the object that have no field. Returns false if the parse ends. */
+/* Reports the object's members that match no field. Returns false if the parse must stop. */
 static bool fail_unknown(
 	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object, bool top)
 {
@@ -434,7 +436,8 @@ static rt_err parse_text(struct parse *parse, const ProtobufCMessageDescriptor *
 		pr_buffer_clear(&parse->packed);
 		return parse->err;
 	}
-	if (parse->packed.data == NULL) { /* an empty message, but still the caller's to free */
+	if (parse->packed.data == NULL) {
+		/* Even an empty message is returned in malloc'd memory. */
 		parse->packed.data = RT_MUST(malloc(1));
 	}
 	*out = rt_bytes_of(parse->packed.data, parse->packed.size);

@@ -22,7 +22,7 @@ static void print_i64(struct pr_buffer *out, int64_t value)
 	print_u64(out, value < 0 ? 0 - (uint64_t)value : (uint64_t)value, value < 0);
 }
 
-/* The shortest text that reads back as the same number. */
+/* Prints the shortest text, of `from` to `to` digits, that parses back to the same number. */
 static void print_double(struct pr_buffer *out, double value, int from, int to)
 {
 	if (!isfinite(value)) {
@@ -40,7 +40,7 @@ static void print_double(struct pr_buffer *out, double value, int from, int to)
 		}
 	}
 	for (char *at = text; *at != '\0'; at++) {
-		if (*at == ',') { /* the process may have a locale */
+		if (*at == ',') { /* The process's locale may use a decimal comma. */
 			*at = '.';
 		}
 	}
@@ -76,7 +76,7 @@ static void print_enum(
 	pr_buffer_json_string(out, rt_bytes_str(known->name));
 }
 
-/* `at` is where protobuf-c's struct keeps one value of this type. */
+/* Prints one value of the field. `at` points to the value in protobuf-c's struct. */
 static void print_json_value(
 	struct pr_buffer *out, const ProtobufCFieldDescriptor *field, const void *at)
 {
@@ -164,7 +164,7 @@ static void print_array(
 	pr_buffer_add(out, "]", 1);
 }
 
-/* Is there something to write for a field that is not repeated? */
+/* Returns true if a non-repeated field has a value to print. */
 static bool is_present(const ProtobufCFieldDescriptor *field, const char *message)
 {
 	const char *at = message + field->offset;

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* 2^53: from here on a decimal may stand for what was written as another number. */
+/* 2^53. From here on, a double may be the rounded value of a different integer. */
 #define REAL_IS_WHOLE 9007199254740992.0
 
 bool pr_json_mismatch(const char *expected, const json_t *found, char *why)
@@ -51,7 +51,7 @@ static bool digits_only(const char *text)
 	return *text != '\0' && strspn(text, "0123456789") == strlen(text);
 }
 
-/* The two's complement bits of the number; false: not a whole number or out of range. */
+/* Sets *out to the number in two's complement. Returns false unless it is an integer in range. */
 static bool bits_are_whole(const json_t *value, const struct range *range, uint64_t *out)
 {
 	bool negative;

@@ -9,7 +9,7 @@
 
 #define WHOLE_MAX    9007199254740992.0 /* 2^53 */
 #define PLAIN_KEYS   32u
-#define PLAIN_DIGITS 18 /* of a number, with sign and point */
+#define PLAIN_DIGITS 18 /* the longest plain number, including sign and point */
 
 static uint64_t json_value_hash_real(double real)
 {
@@ -17,7 +17,7 @@ static uint64_t json_value_hash_real(double real)
 	return whole ? rt_hash_mix((uint64_t)(int64_t)real) : rt_hash(&real, sizeof(real));
 }
 
-/* Hashes are stored with commands: what this gives for a value must never change. */
+/* These hashes are stored with commands, so the hash of a value must never change. */
 static uint64_t json_value_hash(json_t *value)
 {
 	uint64_t hash = json_is_object(value) ? '{' : '[';
@@ -49,9 +49,10 @@ static uint64_t json_value_hash(json_t *value)
 }
 
 /* ---- plain JSON ----
- * A tree of jansson's for command, event and reply would cost more than all else that a command
- * does. Most text has no escape, exponent or wide object, and is checked and hashed where it lies.
- * False means only "not plain": jansson is the judge then, and says what is wrong. */
+ * Building jansson trees for the command, event and reply would cost more than the rest of a
+ * command. Most JSON is plain: it has no escapes, exponents or objects with many keys. These
+ * functions validate and hash it in place. If they return false, jansson decides and reports
+ * errors. */
 struct plain {
 	const uint8_t *at, *end;
 };
@@ -83,7 +84,7 @@ static bool plain_is_ordinary(const uint8_t *at)
 		       ones * 0x80) == 0;
 }
 
-/* Behind its first quote. */
+/* Reads and hashes a string, starting after its opening quote. */
 static bool plain_text(struct plain *scan, uint64_t *hash)
 {
 	const uint8_t *begin = scan->at, *at = begin;
@@ -229,7 +230,7 @@ rt_err pr_json_make_line(struct rt_bytes *text, struct rt_errinfo *info)
 	json_t *value = json_loadb(text->size == 0 ? "" : (const char *)text->data, text->size,
 		JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, &why);
 	if (value == NULL) {
-		/* jansson's own text would quote a payload in the log. */
+		/* jansson's error text is not used, since it would quote the payload in the log. */
 		return rt_errinfo_set(info, RT_E_INVAL, "%s at byte %d",
 			json_error_code(&why) == json_error_null_byte_in_key
 				? "a key has a NUL (\\u0000)"

@@ -234,7 +234,8 @@ struct rt_bytes pr_metadata_encode(const char *const *pairs, uint8_t room[PR_MET
 	for (; pairs != NULL && pairs[0] != NULL; pairs += 2) {
 		size = metadata_add(room, size, size == 0 ? "{" : ",");
 		size = metadata_add(room, metadata_add_string(room, size, pairs[0]), ":");
-		if (pairs[1] == NULL) { /* pr_metadata_parse names the key that has no value. */
+		if (pairs[1] == NULL) {
+			/* Write null, so that pr_metadata_parse reports this key. */
 			size = metadata_add(room, size, "null");
 			break;
 		}

@@ -15,8 +15,8 @@
 
 #define PR_METADATA_KEYS_MAX 16u
 #define PR_METADATA_KEY_MAX  64u
-/* Begins every error about a call's metadata. It is not "field metadata: ", which would be an error
- * about a payload's field of that name. */
+/* The prefix of every error about a call's metadata. It differs from "field metadata: ", which
+ * would be an error about a payload's field of that name. */
 #define PR_METADATA_ERROR    "metadata: "
 
 struct pr_metadata {

@@ -34,7 +34,7 @@ void pr_position_print(const uint64_t *offsets, uint32_t shard_count, char *out)
 	pr_position_print_marked(offsets, NULL, shard_count, out);
 }
 
-/* Reads hexadecimal digits, most at most; false: none, or more. */
+/* Reads a hexadecimal number. Returns false if it has no digits, or more than `most`. */
 static bool position_take_number(const char **at, int most, uint64_t *out)
 {
 	int count = 0;
@@ -45,7 +45,7 @@ static bool position_take_number(const char **at, int most, uint64_t *out)
 	return count > 0 && count <= most;
 }
 
-/* One shard's part, up to its dot or the end. */
+/* Parses one shard's offset and history mark, up to the next dot or the end of the text. */
 static bool position_take_place(const char **at, bool marked, uint64_t *offset, uint32_t *mark)
 {
 	uint64_t digits = 0;

@@ -4,7 +4,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/scan.h"
 
-#define OFFSET_MAX (UINT64_C(1) << 62) /* far from where counting on wraps */
+#define OFFSET_MAX (UINT64_C(1) << 62) /* leaves a wide margin before an increment overflows */
 
 static const char *const malformed =
 	"needs a feed's position (\"f2...\") or SHARD:OFFSET,SHARD:OFFSET,...";
@@ -18,7 +18,7 @@ static size_t decimal_size(uint64_t number)
 	return size;
 }
 
-/* With the comma in front of all but the first. */
+/* Returns the length of the printed list, including the commas. */
 static size_t written_size(const struct pr_shard_offsets *shard_offsets)
 {
 	size_t size = 0;
@@ -29,7 +29,7 @@ static size_t written_size(const struct pr_shard_offsets *shard_offsets)
 	return size;
 }
 
-/* Nothing is said of a shard by offset 0. */
+/* Inserts an offset, sorted by shard, and ignores an offset of 0. Returns NULL or an error text. */
 static const char *shard_offsets_add(
 	struct pr_shard_offsets *shard_offsets, struct pr_shard_offset place, uint32_t shard_count)
 {
@@ -56,7 +56,7 @@ static const char *shard_offsets_add(
 	return NULL;
 }
 
-/* Decimal digits off the front of text; false: none, or a number over most. */
+/* Consumes a decimal number from *text. Returns false if there is none, or if it exceeds `most`. */
 static bool shard_offsets_take_number(struct rt_bytes *text, uint64_t most, uint64_t *out)
 {
 	size_t size = 0;
@@ -93,7 +93,8 @@ static const char *parse_list(
 	return text.size == 0 ? NULL : malformed;
 }
 
-/* Hexadecimal digits off the front; none: 0. */
+/* Consumes a hexadecimal number, which is 0 if it has no digits. Returns false if it is too
+ * large. */
 static bool shard_offsets_take_digits(struct rt_bytes *text, uint64_t *out)
 {
 	size_t size = 0;
@@ -108,7 +109,7 @@ static bool shard_offsets_take_digits(struct rt_bytes *text, uint64_t *out)
 	return true;
 }
 
-/* What follows "f1." or "f2.": the marks of the second form say nothing here. */
+/* Parses a feed position after its prefix "f1." or "f2.". History marks are ignored. */
 static const char *parse_token(
 	struct rt_bytes text, uint32_t shard_count, struct pr_shard_offsets *out)
 {

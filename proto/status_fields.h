@@ -58,7 +58,7 @@ struct pr_status_fields {
 		elections, handOvers, handOversFailed, lagRecords, voterLagRecords, behindShards,
 		entity, reason, fired, lateMs, inMemory, parked, unsent, orders, behindMs,
 		triesAgain, halted, haltedAt, hasRuns, retrying;
-	/* A thread's together */
+	/* A thread's object "together" */
 	char together, committed, locked, stalled, verdicts, lockedMs, locks, shard, waitsForShard;
 	/* projections, and the detailed status of one projection */
 	char lagEvents, lagMs, caughtUp, forgets, changes, createdMs, applied, heldShards,

@@ -1,10 +1,10 @@
 /*
- * together.h - the built-in command "$Together", whose parts take effect all or none
+ * together.h - the built-in command "$Together", whose parts take effect atomically
  * (docs/together.md).
  *
- * Its payload is a Batch of troupe.proto with one Call for each part. The payload of its response is
- * an Answers: one Answer for each part, or only that of the part which has failed. The call_id of an
- * Answer is the index of its part.
+ * Its payload is a Batch of troupe.proto with one Call for each part. Its response's payload is an
+ * Answers message: one Answer for each part, or only the Answer of the part that failed. The
+ * call_id of an Answer is the index of its part.
  *
  * Memory: parts borrow the payload that they were read from.
  */
@@ -16,7 +16,7 @@
 #define PR_TOGETHER_COMMAND "$Together"
 #define PR_PARTS_MIN        2u
 #define PR_PARTS_MAX        8u
-#define PR_TOGETHER_BYTES   (128u * 1024u) /* of the whole payload */
+#define PR_TOGETHER_BYTES   (128u * 1024u) /* the limit for the whole payload */
 #define PR_TOGETHER_ID      16u            /* bytes of a transaction's id */
 
 struct pr_part {
@@ -37,8 +37,8 @@ static inline bool pr_together_is_call(const struct pr_call *in)
 }
 
 /* Decodes the parts, and sorts them into the order in which their entities are locked: by type, and
- * then by id. Returns RT_E_INVAL or RT_E_TOOLARGE if they are malformed, fewer than `least`, too many
- * or too large, or if an entity occurs twice. It does not validate types, ids and names. */
+ * then by id. Returns RT_E_INVAL or RT_E_TOOLARGE if the parts are malformed, fewer than `least`,
+ * too many or too large, or if an entity occurs twice. Does not validate types, ids and names. */
 RT_NODISCARD rt_err pr_parts_read(
 	struct rt_bytes payload, uint32_t least, struct pr_parts *out, struct rt_errinfo *info);
 

@@ -37,7 +37,8 @@ bool pr_token_is_meant(struct rt_bytes text);
 char *pr_token_find(const char *text, size_t digits);
 void pr_sha256(struct rt_bytes bytes, uint8_t out[PR_TOKEN_HASH_BYTES]);
 void pr_token_hash(const char token[PR_TOKEN_CHARS + 1], uint8_t out[PR_TOKEN_HASH_BYTES]);
-/* Returns the length of the token, or of a good part of one, with which the text begins; else 0. */
+/* Returns the length of the token at the start of `text`, or 0 if there is none. A truncated token
+ * counts if it has at least a third of its digits. */
 size_t pr_token_length(struct rt_bytes text);
 
 #endif

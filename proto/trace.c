@@ -3,7 +3,7 @@
 
 #include "runtime/base/text.h"
 
-#define FLAGS_KNOWN 3u /* sampled, and that the id is random; others must not be passed on */
+#define FLAGS_KNOWN 3u /* the flags "sampled" and "random id"; others must not be propagated */
 #define ID_AT       3u
 #define PARENT_AT   36u
 #define FLAGS_AT    53u

@@ -27,7 +27,7 @@ size_t pr_utf8_length(struct rt_bytes text)
 	return length;
 }
 
-/* Eight bytes at a time while all are ASCII and none is zero, which is nearly always. */
+/* Returns true if all eight bytes are nonzero ASCII, which is the common case. */
 static bool utf8_ascii8(const uint8_t *at)
 {
 	uint64_t word;
@@ -37,7 +37,7 @@ static bool utf8_ascii8(const uint8_t *at)
 	return (word & highs) == 0 && ((word - ones) & highs) == 0;
 }
 
-/* Bytes of plain text in front of anything else. */
+/* Returns how many bytes at the start of the text are nonzero ASCII. */
 static size_t utf8_plain(struct rt_bytes text)
 {
 	size_t at = 0;

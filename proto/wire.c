@@ -3,7 +3,7 @@
 
 #include "proto/field.h"
 
-/* Batch and Answers have the same shape: this field, repeated. Others are from the future. */
+/* The number of the repeated field in both Batch and Answers. Unknown fields are skipped. */
 #define ITEM             1u
 #define CALL_BY          18u
 #define CALL_TRACE       19u
@@ -125,7 +125,7 @@ static bool answer_field(const struct pr_field *field, struct pr_answer *out)
 	}
 }
 
-/* As pr_item_next; a token that stands before the call is noted. */
+/* Like pr_item_next for the next call, and sets *token if a token field precedes that call. */
 static int wire_call_next(struct rt_bytes *cursor, struct rt_bytes *body, struct rt_bytes *token)
 {
 	struct pr_field field;
@@ -186,7 +186,7 @@ int pr_answers_next(struct rt_bytes *cursor, struct pr_answer *out)
 	return got == 0 ? 1 : -1;
 }
 
-/* Numbers whose tag takes two bytes: from field 16 on. */
+/* Like pr_number_size, for field numbers from 16 on, whose tags take two bytes. */
 static size_t long_size(uint64_t value)
 {
 	return value == 0 ? 0 : 2 + pr_varint_size(value);

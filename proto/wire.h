@@ -43,9 +43,10 @@ struct pr_call {
 	uint64_t after;
 	uint32_t kind, timeout_ms;
 	bool json, stale;
-	/* Remember refusals: the command's result is stored even if it is a refusal. */
+	/* True if a refusal is stored too, so that a retry is refused again and not decided
+	 * anew. */
 	bool settled;
-	/* Generated id: the command id was made for this call, and is only resent until a response
+	/* True if the command id was generated for this call, and is resent only until a response
 	 * arrives. */
 	bool made;
 	/* Fingerprint by which a retry of the command is recognized; 0 to compare name and

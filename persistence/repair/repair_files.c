@@ -158,7 +158,7 @@ bool ps_repair_take_request(const char *dir, struct rt_errinfo *info)
 	return is_taken && rt_errinfo_set(info, RT_E_CORRUPT, "%s", why) != RT_OK;
 }
 
-/* ---- the tally ---- */
+/* ---- repair counters ---- */
 
 struct ps_repair_tally ps_repair_read_tally(const struct ps_store *store)
 {

@@ -1,12 +1,12 @@
 /*
- * repair_files.h - what the files of repair.h share, and the steps of ps_store_open that complete a
- * repair. Private to this module.
+ * repair_files.h - helpers for the implementation of repair.h, and the steps of ps_store_open that
+ * complete a repair. Private to this module.
  *
  * These files in the database's directory belong to repairs:
  *
  *   REPAIRS                struct ps_repair_tally, as text
  *   REBUILD                asks the next open to drop derived families
- *   000012.sst.replacement takes the place of that table file, once that is gone
+ *   000012.sst.replacement replaces 000012.sst, once that file is deleted
  */
 #ifndef PERSISTENCE_REPAIR_REPAIR_FILES_H
 #define PERSISTENCE_REPAIR_REPAIR_FILES_H
@@ -14,7 +14,7 @@
 #include "persistence/db.h"
 #include "persistence/repair/repair.h"
 
-/* A live table file. The keys are only known for the log, and are padded with zeroes. */
+/* A live table file. The zero-padded keys `low` and `high` are valid only for the log family. */
 struct ps_live_file {
 	char name[PS_FILE_NAME_BYTES];
 	enum ps_family family;
@@ -22,19 +22,19 @@ struct ps_live_file {
 	bool has_deletions;
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
 };
-/* Returns a malloc'd array. Of level 0, the newest files come first. */
+/* Returns a malloc'd array of the live table files. Within level 0, the newest come first. */
 struct ps_live_file *ps_live_files(struct ps_store *store, size_t *out_count);
-/* Returns false if the store has no such file. *out_is_alone: no other file overlaps its keys. */
+/* Returns false if there is no such file. *out_is_alone is true if no file overlaps its keys. */
 bool ps_live_file_find(
 	struct ps_store *store, const char *name, struct ps_live_file *out, bool *out_is_alone);
-/* Finds the last row of a shard's log without reading a block. Returns false if that is not possible. */
+/* Finds the last offset of a shard's log without reading a block. Returns false if it cannot. */
 bool ps_live_files_find_end(struct ps_store *store, uint32_t shard, uint64_t *out);
-/* Lowers span->upto to before the first file with a damaged footer, which RocksDB may misread. */
+/* Shortens the span to exclude files with a damaged footer, which RocksDB may misread. */
 void ps_live_files_limit_span(struct ps_store *store, struct ps_span *span);
 
 #define PS_REPAIR_COST_FILE    1u
 #define PS_REPAIR_COST_REBUILD 50u
-/* Returns RT_E_FULL if today's repairs leave no budget for one of this cost. */
+/* Returns RT_E_FULL if a repair of this cost would exceed today's repair budget. */
 RT_NODISCARD rt_err ps_repair_check_budget(
 	const struct ps_store *store, uint32_t cost, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_repair_count(
@@ -42,10 +42,10 @@ RT_NODISCARD rt_err ps_repair_count(
 
 /* ---- during open ---- */
 bool ps_rebuild_is_due(const struct ps_store *store);
-/* Drops the families, and ends the request. Needs a lenient store with its `shards`, and leaves one that
- * can only be closed. */
+/* Drops the derived families, and deletes the REBUILD request. The store must be open with
+ * `is_lenient` and have its `shards`. Afterwards it can only be closed. */
 RT_NODISCARD rt_err ps_rebuild_run(struct ps_store *store, bool is_swept, struct rt_errinfo *info);
-/* Completes or forgets an interrupted replacement of a file. Call it before the journal is replayed. */
+/* Completes or discards an interrupted file replacement. Call it before replaying the journal. */
 RT_NODISCARD rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

@@ -1,8 +1,8 @@
 /*
  * repair_log.c - replaces a table file of a log.
  *
- * RocksDB reads the old file if a new one is ingested over it, so the old one is deleted first. Readers
- * wait meanwhile, and the new file is durable under a name by which the next open finds it.
+ * RocksDB reads the old file if a new file is ingested over it, so the old file is deleted first.
+ * Readers wait meanwhile. The new file is already durable, under a name that the next open finds.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,12 +15,12 @@
 #include "persistence/table.h"
 #include "runtime/base/hash.h"
 
-#define PIECE_BYTES    (64u * 1024u)        /* and one record more */
-#define COMPARED_BYTES (4u * 1024u * 1024u) /* of a piece that has to match one of PIECE_BYTES */
+#define PIECE_BYTES    (64u * 1024u)        /* a piece may exceed this by one record */
+#define COMPARED_BYTES (4u * 1024u * 1024u) /* limit for a piece that is read for a comparison */
 #define PIECE_OFFSETS  (1u << 20)
 #define ROW_HEAD       12u
 #define REPLACEMENT    ".replacement"
-#define DIFFERS        " differs from the other replicas" /* in the text of such a damage */
+#define DIFFERS        " differs from the other replicas" /* in the damage text from a scrub */
 #define CHECK_DIR      "db.check"
 
 /* ---- pieces ---- */
@@ -31,15 +31,16 @@ struct piece_reader {
 	struct ps_piece piece;
 };
 
-/* Gives the same result whichever sweep has changed the record, and leaves out placeholders. */
+/* Adds a record to a piece's hash. The hash ignores which sweep has changed the record, and skips
+ * the placeholders of removed records. */
 static uint64_t piece_add_to_hash(uint64_t hash, uint64_t offset, struct rt_bytes record)
 {
 	const uint64_t own = ps_sweep_hash(record);
 	return own == 0 ? hash : rt_hash_mix(hash + rt_hash_mix(own + offset)) | 1;
 }
 
-/* A placeholder is left out if the asking replica reads a missing row as the same. The last one stays,
- * because the last row of a log marks its end. */
+/* Adds a record to the piece. Omits a placeholder if the requester would read a missing row as the
+ * same placeholder. The last placeholder is sent, because the last row of a log marks its end. */
 static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct piece_reader *reader = arg;
@@ -61,7 +62,7 @@ static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	       offset - request->from < PIECE_OFFSETS;
 }
 
-/* Ends before the first record that cannot be read. */
+/* Reads the requested piece from the local log, and stops before the first unreadable record. */
 static struct ps_piece piece_read(
 	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer)
 {
@@ -79,7 +80,7 @@ static struct ps_piece piece_read(
 	}
 	buffer->size = 0;
 	const rt_err err = ps_store_read_span(store, &span, piece_add_record, &reader, &info);
-	RT_MAYBE(err != RT_OK); /* The store has noted the damage. */
+	RT_MAYBE(err != RT_OK); /* The store has already recorded any damage. */
 	reader.piece.rows = rt_bytes_of(buffer->data, buffer->size);
 	return at->wipes == wipes && !buffer->failed ? reader.piece : (struct ps_piece){0};
 }
@@ -87,7 +88,8 @@ static struct ps_piece piece_read(
 struct ps_piece ps_piece_read(
 	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer)
 {
-	/* A replica that is behind with its sweeps has records that the other one has erased. */
+	/* If this replica has applied fewer sweeps than the requester, it has records that the
+	 * requester has erased, so it sends nothing. */
 	if (request->shard >= store->log_count ||
 		store->shards[request->shard].sweep.applied < request->applied) {
 		return (struct ps_piece){0};
@@ -108,7 +110,7 @@ static bool piece_next_row(struct rt_bytes *rows, uint64_t *out_offset, struct r
 	return true;
 }
 
-/* Validates the piece of another replica. *out_sweep is the newest sweep that has changed it. */
+/* Validates another replica's piece. Sets *out_sweep to the newest sweep that changed the piece. */
 static bool piece_is_valid(
 	const struct ps_piece_request *request, const struct ps_piece *piece, uint64_t *out_sweep)
 {
@@ -145,11 +147,11 @@ struct replacement {
 	uint64_t next; /* the first offset that the table does not cover */
 	uint64_t hash; /* of the table's keys and values */
 	uint64_t fetched_bytes;
-	uint64_t sweep; /* the newest one that has changed a fetched record */
+	uint64_t sweep; /* the newest sweep that has changed a fetched record */
 	bool compares, must_compare, is_outvoted;
 
-	struct ps_piece_request request; /* the one in flight */
-	uint64_t dissent;                /* the hash of a replica that differs; or 0 */
+	struct ps_piece_request request; /* the request in flight */
+	uint64_t dissent;                /* hash of a replica's differing piece, or 0 */
 };
 
 static uint64_t replacement_add_to_hash(uint64_t hash, struct rt_bytes key, struct rt_bytes value)
@@ -181,8 +183,8 @@ static uint64_t piece_last_term(const struct ps_piece *piece, uint64_t *out_offs
 	return term;
 }
 
-/* Returns true if this log shows that the piece is of another history. Logs with the same term at an
- * offset are the same up to there, and terms never fall. */
+/* Returns true if the local log shows that the piece comes from another history. Logs with the same
+ * term at an offset are identical up to that offset, and terms never decrease. */
 static bool replacement_contradicts(const struct replacement *job, const struct ps_piece *piece)
 {
 	struct pr_buffer buffer = {0};
@@ -267,7 +269,7 @@ static rt_err replacement_add_piece(struct replacement *job, struct pr_buffer *b
 	return RT_OK;
 }
 
-/* Leaves the file at job->table.path, or after an error none. */
+/* Writes the new table file to job->table.path. Leaves no file after an error. */
 static rt_err replacement_write(struct replacement *job)
 {
 	struct pr_buffer buffer = {0};
@@ -345,7 +347,7 @@ static rt_err replacement_again(const struct replacement *job)
 	return rt_errinfo_set(job->info, RT_E_AGAIN, "%s is being compacted", job->old.name);
 }
 
-/* An ingestion reads the block that follows the new file. */
+/* Checks that the block after the file's key range is readable, because an ingestion reads it. */
 static rt_err replacement_check_successor(const struct replacement *job)
 {
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_NAMED + 1];
@@ -358,7 +360,8 @@ static rt_err replacement_check_successor(const struct replacement *job)
 	return ps_iter_done(&iter, job->info, "read the next file") == RT_OK ? RT_OK : RT_E_AGAIN;
 }
 
-/* Puts the file at `path` into the gap. Until the file is gone, each open would do that again. */
+/* Ingests the new file at `path` in place of the deleted file, and then removes `path`. As long as
+ * `path` exists, each open would ingest it again. */
 static rt_err replacement_ingest(struct ps_store *store, const char *path, struct rt_errinfo *info)
 {
 	RT_TRY(ps_tables_move_in(store, PS_LOG, &path, 1, info));
@@ -388,7 +391,7 @@ static rt_err replacement_exchange(struct replacement *job, const char *path)
 	return err;
 }
 
-/* Needs `indexing`, so that no wipe, checkpoint or sweep changes the log. */
+/* Needs the lock `indexing`, so that no wipe, checkpoint or sweep changes the log. */
 static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 {
 	struct ps_store *store = job->store;
@@ -406,7 +409,7 @@ static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 		RT_TRY(ps_rebuild_request(store, PS_REMEDY_REBUILD, job->info));
 		ps_sweep_state_note(&at->sweep, 0, &(struct ps_record){.needs_sweep = job->sweep});
 	}
-	/* A sweep that has passed these records has to begin again. */
+	/* This makes a running sweep restart, since it may have passed these records. */
 	at->replacements++;
 	char *name = ps_concat(job->old.name, REPLACEMENT), *path = ps_path(store->db_dir, name);
 	rt_err err = ps_db_stop(
@@ -444,13 +447,14 @@ rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 	job.compares = job.must_compare = strstr(damage->text, DIFFERS) != NULL;
 	RT_TRY(replacement_begin(&job, damage->file));
 	RT_TRY(replacement_write(&job));
-	if (job.fetched_bytes == 0 &&
-		!job.must_compare) { /* The file may be readable, and yet wrong. */
+	if (job.fetched_bytes == 0 && !job.must_compare) {
+		/* A readable file may still be wrong, so compare it with other replicas. */
 		(void)remove(job.table.path);
 		job.compares = true;
 		RT_TRY(replacement_write(&job));
 	}
-	/* Only the records that a later sweep has removed could tell which rows were derived from them. */
+	/* If a later sweep has changed the fetched records, the derived rows must be rebuilt. Only
+	 * the removed records could tell which rows were derived from them. */
 	*out_reopens = job.is_outvoted || job.sweep > job.applied;
 	rt_err err = replacement_verify(&job);
 	if (err == RT_OK) {
@@ -458,10 +462,11 @@ rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 		err = replacement_swap(&job, *out_reopens);
 		uv_mutex_unlock(&store->indexing);
 	}
-	(void)remove(job.table.path); /* gone already, if it was moved in */
+	(void)remove(job.table.path); /* already gone if the swap has moved it */
 	RT_TRY(err);
 	err = ps_repair_count(store, PS_REPAIR_COST_FILE, job.fetched_bytes, info);
-	/* A retry would not find the old file, and so would not reopen the store. */
+	/* Ignore the error if the store must reopen: a retry would not find the old file, and so
+	 * would not reopen the store. */
 	return *out_reopens ? RT_OK : err;
 }
 

@@ -92,7 +92,8 @@ rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info)
 void ps_scratch_remove(char *scratch)
 {
 	if (scratch != NULL) {
-		(void)rt_tree_remove(scratch); /* Leftovers are in the temporary directory. */
+		/* Any leftovers are only in the temporary directory. */
+		(void)rt_tree_remove(scratch);
 	}
 	free(scratch);
 }

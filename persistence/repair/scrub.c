@@ -17,8 +17,8 @@
 #include "runtime/base/text.h"
 
 #define HASH_BYTES (1024u * 1024u)
-#define BLOB_BYTES (16u * 1024u * 1024u) /* between two rests */
-#define OUTVOTED   "outvoted"            /* a time; one in the future stands for the next start */
+#define BLOB_BYTES (16u * 1024u * 1024u) /* read between two pauses */
+#define OUTVOTED   "outvoted"            /* file with a time; a future time means the next start */
 
 void ps_scrub_enter(void)
 {
@@ -78,7 +78,7 @@ static char *scrub_path(const struct ps_store *store, const struct ps_scrub_file
 			      : rt_text_format("%s/%06" PRIu64 ".sst", store->db_dir, file->number);
 }
 
-/* A file leaves the list before it is deleted or recycled, and its number never returns. */
+/* A file leaves the list before it is deleted or recycled, and file numbers are never reused. */
 static bool scrub_is_live(struct ps_store *store, const struct ps_scrub_file *file)
 {
 	size_t count;
@@ -108,7 +108,7 @@ rt_err ps_scrub_read(struct ps_store *store, const struct ps_scrub_file *file,
 	return err;
 }
 
-/* A segment that has lost only space that it had not used yet passes the read. */
+/* A truncated segment is not reported if it has lost only unused space. */
 bool ps_scrub_check_sizes(struct ps_store *store)
 {
 	size_t count;
@@ -133,7 +133,7 @@ bool ps_scrub_check_sizes(struct ps_store *store)
 	return is_whole;
 }
 
-/* Each step has an iterator of its own, so that a rest keeps no file from being deleted. */
+/* Each step opens a new iterator, so that no iterator pins a file during a pause. */
 rt_err ps_scrub_read_blobs(
 	struct ps_store *store, const struct ps_scrub_pace *pace, struct rt_errinfo *info)
 {
@@ -141,7 +141,7 @@ rt_err ps_scrub_read_blobs(
 	struct ps_range range = {
 		rt_bytes_of(low, 1), ps_key_shard_end(high, UINT16_MAX), true, HASH_BYTES};
 	bool has_more = ps_db_property(store, PS_SNAPSHOTS, "rocksdb.total-blob-file-size") > 0;
-	/* RocksDB aborts on a table that was cut. */
+	/* Check the file sizes first, because RocksDB aborts on a truncated table. */
 	while (has_more && ps_health_count_damage(store) == 0 && ps_scrub_check_sizes(store)) {
 		struct ps_iter iter;
 		size_t bytes = 0;
@@ -177,7 +177,8 @@ struct scrub_sum {
 	size_t bytes;
 };
 
-/* A log that was copied may have records of a sweep that its state does not name yet. */
+/* A copied log may have records that were changed by a sweep that its state does not list yet.
+ * `sweeping` reports this case. */
 static bool scrub_hash_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct scrub_sum *sum = arg;
@@ -185,7 +186,8 @@ static bool scrub_hash_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	const uint64_t needs = ps_record_decode(bytes, &record) == RT_OK ? record.needs_sweep : 0;
 	sum->out->sweeping |= needs > sum->out->sweep;
 	const uint64_t hash = needs == 0 ? rt_hash(bytes.data, bytes.size) : ps_sweep_hash(bytes);
-	if (hash != 0) { /* A gap has one placeholder or several, depending on how it is stored. */
+	if (hash != 0) {
+		/* Skip placeholders: their number in a gap depends on how the gap is stored. */
 		sum->out->hash = rt_hash_mix(sum->out->hash + rt_hash_mix(hash + offset));
 	}
 	sum->out->last = offset;
@@ -212,7 +214,8 @@ rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from, uint
 	return err == RT_OK && out->last < from ? RT_E_NOTFOUND : err;
 }
 
-/* Returns the path, malloc'd, or NULL. Of tables that overlap, the newest has the row that is read. */
+/* Returns the malloc'd path of the file that holds the record, or NULL. If several tables overlap,
+ * chooses the newest, since reads get the row from that table. */
 static char *scrub_find_record(struct ps_store *store, uint32_t shard, uint64_t offset)
 {
 	const struct ps_tail *tail = &store->shards[shard].tail;
@@ -244,7 +247,8 @@ bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
 	char *path = scrub_find_record(store, shard, offset);
-	/* A wrong record in the journal leads to a refill, which does not know the cause. */
+	/* Record the cause now: a wrong record in the journal leads to a refill of the store, and
+	 * the refill does not know why it was started. */
 	if (path == NULL || ps_scrub_note_outvoted(store, info) != RT_OK) {
 		free(path);
 		return false;

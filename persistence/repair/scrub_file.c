@@ -1,6 +1,6 @@
-/* scrub_file.c - reads the blocks of a table file, or the groups of a segment, directly from the disk.
- * The tables have format 5 of RocksDB's table/block_based/, and no key of their indexes shares a
- * prefix with the previous one. */
+/* scrub_file.c - reads the blocks of a table file, or the groups of a journal segment, directly
+ * from the disk. The tables have format 5 of RocksDB's table/block_based/, and no key of their
+ * indexes shares a prefix with the previous key. */
 #include "persistence/repair/scrub_file.h"
 
 #include <errno.h>
@@ -31,7 +31,7 @@ __attribute__((weak)) uint64_t ROCKSDB_XXH3_64bits(const void *data, size_t size
 struct scrub_window {
 	uint8_t *bytes;
 	uint64_t from, size;
-	size_t ahead; /* the least that is read at once */
+	size_t ahead; /* the minimum number of bytes to read at once */
 };
 
 struct scrub_reader {
@@ -59,7 +59,7 @@ static rt_err scrub_unknown(const struct scrub_reader *reader)
 	return rt_errinfo_set(reader->info, RT_E_VERSION, "%s has an unknown format", reader->path);
 }
 
-/* Returns RT_OK if the read is to be repeated. */
+/* Classifies a failed read. Returns RT_OK if the caller should retry the read. */
 static rt_err scrub_judge_failure(
 	const struct scrub_reader *reader, uint64_t at, int code, uint32_t failures)
 {
@@ -102,7 +102,7 @@ static rt_err scrub_window_fill(
 	return RT_OK;
 }
 
-/* *out is valid until the next look through this window. */
+/* Points *out to `size` bytes of the file at `at`. They are valid until the window's next use. */
 static rt_err scrub_look(struct scrub_reader *reader, struct scrub_window *window, uint64_t at,
 	uint64_t size, uint8_t **out)
 {
@@ -126,7 +126,7 @@ static rt_err scrub_segment(
 	RT_TRY(scrub_look(reader, &reader->data, 0, PS_SEGMENT_HEAD, &bytes));
 	const rt_err err =
 		ps_segment_open(&store->journal->home, file->number, &segment, reader->info);
-	RT_TRY(err == RT_E_IO ? RT_E_AGAIN : err); /* There may be no descriptor left. */
+	RT_TRY(err == RT_E_IO ? RT_E_AGAIN : err); /* The process may be out of descriptors. */
 	const uint64_t salt = segment->salt;
 	ps_segment_close(segment);
 	struct ps_group_head head;
@@ -145,7 +145,7 @@ static rt_err scrub_segment(
 
 /* ---- blocks of tables ---- */
 
-/* Each of these two returns NULL if `at` is NULL, or its bytes do not fit before `end`. */
+/* These two decoders return NULL if `at` is NULL, or if the value does not fit before `end`. */
 static const uint8_t *scrub_get_number(const uint8_t *at, const uint8_t *end, uint64_t *out)
 {
 	return at == NULL ? NULL : pr_varint_get(at, end, out);
@@ -172,7 +172,7 @@ static rt_err scrub_block_read(struct scrub_reader *reader, struct scrub_window 
 	if (scrub_block_is_good(*out, block.size)) {
 		return RT_OK;
 	}
-	/* An ingestion overwrites this property, and leaves the checksum as it was. */
+	/* An ingestion overwrites this property without updating the checksum, so zero it again. */
 	if (ps_block_find(rt_bytes_of(*out, block.size), "rocksdb.external_sst_file.global_seqno",
 		    &number) &&
 		number.size > 0) {
@@ -212,7 +212,7 @@ static rt_err scrub_block_load(
 	return err == RT_OK && out->size < 4 ? scrub_unknown(reader) : err;
 }
 
-/* Verifies a block, and those that `levels` levels of indexes list below it. */
+/* Verifies a block. If `levels` > 0 it is an index, and the blocks below it are verified too. */
 static rt_err scrub_tree(struct scrub_reader *reader, struct scrub_block block, unsigned levels)
 {
 	uint8_t *bytes;
@@ -289,7 +289,7 @@ static rt_err scrub_table(struct scrub_reader *reader)
 	return err;
 }
 
-/* The file is written anew if it cannot be read, because its own sector may be the bad one. */
+/* If the probe file is unreadable it is recreated, because its own sector may be bad. */
 rt_err ps_scrub_probe(const char *dir, struct rt_errinfo *info)
 {
 	char *path = ps_path(dir, PROBE);

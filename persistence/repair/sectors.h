@@ -1,8 +1,8 @@
 /*
- * sectors.h - reads from the disk itself, past the operating system's cache.
+ * sectors.h - reads directly from the disk, bypassing the operating system's cache.
  *
- * A place that fails PS_SECTOR_TRIES times, while a probe of another file works in between, is a bad
- * sector and counts as damage. Otherwise the whole disk fails, and may come back.
+ * If a read fails PS_SECTOR_TRIES times while probes of another file succeed in between, the sector
+ * is bad and counts as damage. Otherwise the whole disk is failing, and may recover.
  */
 #ifndef PERSISTENCE_REPAIR_SECTORS_H
 #define PERSISTENCE_REPAIR_SECTORS_H
@@ -13,8 +13,8 @@
 
 /* Returns a descriptor for reads of aligned pages, or -1 with errno. */
 int ps_sectors_open(const char *path);
-/* Reads the first page of a file. Returns RT_E_IO if the disk fails, and RT_E_AGAIN if the read cannot
- * be tried or the file is empty. */
+/* Reads the first page of a file. Returns RT_E_IO if the disk fails, and RT_E_AGAIN if the read
+ * cannot be attempted or the file is empty. */
 RT_NODISCARD rt_err ps_sectors_probe(const char *path, struct rt_errinfo *info);
 
 #endif

@@ -21,7 +21,7 @@
 #define BLOCK       32768u
 #define HEAD        7u
 #define PAGE        4096u
-#define ZEROS_LEAST 32u /* so many zeros are no coincidence */
+#define ZEROS_LEAST 32u /* a run of this many zeros is no coincidence */
 #define NAME_MAX_   64
 
 enum type {
@@ -34,8 +34,8 @@ enum type {
 
 struct fragment {
 	enum type type;
-	size_t size; /* with its head */
-	bool good;   /* whole, and its checksum right */
+	size_t size; /* including the header */
+	bool good;   /* true if the fragment is complete and its checksum matches */
 };
 
 static uint32_t torn_crc32c(const uint8_t *at, size_t size)
@@ -50,7 +50,7 @@ static uint32_t torn_crc32c(const uint8_t *at, size_t size)
 	return ~crc;
 }
 
-/* The fragment at a place where a head fits. */
+/* Parses the fragment at offset `at`. The file must have space for a header there. */
 static struct fragment torn_look(const struct rt_bytes *file, size_t at)
 {
 	const uint8_t *head = file->data + at;
@@ -66,7 +66,7 @@ static struct fragment torn_look(const struct rt_bytes *file, size_t at)
 	return found;
 }
 
-/* Where the next fragment's head can be; the end of the file when there is none. */
+/* Returns the first offset from `at` on where a fragment header fits, or else the file's size. */
 static size_t next_head(const struct rt_bytes *file, size_t at)
 {
 	size_t left = BLOCK - at % BLOCK;
@@ -74,7 +74,7 @@ static size_t next_head(const struct rt_bytes *file, size_t at)
 	return at + HEAD <= file->size ? at : file->size;
 }
 
-/* A page after `from` that is nothing but zeros, to its end or that of the file. */
+/* Returns true if some page after `from` has only zeros, up to its end or the end of the file. */
 static bool has_missing_page(const struct rt_bytes *file, size_t from)
 {
 	for (size_t page = (from / PAGE + 1) * PAGE; page < file->size; page += PAGE) {
@@ -90,7 +90,7 @@ static bool has_missing_page(const struct rt_bytes *file, size_t from)
 	return false;
 }
 
-/* Returns true if a record begins after the bad fragment at `at`, which then is not a torn end. */
+/* Returns true if a record begins after the bad fragment at `at`, which rules out a torn write. */
 static bool has_later_record(const struct rt_bytes *file, size_t at)
 {
 	struct fragment bad = torn_look(file, at);
@@ -106,7 +106,7 @@ static bool has_later_record(const struct rt_bytes *file, size_t at)
 	return false;
 }
 
-/* Where the torn last record begins; file->size when the file does not end in one. */
+/* Returns the offset of the torn last record, or file->size if the last record is not torn. */
 static size_t find_torn(const struct rt_bytes *file)
 {
 	size_t start = 0;
@@ -115,7 +115,7 @@ static size_t find_torn(const struct rt_bytes *file)
 		struct fragment found = torn_look(file, at);
 		bool end_of_data = found.type == ZERO && found.size == HEAD && !inside;
 		if (end_of_data || (!found.good && at + found.size > file->size)) {
-			return file->size; /* RocksDB ends there by itself */
+			return file->size; /* RocksDB treats this as the end, without a repair. */
 		}
 		if (!found.good) {
 			start = inside ? start : at;
@@ -159,7 +159,7 @@ static rt_err torn_repair(const char *dir, const char *name, bool *out_repaired)
 	char *path = ps_path(dir, name);
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 	rt_err err = RT_OK;
-	if (fd >= 0) { /* what cannot be opened is not torn; the open will name it */
+	if (fd >= 0) { /* Skip a file that cannot be opened; the store's open will report it. */
 		err = repair_open(path, fd, out_repaired);
 		close(fd);
 	}

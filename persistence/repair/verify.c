@@ -11,8 +11,9 @@
 #define READAHEAD      (2u * 1024u * 1024u)
 #define PROGRESS_EVERY 1000000u
 
-/* The last sequence number of each entity of one shard: an open table keyed by a hash of the pid.
- * Two entities with one hash of 64 bits would be reported, not missed. */
+/* An entity's last sequence number, in one shard's open-addressing table keyed by a hash of the
+ * persistence id. A collision of the 64-bit hashes would cause a false report, not hide a
+ * problem. */
 struct known {
 	uint64_t hash, seq;
 };
@@ -22,16 +23,16 @@ struct verify {
 	void (*progress)(void *arg, const char *line);
 	void *arg;
 	struct ps_verify_report report;
-	/* one shard */
+	/* The state for the shard that is being checked: */
 	uint32_t shard;
-	uint64_t trimmed;   /* its log does not begin at 1: first sequence numbers are unknown */
-	uint64_t next;      /* offset */
+	uint64_t trimmed;   /* true if the log does not begin at 1, so first seqs are unknown */
+	uint64_t next;      /* the next offset to check */
 	uint64_t applied;   /* the newest sweep that was applied */
-	bool sweeping;      /* a sweep is half done, or was in the log that this one is a copy of */
-	uint64_t watermark; /* what lies above may not be committed, and needs no rows */
+	bool sweeping;      /* a sweep is half done, here or in the source of this copied log */
+	uint64_t watermark; /* records above this offset may be uncommitted, and need no rows */
 	struct known *known;
 	size_t known_count, known_cap;
-	/* rows of the index against the log */
+	/* Counts of the records that have an index row, and of those that need one. */
 	uint64_t indexed_records, indexable_records;
 };
 
@@ -51,7 +52,7 @@ static void verify_problem(struct verify *verify, uint64_t offset, const char *w
 	verify_say(verify, line);
 }
 
-/* Returns the slot with this hash, or the free slot where it belongs. */
+/* Returns the entry with this hash, or the free entry where the hash belongs. */
 static struct known *verify_slot(struct known *table, size_t cap, uint64_t hash)
 {
 	size_t at = hash & (cap - 1);
@@ -86,7 +87,7 @@ static struct known *verify_entity(struct verify *verify, struct rt_bytes pid)
 		return NULL;
 	}
 	uint64_t hash = rt_hash(pid.data, pid.size);
-	hash += hash == 0; /* 0 marks a free slot */
+	hash += hash == 0; /* 0 means a free entry */
 	struct known *slot = verify_slot(verify->known, verify->known_cap, hash);
 	verify->known_count += slot->hash == 0;
 	slot->hash = hash;
@@ -154,8 +155,9 @@ static rt_err verify_check_log(struct verify *verify, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* Each row against the log: right entity, right sequence numbers. A row also lists records without
- * events, which nobody reads by it, and which a sweep may have removed. */
+/* Checks that the records listed in an index row have the row's entity and sequence numbers. A row
+ * also lists records without events. These are never read through the index, and a sweep may have
+ * removed them. */
 static rt_err check_index_row(
 	struct verify *verify, struct rt_bytes key, struct rt_bytes value, struct rt_errinfo *info)
 {
@@ -230,7 +232,7 @@ static rt_err check_index(struct verify *verify, struct rt_errinfo *info)
 	return ended != RT_OK ? ended : err;
 }
 
-/* Reads a family's rows of the shard for their checksums. */
+/* Reads all of the shard's rows in a column family, so that RocksDB verifies their checksums. */
 static rt_err check_family(
 	struct verify *verify, enum ps_family family, uint64_t *count, struct rt_errinfo *info)
 {
@@ -284,7 +286,7 @@ rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *
 		rt_err one = check_shard(&verify, info);
 		if (one != RT_OK) {
 			verify_problem(&verify, verify.next, info->text);
-			err = one; /* the other shards are looked at all the same */
+			err = one; /* The other shards are still checked. */
 		}
 	}
 	free(verify.known);

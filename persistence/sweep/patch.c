@@ -1,4 +1,4 @@
-/* patch.c - keeps patches in the order of the records that they change, and applies their splices. */
+/* patch.c - keeps patches sorted by the offsets that they change, and applies their splices. */
 #include "persistence/sweep/patch.h"
 
 #include <inttypes.h>
@@ -8,7 +8,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
-#define PATCH_NOTICE 3u /* the field of a Patch */
+#define PATCH_NOTICE 3u /* the field number of Patch.notice */
 
 void ps_patches_done(struct ps_patches *patches)
 {
@@ -139,7 +139,7 @@ static bool patch_splice(
 	return true;
 }
 
-/* Replaces *record by the changed one, whose bytes are in `out`. */
+/* Writes the patched record to `out`, and decodes it into *record. Returns false on failure. */
 static bool patch_apply_one(const Troupe__RecordPatch *patch, struct rt_bytes bytes,
 	struct ps_record *record, struct pr_buffer *out)
 {

@@ -1,10 +1,10 @@
 /*
- * patch.h - changes the events of stored records, as records of the kind PS_KIND_PATCH describe
+ * patch.h - changes the events of stored records, as described by records of the kind PS_KIND_PATCH
  * (sweep.proto, docs/storage.md).
  *
- * A patch counts from its commit. Readers of an entity apply it to what they read, until the next
- * sweep has applied it to the files. A record counts the patches that it has had, so applying one
- * twice does no harm.
+ * A patch takes effect when it is committed. Readers of an entity apply the patch to the records
+ * they read, until the next sweep has applied it to the files. Each record counts the patches
+ * applied to it, so applying a patch twice is harmless.
  *
  * Threads: a struct belongs to one thread at a time.
  */
@@ -14,7 +14,7 @@
 #include "persistence/sweep/sweep.h"
 #include "persistence/sweep/sweep.pb-c.h"
 
-/* Patches, of any entities of one shard. Zeroed, it is empty. */
+/* A set of patches for any entities of one shard. A zeroed struct is an empty set. */
 struct ps_patches {
 	Troupe__Patch **list;
 	size_t count, cap;
@@ -30,14 +30,14 @@ void ps_patches_done(struct ps_patches *patches);
 
 /* Returns the content of a patch record, which the caller frees, or NULL if it is malformed. */
 Troupe__Patch *ps_patch_unpack(const struct ps_record *record);
-/* Returns the payload of the event PS_CHANGED_EVENT that tells projections of a patch record. */
+/* Returns the payload of the event PS_CHANGED_EVENT, by which projections learn of a patch. */
 struct rt_bytes ps_patch_notice(const struct ps_record *record);
 
-/* Adds an encoded record, unless it is of another kind. Returns false if it is malformed. */
+/* Adds the patch in an encoded record, if it has one. Returns false if the record is malformed. */
 bool ps_patches_add(struct ps_patches *patches, struct rt_bytes bytes);
-/* Adds a packed Patch. If `pid` is empty, it applies to whichever records have its offsets. */
+/* Adds a serialized Patch. If `pid` is empty, the entity of the patched records is not checked. */
 bool ps_patches_add_patch(struct ps_patches *patches, struct rt_bytes pid, struct rt_bytes packed);
-/* Adds the patches among these records. Blocks on the disk. */
+/* Reads the records at `offsets`, and adds those that are patches. Blocks on the disk. */
 RT_NODISCARD rt_err ps_patches_read(struct ps_patches *patches, struct ps_store *store,
 	uint32_t shard, const struct ps_offsets *offsets, struct rt_errinfo *info);
 
@@ -45,8 +45,8 @@ RT_NODISCARD rt_err ps_patches_read(struct ps_patches *patches, struct ps_store 
 uint64_t ps_patches_last_below(struct ps_patches *patches, uint64_t below);
 /* Returns the lowest offset above `above` that a patch changes, or UINT64_MAX. */
 uint64_t ps_patches_first_above(struct ps_patches *patches, uint64_t above);
-/* Sets *out to the malloc'd record at `offset` as the patches leave it, or to nothing if they do not
- * change it. Returns RT_E_CORRUPT if a patch does not fit the record. */
+/* Applies the patches for `offset` to the record `bytes`. Sets *out to the malloc'd result, or to
+ * empty if no patch changes the record. Returns RT_E_CORRUPT if a patch does not fit the record. */
 RT_NODISCARD rt_err ps_patches_apply(struct ps_patches *patches, uint64_t offset,
 	struct rt_bytes bytes, struct rt_bytes *out, struct rt_errinfo *info);
 

@@ -1,4 +1,4 @@
-/* sweep_apply.c - finds a shard's next sweep, and passes the records that it affects to the store. */
+/* sweep_apply.c - finds a shard's next sweep, and passes the affected records to the store. */
 #include "persistence/sweep/sweep_apply.h"
 
 #include <inttypes.h>
@@ -10,7 +10,7 @@ struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t
 {
 	RT_ASSERT(shard < store->log_count);
 	const struct ps_sweep_state *state = &store->shards[shard].sweep;
-	/* The residue is noted before `applied` rises, so it is read after it. */
+	/* Read `applied` before `residue`, because they are written in the opposite order. */
 	const uint64_t applied = state->applied;
 	return (struct ps_sweep_status){state->newest, applied, state->needed, state->patched,
 		state->residue != 0, state->reach, state->is_current};
@@ -22,7 +22,8 @@ void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_curren
 	if (atomic_load_explicit(&state->is_current, memory_order_relaxed) != is_current) {
 		state->is_current = is_current;
 	}
-	/* The index has passed all records up to the guess, so `newest` is the sweep that was meant. */
+	/* A rebuild that could not read the log has guessed which sweep had begun. Once the index
+	 * has passed all records up to the guess, `newest` is the real sweep. */
 	uint64_t begun = state->guessed, needed = begun;
 	if (begun != 0 && store->shards[shard].watermark >= begun) {
 		const uint64_t meant = state->newest < begun ? state->newest : begun;
@@ -39,7 +40,7 @@ struct rt_bytes ps_patch_tag(char out[PS_PATCH_TAG_BYTES], uint64_t hash)
 	return rt_bytes_str(out);
 }
 
-/* A feed that follows a tag finds patches where it finds tombstones. */
+/* A patch also gets the tag of tombstones, so a feed that follows a tag finds both the same way. */
 void ps_sweep_tags_of(const struct ps_record *record, struct ps_sweep_tags *out)
 {
 	out->count = 0;
@@ -70,7 +71,7 @@ static rt_err sweep_list(
 		run->store, run->shard, rt_bytes_str(PS_SWEEP_TAG), from, upto, out, &run->info);
 }
 
-/* Sets run->sweep, and *out_first to the offset of its first record. */
+/* Finds the next sweep to apply. Sets run->sweep, and *out_first to its first record's offset. */
 static rt_err sweep_find_end(struct ps_sweep_run *run, uint64_t *out_first)
 {
 	const struct ps_sweep_status status = ps_sweep_status_of(run->store, run->shard);
@@ -127,7 +128,7 @@ static rt_err sweep_read_patches(struct ps_sweep_run *run)
 	return err;
 }
 
-/* Returns the newest record that is left to do, or 0. */
+/* Returns the highest offset that the sweep has yet to process, or 0 if it is finished. */
 static uint64_t sweep_newest_left(struct ps_sweep_run *run)
 {
 	const uint64_t patched = ps_patches_last_below(&run->patches, run->below);
@@ -203,7 +204,7 @@ static rt_err sweep_take_record(struct sweep_pass *pass, uint64_t offset, struct
 	return err;
 }
 
-/* Applies the patches of the records from..upto, which no range describes. */
+/* Applies the patches to the records from..upto, which lie outside all ranges of the sweep. */
 static rt_err sweep_apply_patches(struct sweep_pass *pass, uint64_t from, uint64_t upto)
 {
 	struct ps_sweep_run *run = pass->run;
@@ -274,7 +275,7 @@ rt_err ps_sweep_step(struct ps_sweep_run *run)
 		     : ends          ? ps_sweep_rows_end(run)
 				     : sweep_apply_window(run);
 	if (run->wipes != run->store->shards[run->shard].wipes) {
-		err = RT_E_FENCED; /* Any error was about the old log. */
+		err = RT_E_FENCED; /* Any error concerned the log before the wipe. */
 	}
 	if (err == RT_OK && !ends) {
 		return RT_E_AGAIN;

@@ -1,24 +1,24 @@
 /*
- * sweep_entities.h - takes the removed records of entities out of the index, and deletes the
- * snapshots that rest on them. Private to this module.
+ * sweep_entities.h - deletes the removed records of entities from the index, and deletes the
+ * snapshots that are based on those records. Private to this module.
  *
- * Threads: call it with the lock `indexing`.
+ * Threads: the caller must hold the lock `indexing`.
  */
 #ifndef PERSISTENCE_SWEEP_SWEEP_ENTITIES_H
 #define PERSISTENCE_SWEEP_SWEEP_ENTITIES_H
 
 #include "persistence/db.h"
 
-/* The last removed record of an entity, and the highest sequence number among its removed ones. */
+/* An entity with the offset of its last removed record, and its highest removed sequence number. */
 struct ps_sweep_entity {
 	struct rt_bytes pid;
 	uint64_t offset, seq;
-	bool patched; /* events have changed, so none of its snapshots may stay */
+	bool patched; /* true if events were patched, so all its snapshots must be deleted */
 };
 
-/* A sweep removes a prefix of an entity's history, so this drops all its records up to
- * removed->offset at once. Adds the changes
- * to `batch`, which must be written before the same entity is passed again. */
+/* Drops all of an entity's records up to removed->offset from the index, since a sweep always
+ * removes a prefix of the history. Adds the changes to `batch`, which must be written before the
+ * same entity is passed again. */
 RT_NODISCARD rt_err ps_sweep_entity_trim(struct ps_store *store, uint32_t shard,
 	const struct ps_sweep_entity *removed, rocksdb_writebatch_t *batch,
 	struct rt_errinfo *info);

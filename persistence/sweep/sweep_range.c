@@ -1,4 +1,4 @@
-/* sweep_range.c - packs and unpacks the records of a sweep, and rewrites the records that it changes. */
+/* sweep_range.c - packs and unpacks a sweep's records, and rewrites the records that it changes. */
 #include "persistence/sweep/sweep_range.h"
 
 #include <inttypes.h>
@@ -71,7 +71,7 @@ void ps_sweep_range_strip(struct ps_sweep_range *range, uint64_t offset)
 	numbers_add(&range->stripped, offset);
 }
 
-/* Returns the malloc'd distances between the numbers, of which the first is measured from `base`. */
+/* Delta-encodes the numbers into a malloc'd array. The first delta is relative to `base`. */
 static uint64_t *numbers_distances(const struct ps_numbers *numbers, uint64_t base)
 {
 	uint64_t *distances = RT_MUST(calloc(numbers->count + 1, sizeof(*distances)));
@@ -108,7 +108,7 @@ struct rt_bytes ps_sweep_end_pack(uint64_t first)
 
 /* ---- reading ---- */
 
-/* Adds up the distances from `base` on. Returns false if a sum exceeds `most`. */
+/* Decodes delta-encoded numbers, starting from `base`. Returns false if a number exceeds `most`. */
 static bool numbers_sum_up(struct ps_numbers *out, const uint64_t *distances, size_t count,
 	uint64_t base, uint64_t most)
 {
@@ -179,7 +179,7 @@ rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard, struct ps_sw
 			      shard, out->offset);
 }
 
-/* ---- what becomes of a record ---- */
+/* ---- a sweep's effect on a record ---- */
 
 bool ps_sweep_range_has_timer(const struct ps_sweep_range *range, uint64_t ticket)
 {
@@ -193,8 +193,8 @@ static bool sweep_range_strips(
 	       numbers_have(&range->stripped, offset);
 }
 
-/* Returns true if the record has more than PS_SWEEP_REDUCES leaves of it. Each record of a command
- * has its id. */
+/* Returns true if PS_SWEEP_REDUCES would remove anything from the record. Every command's record
+ * has a command id. */
 static bool sweep_record_is_reducible(const struct ps_record *record)
 {
 	return record->event_count > 0 || record->command_id.size > 0;
@@ -238,7 +238,8 @@ void ps_sweep_edit_judge(struct ps_sweep_edit *edit)
 	}
 }
 
-/* Each timer keeps its index, because a pending timer's ticket contains it. */
+/* Writes the timers, with each timer that has ended replaced by an entry that clears it. Each timer
+ * keeps its index, because a pending timer's ticket contains the index. */
 static void sweep_put_timers(const struct ps_sweep_edit *edit, struct pr_buffer *out)
 {
 	struct pr_buffer timers = {.limit = SIZE_MAX};
@@ -260,7 +261,8 @@ static void sweep_put_timers(const struct ps_sweep_edit *edit, struct pr_buffer 
 	pr_buffer_clear(&timers);
 }
 
-/* Writes the fields before the timers. The hashes of a command would confirm a guess of its payload. */
+/* Writes the fields before the timers. A stripped or reduced record loses the command's hashes,
+ * because they could be used to confirm a guess of the erased payload. */
 static void sweep_put_head(const struct ps_sweep_edit *edit, struct pr_buffer *out)
 {
 	const bool whole = edit->effect == PS_SWEEP_CLEARS;
@@ -300,8 +302,8 @@ void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct p
 						       : PS_STRIPPED);
 		ps_record_copy_fields(edit->bytes, PS_FIELD_STRIPPED + 1, UINT32_MAX, &last);
 	}
-	/* This fits nearly always, because the record has lost a timer or a hash, and a patch leaves
-	 * space for it. */
+	/* needs_sweep nearly always fits, because the record has lost a timer or a hash, and a
+	 * patch leaves space for this field. */
 	if (out->size + pr_wide_number_size(sweep) + last.size <= PS_RECORD_MAX) {
 		ps_record_put_number(out, PS_FIELD_NEEDS_SWEEP, sweep);
 	}

@@ -1,8 +1,9 @@
 /*
  * sweep_rows.c - removes and rewrites the RocksDB rows of swept records.
  *
- * Only a record itself tells which rows were derived from it. So a window first deletes the derived
- * rows and flushes that, and then changes the log with one ingested file.
+ * The rows derived from a record can only be found through that record. So each window first
+ * deletes the derived rows and flushes the deletions, and then changes the log with one ingested
+ * file.
  */
 #include "persistence/sweep/sweep_rows.h"
 
@@ -18,20 +19,20 @@
 #include "runtime/base/hash.h"
 
 #define STATE_NUMBERS    8u
-#define STATE_LEAST      6u /* numbers in a stored row */
+#define STATE_LEAST      6u /* the fewest numbers that a stored row may have */
 #define WINDOW_OFFSETS   (1u << 20)
-#define WINDOW_BYTES     (128u << 20) /* of table files that a window may make RocksDB rewrite */
+#define WINDOW_BYTES     (128u << 20) /* most bytes of table files to rewrite for one window */
 #define ENTITIES_BYTES   (8u << 20)
-#define ENTITIES_AT_ONCE 128u /* while the indexer waits */
-/* The lists of command ids go when one in so many records is removed, by one sweep or by all since the
- * lists last went. */
+#define ENTITIES_AT_ONCE 128u /* trimmed under one lock, while the indexer waits */
+/* The lists of command ids are dropped when more than 1 in ID_LISTS_SHARE records has been removed,
+ * by one sweep or by all sweeps since the lists were last dropped. */
 #define ID_LISTS_SHARE   8u
 
 struct ps_sweep_window {
 	struct ps_sweep_run *run;
 	uint64_t from, upto;
 	struct ps_table log;
-	rocksdb_writebatch_t *batch; /* of derived rows */
+	rocksdb_writebatch_t *batch; /* changes to derived rows */
 	struct ps_pid_table entities;
 	uint64_t residue;
 	bool edited;
@@ -95,7 +96,7 @@ rt_err ps_sweep_rows_save(struct ps_store *store, uint32_t shard, struct rt_erri
 	return err;
 }
 
-/* Takes the lock `indexing`, unless the run's log was wiped or repaired, or the store has failed. */
+/* Takes the lock `indexing`, unless the log was wiped or repaired, or the store has failed. */
 static rt_err sweep_lock(struct ps_sweep_run *run)
 {
 	uv_mutex_lock(&run->store->indexing);
@@ -115,8 +116,8 @@ static rt_err sweep_unlock(struct ps_sweep_run *run, rt_err err)
 	return err;
 }
 
-/* The watermark is saved too. After a crash the indexer would otherwise meet timers whose ends are
- * gone. */
+/* Also saves the index watermark. Otherwise, after a crash, the indexer would read records that set
+ * timers, but miss the removed records that ended them. */
 rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 {
 	struct ps_sweep_state *state = &run->store->shards[run->shard].sweep;
@@ -128,7 +129,8 @@ rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 	return ps_chunk_save(run->store, true, &run->info);
 }
 
-/* Without the lists, the next start reads the rows of the ids that are left. */
+/* Drops the lists of command ids. The next start then reads the remaining ids from their own
+ * rows. */
 static rt_err sweep_drop_id_lists(struct ps_sweep_run *run)
 {
 	uint8_t low[PS_KEY_ID_LIST], high[PS_KEY_ID_LIST];
@@ -139,7 +141,7 @@ static rt_err sweep_drop_id_lists(struct ps_sweep_run *run)
 rt_err ps_sweep_rows_end(struct ps_sweep_run *run)
 {
 	struct ps_sweep_state *state = &run->store->shards[run->shard].sweep;
-	/* A crash may have come between an earlier window's ingestion and its compaction. */
+	/* Compact again, in case a crash came between a window's ingestion and its compaction. */
 	ps_merge_down(run->store, &(struct ps_log_file){run->shard, 1, run->reach, 0});
 	RT_TRY(ps_db_check_background(run->store, &run->info));
 	RT_TRY(sweep_lock(run));
@@ -179,8 +181,8 @@ static void window_delete_tag(struct ps_sweep_window *window, struct rt_bytes ta
 		rt_bytes_of(key, ps_key_named(key, window->run->shard, tag, offset)));
 }
 
-/* Deletes the rows of the timer with this name if they have this ticket. That is so for the timers of
- * a deleted entity, and in a copied log that lacks the record which ended the timer. */
+/* Deletes the rows of the named timer if they still have this ticket. This happens for the timers
+ * of a deleted entity, and in a copied log that lacks the record which ended the timer. */
 static rt_err window_end_timer(
 	struct ps_sweep_window *window, struct rt_bytes name, uint64_t ticket)
 {
@@ -250,7 +252,8 @@ static bool window_events_have_tag(struct rt_bytes events, struct rt_bytes tag)
 	return found;
 }
 
-/* `left` are the record's events after the sweep. Returns the record's entity. */
+/* Deletes the record's tag rows, except for the tags in `left`, the events that remain after the
+ * sweep. Returns the window's entry for the record's entity. */
 static struct ps_sweep_entity *window_forget_tags(
 	struct ps_sweep_window *window, const struct ps_sweep_edit *edit, struct rt_bytes left)
 {
@@ -308,7 +311,7 @@ static void window_forget_record(struct ps_sweep_window *window, const struct ps
 
 /* ---- windows ---- */
 
-/* A full disk under a compaction would fail the store. */
+/* Checks the free space first, because running out of it in a compaction would fail the store. */
 rt_err ps_sweep_window_open(
 	struct ps_sweep_run *run, uint64_t upto, uint64_t *out_from, struct ps_sweep_window **out)
 {
@@ -375,7 +378,7 @@ static rt_err window_flush_derived(struct ps_sweep_window *window)
 	return RT_OK;
 }
 
-/* The compaction reads whole files, so it checks their blocks outside the window first. */
+/* First verifies the files' blocks outside the window, because the compaction reads whole files. */
 static rt_err window_commit(struct ps_sweep_window *window)
 {
 	struct ps_sweep_run *run = window->run;
@@ -399,7 +402,7 @@ rt_err ps_sweep_window_close(struct ps_sweep_window *window, rt_err err)
 						: rt_errinfo_set(&window->run->info, finished, "%s",
 							  info.text);
 		}
-		(void)remove(window->log.path); /* gone already, if it was moved in */
+		(void)remove(window->log.path); /* already gone if it was ingested */
 	}
 	rocksdb_writebatch_destroy(window->batch);
 	ps_pid_table_clear(&window->entities);

@@ -7,10 +7,10 @@
 
 #include "persistence/db.h"
 
-/* Reads the row, during open. */
+/* Loads the shard's sweep state from its row, while the store is being opened. */
 RT_NODISCARD rt_err ps_sweep_rows_load(
 	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
-/* Writes the row into the index family's memtable. Needs the lock `indexing`. */
+/* Writes the sweep state to the index family's memtable. The caller holds the lock `indexing`. */
 RT_NODISCARD rt_err ps_sweep_rows_save(
 	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 

@@ -1,11 +1,11 @@
 /*
- * sweep_state.h - what the store remembers of one shard's sweeps (sweep.h). Private to this module.
+ * sweep_state.h - the store's state of one shard's sweeps (sweep.h). Private to this module.
  *
- * The state is one row in the index family. So it is never behind the index watermark on disk, and
+ * The state is one row in the index family. So on disk it is never behind the index watermark, and
  * a wipe erases it.
  *
- * Threads: the shard's thread raises `newest`, `needed` and `patched` as it stages records. The other fields
- *          change under the lock `indexing`. Any thread may read.
+ * Threads: the shard's thread raises `newest`, `needed` and `patched` as it stages records. The
+ *          other fields change under the lock `indexing`. Any thread may read.
  */
 #ifndef PERSISTENCE_SWEEP_SWEEP_STATE_H
 #define PERSISTENCE_SWEEP_SWEEP_STATE_H
@@ -15,8 +15,8 @@
 #include "persistence/record.h"
 
 enum ps_residue {
-	PS_RESIDUE_TIMERS = 1, /* in the journal and the timers' family */
-	PS_RESIDUE_EVENTS = 2  /* also in the index, the tags and the snapshots */
+	PS_RESIDUE_TIMERS = 1, /* removed data remains in the journal and the timers' family */
+	PS_RESIDUE_EVENTS = 2  /* it also remains in the index, the tags and the snapshots */
 };
 
 struct ps_sweep_state {
@@ -24,16 +24,17 @@ struct ps_sweep_state {
 	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
 	/* Up to this offset a row that is missing from the log is a removed record. */
 	_Atomic uint64_t reach;
-	/* What a rebuild has put into `begun` and `needed` because it could not read the log; or 0. */
+	/* The value that a rebuild guessed for `begun` and `needed` of an unreadable log, or 0. */
 	_Atomic uint64_t guessed;
 	_Atomic uint64_t residue; /* a set of enum ps_residue */
 	_Atomic bool is_current;  /* see ps_sweep_set_current */
 	_Atomic bool unsaved;     /* `newest`, `needed` or `patched` is ahead of the row */
-	/* Command ids that sweeps have removed since the start, and that the lists of id_list.h still have. */
+	/* Counts the command ids removed since the start that are still in the lists of
+	 * id_list.h. */
 	_Atomic uint64_t stale_ids;
 };
 
-/* Notes a committed record. */
+/* Updates the sweep state for a committed record. */
 static inline void ps_sweep_state_note(
 	struct ps_sweep_state *state, uint64_t offset, const struct ps_record *record)
 {
@@ -51,7 +52,7 @@ static inline void ps_sweep_state_note(
 	}
 }
 
-/* Returns the sweep that a copy of the log's placeholders needs. */
+/* Returns the sweep that a copy of this log must apply: the needs_sweep of its placeholders. */
 static inline uint64_t ps_sweep_state_source(const struct ps_sweep_state *state)
 {
 	const uint64_t begun = state->begun, needed = state->needed;

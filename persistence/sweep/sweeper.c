@@ -14,9 +14,9 @@
 #include "runtime/base/log.h"
 
 #define IDLE_MS  250u
-#define WAIT_MS  10u /* for the checkpointer */
+#define WAIT_MS  10u /* poll interval while waiting for the checkpointer */
 #define RETRY_MS 5000u
-/* A purge waits for the sweeps of further shards: this long, and as long as the last purge took. */
+/* A purge waits this long, plus the duration of the last purge, for sweeps of further shards. */
 #define QUIET_MS 1000u
 
 struct ps_sweeper {
@@ -30,7 +30,7 @@ struct ps_sweeper {
 	uint64_t purge_at_ms, purge_took_ms;
 };
 
-/* Returns false if the thread is to stop. */
+/* Sleeps for `ms`. Returns false if the thread must stop. */
 static bool sweeper_pause(struct ps_sweeper *sweeper, uint64_t ms)
 {
 	const uint64_t until_ns = uv_hrtime() + ms * RT_NS_PER_MS;
@@ -42,7 +42,7 @@ static bool sweeper_pause(struct ps_sweeper *sweeper, uint64_t ms)
 	return !sweeper->stopping;
 }
 
-/* Publishes why the work is stalled, or with an empty text that it is not. */
+/* Publishes why sweeping is stalled. An empty `why` means that it is not stalled. */
 static void sweeper_report(struct ps_sweeper *sweeper, const char *why)
 {
 	struct ps_store *store = sweeper->store;
@@ -93,7 +93,7 @@ static bool sweeper_has_urgent(const struct ps_sweeper *sweeper)
 	return shard < sweeper->store->log_count && sweeper_is_urgent(sweeper->store, shard);
 }
 
-/* Rests in proportion to the work since began_ms, if the store was busy meanwhile. */
+/* Sleeps in proportion to the time worked since began_ms, if the store was busy meanwhile. */
 static void sweeper_rest(struct ps_sweeper *sweeper, uint64_t began_ms, uint64_t appended)
 {
 	const uint64_t now_ms = rt_clock_now_ms(), took_ms = now_ms - began_ms;
@@ -104,8 +104,9 @@ static void sweeper_rest(struct ps_sweeper *sweeper, uint64_t began_ms, uint64_t
 	}
 }
 
-/* Only rows of RocksDB can be changed, so the shard's sweeps must have left the journal. They then
- * are its last rows too, by which the next start finds the end of the log. */
+/* Waits until a checkpoint has moved the shard's sweep records from the journal to RocksDB, because
+ * only rows in RocksDB can be changed. The sweep records then also remain as the log's last rows,
+ * from which the next start finds the end of the log. */
 static rt_err sweeper_await_checkpoint(struct ps_sweeper *sweeper)
 {
 	struct ps_sweep_run *run = &sweeper->run;
@@ -173,7 +174,8 @@ static rt_err sweeper_replace_journal(struct ps_sweeper *sweeper)
 	return RT_OK;
 }
 
-/* By default a compaction moves large snapshots only out of the oldest blob files. */
+/* Sets the share of blob files that a compaction rewrites. By default it moves large snapshots only
+ * out of the oldest blob files. */
 static rt_err sweeper_set_blob_cutoff(
 	struct ps_store *store, const char *share, struct rt_errinfo *info)
 {
@@ -184,7 +186,8 @@ static rt_err sweeper_set_blob_cutoff(
 	return message == NULL ? RT_OK : ps_db_error(message, info, "set options");
 }
 
-/* The family's files are rewritten before the old ones are deleted. */
+/* Compacts a family. This needs free space for a full copy, since the old files are deleted
+ * last. */
 static rt_err sweeper_compact(struct ps_sweeper *sweeper, enum ps_family family)
 {
 	struct ps_store *store = sweeper->store;
@@ -217,7 +220,7 @@ static rt_err sweeper_compact_events(struct ps_sweeper *sweeper)
 	return sweeper_set_blob_cutoff(sweeper->store, "0.25", &sweeper->run.info);
 }
 
-/* Only this thread adds residue, so none is forgotten unpurged. */
+/* Clearing `residue` at the end loses nothing, because only this thread adds to it. */
 static rt_err sweeper_purge(struct ps_sweeper *sweeper)
 {
 	struct ps_store *store = sweeper->store;

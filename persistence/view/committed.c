@@ -1,9 +1,9 @@
 /*
- * committed.c - notices that the files of an open SQLite view have gone back to an earlier commit.
- * All their pages are sound then, but the caller would go on from its position in memory.
+ * committed.c - detects that the files of an open SQLite view have reverted to an earlier commit.
+ * All page checksums are then valid, but the caller would continue from its position in memory.
  *
- * A generation has one writer, and only a reset lowers an offset, so the sum of the offsets stands
- * for the position. The readers in this process find the writer in a list.
+ * A generation has one writer, and only a reset lowers an offset, so the sum of the offsets
+ * identifies the position. The readers in this process find the writer in a global list.
  */
 #include <pthread.h>
 #include <string.h>
@@ -11,9 +11,9 @@
 #include "persistence/view/handle.h"
 #include "persistence/view/sqlite.h"
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* also for changes of `committed` */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards `writers` and `committed` */
 static LIST_HEAD(, ps_view) writers;
-static uint64_t forgotten; /* counts the removals from that list */
+static uint64_t forgotten; /* counts the removals from `writers` */
 
 /* The mask keeps the sum from overflowing. */
 static rt_err committed_read(struct ps_sql *sql, int64_t *out, struct rt_errinfo *info)

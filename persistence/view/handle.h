@@ -40,7 +40,7 @@ struct ps_view {
 
 	/* SQLite only (committed.c): */
 	LIST_ENTRY(ps_view) link;
-	int64_t committed; /* the sum of the offsets at the last commit; linked unless 0 */
+	int64_t committed; /* sum of the offsets at the last commit; if 0, `link` is unused */
 	bool is_in_doubt;  /* a later commit has failed, but may have been stored */
 
 	struct rt_errinfo damage; /* see ps_view_damage */
@@ -108,7 +108,7 @@ extern const struct ps_view_backend ps_backend_sqlite, ps_backend_postgres;
 /* Returns the backend for a URL, or NULL, with RT_E_INVAL in `info`, if the scheme is unknown. */
 const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *info);
 
-/* Writes "NAME" for slot 0, and "NAME@<slot>" otherwise, which no projection can be called. */
+/* Formats a slot's name: "NAME" for slot 0, else "NAME@<slot>", which no projection can have. */
 void ps_view_slot_name(char out[PS_SLOT_NAME_MAX], const char *projection, uint32_t slot);
 
 /* ---- the tables of a generation (meta.c) ---- */
@@ -126,8 +126,8 @@ static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
 	uint32_t mark = (uint32_t)(stored & 0xffffff);
 	return ps_meta_mark(offset, mark) == stored ? mark : 0;
 }
-/* Read a value from the table troupe_view: as a malloc'd string that is NULL if the row is missing,
- * or as a number that is 0 then. */
+/* Read or write a value in the table troupe_view. ps_meta_get returns a malloc'd string, or NULL if
+ * the row is missing. ps_meta_get_u32 returns 0 for a missing row. */
 rt_err ps_meta_get(struct ps_sql *sql, const char *name, char **out, struct rt_errinfo *info);
 rt_err ps_meta_set(
 	struct ps_sql *sql, const char *name, const char *value, struct rt_errinfo *info);
@@ -167,13 +167,13 @@ rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_setti
 	struct rt_errinfo *info);
 
 /* ---- the position that was last committed (committed.c) ---- */
-/* Return RT_E_CORRUPT if an SQLite view's files have gone back since it was opened or written. The
- * reader's transaction must not have read anything yet. */
+/* Return RT_E_CORRUPT if an SQLite view's files have reverted to an earlier commit since the view
+ * was opened or written. The reader's transaction must not have read anything yet. */
 rt_err ps_committed_check(struct ps_view *view, struct rt_errinfo *info);
 rt_err ps_committed_check_reader(struct ps_view_reader *reader, struct rt_errinfo *info);
-/* Like ps_sql_end, and remembers the position. */
+/* Like ps_sql_end, and remembers the committed position for ps_committed_check. */
 rt_err ps_committed_end(struct ps_view *view, rt_err err, struct rt_errinfo *info);
-/* Must be called before the position may fall, and before the view is closed. */
+/* Forgets the committed position. Call it before lowering an offset or closing the view. */
 void ps_committed_forget(struct ps_view *view);
 
 /* Makes sure that the view has a connection, and reconnects if it was lost. */

@@ -73,7 +73,7 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 	struct ps_sql *sql = view->sql;
 	bool building = view->phase == PS_PHASE_BUILDING;
 	RT_TRY(meta_script(view, meta_tables, info));
-	/* A build gets its indexes at the seal: sorted rows enter a tree faster than row by row. */
+	/* A build creates its indexes when it is sealed, which is faster than row by row. */
 	RT_TRY(ps_sql_script(sql, building ? view->schema.create : view->schema.declaration, info));
 	RT_TRY(ps_meta_set(sql, "projection", view->projection->name, info));
 	RT_TRY(put_number(sql, "shards", view->shard_count, info));
@@ -102,7 +102,7 @@ static bool find_mark(void *arg, const struct ps_view_row *row)
 	return false;
 }
 
-/* Views that were made before offsets had marks get the column. */
+/* Adds the column `mark` to a view that was created before offsets had history marks. */
 static rt_err add_marks(struct ps_view *view, struct rt_errinfo *info)
 {
 	bool there = false;

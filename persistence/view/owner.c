@@ -1,4 +1,4 @@
-/* owner.c - names slots, and stores and probes the owner of the generation in each. */
+/* owner.c - names a view's slots, and stores and probes the owner of each slot's generation. */
 #include <stdio.h>
 #include <string.h>
 
@@ -55,8 +55,8 @@ static rt_err owner_probe_snapshot(struct ps_view_reader *reader, uint32_t ttl_m
 	struct ps_view_probe *probe, struct rt_errinfo *info)
 {
 	/* The oldest views have no `mark` column, hence "SELECT *". PostgreSQL rejects such a
-	 * prepared statement once its columns change, so the slot's name makes it one statement per
-	 * slot. */
+	 * prepared statement once its columns change, so the text includes the slot's name, which
+	 * gives each slot its own statement. */
 	char query[PS_SLOT_NAME_MAX + 48];
 	snprintf(query, sizeof(query), "SELECT * FROM troupe_offsets /* %s */", reader->name);
 	RT_TRY(ps_meta_get_u32(reader->sql, "shards", &probe->shard_count, info));

@@ -1,5 +1,5 @@
-/* page_checksums.c - wraps the reads and writes of SQLite's default VFS. The layouts and the checksum
- * of frames are those of sqlite.org/fileformat2.html (1.3, 4.1, 4.2) and walformat.html (2.1). */
+/* page_checksums.c - wraps the reads and writes of SQLite's default VFS. The layouts and the frame
+ * checksum follow sqlite.org/fileformat2.html (1.3, 4.1, 4.2) and walformat.html (2.1). */
 #include "persistence/view/page_checksums.h"
 
 #include <endian.h>
@@ -20,8 +20,8 @@
 
 #define SUM_SIZE      8
 #define TRAILER_AT    (PS_PAGE_SIZE - SUM_SIZE)
-#define RESERVED_AT   20 /* in the database header */
-#define LAST_WRITER   96 /* the same */
+#define RESERVED_AT   20 /* offset of the reserved bytes count in the database header */
+#define LAST_WRITER   96 /* offset of the last writer's SQLite version in that header */
 #define PAGE_MIN      512
 #define LOCK_PAGE_AT  0x40000000 /* SQLite never writes this page */
 #define WAL_HEADER    32
@@ -31,16 +31,17 @@
 #define FRAME_SALT_AT 8
 #define FRAME_SUM_AT  16
 #define INDEX_BYTES   32768
-#define FLOORS_BYTES  1024 /* read and written at once */
+#define FLOORS_BYTES  1024 /* the unit in which floors are read and written */
 
-/* Values of LAST_WRITER. A build that knows only SHIM_MARKER takes MARKER for a version of SQLite, and
- * reads the file without checks. No flip of one bit makes either marker a real version. */
+/* Values of the field at LAST_WRITER. A Troupe release that knows only SHIM_MARKER takes MARKER for
+ * an SQLite version, and reads the file without checks. No single bit flip turns either marker into
+ * a real version. */
 #define MARKER       0x003c5452u
 #define SHIM_MARKER  0x54525650u
 #define VERSION_MIN  3000000u
 #define VERSION_LAST 0x002fffffu
 
-/* The counts of frames in the WAL index, by their positions as words. */
+/* The positions of the frame counts in the WAL index, in 32-bit words. */
 enum wal_count {
 	WAL_COMMITTED = 4,
 	WAL_COPIED = 24,
@@ -54,35 +55,36 @@ enum file_state {
 	FILE_UNCHECKED
 };
 
-/* Lies behind the default VFS's own file, so that its other methods need no wrappers. */
+/* Stored directly after the default VFS's file struct, so unchanged methods need no wrappers. */
 struct checked_file {
 	sqlite3_io_methods methods; /* must be the first member */
 	const sqlite3_io_methods *base;
-	struct checked_file *database; /* itself, unless this is a WAL */
-	sqlite3_file *database_file;   /* the same, as SQLite has it */
+	struct checked_file *database; /* for a WAL, its database; otherwise this struct */
+	sqlite3_file *database_file;   /* SQLite's file object for `database` */
 	const char *name;
-	/* Of a database: */
+	/* Used only for a database: */
 	enum file_state state;
 	bool has_room; /* its pages have the size and the reserved bytes of a checked file */
 	bool is_shim, rejects_zeros;
 	bool is_new;       /* this connection builds the file, without a WAL */
-	int versions;      /* the descriptor of that file, or -1 */
+	int versions;      /* the descriptor of the versions file, or -1 */
 	sqlite3_file *wal; /* NULL unless it is open */
 	bool is_checkpointing;
-	int checkpoint_rc; /* SQLITE_IOERR_DATA stays, and fails all writes */
-	int read_rc;       /* of the last read that failed */
+	int checkpoint_rc; /* once it is SQLITE_IOERR_DATA, all later writes fail */
+	int read_rc;       /* the result code of the last failed read */
 	sqlite3_int64 scrub_at;
-	/* A part of the versions, or none if floors_at is -1. Other connections raise floors, so it is
-	 * kept only while this one's locks stay as they are. */
+	/* Caches one part of the versions file, unless floors_at is -1. Other connections raise
+	 * floors, so the cache is dropped whenever this connection's locks change. */
 	uint8_t floors[FLOORS_BYTES];
 	off_t floors_at;
 	bool has_new_floors;
-	/* Of a WAL: */
-	uint8_t header[FRAME_HEADER]; /* of the frame that is being written */
-	sqlite3_int64 page_at;        /* where that frame has its page; 0 once it is written */
-	sqlite3_int64 chained_to; /* the committed frames before this offset have valid checksums */
-	sqlite3_int64 summed_to;  /* the same with the open transaction; 0 if it rewrote a frame */
-	uint32_t sum[2];          /* of the frame before summed_to */
+	/* Used only for a WAL: */
+	uint8_t header[FRAME_HEADER]; /* header of the frame that is being written */
+	sqlite3_int64 page_at;        /* offset of that frame's page; 0 once it is written */
+	sqlite3_int64 chained_to;     /* committed frames before this offset have valid checksums */
+	/* like chained_to, but includes the open transaction; 0 if that rewrote a frame */
+	sqlite3_int64 summed_to;
+	uint32_t sum[2]; /* checksum of the frame before summed_to */
 };
 
 static sqlite3_vfs *base_vfs;
@@ -110,7 +112,8 @@ static void pages_add(uint32_t sum[2], const uint8_t *bytes, size_t size, bool i
 	sum[1] = second;
 }
 
-/* The checksum is never 0, so no page of zeros passes. */
+/* Computes a page's last 8 bytes. Except in the shim's format, the checksum is never 0, so a page
+ * of zeros is invalid. */
 static void pages_make_trailer(const struct checked_file *database, const uint8_t *page,
 	uint32_t number, uint32_t version, uint8_t out[SUM_SIZE])
 {
@@ -134,14 +137,15 @@ static bool pages_is_sound(
 	       !(database->rejects_zeros && memcmp(page, zeros, PS_PAGE_SIZE) == 0);
 }
 
-/* No other page can begin like the first one. */
+/* Recognizes the database's first page by its magic string, with which no other page can begin. */
 static bool pages_is_first(const uint8_t *page)
 {
 	return memcmp(page, "SQLite format 3", 16) == 0;
 }
 
 /* ---- bad sectors ---- */
-/* Probes the view's file CURRENT, which lies on the same disk. */
+/* Returns true if the disk can read the view's file CURRENT, which is on the same disk as
+ * `name`. */
 static bool pages_disk_works(const char *name)
 {
 	struct rt_errinfo ignored = {0};
@@ -152,8 +156,9 @@ static bool pages_disk_works(const char *name)
 	return works;
 }
 
-/* Reads from `file`, or from the versions if that is NULL. SQLite would report each EIO as corruption,
- * although the disk may come back. Here it is damage only if it repeats between reads that work. */
+/* Reads from `file`, or from the versions file if `file` is NULL. SQLite would report every EIO as
+ * corruption, although the disk may recover. Here EIO counts as damage only if it repeats while
+ * other reads succeed. */
 static int pages_fetch(
 	const struct checked_file *self, sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 {
@@ -213,7 +218,8 @@ static int pages_get_floor(struct checked_file *database, uint32_t number, uint3
 	return SQLITE_OK;
 }
 
-/* Must follow pages_get_floor for that page, and be followed by pages_write_floors. */
+/* Sets a page's floor to its version. Call pages_get_floor for the page before, and
+ * pages_write_floors afterwards. */
 static void pages_put_floor(struct checked_file *database, uint32_t number, const uint8_t *page)
 {
 	memcpy(database->floors + (off_t)number * 4 % FLOORS_BYTES, page + TRAILER_AT, 4);
@@ -234,21 +240,21 @@ static uint32_t pages_count_frames(sqlite3_file *file, enum wal_count which)
 	return index != NULL ? ((volatile uint32_t *)index)[which] : 0;
 }
 
-/* Counts frames from 0. */
+/* Returns the byte offset of a frame in the WAL. The first frame is number 0. */
 static sqlite3_int64 pages_frame_at(uint32_t frame)
 {
 	return WAL_HEADER + (sqlite3_int64)frame * FRAME_SIZE;
 }
 
-/* Reads a part of a WAL that must exist. */
+/* Reads bytes of the WAL that must exist, so a short read counts as damage. */
 static int pages_fetch_whole(sqlite3_file *wal, void *to, int size, sqlite3_int64 at)
 {
 	const int rc = pages_fetch(pages_file_of(wal), wal, to, size, at);
 	return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : rc;
 }
 
-/* Another salt shows a frame from before the WAL started over. Frames of an open transaction may have
- * no salt yet. */
+/* Returns false if the frame's salt differs from the WAL's, which means that the frame predates the
+ * last reset of the WAL. Frames of an open transaction may have no salt yet. */
 static bool pages_is_current(const uint8_t *header, const uint8_t *salt)
 {
 	return memcmp(header + FRAME_SALT_AT, salt, SUM_SIZE) == 0 ||
@@ -291,8 +297,9 @@ static int pages_raise_floor(struct checked_file *database, uint32_t index, cons
 	return rc;
 }
 
-/* Verifies the frames that a checkpoint covers, and makes their versions the floors, durably. SQLite
- * has synced the WAL, has copied no page yet, and has no reader of an older snapshot. */
+/* Verifies the frames that a checkpoint will copy, and durably stores their versions as the floors.
+ * At this point SQLite has synced the WAL, copied no page, and has no reader of an older
+ * snapshot. */
 static int pages_raise_floors(sqlite3_file *file)
 {
 	struct checked_file *database = pages_file_of(file);
@@ -309,7 +316,8 @@ static int pages_raise_floors(sqlite3_file *file)
 }
 
 /* ---- reading ---- */
-/* Only a version number of SQLite 3 ends the checks, so that damage to the marker does not. */
+/* Sets the file's state from its header. Checks are turned off only if the marker was replaced by
+ * an SQLite 3 version number, so a damaged marker does not disable them. */
 static void pages_note_header(struct checked_file *database, const uint8_t *page, int size)
 {
 	const uint32_t writer = pages_word(page + LAST_WRITER, true);
@@ -339,14 +347,15 @@ static int pages_read_checked(sqlite3_file *file, void *to, int size, sqlite3_in
 	const struct checked_file *self = pages_file_of(file);
 	struct checked_file *database = self->database;
 	uint8_t whole[PS_PAGE_SIZE];
-	/* Newer versions of SQLite read the start of an overflow page past their cache. */
+	/* Newer SQLite versions read just the start of an overflow page, bypassing their cache. */
 	const bool is_part = self == database && database->state == FILE_CHECKED && at > 0 &&
 			     at % PS_PAGE_SIZE == 0 && size < PS_PAGE_SIZE;
 	uint8_t *page = is_part ? whole : to;
 	const int count = is_part ? PS_PAGE_SIZE : size;
 	const int rc = pages_fetch(self, file, page, count, at);
 	if (rc != SQLITE_OK && rc != SQLITE_IOERR_SHORT_READ) {
-		/* SQLite ignores the failure of an automatic checkpoint. */
+		/* Remember the damage, because SQLite ignores the failure of an automatic
+		 * checkpoint. */
 		if (database->is_checkpointing && rc == SQLITE_IOERR_DATA) {
 			database->checkpoint_rc = rc;
 		}
@@ -355,7 +364,8 @@ static int pages_read_checked(sqlite3_file *file, void *to, int size, sqlite3_in
 	if (is_part) {
 		memcpy(to, page, (size_t)size);
 	}
-	/* A checkpoint copies pages with their checksums, so it hides no damage. */
+	/* A checkpoint's reads need no check: it copies the checksums too, and so hides no
+	 * damage. */
 	if (database->is_checkpointing && database->checkpoint_rc != SQLITE_OK) {
 		return database->checkpoint_rc;
 	}
@@ -381,8 +391,8 @@ static int pages_read(sqlite3_file *file, void *to, int size, sqlite3_int64 at)
 }
 
 /* ---- writing ---- */
-/* Continues a checksum over a frame, and puts it into the frame. A WAL has the byte order of the machine
- * that began it. */
+/* Extends the running checksum over a frame, and stores the result in the frame's header. A WAL's
+ * checksums use the byte order of the machine that created it. */
 static void pages_sum_frame(uint32_t sum[2], uint8_t frame[FRAME_SIZE])
 {
 	pages_add(sum, frame, 8, BYTE_ORDER == BIG_ENDIAN);
@@ -416,10 +426,11 @@ static int pages_chain_frames(sqlite3_file *file, sqlite3_int64 end)
 									       : SQLITE_IOERR_WRITE;
 }
 
-/* SQLite writes a frame as its header and then its page, or the page alone if the transaction has
- * written it before. It computes the frame's checksum before it hands over the page, and each such
- * checksum continues the one before. They are all computed again, or a recovery would drop the frames:
- * as they are written if that happens in order, and otherwise at the commit. */
+/* Writes a page to the WAL. SQLite writes a frame's header and then its page, or only the page if
+ * the transaction has written it before. SQLite computes the frame's checksum before this VFS
+ * stamps the page, and each checksum continues the previous one. So all checksums are recomputed,
+ * or recovery would drop the frames: at once for frames written in order, otherwise at the
+ * commit. */
 static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_int64 at)
 {
 	struct checked_file *wal = pages_file_of(file);
@@ -452,9 +463,10 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_in
 	return is_next ? SQLITE_OK : pages_chain_frames(file, end);
 }
 
-/* A frame's version is the floor plus the frame's number. It exceeds all earlier versions of the page,
- * because floors never fall, and have covered all frames when the WAL starts over. A write to a file
- * that is neither new nor in WAL mode may be rolled back, and so keeps the version. */
+/* Writes the version and checksum into a page. In the WAL, the version is the floor plus the
+ * frame's number. It exceeds all earlier versions of the page, because floors never fall, and cover
+ * all frames when the WAL is reset. A write to a file that is neither new nor in WAL mode may be
+ * rolled back, and so keeps the version. */
 static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 {
 	struct checked_file *self = pages_file_of(file), *database = self->database;
@@ -519,7 +531,7 @@ static int pages_control(sqlite3_file *file, int op, void *arg)
 	return self->base->xFileControl(file, op, arg);
 }
 
-/* The WAL index has no checksums, so the kernel must not evict it and read it back from the disk. */
+/* The WAL index has no checksums, so the kernel must not evict it and reread it from the disk. */
 static int pages_map_index(
 	sqlite3_file *file, int region, int size, int extends, volatile void **out)
 {
@@ -531,7 +543,7 @@ static int pages_map_index(
 	return rc;
 }
 
-/* Each transaction and checkpoint takes a lock, and so reads the floors again. */
+/* Drops the cached floors. Every transaction and checkpoint takes a lock, and so rereads them. */
 static int pages_lock_index(sqlite3_file *file, int first, int count, int flags)
 {
 	pages_file_of(file)->floors_at = -1;
@@ -548,7 +560,8 @@ static int pages_close(sqlite3_file *file)
 	return self->base->xClose(file);
 }
 
-/* Only a new database gets the file, because versions that begin anew would seem old. */
+/* Opens the versions file. It is created only for a new database, because in an existing database,
+ * versions that restart from zero would look old. */
 static int pages_open_versions(struct checked_file *database, const char *name, int flags)
 {
 	char *path = ps_concat(name, PS_PAGE_VERSIONS);
@@ -577,7 +590,7 @@ static int pages_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *file, in
 		.versions = -1,
 		.floors_at = -1,
 		.chained_to = WAL_HEADER};
-	self->methods.iVersion = 2; /* without memory-mapped reads */
+	self->methods.iVersion = 2; /* version 2 has no memory-mapped reads */
 	self->methods.xRead = pages_read;
 	self->methods.xWrite = pages_write;
 	self->methods.xFileControl = pages_control;

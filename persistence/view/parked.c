@@ -7,7 +7,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define SETTINGS_MAX 64u /* of a generation; there are a handful */
+#define SETTINGS_MAX 64u /* for each generation; only a handful exist */
 
 rt_err ps_view_park(
 	struct ps_view *view, const struct ps_view_parked *parked, struct rt_errinfo *info)
@@ -121,8 +121,8 @@ rt_err ps_view_parked_each(struct ps_view *view,
 
 /* ---- settings ---- */
 
-/* Settings about the generation itself stay with it. The others are copied to the one that takes
- * its place. */
+/* The settings that describe the generation itself. A swap copies all other settings to the new
+ * generation. */
 #define STAYS "'gone', 'hold', 'rebuild'"
 
 static bool parked_stays(const char *name)
@@ -145,8 +145,8 @@ rt_err ps_view_setting_put(
 	RT_TRY(ps_view_connect(view, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
 	rt_err err = ps_sql_run(view->sql, &query, info);
-	/* The check comes after the write, which waits for a swap in progress: the swap
-	 * copied the settings that were there before. */
+	/* Check for fencing after the write, because the write waits for a swap in progress, and
+	 * that swap has copied only the earlier settings. */
 	if (err == RT_OK && !parked_stays(name)) {
 		err = view->backend->check(view, info);
 	}

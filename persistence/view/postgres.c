@@ -22,13 +22,13 @@ static rt_err connect_for(struct ps_view *view, struct rt_errinfo *info)
 	return ps_postgres_connect(view->url, purpose, &view->sql, info);
 }
 
-/* Gives the lock back first: the server notices the end of a connection some time later, and the
- * next builder would find the view locked. */
+/* Releases the builder's lock before disconnecting. The server notices a closed connection only
+ * later, so the next builder would find the view still locked. */
 static void postgres_close_view(struct ps_view *view)
 {
 	if (view->sql != NULL && !view->sql->lost && view->phase != PS_PHASE_LIVE) {
 		rt_err err = ps_sql_script(view->sql, "SELECT pg_advisory_unlock_all()", NULL);
-		(void)err; /* Then the connection was lost, and with it the lock. */
+		(void)err; /* An error means that the connection was lost, and the lock with it. */
 	}
 	ps_sql_close(&view->sql);
 }
@@ -84,8 +84,8 @@ static rt_err postgres_in_catalog(struct ps_view *view,
 	return ps_sql_end(view->sql, err == RT_OK ? step(view, info) : err, info);
 }
 
-/* Points the session at the view's generation. A build does not wait for the disk: a server that
- * dies may take the last transactions back, offsets and rows together. */
+/* Points the session at the view's generation. A build commits asynchronously, so a server crash
+ * may lose the last transactions, but always offsets and rows together. */
 static rt_err postgres_set_session(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_catalog_enter(view->sql, view->name, view->generation, false, info));
@@ -121,7 +121,7 @@ static rt_err postgres_try_lock(
 				     "another instance is rebuilding the view of %s", name);
 }
 
-/* The connection holds the lock, so it is released when a builder dies. */
+/* Takes the builder's lock for the session, so that it is released if the builder dies. */
 static rt_err lock_build(struct ps_view *view, struct rt_errinfo *info)
 {
 	return postgres_try_lock(view->sql, "SELECT pg_try_advisory_lock($1)", view->name, info);
@@ -253,7 +253,7 @@ static rt_err postgres_advance(struct ps_view *view, struct rt_errinfo *info)
 	pr_buffer_clear(&shards);
 	pr_buffer_clear(&offsets);
 	pr_buffer_clear(&marks);
-	if (err == RT_E_INVAL) { /* the schema is gone: the generation was dropped */
+	if (err == RT_E_INVAL) { /* The generation's schema may have been dropped. */
 		view->sql->ops->rollback(view->sql);
 		rt_err why = postgres_check(view, info);
 		return why == RT_OK ? err : why;
@@ -280,7 +280,7 @@ static rt_err postgres_finish(struct ps_view *view, struct rt_errinfo *info)
 		view->sql, view->name, view->generation, state_words[PS_PHASE_SEALED], info);
 }
 
-/* Commits of the build did not wait for the disk. This one does, and thereby for all of them. */
+/* Seals the build with a synchronous commit, which also makes its asynchronous commits durable. */
 static rt_err postgres_seal(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_sql_script(view->sql, "SET synchronous_commit = on; BEGIN", info));
@@ -292,13 +292,14 @@ static rt_err postgres_compare_with(struct ps_view *view, uint64_t live, struct 
 	char query[PS_SCHEMA_MAX + 48];
 	snprintf(query, sizeof(query), "SELECT shard, pos FROM " PS_SCHEMA ".troupe_offsets",
 		view->name, live);
-	/* Waits for transactions that write the live generation; later ones are fenced. */
+	/* Wait for open transactions that write the live generation. Later writers are fenced. */
 	RT_TRY(ps_sql_printf(view->sql, info,
 		"LOCK TABLE " PS_SCHEMA ".troupe_offsets IN SHARE MODE", view->name, live));
 	return ps_meta_compare(view, view->sql, query, info);
 }
 
-/* Waits for transactions that write settings of the old generation; later ones are fenced. */
+/* Copies the settings to generation `to`. The lock waits for open transactions that write the
+ * settings of `from`, and later writers are fenced. */
 static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection, int64_t from,
 	int64_t to, struct rt_errinfo *info)
 {
@@ -311,7 +312,7 @@ static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection
 		&(struct ps_settings_place){sql, target}, info);
 }
 
-/* Only one generation can be live, so the old one changes its state first. */
+/* Only one generation can be live, so the old generation becomes "kept" first. */
 static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 {
 	const char *name = view->name;
@@ -361,7 +362,7 @@ static rt_err postgres_swap_back(const char *url, const char *name, struct rt_er
 	return err;
 }
 
-/* ---- sizes, and dropping what is old ---- */
+/* ---- sizes, and dropping old generations ---- */
 static bool postgres_take_size(void *arg, const struct ps_view_row *row)
 {
 	*(struct ps_view_sizes *)arg =
@@ -394,13 +395,14 @@ static rt_err postgres_sizes(
 		.count = 2,
 		.each = postgres_take_size,
 		.arg = out};
-	/* Measuring locks each table, and the projection must not wait for a lock on an old one. */
+	/* Measuring locks each table. The short timeout keeps the projection from waiting for a
+	 * lock on an old generation's table. */
 	rt_err err = ps_sql_script(view->sql, "BEGIN; SET LOCAL lock_timeout = 100", info);
 	return ps_sql_end(
 		view->sql, err == RT_OK ? ps_sql_run(view->sql, &query, info) : err, info);
 }
 
-/* Drops the generations of a slot that are not live; with_live: all of them. */
+/* Drops a slot's generations. The live generation is dropped only if with_live is true. */
 static rt_err postgres_drop_states(
 	struct ps_sql *sql, const char *name, bool with_live, struct rt_errinfo *info)
 {
@@ -449,7 +451,7 @@ static rt_err begin_reading(
 		timeout_ms, reader->name, reader->generation);
 }
 
-/* The live generation is part of the snapshot. */
+/* Points the reader at the generation that is live within its snapshot. */
 static rt_err postgres_follow(struct ps_view_reader *reader, struct rt_errinfo *info)
 {
 	int64_t live = 0;
@@ -487,8 +489,8 @@ static rt_err postgres_snapshot(
 		err = postgres_follow(reader, info);
 	}
 	if (err != RT_OK) {
-		/* If the connection died while it was idle, the caller asks again over a new
-		 * one. */
+		/* The connection may have died while idle. RT_E_AGAIN makes the caller retry on a
+		 * new connection. */
 		bool lost = reader->sql->lost;
 		postgres_release_reader(reader);
 		return lost ? RT_E_AGAIN : err;

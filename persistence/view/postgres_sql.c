@@ -13,9 +13,9 @@
 #define STATEMENTS     64u
 #define PARAMETERS_MAX 64u
 #define COLUMNS_MAX    256
-#define ROWS_DRAINED   1000 /* unwanted rows that are read before closing the connection */
+#define ROWS_DRAINED   1000 /* unwanted rows to read at most; then the connection is closed */
 
-/* From pg_type, the same in every server. */
+/* Type OIDs from pg_type, which are the same in every server. */
 #define OID_BOOL    16u
 #define OID_BYTEA   17u
 #define OID_INT8    20u
@@ -34,7 +34,7 @@ const struct ps_postgres_type ps_postgres_types[5] = {
 };
 
 struct statement {
-	uint64_t hash; /* of text and types; 0: free */
+	uint64_t hash; /* of the text and the parameter types; 0 if the entry is free */
 	char *text;
 	int count;
 	Oid types[PARAMETERS_MAX];
@@ -43,9 +43,9 @@ struct statement {
 struct postgres {
 	struct ps_sql sql;
 	PGconn *conn;
-	uint32_t next; /* statement to be replaced */
+	uint32_t next; /* selects the cached statement to evict next */
 	struct statement statements[STATEMENTS];
-	uint8_t *scratch; /* blobs of a row */
+	uint8_t *scratch; /* holds the decoded blobs of the current row */
 	size_t scratch_size;
 };
 
@@ -56,7 +56,7 @@ static struct postgres *postgres_sql_from(struct ps_sql *sql)
 
 /* ---- errors ---- */
 static const struct {
-	const char *state; /* SQLSTATE, or the class that it begins with */
+	const char *state; /* an SQLSTATE, or a prefix such as its class */
 	rt_err err;
 } states[] = {{"57014", RT_E_TIMEOUT}, {"55P03", RT_E_AGAIN}, {"40", RT_E_AGAIN},
 	{"53100", RT_E_NOSPACE}, {"53200", RT_E_NOMEM}, {"53", RT_E_UNAVAILABLE}, {"57P", RT_E_IO},
@@ -73,7 +73,7 @@ static rt_err postgres_sql_code_of(const char *state)
 	return RT_E_INVAL;
 }
 
-/* libpq's messages have several lines, of which the first is the summary. */
+/* Puts the first line of a libpq message, which is its summary, into `info`. */
 static rt_err postgres_sql_tell(struct rt_errinfo *info, rt_err err, const char *message)
 {
 	size_t length = strcspn(message, "\n");
@@ -235,7 +235,8 @@ static struct troupe_value postgres_sql_blob(
 	return troupe_bytes(TROUPE_BLOB, at, size);
 }
 
-/* A sum of BIGINT is a NUMERIC: whole numbers stay so. False: it has more than 64 bits. */
+/* Parses a NUMERIC, which is also the type of a sum of BIGINTs. A whole number becomes an integer.
+ * Returns false if that integer needs more than 64 bits. */
 static bool postgres_sql_numeric(const char *text, struct troupe_value *out)
 {
 	if (strpbrk(text, ".eENI") != NULL) {
@@ -282,7 +283,7 @@ static struct troupe_value postgres_sql_cell(
 	case OID_FLOAT8:
 		return troupe_real(strtod(text, NULL));
 	case OID_NUMERIC:
-		(void)postgres_sql_numeric(text, &number); /* was checked */
+		(void)postgres_sql_numeric(text, &number); /* check_sums has checked the range */
 		return number;
 	case OID_BYTEA:
 		return postgres_sql_blob(postgres, text, used);
@@ -318,8 +319,8 @@ static bool postgres_sql_give_row(
 	return query->each(query->arg, &row);
 }
 
-/* Takes every result of the statement. When many rows are left that the caller does not want, the
- * connection is closed: a request to cancel could reach the next statement instead. */
+/* Reads all results of the statement. If many unwanted rows remain, the connection is closed. A
+ * cancel request is not used, because it could hit the next statement instead. */
 rt_err ps_postgres_take(struct ps_sql *sql, struct ps_sql_query *query, struct rt_errinfo *info)
 {
 	struct postgres *postgres = postgres_sql_from(sql);
@@ -470,7 +471,8 @@ static rt_err check_server(struct postgres *postgres, struct rt_errinfo *info)
 			"PostgreSQL: database %s uses %s, but its encoding must be UTF8",
 			PQdb(postgres->conn), encoding == NULL ? "an unknown encoding" : encoding);
 	}
-	/* A process that was stopped within a transaction holds its rows no longer than this. */
+	/* The idle timeout limits how long a process that hangs in a transaction keeps its
+	 * locks. */
 	return postgres_sql_script(&postgres->sql,
 		"SET client_min_messages = warning; SET bytea_output = hex; "
 		"SET extra_float_digits = 1; SET idle_in_transaction_session_timeout = 60000; "
@@ -478,8 +480,8 @@ static rt_err check_server(struct postgres *postgres, struct rt_errinfo *info)
 		info);
 }
 
-/* A password with an @ or a / that is not encoded ends early, and the rest of it is taken for a
- * host, a port or a database. */
+/* Detects a password with an unescaped @ or /. libpq ends the password there, and takes the rest
+ * for a host, a port or a database. */
 static bool is_split_wrongly(const char *url, const PQconninfoOption *option)
 {
 	const char *authority = strstr(url, "://") + 3;

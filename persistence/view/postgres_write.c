@@ -6,10 +6,10 @@
 #include "proto/json.h"
 #include "runtime/base/assert.h"
 
-#define ROWS_MAX    5000u /* of a statement */
+#define ROWS_MAX    5000u /* the most rows in one statement */
 #define COLUMNS_MAX 64u
 #define BYTES_MAX   ((size_t)1 << 30)
-#define PIECE_BYTES ((size_t)64 << 10) /* of a COPY */
+#define PIECE_BYTES ((size_t)64 << 10) /* COPY data is sent in pieces of this size */
 
 static void postgres_bulk_put_u32(struct pr_buffer *out, uint32_t value)
 {
@@ -17,8 +17,8 @@ static void postgres_bulk_put_u32(struct pr_buffer *out, uint32_t value)
 	pr_buffer_add(out, (const char *)&value, sizeof(value));
 }
 
-/* array_recv of the server: dimensions, has nulls, type of the elements; size and first index of
- * the dimension. */
+/* Writes an array header as the server's array_recv expects it: the number of dimensions, a
+ * has-nulls flag, the element type, and the dimension's size and first index. */
 static void put_head(struct pr_buffer *out, enum troupe_value_type type, size_t count)
 {
 	postgres_bulk_put_u32(out, 1);
@@ -81,7 +81,7 @@ static void postgres_bulk_put_row(
 static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_write_set_row *const *rows,
 	size_t count, struct rt_errinfo *info)
 {
-	/* Signature, no flags, no extension; the end is a row of -1 columns. */
+	/* The header is the signature, no flags and no extension. The trailer is -1 columns. */
 	static const char head[19] = "PGCOPY\n\377\r\n";
 	static const char tail[2] = {'\377', '\377'};
 	struct pr_buffer piece = {.limit = BYTES_MAX};
@@ -105,7 +105,7 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_write_se
 	return err;
 }
 
-/* The next arrays are made while the server works on the ones before. */
+/* The arrays for the next statement are built while the server runs the previous statement. */
 rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
 	struct ps_write_set_row *const *rows, size_t count, struct rt_errinfo *info)
 {

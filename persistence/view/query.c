@@ -89,7 +89,7 @@ void ps_view_reader_close(struct ps_view_reader *reader)
 }
 
 /* Opens a snapshot, and reads its position. That read also keeps the generation's tables from being
- * dropped. Until then two rebuilds may drop the generation that was just live, hence the
+ * dropped. Before the read, two quick rebuilds may drop the chosen generation, hence the
  * retries. */
 static rt_err view_query_snapshot(struct ps_view_reader *reader, uint32_t timeout_ms,
 	const struct ps_view_position *position, struct rt_errinfo *info)

@@ -8,7 +8,7 @@
 #include "proto/json.h"
 #include "runtime/base/assert.h"
 
-/* Text of PostgreSQL is compared byte by byte as in SQLite. */
+/* COLLATE "C" makes PostgreSQL compare text byte by byte, as SQLite does. */
 static const char *const type_words[2][5] = {
 	[PS_SQLITE] = {[TROUPE_INTEGER] = "INTEGER",
 		[TROUPE_REAL] = "REAL",
@@ -60,7 +60,7 @@ char *ps_schema_expand(enum ps_dialect dialect, const char *text)
 	return schema_take(&out);
 }
 
-/* "a", "b": the names of the first count columns. */
+/* Appends the quoted names of the first `count` columns, separated by commas. */
 static void schema_list(struct pr_buffer *out, const struct ps_view_table *table, uint32_t count)
 {
 	for (uint32_t i = 0; i < count; i++) {
@@ -107,7 +107,7 @@ static void create_indexes(struct pr_buffer *out, const struct ps_view_table *ta
 	}
 }
 
-/* What the column becomes when the row is there: t is the table, excluded the new row. */
+/* Appends an upsert's assignment for one column. `t` is the table, and "excluded" the new row. */
 static void schema_rule(
 	struct pr_buffer *out, const char *t, const struct troupe_column *column, bool whole)
 {

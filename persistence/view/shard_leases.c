@@ -16,9 +16,9 @@ enum owner {
 
 struct share {
 	struct ps_view *view;
-	uint32_t live;  /* instances */
-	uint32_t index; /* of this one among them, by name */
-	uint32_t mine;  /* shards */
+	uint32_t live;  /* the number of live instances */
+	uint32_t index; /* this instance's rank among them, sorted by name */
+	uint32_t mine;  /* the number of shards that this instance owns */
 	enum owner *owners;
 	struct rt_errinfo *info;
 };
@@ -29,8 +29,8 @@ static rt_err share_run(
 	return ps_sql_change(share->view->sql, text, values, count, share->info);
 }
 
-/* Notes that this instance lives, and removes those that are gone. In a database without a lock for
- * this (SQLite) there can be no other instance, so all others go. */
+/* Renews this instance's heartbeat, and deletes the instances that have expired. SQLite (ops->lock
+ * is NULL) allows only one instance, so there all other instances are deleted. */
 static rt_err share_see(struct share *share, uint32_t ttl_ms)
 {
 	const struct ps_sql_ops *ops = share->view->sql->ops;
@@ -102,8 +102,9 @@ static rt_err share_give(struct share *share, uint32_t shard, bool to_me)
 	return err;
 }
 
-/* Quotas differ by one at most and add up to all shards, so that what one gives up another takes:
- * after everybody has called twice nothing moves any more. */
+/* Releases or takes shards until this instance has its quota. Quotas differ by at most one and add
+ * up to the shard count, so each released shard is taken by another instance. The assignment is
+ * stable once every instance has called twice. */
 static rt_err share_divide(struct share *share)
 {
 	uint32_t count = share->view->shard_count;

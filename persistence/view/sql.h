@@ -45,7 +45,7 @@ struct ps_sql {
 	const struct ps_sql_ops *ops;
 	bool lost;
 	bool blameless; /* true if the last failure was not caused by the values in a row */
-	struct rt_errinfo *damage; /* SQLite only: if not NULL, gets each RT_E_CORRUPT */
+	struct rt_errinfo *damage; /* SQLite only: if not NULL, receives each RT_E_CORRUPT error */
 };
 
 static inline rt_err ps_sql_run(

@@ -45,9 +45,9 @@ static rt_err sqlite_connect(
 	return rt_errinfo_set(info, err, "%s", why.text);
 }
 
-/* A program without checksums gives itself away by writing the first page (page_checksums.h), as
- * each change of the schema does. These triggers make it do so when it changes a row that an older
- * Troupe changes before any other: they allocate pages, which the first page counts. */
+/* A writer without checksums is detected when it writes the first page (page_checksums.h), as every
+ * schema change does. These triggers force that write when it changes any of the rows that an older
+ * Troupe changes first: they allocate pages, and the first page holds the page count. */
 static rt_err sqlite_add_triggers(struct ps_sql *sql, struct rt_errinfo *info)
 {
 	static const char *const changes[] = {"INSERT ON troupe_view", "UPDATE ON troupe_view",
@@ -63,7 +63,7 @@ static rt_err sqlite_add_triggers(struct ps_sql *sql, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* build-<generation>.db with empty tables. */
+/* Creates build-<generation>.db with empty tables. */
 static rt_err make_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_view_file_remove(view->dir, "build", view->generation, info));
@@ -75,7 +75,7 @@ static rt_err make_file(struct ps_view *view, struct rt_errinfo *info)
 		view->sql, err == RT_OK ? sqlite_add_triggers(view->sql, info) : err, info);
 }
 
-/* The building file becomes one that survives a crash and that others can read. */
+/* Turns the build's file into a crash-safe file that other connections can read. */
 static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = ps_sql_script(view->sql, "PRAGMA journal_mode=DELETE", info);
@@ -85,8 +85,8 @@ static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 	return sqlite_connect(view, PS_SQLITE_WRITE, info);
 }
 
-/* CURRENT is missing: takes the generation that was complete when it got lost, or makes the first
- * one. */
+/* Recreates a missing CURRENT. It names the newest sealed generation that was not rejected, or else
+ * a new, empty generation. */
 static rt_err make_current(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
@@ -158,7 +158,8 @@ static rt_err sqlite_drop_kept(const char *dir, struct ps_current *current, stru
 	return err;
 }
 
-/* A sealed generation that was not swapped in yet; false when it is of another declaration. */
+/* Resumes a sealed generation that was not swapped in yet. If the generation is unreadable or has
+ * another declaration, deletes it and sets *out_resumed to false. */
 static rt_err sqlite_resume(struct ps_view *view, bool *out_resumed, struct rt_errinfo *info)
 {
 	rt_err err = sqlite_connect(view, PS_SQLITE_WRITE, info);
@@ -187,13 +188,13 @@ static rt_err build_next(
 	return resumed ? RT_OK : make_file(view, info);
 }
 
-/* An unfinished one keeps its number, so that two builders meet at its lock. */
+/* Starts a build. An unfinished generation keeps its number, so builders contend for one lock. */
 static rt_err build_live(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
 	struct ps_view_files found;
 	rt_err err = ps_current_read(view->dir, current, info);
 	if (err == RT_E_CORRUPT && view->repairs) {
-		/* The newest sealed generation that no swap-back has rejected is then resumed. */
+		/* The build then resumes the newest sealed generation that was not rejected. */
 		*current = (struct ps_current){0};
 		err = ps_file_remove(view->dir, "CURRENT", info);
 	}
@@ -322,7 +323,7 @@ static rt_err sqlite_swap_back(const char *url, const char *name, struct rt_erri
 	return err;
 }
 
-/* ---- sizes, and dropping what is old ---- */
+/* ---- sizes, and dropping old generations ---- */
 static rt_err sqlite_sizes(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info)
 {
 	struct ps_current current;
@@ -342,7 +343,8 @@ static rt_err sqlite_sizes(struct ps_view *view, struct ps_view_sizes *out, stru
 	return RT_OK;
 }
 
-/* A builder holds the lock of the highest generation, or of the unfinished one. */
+/* Drops all generations but the live one, unless a build is running. A builder holds the lock of
+ * the unfinished generation, or else of the highest generation. */
 static rt_err sqlite_drop_unused(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
@@ -363,7 +365,8 @@ static rt_err sqlite_drop_old(struct ps_view *view, struct rt_errinfo *info)
 	return in_directory(view, sqlite_drop_unused, info);
 }
 
-/* The lock files stay, so that an instance which opens the slot meanwhile waits for this. */
+/* Deletes a slot's generations. The lock files stay, so that an instance which opens the slot
+ * meanwhile waits until the deletion is complete. */
 static rt_err sqlite_empty_slot(const char *dir, struct rt_errinfo *info)
 {
 	struct ps_current current;
@@ -384,7 +387,7 @@ static rt_err sqlite_drop_slot(struct ps_view *view, const char *name, struct rt
 	return err;
 }
 
-/* ---- a handle's life ---- */
+/* ---- reopening, closing and fencing ---- */
 static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 {
 	if (view->phase == PS_PHASE_BUILDING) {
@@ -471,8 +474,8 @@ rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *inf
 }
 
 /* ---- reading ---- */
-/* The stamp is taken before CURRENT is read: if it changes in between, the next query reads it
- * again. */
+/* Connects the reader to the live generation. The stamp is taken before CURRENT is read, so if
+ * CURRENT changes in between, the next query reads it again. */
 static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *info)
 {
 	struct ps_current current;
@@ -491,7 +494,7 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 		sqlite_open_file(reader->dir, current.live, PS_SQLITE_READ, &reader->sql, info);
 	reader->generation = current.live;
 	reader->stamp = stamp;
-	/* After a swap, the file may have been removed before it was opened, or meanwhile. */
+	/* A concurrent swap may have removed the file before or during the open. */
 	bool swapped = err != RT_OK && ps_current_stamp(reader->dir) != stamp;
 	reader->lacks_file = err == RT_E_NOTFOUND && !swapped;
 	return err == RT_E_NOTFOUND || swapped ? RT_E_AGAIN : err;

@@ -20,8 +20,8 @@ enum ps_sqlite_mode {
  * it is missing and the mode is not PS_SQLITE_BUILD. */
 rt_err ps_sqlite_open(
 	const char *path, enum ps_sqlite_mode mode, struct ps_sql **out, struct rt_errinfo *info);
-/* Allows only read-only statements from now on, and interrupts them at the deadline, which is by
- * rt_clock_now_ns. A deadline of 0 lifts both restrictions. */
+/* Allows only read-only statements from now on, and interrupts them when rt_clock_now_ns passes the
+ * deadline. A deadline of 0 lifts both restrictions. */
 void ps_sqlite_restrict(struct ps_sql *sql, uint64_t deadline_ns);
 /* Reads all used pages of a file. Returns RT_E_CORRUPT if it is damaged or missing. *out_checked
  * says whether its pages have checksums. */
@@ -55,8 +55,8 @@ rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t
 	struct rt_errinfo *info);
 rt_err ps_view_file_remove(
 	const char *dir, const char *kind, uint64_t generation, struct rt_errinfo *info);
-/* Before a swap-back to `next`, marks only its kept generation as rejected. That generation is then
- * not taken for the live one if CURRENT is lost. */
+/* Prepares a swap-back to `next`: flags next->kept as rejected, and clears that flag of next->live.
+ * A rejected generation is not chosen as the live generation if CURRENT is lost. */
 rt_err ps_view_file_reject(const char *dir, const struct ps_current *next, struct rt_errinfo *info);
 /* Syncs build-<n>.db, which must be closed, and durably renames it to view-<n>.db. */
 rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo *info);

@@ -91,7 +91,7 @@ rt_err ps_current_write(const char *dir, const struct ps_current *current, struc
 	return ps_file_write(dir, "CURRENT", text, info);
 }
 
-/* Each rename brings another file: its number and time tell them apart without reading it. */
+/* Hashes the inode and modification time, so a replaced CURRENT is detected without reading it. */
 uint64_t ps_current_stamp(const char *dir)
 {
 	struct stat info;
@@ -107,7 +107,8 @@ uint64_t ps_current_stamp(const char *dir)
 }
 
 /* ---- files of generations ---- */
-/* "view-12.db": 12, and so is "view-12.db-versions" if `has_companions`; anything else: 0. */
+/* Returns the generation in a file name: 12 for "view-12.db", and with `has_companions` also for
+ * names such as "view-12.db-versions". Returns 0 for any other name. */
 static uint64_t sqlite_files_number_of(const char *name, const char *kind, bool has_companions)
 {
 	size_t length = strlen(kind);
@@ -124,8 +125,8 @@ static uint64_t sqlite_files_number_of(const char *name, const char *kind, bool 
 rt_err ps_view_file_remove(
 	const char *dir, const char *kind, uint64_t generation, struct rt_errinfo *info)
 {
-	/* The log goes first: a database without its log is older, a log without its database
-	 * would be played into the next one of that name. */
+	/* Remove the WAL first. A database without its WAL is merely older, but a leftover WAL
+	 * would be replayed into the next database with that name. */
 	static const char *const ends[] = {
 		"-wal", "-shm", "-journal", PS_PAGE_VERSIONS, "", REJECTED};
 	char *path = ps_view_file(dir, kind, generation);
@@ -161,15 +162,15 @@ static bool sqlite_files_is_rejected(const char *dir, uint64_t generation)
 /* Iterates over the generations' database files in a directory. */
 struct listing {
 	uv_fs_t scan;
-	const char *kind; /* of the current file: "view" or "build" */
-	uint64_t number;  /* of the current file's generation */
+	const char *kind; /* the current file's prefix: "view" or "build" */
+	uint64_t number;  /* the current file's generation */
 };
 
 /* Starts a listing. After RT_OK the caller must call uv_fs_req_cleanup on its `scan`. */
 static rt_err listing_open(struct listing *list, const char *dir, struct rt_errinfo *info)
 {
-	/* Not opendir: ThreadSanitizer sees its descriptor closed but not opened, and reports a
-	 * race with the previous user of that descriptor. */
+	/* opendir is avoided because ThreadSanitizer sees its descriptor closed but not opened, and
+	 * reports a race with the previous user of that descriptor. */
 	int code = uv_fs_scandir(NULL, &list->scan, dir, 0, NULL);
 	return code < 0 ? ps_file_failed(info, "read directory", dir, code) : RT_OK;
 }

@@ -21,7 +21,7 @@
 #define STATEMENTS     64u
 #define BUSY_MS        5000
 #define COLUMNS_MAX    256
-#define PROGRESS_STEPS 2000 /* of the virtual machine between looks at the clock */
+#define PROGRESS_STEPS 2000 /* SQLite virtual machine steps between deadline checks */
 
 struct statement {
 	uint64_t hash;
@@ -34,9 +34,9 @@ struct sqlite {
 	sqlite3 *db;
 	char *path;
 	bool guarded;
-	bool lacks_blobs; /* of a reader: no table of the projection has a BLOB column */
+	bool lacks_blobs; /* for a reader: true if no projection table has a BLOB column */
 	uint64_t deadline_ns;
-	uint32_t next; /* statement to be replaced */
+	uint32_t next; /* selects the cached statement to evict next */
 	struct statement statements[STATEMENTS];
 };
 
@@ -86,7 +86,8 @@ static bool sqlite_sql_is_of_rows(int rc)
 	       code == SQLITE_RANGE;
 }
 
-/* The file is named where it is to blame. */
+/* Maps an SQLite error to an rt_err. The message names the file unless the statement is at
+ * fault. */
 static rt_err sqlite_sql_failed(struct sqlite *sqlite, int rc, struct rt_errinfo *info)
 {
 	rt_err err = sqlite_sql_code_of(sqlite, rc);
@@ -187,7 +188,7 @@ static int bind_value(sqlite3_stmt *stmt, int at, const struct troupe_value *val
 	return sqlite3_bind_null(stmt, at);
 }
 
-/* To SQLite "$1" is a name; it counts parameters by their first appearance. */
+/* Binds by name, because SQLite treats "$1" as a name, and numbers names by first appearance. */
 static rt_err bind_all(struct sqlite *sqlite, sqlite3_stmt *stmt, const struct ps_sql_query *query,
 	struct rt_errinfo *info)
 {
@@ -351,7 +352,7 @@ static const struct ps_sql_ops ops = {
 	.close = sqlite_sql_close,
 };
 
-/* ---- guarded ---- */
+/* ---- restricting queries ---- */
 static int sqlite_sql_authorize(
 	void *arg, int action, const char *a, const char *b, const char *c, const char *d)
 {
@@ -405,7 +406,7 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 	(void)ps_pages_take_failure(sqlite->db);
 	RT_TRY(ps_sql_ask_text(&sqlite->sql, "PRAGMA quick_check(1)", NULL, &result, info));
 	const char *text = result != NULL ? result : "";
-	/* The text does not always say why a page could not be read. */
+	/* quick_check's text does not always say why a page could not be read. */
 	const int failure = ps_pages_take_failure(sqlite->db);
 	if (failure == SQLITE_IOERR_DATA) {
 		text = "checksum mismatch in a page";
@@ -432,8 +433,8 @@ static rt_err sqlite_sql_find_blobs(struct sqlite *sqlite, struct rt_errinfo *in
 	return RT_OK;
 }
 
-/* A build can roll back, since its journal is in memory, but a crash leaves the file unreadable.
- * Its large page cache is for random keys. */
+/* A build can roll back, since SQLite keeps its rollback log in memory, but a crash leaves the file
+ * unreadable. A build has a large page cache, because keys arrive in random order. */
 static const char build_set_up[] =
 	"PRAGMA journal_mode=MEMORY; PRAGMA synchronous=OFF; PRAGMA locking_mode=EXCLUSIVE; "
 	"PRAGMA application_id=1414682192; PRAGMA user_version=1";
@@ -452,7 +453,7 @@ static const uint32_t cache_bytes[] = {
 
 static rt_err size_cache(struct sqlite *sqlite, enum ps_sqlite_mode mode, struct rt_errinfo *info)
 {
-	/* The limit is for all databases together. Above it, each reuses its oldest pages. */
+	/* The limit covers all databases together. Above it, each cache reuses its oldest pages. */
 	(void)sqlite3_soft_heap_limit64((sqlite3_int64)rt_budget(RT_BUDGET_VIEWS));
 	unsigned long long kib = rt_memory_share(cache_bytes[mode]) / 1024;
 	return cache_bytes[mode] == 0
@@ -465,7 +466,7 @@ static rt_err sqlite_sql_configure(
 {
 	sqlite3_extended_result_codes(sqlite->db, 1);
 	sqlite3_busy_timeout(sqlite->db, BUSY_MS);
-	/* Else a column that is not there is a text of that name. */
+	/* Otherwise SQLite would read the quoted name of a missing column as a string literal. */
 	sqlite3_db_config(sqlite->db, SQLITE_DBCONFIG_DQS_DML, 0, NULL);
 	sqlite3_db_config(sqlite->db, SQLITE_DBCONFIG_DQS_DDL, 0, NULL);
 	if (mode == PS_SQLITE_READ) {
@@ -542,7 +543,7 @@ bool ps_sqlite_scrub(struct ps_sql *sql, uint32_t pages)
 	if (ps_exists(sqlite->path) && ps_pages_scrub(sqlite->db, pages)) {
 		return true;
 	}
-	/* The page may be free, or be another program's. */
+	/* Verify the used pages: the bad page may be free, or written by another program. */
 	if (ps_sqlite_verify(sqlite->path, &checked, &info) == RT_E_CORRUPT) {
 		rt_errinfo_set(sql->damage, RT_E_CORRUPT, "%s", info.text);
 	}

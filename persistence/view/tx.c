@@ -32,7 +32,7 @@ static bool no_memory(struct troupe_tx *tx)
 	return false;
 }
 
-/* NULL: the value can be stored in the column. */
+/* Returns why the value cannot be stored in the column, or NULL if it can. */
 static const char *value_fault(const struct troupe_column *column, const struct troupe_value *value)
 {
 	if (value->type == TROUPE_NULL) {
@@ -51,7 +51,8 @@ static const char *value_fault(const struct troupe_column *column, const struct 
 	return NULL;
 }
 
-/* The table, when the first count values fit its columns; NULL after a failure. */
+/* Checks the values against a table's columns, or only against its key if key_only is true. Returns
+ * the table, or NULL if the transaction has failed. */
 static const struct ps_view_table *tx_checked(
 	struct troupe_tx *tx, uint32_t index, const struct troupe_value *values, bool key_only)
 {
@@ -150,7 +151,7 @@ bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_
 	return true;
 }
 
-/* The database's row, into the write set's: what was put in this transaction is merged into it. */
+/* Loads the database's row into `row`, and merges the transaction's earlier puts into it. */
 static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set_row *row)
 {
 	const struct ps_view_table *table = &tx->schema->tables[index];

@@ -242,7 +242,7 @@ rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info)
 	return view->in_db ? RT_OK : ps_sql_end(view->sql, err, info);
 }
 
-/* The row that project() asks for. */
+/* Receives the row that view_load reads for a projection's troupe_tx_get. */
 struct wanted {
 	struct ps_view *view;
 	struct troupe_value *values;
@@ -283,7 +283,8 @@ static rt_err view_load(void *arg, uint32_t index, const struct troupe_value *ke
 	return RT_OK;
 }
 
-/* Values were validated before, so only a sum can still be too large for the database. */
+/* Adds the table's name to a write error. Values are validated, so only a sum can be out of
+ * range. */
 static rt_err tell_table(const struct ps_view_table *table, rt_err err, struct rt_errinfo *info)
 {
 	bool sum = info != NULL && (strstr(info->text, "out of range") != NULL ||
@@ -319,8 +320,8 @@ rt_err ps_view_classify_error(const struct ps_view *view, rt_err err)
 	return err == RT_E_INVAL && view->sql->blameless ? RT_E_UNAVAILABLE : err;
 }
 
-/* Writes offsets first: an instance that is fenced finds out before it waits for rows that another
- * one has locked. */
+/* Writes the offsets first, so that a fenced instance fails before it waits for rows that another
+ * instance has locked. */
 static rt_err view_write_all(struct ps_view *view, struct rt_errinfo *info)
 {
 	if (view->tx.failed) {
@@ -358,7 +359,7 @@ rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info)
 	}
 	if (err == RT_OK && view->forgets && view->sql->ops->purge != NULL) {
 		const rt_err purged = ps_sql_script(view->sql, view->sql->ops->purge, NULL);
-		view->forgets = purged != RT_OK; /* The next commit tries again. */
+		view->forgets = purged != RT_OK; /* On failure, the next commit retries. */
 	}
 	err = failed ? err : ps_view_classify_error(view, err);
 	view_end(view);
@@ -374,7 +375,7 @@ void ps_view_rollback(struct ps_view *view)
 	view_end(view);
 }
 
-/* Sets the offsets, and clears the tables with what was parked. */
+/* Sets the offsets. With clear_tables, also deletes all rows and parked events. */
 static rt_err view_reset(
 	struct ps_view *view, const uint64_t *offsets, bool clear_tables, struct rt_errinfo *info)
 {

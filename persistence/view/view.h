@@ -48,7 +48,7 @@ struct ps_view_options {
 	/* For a build: the live generation that it is meant to replace; 0 for any. */
 	uint64_t instead_of;
 	uint32_t slot; /* the slot to use, below PS_VIEW_SLOTS */
-	/* For a build: the live generation is damaged, so the file that names it may be, too. */
+	/* For a build: true if the live generation is damaged, so CURRENT may be damaged too. */
 	bool repairs;
 };
 
@@ -92,18 +92,19 @@ RT_NODISCARD rt_err ps_view_build(
 /* Closes the view, and rolls back an open transaction. Does nothing if view is NULL. */
 void ps_view_close(struct ps_view *view);
 uint64_t ps_view_generation(const struct ps_view *view);
-/* Returns when the generation was created, in Unix milliseconds; 0 if an older version did that. */
+/* Returns the generation's creation time in Unix ms, or 0 if an older Troupe created it. */
 uint64_t ps_view_created_ms(const struct ps_view *view);
 
 /* ---- damage, in SQLite ---- */
-/* Returns the last damage that the handle has met in its file: the code RT_E_CORRUPT, and a text
- * that names the file. The code is RT_OK if there was none. */
+/* Returns the last damage that the handle has found in its file: the code RT_E_CORRUPT, and a text
+ * that names the file. The code is RT_OK if no damage was found. */
 const struct rt_errinfo *ps_view_damage(const struct ps_view *view);
-/* Verifies the checksums of the live generation's next `pages` pages. Call it outside a transaction.
- * If one fails, the function reads the whole file to see whether that is damage, and returns false. */
+/* Verifies the checksums of the live generation's next `pages` pages. Call it outside a
+ * transaction. If a checksum fails, verifies the whole file to confirm the damage, and returns
+ * false. */
 bool ps_view_scrub(struct ps_view *view, uint32_t pages);
 /* Reads the whole live generation in `dir`, which is DIR/NAME. Returns RT_E_CORRUPT if it is
- * damaged, and RT_E_NOTFOUND if there is none. *out_checked says whether its pages have checksums. */
+ * damaged, and RT_E_NOTFOUND if none exists. *out_checked is true if its pages have checksums. */
 RT_NODISCARD rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *info);
 
 /* ---- writing ---- */
@@ -181,15 +182,15 @@ struct ps_view_sizes {
 };
 RT_NODISCARD rt_err ps_view_sizes(
 	struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
-/* Drops the kept generation and what an aborted build has left. RT_E_AGAIN: an instance is
- * building. Call it outside a transaction, on the live generation. */
+/* Drops the kept generation, and the remains of an aborted build. Returns RT_E_AGAIN if an instance
+ * is building. Call it outside a transaction, on the live generation. */
 RT_NODISCARD rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info);
-/* Drops all generations of another slot. The caller has seen that no instance uses that slot. */
+/* Drops all generations of another slot. The caller must have checked that no instance uses it. */
 RT_NODISCARD rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info);
 
 /* ---- the owner of a generation ---- */
-/* The owner is a text that this module stores with a generation and does not interpret. *out is
- * malloc'd, and "" if none was stored. */
+/* Reads the generation's owner, a text that this module stores but does not interpret. *out is
+ * malloc'd, and "" if no owner was stored. */
 RT_NODISCARD rt_err ps_view_owner_get(struct ps_view *view, char **out, struct rt_errinfo *info);
 /* Compare-and-set: stores `owner` if the stored owner equals `expected`, or if `expected` is NULL.
  * Otherwise returns RT_E_FENCED. */
@@ -243,12 +244,13 @@ RT_NODISCARD rt_err ps_view_park(
 	struct ps_view *view, const struct ps_view_parked *parked, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_view_unpark(
 	struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index);
-/* Drops an entity's parked event `seq`, or with 0 all of them, in the open transaction. Parked
- * notices stay. The commit then also clears old pages out of SQLite's write-ahead log, unless a query is reading them. */
+/* Drops an entity's parked event `seq`, or all its parked events if seq is 0, in the open
+ * transaction. Parked $Deleted and $Changed notices stay. The commit then also clears old pages out
+ * of SQLite's write-ahead log, unless a query is reading them. */
 RT_NODISCARD rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id,
 	uint64_t seq, struct rt_errinfo *info);
-/* Records in the open transaction that the generation goes on without the notice of a removal, and
- * so may keep removed data. The record stays until a reset empties the tables. */
+/* Records in the open transaction that the generation has skipped a $Deleted or $Changed notice,
+ * and so may keep removed data. The flag stays until a reset empties the tables. */
 RT_NODISCARD rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info);
 /* Passes each parked event to `each`, ordered by shard, offset and index. The event is borrowed for
@@ -258,8 +260,8 @@ RT_NODISCARD rt_err ps_view_parked_each(struct ps_view *view,
 	struct rt_errinfo *info);
 /* Store and read short named settings, such as "paused", each in its own transaction. Putting NULL
  * removes a setting. ps_view_setting_get returns a string that the caller frees, or NULL if it is
- * unset. Settings carry over to the generation that replaces this one; after that, RT_E_FENCED is
- * returned. */
+ * unset. A swap copies settings to the new generation, and later puts to the old generation return
+ * RT_E_FENCED. */
 RT_NODISCARD rt_err ps_view_setting_put(
 	struct ps_view *view, const char *name, const char *value, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_view_setting_get(

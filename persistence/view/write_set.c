@@ -11,9 +11,11 @@
 #include "runtime/base/hash.h"
 
 #define SLOTS_FIRST 64u
-#define SLOTS_KEPT  65536u /* a bigger table is given back after its transaction */
+#define SLOTS_KEPT  65536u /* a larger hash table is freed after its transaction */
 #define BLOCK_BYTES ((size_t)256 * 1024)
-#define SEEN_BITS   21u /* of 2^n words; up to ten million keys few are taken for seen wrongly */
+/* The Bloom filter has 2^SEEN_BITS words, which gives few false positives up to ten million
+ * keys. */
+#define SEEN_BITS   21u
 #define SEEN_BYTES  (sizeof(uint64_t) << SEEN_BITS)
 
 void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema)
@@ -134,12 +136,13 @@ static int compare_key(const struct troupe_value *a, const struct troupe_value *
 	return order;
 }
 
-/* ---- keys that were seen ---- */
+/* ---- the Bloom filter of known keys ---- */
 void ps_write_set_watch(struct ps_write_set *write_set)
 {
-	/* After a failed commit, the tables may be created a second time. */
+	/* Free any earlier filter: after a failed commit, the tables may be created again. */
 	ps_write_set_unwatch(write_set);
-	/* A small view touches few of the pages, while calloc may clear them all. */
+	/* Use mmap, because a small view touches few of the pages, while calloc may clear them
+	 * all. */
 	void *seen =
 		mmap(NULL, SEEN_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	write_set->seen = seen == MAP_FAILED ? NULL : seen;
@@ -153,7 +156,8 @@ void ps_write_set_unwatch(struct ps_write_set *write_set)
 	write_set->seen = NULL;
 }
 
-/* A Bloom filter whose bits for one key are in one word. */
+/* Adds a key to the Bloom filter, and returns true if the key is certainly new. All bits of one key
+ * are in the same word. */
 static bool write_set_is_fresh(struct ps_write_set *write_set, uint32_t table, uint64_t hash)
 {
 	if (write_set->seen == NULL) {
@@ -169,7 +173,7 @@ static bool write_set_is_fresh(struct ps_write_set *write_set, uint32_t table, u
 }
 
 /* ---- rows ---- */
-/* The slot of the row, or the free one where it belongs. */
+/* Returns the hash table entry that holds the key's row, or the free entry where it belongs. */
 static struct ps_write_set_row **write_set_slot_of(
 	const struct ps_write_set_table *table, uint64_t hash, const struct troupe_value *key)
 {
@@ -297,8 +301,8 @@ rt_err ps_write_set_merge(enum troupe_rule rule, struct troupe_value *at, struct
 	return RT_OK;
 }
 
-/* ---- what is to be written ---- */
-/* How a row is to be written; PS_WRITES: not at all. */
+/* ---- the rows to write ---- */
+/* Returns the kind of write that a row needs, or PS_WRITES if it needs none. */
 static enum ps_write way_of(const struct ps_write_set_row *row)
 {
 	switch (row->state) {
@@ -346,8 +350,8 @@ struct ps_write_set_row **ps_write_set_rows(
 			rows[(*out_count)++] = in->slots[i];
 		}
 	}
-	/* Neighbours in the tree are written one after the other, and two instances lock rows in
-	 * the same order. */
+	/* Sort by key, so that neighbouring rows in the B-tree are written together, and all
+	 * instances lock rows in the same order. */
 	qsort_r(rows, *out_count, sizeof(struct ps_write_set_row *), by_key, &key_count);
 	return rows;
 }
