@@ -11,7 +11,7 @@ static int attach_one(nng_socket socket, const char *url, bool listen)
 		      : nng_dial(socket, url, NULL, NNG_FLAG_NONBLOCK);
 }
 
-/* Succeeds if at least one of the host's addresses does. */
+/* Attaches to every address of the URL's host. Succeeds if at least one address works. */
 static int attach_all(nng_socket socket, const char *url, bool listen)
 {
 	char all[PR_ADDRESSES_MAX][PR_URL_MAX];

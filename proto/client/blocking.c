@@ -37,8 +37,8 @@ struct waiter {
 	struct troupe_answer *out;
 };
 
-/* One block holds all that the answer points to; it starts with the text, so that text is what
- * troupe_answer_free frees. */
+/* All data that the copy points to is in one allocation. That allocation starts with the error
+ * text, so troupe_answer_free only has to free `error`. */
 void pr_blocking_keep(struct troupe_answer *out, const struct troupe_answer *answer)
 {
 	size_t text = strlen(answer->error) + 1;
@@ -70,7 +70,7 @@ static void blocking_wake(void *arg, const struct troupe_answer *answer)
 	pthread_mutex_unlock(&waiter->lock);
 }
 
-/* What was not even sent. */
+/* Fills *out with the error response for a call that was rejected before it was sent. */
 static void blocking_refuse(const struct troupe_call *call, const struct troupe_context *context,
 	int code, struct troupe_answer *out)
 {

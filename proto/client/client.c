@@ -15,10 +15,11 @@
 
 #define DRAIN_MS 250u
 
-/* ---- the clock ----------------------------------------------------------------------------- */
+/* ---- the clock thread ---- */
 
-/* A thread of our own, asleep while no call is outstanding: nng 1.5.2 spins for the rest of the
- * millisecond whenever one of its sleeps ends, which was a third of the client's CPU. */
+/* Runs the clock thread, which sleeps while no call is outstanding. nng's timers are not used: nng
+ * 1.5.2 spins for the rest of the millisecond after each sleep, which costs a third of the client's
+ * CPU time. */
 static void *keep_time(void *arg)
 {
 	struct troupe_client *client = arg;
@@ -52,7 +53,7 @@ static void client_kicked(void *arg)
 	client_pump(client);
 }
 
-/* Runs inside nng: takes no lock, and leaves the work to an aio. */
+/* Schedules client_pump on an aio. This function runs inside nng, so it must take no lock. */
 static void wake_up(void *arg)
 {
 	struct troupe_client *client = arg;
@@ -61,7 +62,7 @@ static void wake_up(void *arg)
 	}
 }
 
-/* ---- life ---------------------------------------------------------------------------------- */
+/* ---- life cycle ---- */
 
 static int client_open(struct troupe_client *client, const struct troupe_client_options *options)
 {
@@ -137,8 +138,8 @@ struct troupe_client *troupe_client_open(
 	return troupe_client_open_with(options, NULL, error, error_size);
 }
 
-/* Lock held. Returns true if a response is still expected on a live connection. With `lingers`,
- * only responses that nng waits for count; otherwise all but those of long polls. */
+/* Returns true if a response is still expected on a live connection. If `lingers` is true, only
+ * responses on nng sockets count; otherwise all count except long polls. Needs the lock. */
 static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;
@@ -166,7 +167,8 @@ static void client_drain(struct troupe_client *client)
 	}
 }
 
-/* Lock held. Does a callback run that may hand calls back? */
+/* Returns true if a thread is delivering responses, and so may still requeue calls for a retry.
+ * Needs the lock. */
 static bool is_delivering(const struct troupe_client *client)
 {
 	bool any = false;
@@ -177,7 +179,8 @@ static bool is_delivering(const struct troupe_client *client)
 	return any;
 }
 
-/* After this no callback runs, and none will. The clock has stopped. */
+/* Ends all remaining calls with TROUPE_E_CLOSED, and waits for running callbacks. No callback runs
+ * afterwards. The clock thread must have stopped. */
 static void client_answer_all(struct troupe_client *client)
 {
 	pthread_mutex_lock(&client->lock);
@@ -195,7 +198,7 @@ static void client_answer_all(struct troupe_client *client)
 	pthread_mutex_unlock(&client->lock);
 }
 
-/* Copes with a client that is only half open. nng_aio_stop waits for a callback that runs. */
+/* Frees the client, which may be only partly opened. nng_aio_stop waits for a running callback. */
 static void client_end(struct troupe_client *client)
 {
 	nng_aio_stop(client->kick); /* nng accepts NULL here, and in nng_aio_free */
@@ -205,10 +208,11 @@ static void client_end(struct troupe_client *client)
 		nng_aio_stop(request->aio);
 		nng_aio_free(request->aio);
 	}
-	/* Only now: nng 1.5.2 frees a socket under a thread that is still leaving nng_ctx_send, and
-	 * under its own that ends an aio whose time is up, for which only nng_aio_free waits. */
+	/* Close the sockets only after the aios are freed. Otherwise nng 1.5.2 may free a socket
+	 * that is still used by a thread leaving nng_ctx_send, or by nng's own thread that expires
+	 * an aio. Only nng_aio_free waits for the latter. */
 	pr_nodes_close(&client->nodes);
-	nng_aio_free(client->kick); /* pipes that end have called it until now */
+	nng_aio_free(client->kick); /* Closing pipes could use this aio until now. */
 	for (const struct pr_request *request = client->all_requests; request != NULL;
 		request = request->next) {
 		free(request->calls);
@@ -239,11 +243,11 @@ static void *client_linger(void *arg)
 	return NULL;
 }
 
-/* When libnng 1.5.2 closes a connection while a message arrives, it may wait for the rest of that
- * message for ever: it begins the next read on an aio that refuses it (tcptran_pipe_recv_cb and
- * ipc_pipe_recv_cb). So a connection over which an answer is to come is closed only after that, or
- * after its time is up, by a thread that nobody waits for. A node responds to a call that has
- * timed out at about the moment when the client gives it up, so that response counts too. */
+/* If libnng 1.5.2 closes a connection while a message is arriving, it may wait forever for the rest
+ * of the message: it starts the next read on an aio that rejects the read (tcptran_pipe_recv_cb and
+ * ipc_pipe_recv_cb). So if a response is still expected, a detached thread closes the connection
+ * once the response has arrived or is overdue. That includes calls that have timed out, because the
+ * node responds at about the moment when the client gives up. */
 void troupe_client_close(struct troupe_client *client)
 {
 	if (client == NULL) {
@@ -278,7 +282,7 @@ static void client_make_id(struct troupe_client *client, uint64_t id[2])
 	uint64_t count = atomic_fetch_add_explicit(&client->ids, 1, memory_order_relaxed);
 	uint64_t seed = client->id_salt[1] + count;
 	id[0] = client->id_salt[0];
-	id[1] = rt_random_splitmix(&seed); /* a bijection of count */
+	id[1] = rt_random_splitmix(&seed); /* a bijection, so ids never repeat */
 }
 
 static int client_accept(struct troupe_client *client, struct pr_pending *pending,
@@ -357,7 +361,8 @@ static void client_relay(struct troupe_client *client, const struct pr_call *cal
 {
 	uint64_t id[2];
 	struct troupe_answer own = {.error = "the client's queue is full, or the client is closed"};
-	/* For these a node would refuse the whole message, with the calls of others in it. */
+	/* Reject an invalid call here, because the node would reject the whole batch that contains
+	 * it. */
 	if (!pr_utf8_valid(call->type) || !pr_utf8_valid(call->id) || !pr_utf8_valid(call->name)) {
 		own.code = TROUPE_BAD_REQUEST;
 		own.error = "type, id and name must be UTF-8";

@@ -15,10 +15,10 @@
 
 #define PAUSE_MS     20u /* first reconnect backoff; doubles */
 #define PAUSE_MAX_MS 500u
-#define GREETING_MS  5000u /* from the look-up to the node's first word */
-#define LOOK_MS      2u    /* between looks at a look-up */
+#define GREETING_MS  5000u /* timeout from the DNS lookup to the node's greeting */
+#define LOOK_MS      2u    /* polling interval during a DNS lookup */
 
-/* IDLE -> BACKOFF -> DIALING -> UP; a failure of the last two leads to BACKOFF. */
+/* IDLE -> BACKOFF -> DIALING -> UP. A failure in DIALING or UP leads back to BACKOFF. */
 enum connection_stage {
 	CONNECTION_IDLE,
 	CONNECTION_BACKOFF,
@@ -36,12 +36,12 @@ struct pr_connection {
 	/* In BACKOFF, when the next attempt starts; in DIALING, when the attempt times out. */
 	uint64_t due_ms;
 	uint32_t pause_ms;
-	struct pr_link link;           /* Only the thread reads, opens and closes it. */
-	struct pr_exchange *exchanges; /* in the order in which they came */
-	uint32_t request_id;           /* the last one */
+	struct pr_link link;           /* Only connections_run reads, opens and closes the link. */
+	struct pr_exchange *exchanges; /* unfinished exchanges, oldest first */
+	uint32_t request_id;           /* the last request id that was used */
 	char last_error[256];
 	bool permanent;
-	bool once; /* a failure leads to IDLE */
+	bool once; /* if true, a failure leads to IDLE instead of BACKOFF */
 };
 
 struct pr_connections {
@@ -49,7 +49,7 @@ struct pr_connections {
 	struct pr_trust_file ca_file;
 	void (*delivered)(void *arg);
 	void *arg;
-	int wake_fd; /* wakes the thread */
+	int wake_fd; /* an eventfd that wakes the thread */
 	pthread_t thread;
 	bool started;
 
@@ -87,7 +87,7 @@ static void connection_flush(struct pr_connection *connection)
 	pr_link_flush(&connection->link);
 }
 
-/* ---- the thread; its functions hold the lock at both ends, and not over a callback ---- */
+/* ---- the thread: these functions need the lock, and release it around callbacks ---- */
 
 static void connection_end_exchange(struct pr_connection *connection, struct pr_exchange **place,
 	enum pr_exchange_end end, struct rt_bytes answer)
@@ -142,7 +142,7 @@ static void connection_drop(struct pr_connection *connection, const char *why, u
 	}
 }
 
-/* Returns true if a response has arrived. */
+/* Does the link's I/O and completes exchanges. Returns true if a response has arrived. */
 static bool connection_listen(struct pr_connection *connection, short allowed)
 {
 	bool answered = false;
@@ -169,7 +169,8 @@ static bool connection_listen(struct pr_connection *connection, short allowed)
 	return answered;
 }
 
-/* Does what is due, and returns when something is next. */
+/* Dials, flushes or drops the connection as needed. Returns the time at which to call this function
+ * again, or UINT64_MAX if nothing is scheduled. */
 static uint64_t connection_run_due(struct pr_connection *connection, uint64_t now_ms)
 {
 	if (connection->stage == CONNECTION_BACKOFF && connection->due_ms <= now_ms) {
@@ -237,7 +238,7 @@ static void *connections_run(void *arg)
 	return NULL;
 }
 
-/* ---- the table ---- */
+/* ---- the functions of troupe_tls ---- */
 
 static void connection_dial(struct pr_connection *connection)
 {
@@ -261,7 +262,7 @@ static void connection_dial_once(struct pr_connection *connection, const char *u
 	connections_wake(connection->connections);
 }
 
-/* The caller's thread writes: that spares each message a wake-up. */
+/* Writes on the caller's thread, which saves waking the connections' thread for each message. */
 static void connection_send(
 	struct pr_connection *connection, struct pr_exchange *exchange, struct rt_bytes message)
 {

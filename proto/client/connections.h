@@ -1,7 +1,7 @@
 /*
- * connections.h - a client's connections over TLS and to leaders (routes.h), and the thread that
- * keeps them connected. They do what an nng REQ socket does for its other connections, at a
- * fraction of its cost for each message.
+ * connections.h - a client's TLS connections and its direct connections to leaders (routes.h), and
+ * the thread that keeps them connected. They do the job of an nng REQ socket, which the client uses
+ * for all other connections, at a fraction of the cost per message.
  *
  * All functions are reached through one table, troupe_tls. A program that is linked with
  * libtroupe.a but without OpenSSL simply lacks that table.
@@ -18,8 +18,8 @@
 
 #include "proto/client/credentials.h"
 
-#define PR_CONNECTIONS_MAX 16u /* to the nodes that a client is given */
-#define PR_ROUTES_MAX      64u /* to the leaders that it learns of */
+#define PR_CONNECTIONS_MAX 16u /* maximum connections to the configured nodes */
+#define PR_ROUTES_MAX      64u /* maximum direct connections to shard leaders */
 
 struct pr_connections;
 struct pr_connection;
@@ -46,9 +46,9 @@ struct pr_exchange {
 typedef void pr_connection_fn(void *arg, bool connected);
 
 struct pr_tls_ops {
-	/* Starts the thread. `trust` is NULL if no connection is to use TLS. `delivered` runs after
-	 * the responses that have arrived together. Returns NULL on failure, with the reason in
-	 * `info`. */
+	/* Starts the thread. `trust` is NULL if no connection is to use TLS. `delivered` runs once
+	 * after each group of responses that arrived together. Returns NULL on failure, with the
+	 * reason in `info`. */
 	struct pr_connections *(*open)(const struct pr_trust *trust, void (*delivered)(void *arg),
 		void *arg, struct rt_errinfo *info);
 	/* Adds a connection, which stays idle until `dial`. The peer's certificate must match
@@ -56,8 +56,8 @@ struct pr_tls_ops {
 	struct pr_connection *(*add)(struct pr_connections *connections, const char *url,
 		const char *host, pr_connection_fn *changed, void *arg);
 	void (*dial)(struct pr_connection *connection);
-	/* Points an idle connection at this URL, and connects it once: after a failure or a break it
-	 * is idle again. */
+	/* Makes one attempt to connect an idle connection to this URL. If the attempt fails or the
+	 * connection breaks later, the connection becomes idle again. */
 	void (*dial_once)(struct pr_connection *connection, const char *url);
 	/* Sends a message. exchange->done runs exactly once. */
 	void (*send)(struct pr_connection *connection, struct pr_exchange *exchange,

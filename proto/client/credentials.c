@@ -19,7 +19,8 @@ static bool credentials_have(struct rt_bytes text, const char *part)
 
 /* ---- files ---- */
 
-/* As PowerShell saves. Owns `file`, and gives what is owned instead; no data: no memory. */
+/* Converts a UTF-16 file, as PowerShell saves it, to UTF-8. Takes ownership of `file`, and the
+ * caller frees the result. The result's data is NULL if memory runs out. */
 static struct rt_bytes credentials_narrow(struct rt_bytes file)
 {
 	enum rt_text_encoding order = rt_text_encoding(file);
@@ -124,7 +125,7 @@ static bool trust_is_none(struct rt_bytes text)
 	return text.size == strlen("none") && rt_text_begins(text, "none");
 }
 
-/* RT_E_NOTFOUND: the text is neither PEM nor a fingerprint. */
+/* Stores PEM text or a fingerprint in *trust. Returns RT_E_NOTFOUND if the text is neither. */
 static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt_errinfo *info)
 {
 	if (credentials_have(text, "-----BEGIN")) {

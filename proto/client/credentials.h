@@ -12,8 +12,8 @@
 #include "proto/token.h"
 #include "runtime/tls/tls.h"
 
-/* Follows the URL in the error text of TROUPE_E_CONNECT if the peer's certificate cannot be
- * verified. */
+/* The phrase after the URL in the error text of TROUPE_E_CONNECT if the peer's certificate cannot
+ * be verified. */
 #define PR_NOT_TRUSTED     " is not trusted"
 /* Buffer size for a token, or for PR_TOKEN_AS and a name, with the NUL. */
 #define PR_SHOWN_TOKEN_MAX 72u

@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #define GREETING_BYTES 8u
-#define LAST_REQUEST   0x80000000u /* marks a request id */
+#define LAST_REQUEST   0x80000000u /* the bit that nng's protocol sets in a request id */
 #define READ_BYTES     ((size_t)256 * 1024)
-#define KEPT_BYTES     ((size_t)4 * 1024 * 1024) /* of a buffer that is empty */
+#define KEPT_BYTES     ((size_t)4 * 1024 * 1024) /* a larger buffer is freed once it is empty */
 #define MESSAGE_MAX    (64u * 1024u * 1024u)
 
 struct pr_lookup {
@@ -49,7 +49,7 @@ bool pr_link_reload_trust(const struct pr_link *link, struct pr_trust_file *file
 	if (link->tls == NULL || !link->permanent || file->path[0] == '\0') {
 		return false;
 	}
-	/* A file that is missing or half written leaves the trust as it is. */
+	/* If the file is missing or half written, the link keeps trusting the old CA. */
 	bool changed = pr_trust_init(&trust, file->path, "", &info) == RT_OK &&
 		       trust.file.path[0] != '\0' && trust.file.hash != file->hash &&
 		       link_set_trust(link->tls, &trust, &info) == RT_OK;
@@ -106,7 +106,7 @@ static uint8_t *link_reserve(struct pr_link *link, struct pr_link_bytes *bytes, 
 	return bytes->data + bytes->size;
 }
 
-/* ---- getting there ---- */
+/* ---- connecting ---- */
 static void link_connect_to(struct pr_link *link, const struct sockaddr *address, socklen_t size)
 {
 	const int on = 1;
@@ -144,7 +144,8 @@ static void link_found(struct pr_link *link, int result)
 	link_end_lookup(link);
 }
 
-/* A name is looked up by a thread of the C library, so that other links are not blocked. */
+/* Resolves the URL's host. A DNS name is resolved on a thread of the C library, so that other links
+ * are not blocked. */
 static void link_look_up(struct pr_link *link, const char *url)
 {
 	struct pr_lookup *lookup = link->lookup = calloc(1, sizeof(*lookup));
@@ -215,14 +216,14 @@ void pr_link_close(struct pr_link *link)
 void pr_link_done(struct pr_link *link)
 {
 	pr_link_close(link);
-	/* One that cannot be stopped keeps what it writes to. */
+	/* A lookup that cannot be cancelled is leaked, because the C library still writes to it. */
 	if (link->lookup != NULL && gai_cancel(&link->lookup->call) != EAI_NOTCANCELED) {
 		link_end_lookup(link);
 	}
 	link->lookup = NULL;
 }
 
-/* ---- bytes ---- */
+/* ---- socket I/O ---- */
 struct pollfd pr_link_pollfd(const struct pr_link *link)
 {
 	bool writes = link->out.size > 0;
@@ -264,7 +265,7 @@ static void link_send_rest(struct pr_link *link)
 	}
 }
 
-/* True: TLS has more at hand, of which poll says nothing. */
+/* Reads once into link->in. Returns true if TLS has buffered more input, which poll cannot see. */
 static bool link_receive_some(struct pr_link *link)
 {
 	struct pr_link_bytes *in = &link->in;
@@ -296,7 +297,7 @@ static void link_receive_more(struct pr_link *link)
 	}
 }
 
-/* The socket has something to say. False: TLS is not established yet. */
+/* Advances the TLS handshake after a poll event. Returns true once TLS is established. */
 static bool link_shake_hands(struct pr_link *link)
 {
 	int error = 0;
@@ -349,7 +350,7 @@ uint8_t *pr_link_add(struct pr_link *link, uint32_t request_id, size_t size)
 		return NULL;
 	}
 	request_id = htobe32(request_id | LAST_REQUEST);
-	at[0] = 1; /* of ipc */
+	at[0] = 1; /* the message type for ipc; with tcp the length overwrites it */
 	memcpy(at + link->ipc, &length, sizeof(length));
 	memcpy(at + link->ipc + sizeof(length), &request_id, sizeof(request_id));
 	link->out.size += head + size;

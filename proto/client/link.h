@@ -36,7 +36,7 @@ struct pr_link {
 	char host[PR_HOST_MAX]; /* the name that the node's certificate must match */
 	bool ipc, connected, greeted;
 	const char *broken; /* why the link failed, or NULL; valid until the link is closed */
-	/* True if the failure is caused by what the peer is, so that a retry will not help. */
+	/* True if a retry will not help, such as with an untrusted peer or the wrong protocol. */
 	bool permanent;
 	struct pr_link_bytes in, out;
 };
@@ -71,7 +71,8 @@ void pr_link_flush(struct pr_link *link);
 bool pr_link_next(struct pr_link *link, uint32_t *out_request_id, struct rt_bytes *out);
 
 /* Queues a message with the token and one call, unless the link is broken. Advances *request_id to
- * the id of that message. It is inline because the TLS member of libtroupe.a lacks wire.c. */
+ * the id of that message. The function is inline because the TLS object file in libtroupe.a does
+ * not contain wire.c. */
 static inline void pr_link_add_call(
 	struct pr_link *link, uint32_t *request_id, const char *token, const struct pr_call *call)
 {

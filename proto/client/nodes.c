@@ -11,27 +11,29 @@
 #include "runtime/base/text.h"
 
 #ifdef PR_LIBRARY
-#pragma weak troupe_tls /* libtroupe.a has it in a member of its own, which needs OpenSSL. */
+/* In libtroupe.a this table has its own object file, which needs OpenSSL. */
+#pragma weak troupe_tls
 #endif
 
-#define ANSWERS_MAX ((size_t)64 * 1024 * 1024) /* one message of a node */
+#define ANSWERS_MAX ((size_t)64 * 1024 * 1024) /* maximum size of a message from a node */
 
-/* Quiet counts twice per tick of 10 ms for a node that owes an ordinary answer, and once for one
- * that owes only reads which may wait for events: a ping goes out after 0.4 or 0.8 s, the node is
- * silent after 1 or 2 s. */
+/* Thresholds for node->quiet, which grows by 2 per tick of 10 ms while an ordinary response is
+ * outstanding, and by 1 while only long polls are. So a ping is sent after 0.4 or 0.8 s, and the
+ * node counts as silent after 1 or 2 s. */
 #define QUIET_PING       80u
 #define QUIET_SILENT     200u
-/* A node that is found silent again within this time gets twice as long, up to eight times. It may
- * be far away or sending an answer that takes long to arrive. */
+/* If a node goes silent again within this time, its silence limit doubles, up to eight times the
+ * normal limit. The node may be far away, or be sending a response that takes long to arrive. */
 #define SILENT_AGAIN_MS  60000u
 #define DOUBLINGS_MAX    3u
 #define DOUBT_TICKS      5u
-#define DIAL_TICKS       3u /* what a connection may take before the next node is dialled as well */
+#define DIAL_TICKS       3u /* ticks to wait for a connection before dialling the next node too */
 #define REDIAL_TICKS     200u
 #define REDIAL_TICKS_MAX 3200u
-#define REASK_TICKS      50u /* after a direct node was too busy to return its route */
+#define REASK_TICKS      50u /* ticks before a busy direct node is asked for its route again */
 
-/* Longer than an election, so that few calls are sent twice when a leader is lost. */
+/* The timeout of a first attempt. It is longer than an election, so that few calls are sent twice
+ * when a leader is lost. */
 #define ATTEMPT_MS      2000u
 #define ATTEMPT_DOUBLED 3u
 
@@ -63,7 +65,7 @@ bool pr_node_has_route(const struct pr_node *node, uint64_t key)
 
 bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size)
 {
-	uint32_t all = 0, permanent = 0; /* a bit for each URL that was given */
+	uint32_t all = 0, permanent = 0; /* bit sets with one bit for each configured URL */
 	out[0] = '\0';
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		const struct pr_node *node = &nodes->all[i];
@@ -84,9 +86,10 @@ bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size)
 	return permanent == all;
 }
 
-/* ---- which one ----------------------------------------------------------------------------- */
+/* ---- choosing a node ---- */
 
-/* False: all of them are dialled, and nothing new is to be expected. */
+/* Dials one more node, unless a dial has just begun. Returns false if all nodes were dialled
+ * earlier, so that no new connection is expected. */
 static bool dial_next(struct pr_nodes *nodes, struct pr_node_actions *actions)
 {
 	for (uint32_t i = 0; i < nodes->count && nodes->dial_ticks == 0; i++) {
@@ -106,8 +109,7 @@ struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *ac
 		struct pr_node *node = &nodes->all[(nodes->current + i) % nodes->count];
 		if (nodes_usable(node)) {
 			nodes->current = node->index;
-			nodes->dial_ticks =
-				0; /* when this one breaks, the next is dialled at once */
+			nodes->dial_ticks = 0; /* so that a failover can dial at once */
 			return node;
 		}
 	}
@@ -119,19 +121,19 @@ void pr_nodes_fail_over(
 	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions)
 {
 	if (node != &nodes->all[nodes->current]) {
-		return; /* another message's fate has moved the client on already */
+		return; /* Another failed request has already caused a failover. */
 	}
 	for (uint32_t i = 1; i < nodes->count; i++) {
 		struct pr_node *other = &nodes->all[(nodes->current + i) % nodes->count];
 		if (nodes_usable(other)) {
-			/* That one may be of no more use, so one more joins the round. */
+			/* The other node may fail as well, so dial one more candidate. */
 			(void)dial_next(nodes, actions);
 			nodes->current = other->index;
 			return;
 		}
 	}
 	if (dial_next(nodes, actions)) {
-		node->doubt_ticks = DOUBT_TICKS; /* so that the new one is asked first */
+		node->doubt_ticks = DOUBT_TICKS; /* so that the newly dialled node is tried first */
 	}
 }
 
@@ -164,7 +166,7 @@ void pr_node_broke(struct pr_node *node)
 	node->doubt_ticks = DOUBT_TICKS;
 }
 
-/* ---- silence ------------------------------------------------------------------------------- */
+/* ---- detecting silent nodes ---- */
 
 static void nodes_ask(struct pr_node *node, struct pr_node_actions *actions)
 {
@@ -191,7 +193,8 @@ static void nodes_judge(struct pr_node *node, uint64_t now_ms, struct pr_node_ac
 	}
 }
 
-/* Each time twice as long: a connection may take its time. */
+/* Replaces an nng dialer that has not connected for too long. The limit doubles each time, because
+ * connecting may just be slow. */
 static void look_at_dialer(struct pr_node *node, struct pr_node_actions *actions)
 {
 	if (!node->dialled || node->connection != NULL || pr_node_connected(node)) {
@@ -211,7 +214,7 @@ static void nodes_watch(struct pr_node *node, uint64_t now_ms, struct pr_node_ac
 {
 	node->doubt_ticks -= node->doubt_ticks > 0;
 	if (!pr_node_connected(node)) {
-		pr_node_heard(node); /* a new connection is a proof of life */
+		pr_node_heard(node); /* A later reconnect will prove that the node is alive. */
 		return;
 	}
 	if (node->direct && !nodes_has_told(node) && node->doubt_ticks == 0) {
@@ -235,7 +238,7 @@ void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_node_actio
 	}
 }
 
-/* Any answer will do, also one that says no. */
+/* Advances a ping over nng. Any response, even an error, proves that the node is alive. */
 static void ping_done(void *arg)
 {
 	struct pr_node *node = arg;
@@ -259,8 +262,8 @@ static void ping_done(void *arg)
 	}
 }
 
-/* A direct node that has just started may not know its route yet. One that has refused the token is
- * not asked again. */
+/* Handles a ping's response, which for a direct node has its route. A node that has just started
+ * may not know its route yet, and is asked again later. A node that rejects the token is not. */
 static void ping_answered(struct pr_node *node, struct rt_bytes message)
 {
 	struct pr_answer answer = {0};
@@ -350,15 +353,14 @@ void pr_node_actions_run(struct pr_node_actions *actions)
 	}
 	while (actions->ping != NULL) {
 		struct pr_node *node = actions->ping;
-		actions->ping =
-			node->ping_next; /* before the send: its callback may use it again */
+		actions->ping = node->ping_next; /* Read it first: the callback may reuse it. */
 		send_ping(node);
 	}
 }
 
-/* ---- life ---------------------------------------------------------------------------------- */
+/* ---- life cycle ---- */
 
-/* Runs inside nng too: takes no lock. */
+/* Counts a connect or disconnect. This function may run inside nng, so it must take no lock. */
 static void node_changed(void *arg, bool connected)
 {
 	struct pr_node *node = arg;
@@ -425,13 +427,14 @@ bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt
 static rt_err add_node(
 	struct pr_nodes *nodes, const char *url, uint32_t given, struct rt_errinfo *info)
 {
-	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7}; /* one call: id 1, kind PING */
+	/* an encoded call: id 1, kind PING */
+	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7};
 	struct pr_node *node = &nodes->all[nodes->count];
 	node->nodes = nodes;
 	node->ping_message = rt_bytes_of(ping, sizeof(ping));
 	node->index = nodes->count++;
 	node->given = given;
-	memcpy(node->url, url, strlen(url) + 1); /* url.c writes none that is longer */
+	memcpy(node->url, url, strlen(url) + 1); /* fits: url.c limits URLs to PR_URL_MAX */
 	if (pr_url_is_tls(url)) {
 		char host[PR_HOST_MAX];
 		pr_url_host(nodes->all[given].url, host);
@@ -526,7 +529,7 @@ void pr_nodes_stop(struct pr_nodes *nodes)
 void pr_nodes_close(struct pr_nodes *nodes)
 {
 	for (uint32_t i = 0; i < nodes->count; i++) {
-		nng_close(nodes->all[i].socket); /* nng refuses one that was never opened */
+		nng_close(nodes->all[i].socket); /* harmless if the socket was never opened */
 	}
 	if (nodes->connections != NULL) {
 		nodes->tls_ops->free(nodes->connections);

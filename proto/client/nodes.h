@@ -62,7 +62,7 @@ struct pr_node {
 	bool silent;               /* true while a ping is overdue */
 	uint32_t outstanding;      /* requests that have no response yet */
 	uint32_t outstanding_fast; /* the outstanding requests that are not long polls */
-	uint32_t quiet;            /* how long the node has been silent with requests outstanding */
+	uint32_t quiet;            /* time without a response; see QUIET_PING for the unit */
 	/* How often the silence limit was doubled, because the node keeps going silent. */
 	uint32_t doublings;
 	uint64_t silent_at_ms; /* when the node was last found silent; 0 if never */
@@ -78,8 +78,8 @@ struct pr_node {
 	bool direct;
 	struct pr_node *direct_next;
 	atomic_uint changes; /* counts the connections made and lost */
-	/* The value of `changes` when the last ping was sent, and when the last one was sent that
-	 * got a final response. */
+	/* The value of `changes` when the last ping was sent (asked_at), and when the last ping
+	 * that got a final response was sent (told_at). */
 	uint32_t asked_at, told_at;
 	uint64_t route_key; /* the hash of the route in that response; 0 if it had none */
 };
@@ -90,14 +90,14 @@ struct pr_nodes {
 	struct pr_node *direct; /* a list, linked by direct_next */
 	uint32_t dial_ticks;    /* ticks until another node may be dialled */
 	pthread_mutex_t *lock;
-	bool tls; /* a given URL is tls+tcp */
-	/* This and `connections` are NULL without such a URL or a direct node. */
+	bool tls; /* true if a configured URL is tls+tcp */
+	/* tls_ops and `connections` are NULL unless there is a TLS URL or a direct node. */
 	const struct pr_tls_ops *tls_ops;
 	struct pr_connections *connections;
-	/* Tells the client that it may be able to send now. It takes no lock, and may run inside
-	 * nng. */
+	/* Tells the client that it may be able to send now. The function takes no lock, and may run
+	 * inside nng. */
 	void (*wake)(void *arg);
-	void (*pump)(void *arg); /* Lets the client send now, on this thread. It takes the lock. */
+	void (*pump)(void *arg); /* Sends waiting calls on this thread. Takes the lock. */
 	void *arg;
 };
 
@@ -112,17 +112,18 @@ struct pr_node_actions {
  * failure. */
 RT_NODISCARD rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	const struct troupe_credentials *credentials, uint64_t random, struct rt_errinfo *info);
-/* Call this before pr_nodes_close. Afterwards only closing pipes call `wake`. */
+/* Ends all pings and exchanges. Call this before pr_nodes_close. Afterwards `wake` is called only
+ * when an nng pipe closes. */
 void pr_nodes_stop(struct pr_nodes *nodes);
 void pr_nodes_close(struct pr_nodes *nodes);
 
-/* Opens a zeroed node as a direct node, which has no URL yet. `ping` is the borrowed message that
- * asks for its route. Returns false if this client can have none; otherwise the node must live
- * until pr_nodes_close. */
+/* Initializes a zeroed struct as a direct node, which has no URL yet. `ping` is the borrowed
+ * message that asks the node for its route. Returns false if this client cannot have direct nodes;
+ * otherwise the node must live until pr_nodes_close. */
 bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt_bytes ping);
 /* Dials a direct node at this URL, unless it is connected or being dialled. */
 void pr_node_dial_direct(struct pr_node *node, const char *url);
-/* Returns true if a direct node is usable, and has returned the route with this hash. */
+/* Returns true if a direct node is usable, and has confirmed the route whose hash is `key`. */
 bool pr_node_has_route(const struct pr_node *node, uint64_t key);
 
 bool pr_node_connected(const struct pr_node *node);
@@ -135,13 +136,13 @@ struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *ac
 /* Fails over from a node that did not serve a call which other nodes might serve. */
 void pr_nodes_fail_over(
 	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions);
-/* Returns true if a call that fails at this node has another one to go to. */
+/* Returns true if a call that fails at this node can be retried at another node. */
 bool pr_node_has_others(const struct pr_node *node);
 /* Returns the timeout for an attempt that follows `tries` earlier ones, or UINT32_MAX for no limit.
  * It applies when there are other nodes to ask. The node is told this timeout, and responds by then
  * if it has not started the call. */
 uint32_t pr_node_attempt_timeout_ms(const struct pr_node *node, uint32_t tries);
-/* Track a node's outstanding requests: one was sent, or has ended with a response or by
+/* Count a node's outstanding requests: a request was sent, or has ended with a response or by
  * cancellation. `soon` is false for a long poll. */
 void pr_node_request_sent(struct pr_node *node, bool soon);
 void pr_node_request_ended(struct pr_node *node, bool soon);

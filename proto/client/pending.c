@@ -36,7 +36,8 @@ int pr_pending_check(const struct troupe_call *call)
 	return call->payload_size > PR_PAYLOAD_MAX ? TROUPE_TOO_LARGE : TROUPE_OK;
 }
 
-/* A node would reject the whole message, with the other calls in it, for text that is not UTF-8. */
+/* The client checks the metadata itself, because a node would reject the whole batch for text that
+ * is not UTF-8. */
 int pr_pending_check_metadata(
 	const struct troupe_call *call, struct rt_bytes metadata, struct rt_errinfo *info)
 {
@@ -95,7 +96,7 @@ struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2
 		.command_id_size = (uint16_t)body.command_id.size,
 		.body_size = (uint32_t)size};
 	pr_call_body_put(pending->body, &body);
-	/* The id ends where a body of what stands in front of it would end. */
+	/* To find the command id's offset, measure a body that has only the fields up to the id. */
 	struct pr_call front = {.type = body.type,
 		.id = body.id,
 		.name = body.name,
@@ -124,7 +125,8 @@ uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t 
 	return pr_number_put(at, 10, left);
 }
 
-/* Calls back and frees. No lock; the call is in no list. */
+/* Runs the call's callback and frees the call. No lock may be held, and the call must be in no
+ * list. */
 static void pending_finish(struct pr_pending *pending, struct troupe_answer *answer)
 {
 	answer->attempts = pending->attempts;
@@ -187,7 +189,7 @@ static bool pending_is_in_doubt(const struct pr_pending *pending, uint32_t code)
 
 void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answer *view)
 {
-	/* The text has to end with a NUL; only refusals have one. */
+	/* Copy the error text in order to NUL-terminate it. Only failed calls have such a text. */
 	char text[512];
 	size_t size = view->error.size < sizeof(text) ? view->error.size : sizeof(text) - 1;
 	*rt_bytes_put(text, rt_bytes_of(view->error.data, size)) = '\0';
@@ -237,7 +239,7 @@ void pr_queue_remove(struct pr_queue *queue, struct pr_pending *pending)
 
 void pr_wheel_add(struct pr_wheel *wheel, struct pr_pending *pending, uint64_t due_ms)
 {
-	/* A call in a slot that was already scanned would be found one revolution too late. */
+	/* Skip ticks that were already scanned, or the call would be found one revolution late. */
 	uint64_t tick = due_ms / PR_WHEEL_TICK_MS + 1;
 	tick = tick <= wheel->tick ? wheel->tick + 1 : tick;
 	pending->due_ms = due_ms;

@@ -19,7 +19,7 @@
 /* The resolution of the wheel: how late a deadline or the end of a backoff may be noticed. */
 #define PR_WHEEL_TICK_MS 10u
 
-#define PR_PENDING_OVERHEAD 26u /* tag, length, call id, time limit and "settled" */
+#define PR_PENDING_OVERHEAD 26u /* bytes for tag, length, call_id, timeout_ms and `settled` */
 
 struct pr_request;
 struct pr_route;
@@ -30,13 +30,13 @@ struct pr_pending {
 	struct pr_pending *next;    /* links calls that one thread has taken out of the wheel */
 	struct pr_request *request; /* NULL while the call is not in flight */
 	uint32_t request_index;
-	/* The call's way to the leader (routes.h). */
+	/* State for routing the call directly to its shard's leader (routes.h). */
 	LIST_ENTRY(pr_pending) in_bucket;
-	struct pr_route *route; /* NULL if it goes to one of the given nodes */
-	uint64_t hash;          /* of its entity; 0 if the call is never routed */
+	struct pr_route *route; /* NULL if the call goes to a configured node */
+	uint64_t hash;          /* hash of the call's entity; 0 if never routed */
 	bool listed;
 	uint64_t due_ms;      /* when the call's timer in the wheel expires */
-	uint64_t deadline_ms; /* by pr_now_ms */
+	uint64_t deadline_ms; /* on the clock of pr_now_ms */
 	troupe_answer_fn *done;
 	void *arg;
 	uint32_t attempts;
@@ -45,11 +45,12 @@ struct pr_pending {
 	bool outcome_known; /* true if every attempt so far is known to have written nothing */
 	bool queued;
 	bool slow; /* true for a long poll, which is sent in a request of its own */
-	/* True if the node's TIMEOUT is the final response, because the node knows the reason. */
+	/* True for a view query. The node's TIMEOUT is then not retried, because it says why the
+	 * view is behind. */
 	bool views;
 	uint16_t command_id_size;
-	uint32_t command_id_at; /* in body */
-	uint32_t body_size;     /* call without call_id and timeout_ms, which each attempt adds */
+	uint32_t command_id_at; /* offset of the command id in `body` */
+	uint32_t body_size;     /* without call_id and timeout_ms, which each attempt adds */
 	uint8_t body[];
 };
 
@@ -60,7 +61,7 @@ struct pr_queue {
 
 struct pr_wheel {
 	LIST_HEAD(, pr_pending) slots[PR_WHEEL_SLOTS];
-	uint64_t tick; /* the last tick whose slot was scanned */
+	uint64_t tick; /* the last tick whose list in `slots` was scanned */
 	uint32_t count;
 };
 
@@ -70,7 +71,7 @@ struct pr_pending *pr_pending_new(const struct troupe_call *call, const struct p
 	struct rt_bytes metadata, const uint64_t id_number[2]);
 struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2]);
 
-/* TROUPE_OK, TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE. */
+/* Validates a call. Returns TROUPE_OK, TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE. */
 int pr_pending_check(const struct troupe_call *call);
 /* Like pr_pending_check, for the call's encoded metadata. `info` may be NULL. */
 int pr_pending_check_metadata(
@@ -102,7 +103,8 @@ void pr_wheel_add(struct pr_wheel *wheel, struct pr_pending *pending, uint64_t d
 void pr_wheel_remove(struct pr_wheel *wheel, struct pr_pending *pending);
 /* Removes and returns the due calls, linked by `next`. Scans at most one revolution. */
 struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms);
-/* Removes and returns any call, or NULL if the wheel is empty. O(slots); used when closing. */
+/* Removes and returns any call, or NULL if the wheel is empty. Takes O(PR_WHEEL_SLOTS), and is used
+ * when closing. */
 struct pr_pending *pr_wheel_any(struct pr_wheel *wheel);
 
 #endif

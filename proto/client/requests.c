@@ -13,20 +13,24 @@
 #include "runtime/base/queue.h"
 #include "runtime/base/random.h"
 
-#define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* no further call once a message is larger */
-#define SPREAD_AT      8u                         /* fewer calls than this go out together */
+#define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* a larger message takes no more calls */
+#define SPREAD_AT      8u                         /* smaller batches are not split */
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
-#define GRACE_MS       100u /* an aio outlives the deadlines of its calls, which the wheel keeps */
+/* An aio's timeout is this much longer, so that the wheel expires the calls first. */
+#define GRACE_MS       100u
 
-/* A node that passed the call on waits 0.5 s longer for the other one, and then says so. */
+/* Extra wait after an attempt's timeout. A node that has forwarded the call waits 0.5 s longer for
+ * the other node before it reports the timeout. */
 #define ATTEMPT_GRACE_MS 1000u
-#define BUSY_TRIES       4u    /* "busy" is mostly about load, which other nodes pass on as well */
-#define LATE_MS          5000u /* after its deadline, a response is no longer expected */
+/* Attempts before BUSY causes a failover. BUSY mostly means load, and other nodes would only
+ * forward the same load. */
+#define BUSY_TRIES       4u
+#define LATE_MS          5000u /* how long after its deadline a response may still arrive */
 #define HINTS_MAX        64u
 
-/* The client whose callback this thread is running. Calls that a callback submits are only queued,
- * and its request takes them all at once when it is idle again. */
+/* The client whose callback this thread is running, or NULL. Calls that a callback submits are only
+ * queued, and are sent as one batch when the callback's request is idle again. */
 static _Thread_local const struct troupe_client *delivering;
 
 bool pr_client_in_callback(const struct troupe_client *client)
@@ -34,9 +38,9 @@ bool pr_client_in_callback(const struct troupe_client *client)
 	return delivering == client;
 }
 
-/* ---- taking requests ----------------------------------------------------------------------- */
+/* ---- sending requests ---- */
 
-/* Encodes request->calls into a message of its own. False: no memory. */
+/* Encodes request->calls into a new message. Returns false if memory runs out. */
 static bool requests_build(
 	struct pr_request *request, const struct pr_node *node, size_t capacity, uint64_t now)
 {
@@ -104,8 +108,8 @@ static bool requests_open_context(struct pr_request *request, const struct pr_no
 	return *opened || node->connection != NULL;
 }
 
-/* Gives waiting calls to idle requests, in even shares so that both sides always have work.
- * Messages with the calls of one shard each, or more and smaller ones, made commands no faster. */
+/* Spreads waiting calls evenly over the idle requests, so that client and node always have work.
+ * Batching by shard, or sending more and smaller messages, was measured and is no faster. */
 static void pump_queue(struct pr_queue *queue, struct pr_node *node, struct pr_request *requests,
 	uint32_t count, struct pr_deferred *deferred)
 {
@@ -206,8 +210,7 @@ void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred
 	pthread_mutex_unlock(&client->lock);
 	while (deferred->go != NULL) {
 		struct pr_request *request = deferred->go;
-		deferred->go =
-			request->go_next; /* before the send: its callback may use it again */
+		deferred->go = request->go_next; /* Read it first: the callback may reuse it. */
 		requests_send(request);
 	}
 	pr_node_actions_run(&deferred->actions);
@@ -217,7 +220,7 @@ void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred
 	atomic_fetch_sub_explicit(&client->launching, 1, memory_order_release);
 }
 
-/* ---- answers ------------------------------------------------------------------------------- */
+/* ---- responses ---- */
 
 /* Lock held. Marks the request idle, and wakes troupe_client_close if that waits for it. */
 static void requests_set_idle(struct pr_request *request)
@@ -258,7 +261,8 @@ void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending)
 }
 
 /* Finishes the call, or adds it to *again for a retry, with due_ms set to the delay that the node
- * asked for. A permanent failure is final once every node has been asked. */
+ * asked for. An error that the node flags as `lasting` is retried only until the call has had as
+ * many attempts as there are nodes. */
 static void requests_finish_call(const struct pr_request *request, struct pr_pending *pending,
 	const struct pr_answer *view, struct pr_pending **again)
 {
@@ -284,7 +288,8 @@ static struct pr_pending *take_call(struct pr_request *request, uint64_t call_id
 	return pending;
 }
 
-/* The routes that a message has named, as far as there is room; later messages name the others. */
+/* The routes found in one response message. Routes beyond HINTS_MAX are dropped, because later
+ * responses will name them again. */
 struct hints {
 	uint32_t count;
 	struct {
@@ -293,7 +298,8 @@ struct hints {
 	} all[HINTS_MAX];
 };
 
-/* The request's calls are this thread's alone. Returns the calls to retry. */
+/* Passes each response in the message to its call, and returns the calls to retry. No lock is
+ * needed, because only this thread can reach the request's calls now. */
 static struct pr_pending *deliver_message(
 	struct pr_request *request, struct rt_bytes cursor, struct hints *hints)
 {
@@ -328,7 +334,8 @@ static struct pr_pending *deliver_message(
 	return again;
 }
 
-/* Lock held: takes what is left of the request out of the wheel, for the caller to deal with. */
+/* Lock held. Takes the request's unfinished calls out of the wheel. The caller must then finish or
+ * requeue them. */
 static void requests_unhook(struct pr_request *request)
 {
 	pr_node_request_ended(request->node, !request->slow);
@@ -399,14 +406,14 @@ static void requests_arrived(struct pr_request *request, struct rt_bytes message
 		pr_routes_learn(
 			&client->routes, request->node, hints.all[i].hash, hints.all[i].route);
 	}
-	if (request->node->connection == NULL) { /* else after all responses that came together */
+	if (request->node->connection == NULL) { /* Otherwise the `delivered` callback pumps. */
 		pr_client_pump(client, &deferred);
 	}
 	pr_client_unlock(client, &deferred);
 }
 
-/* The message was not sent, or its answer will not come. Another node gets the calls at once, the
- * first time. */
+/* Requeues the calls of a message that was not sent or will get no response. After its first
+ * failure a call goes to another node at once, if there is one; otherwise it backs off. */
 static void requests_failed(struct pr_request *request, bool sent, bool broke)
 {
 	struct troupe_client *client = request->client;
@@ -459,8 +466,7 @@ static void request_done(void *arg)
 {
 	struct pr_request *request = arg;
 	int result = nng_aio_result(request->aio);
-	bool sending = request->state ==
-		       PR_REQUEST_SENDING; /* only this callback moves it on from there */
+	bool sending = request->state == PR_REQUEST_SENDING; /* Only this callback ends SENDING. */
 	if (result == 0 && sending) {
 		requests_receive(request);
 	} else if (result == 0) {
@@ -486,7 +492,7 @@ static void request_exchange_done(void *arg, enum pr_exchange_end end, struct rt
 	}
 }
 
-/* ---- time ---------------------------------------------------------------------------------- */
+/* ---- timeouts ---- */
 
 void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending)
 {
@@ -520,7 +526,8 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 	return expired;
 }
 
-/* Lock held. Moves the calls that were never sent, and never will be, to the list `over`. */
+/* Lock held. Moves the calls that were never sent from the queue to the list `over`, and returns
+ * that list. Used when no node can ever be connected. */
 static struct pr_pending *take_unsent(
 	struct troupe_client *client, struct pr_queue *queue, struct pr_pending *over)
 {
@@ -536,9 +543,9 @@ static struct pr_pending *take_unsent(
 	return over;
 }
 
-/* Lock held. Takes messages back that nobody waits for, or from nodes that will not answer them.
- * Once is not always enough: there is nothing to cancel between the end of the send and the begin
- * of the receive. */
+/* Lock held. Cancels requests whose calls have all ended, or whose node is not going to respond.
+ * Every tick repeats the cancellation, because it has no effect between the end of the send and the
+ * start of the receive. */
 static void requests_recall(struct troupe_client *client, struct pr_node_actions *actions)
 {
 	for (struct pr_request *request = client->all_requests; request != NULL;
@@ -594,7 +601,7 @@ void pr_client_tick(struct troupe_client *client)
 	pthread_mutex_lock(&client->lock);
 }
 
-/* ---- life ---------------------------------------------------------------------------------- */
+/* ---- life cycle ---- */
 
 static int requests_open(struct troupe_client *client, struct pr_request *request, bool slow)
 {
@@ -609,7 +616,7 @@ static int requests_open(struct troupe_client *client, struct pr_request *reques
 				      : nng_aio_alloc(&request->aio, request_done, request);
 }
 
-/* Returns false if memory has run out, now or at an earlier call. */
+/* Allocates the route's requests on first use. Returns false if that has failed, now or earlier. */
 static bool requests_open_route(struct troupe_client *client, struct pr_route *route)
 {
 	if (route->requests == NULL) {

@@ -5,15 +5,16 @@
  * Every accepted call is in the timer wheel, for its deadline or its next retry. It is also in one
  * of three states:
  *
- *	queued    waits for an idle request, in the queue of its route if it has one
- *	in flight is in a message that is being sent or was sent: request->calls[request_index]
- *	neither   backs off before a retry, or is being completed by the thread that holds it
+ *     queued    waits for an idle request, in the queue of its route if it has one
+ *     in flight is in a message that is being sent or was sent: request->calls[request_index]
+ *     neither   backs off before a retry, or is being completed by the thread that holds it
  *
  * A struct pr_request carries one message at a time, on a REQ context of the target node: IDLE ->
  * SENDING -> RECEIVING -> DELIVERING -> IDLE. Any thread that has work may move it from IDLE to
  * SENDING under the lock; only its aio callback makes the other transitions. nng is called without
- * the lock, except for nng_aio_cancel, whose callback never runs on the caller's stack. Over TLS
- * the message is an exchange (connections.h) instead, and SENDING lasts until the exchange ends.
+ * the lock, except for nng_aio_cancel, whose callback never runs on the caller's stack. Over TLS or
+ * a direct route the message is an exchange (connections.h) instead, and SENDING lasts until the
+ * exchange ends.
  */
 #ifndef PROTO_CLIENT_REQUESTS_H
 #define PROTO_CLIENT_REQUESTS_H
@@ -40,8 +41,8 @@ enum pr_request_state {
 
 struct pr_request {
 	struct troupe_client *client;
-	struct pr_request *next; /* in the list of all requests */
-	struct pr_route *route;  /* that the request belongs to; NULL for the given nodes */
+	struct pr_request *next; /* next in client->all_requests */
+	struct pr_route *route;  /* the owning route; NULL if for the configured nodes */
 	struct pr_node *node;    /* the target node; set while the request is not idle */
 	nng_ctx contexts[PR_NODES_MAX];
 	bool opened[PR_NODES_MAX];
@@ -54,14 +55,14 @@ struct pr_request {
 	uint32_t live;
 	uint64_t last_deadline_ms;
 	uint32_t ticks_left; /* ticks until the client fails over to another node */
-	/* The encoded message, until nng takes it or its TLS exchange ends. */
+	/* The encoded message, kept until nng takes it or its exchange ends. */
 	nng_msg *message;
 	struct pr_request *go_next; /* next in the list of requests to send */
 	struct pr_pending **calls;
 };
 
 struct troupe_client {
-	/* Set at creation. */
+	/* These fields are set when the client is opened. */
 	uint32_t queue_max, timeout_ms, request_count, batch;
 	uint64_t id_salt[2];
 	char token[PR_SHOWN_TOKEN_MAX]; /* "" if there is no token */
@@ -70,7 +71,7 @@ struct troupe_client {
 	pthread_t clock;
 	bool clock_started;
 
-	/* Written by many. */
+	/* The fields from here on are written by several threads. */
 	atomic_uint_fast64_t ids;
 	/* Threads that have released the lock and are still inside an nng call. */
 	atomic_uint launching;
@@ -88,7 +89,7 @@ struct troupe_client {
 	struct pr_nodes nodes;
 	uint32_t in_flight; /* calls in flight; the other calls in the wheel are waiting */
 	uint64_t random;
-	struct pr_request *all_requests; /* a list of `requests` and those of the routes */
+	struct pr_request *all_requests; /* list of all requests, including the routes' */
 	struct pr_request requests[PR_REQUESTS_MAX + PR_REQUESTS_SLOW];
 	struct pr_routes routes;
 };
@@ -100,7 +101,7 @@ struct pr_deferred {
 	bool tick;
 };
 
-/* Allocates the requests for the given nodes. Returns 0 or an nng error. */
+/* Allocates the requests for the configured nodes. Returns 0 or an nng error. */
 int pr_client_open_requests(struct troupe_client *client);
 
 /* Queues a call, which then waits for an idle request until its deadline. Needs the lock. */

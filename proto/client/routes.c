@@ -1,4 +1,4 @@
-/* routes.c - learns which node leads each shard, and chooses the way of each call. */
+/* routes.c - learns which node leads each shard, and chooses the route of each call. */
 #include "proto/client/routes.h"
 
 #include <stdlib.h>
@@ -10,11 +10,13 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
-/* A program that makes only a few calls opens no further connections. */
+/* Routing starts after this many forwarded calls, so a short program opens no more connections. */
 #define FORWARDED_MIN 32u
-#define REDIAL_MS     500u /* doubles until a call takes the route */
+#define REDIAL_MS     500u /* first redial backoff; doubles until a call uses the route */
 #define REDIAL_MAX_MS 8000u
-#define REUSE_MS      10000u /* longer than that, and than a dial may take */
+/* A disconnected route may be reused this long after its last dial. The time must exceed
+ * REDIAL_MAX_MS and the timeout of a dial. */
+#define REUSE_MS      10000u
 
 void pr_routes_init(
 	struct pr_routes *routes, struct pr_nodes *nodes, const char *token, const char *ca)
@@ -32,7 +34,7 @@ void pr_routes_init(
 	routes->ping_size = (size_t)(pr_call_put(at, &ping) - routes->ping);
 }
 
-/* ---- choosing ------------------------------------------------------------------------------ */
+/* ---- choosing a route ---- */
 
 uint64_t pr_routes_hash(const struct troupe_call *call)
 {
@@ -102,7 +104,7 @@ void pr_routes_drop(struct pr_routes *routes, struct pr_route *route, struct pr_
 	}
 }
 
-/* ---- learning ------------------------------------------------------------------------------ */
+/* ---- learning routes ---- */
 
 static bool routes_is_tcp(const char *url)
 {
@@ -134,7 +136,7 @@ static bool routes_is_down(const struct pr_route *route, uint64_t now_ms, uint32
 	       route->queue.count == 0 && now_ms - route->dialled_ms >= dialled_ago_ms;
 }
 
-/* Returns a route to dial for a node that has none, or NULL if there is no room. */
+/* Returns a reused or new route for a newly learned leader, or NULL if none is available. */
 static struct pr_route *routes_take(struct pr_routes *routes, uint64_t now_ms)
 {
 	for (uint32_t i = 0; i < routes->count; i++) {
@@ -161,7 +163,8 @@ static struct pr_route *routes_take(struct pr_routes *routes, uint64_t now_ms)
 void pr_routes_learn(struct pr_routes *routes, const struct pr_node *from, uint64_t hash,
 	struct rt_bytes message)
 {
-	/* A caller at the local socket needs no token there, and one at ws:// wants no tcp. */
+	/* Only clients on tcp learn routes. A client on the local socket may have no token, since
+	 * it needs none there, and a client on ws:// does not want tcp. */
 	if (routes->off || !routes_is_tcp(from->url) ||
 		(routes->count == 0 && ++routes->forwarded < FORWARDED_MIN)) {
 		return;

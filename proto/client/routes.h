@@ -5,13 +5,13 @@
  * A node that has forwarded a call puts the leader's route into the response. The client connects
  * to that address in the background, and uses it once the node there has returned the same route
  * for itself. Only a call's first attempt is routed. Retries, and calls without a usable route, go
- * to the nodes that the client was given (nodes.h), so a wrong route never causes an error.
+ * to the configured nodes (nodes.h), so a wrong route never causes an error.
  *
- * A call takes the same way as its entity's previous call while that one has no response. So the
- * calls of one entity stay in order when a route changes.
+ * While an entity's previous call has no response, its next call goes to the same destination. So
+ * the calls of one entity stay in order when a route changes.
  *
  * Threads: call these functions under the client's lock, except pr_routes_init and pr_routes_hash.
- * Limits:  PR_ROUTES_MAX routes. One that has lost its connection gives way to a new one.
+ * Limits:  PR_ROUTES_MAX routes. A route that has lost its connection is reused for a new leader.
  */
 #ifndef PROTO_CLIENT_ROUTES_H
 #define PROTO_CLIENT_ROUTES_H
@@ -26,35 +26,37 @@ struct pr_route {
 	struct pr_node node;
 	uint64_t key; /* the hash of the Route message */
 	uint64_t dialled_ms;
-	uint32_t pause_ms; /* until it may be dialled again */
+	uint32_t pause_ms; /* backoff from dialled_ms until the next dial */
 	struct pr_queue queue;
-	struct pr_request *requests; /* an array, which requests.c makes at the first call */
+	struct pr_request *requests; /* an array that requests.c allocates on first use */
 };
 
 struct pr_routes {
 	struct pr_nodes *nodes;
 	bool off;
-	bool plaintext_allowed; /* the token may go to another machine without TLS */
+	bool plaintext_allowed; /* true if tcp without TLS may reach another machine */
 	uint32_t forwarded;     /* responses with a route, counted until routing starts */
 	uint32_t shard_count, count;
 	struct pr_route *all[PR_ROUTES_MAX];
 	struct pr_route *of_shard[PR_ROUTES_SHARDS];
-	/* The calls whose first attempt has not ended, by the hash of their entity, newest first. */
+	/* The calls whose first attempt has not ended, by the hash of their entity, newest
+	 * first. */
 	LIST_HEAD(, pr_pending) unanswered[PR_ROUTES_BUCKETS];
 	uint8_t ping[PR_SHOWN_TOKEN_MAX + 32]; /* the message that asks a node for its route */
 	size_t ping_size;
 };
 
-/* The struct must be zeroed. `ca` is as in struct troupe_credentials. */
+/* Initializes a zeroed struct. `ca` is as in struct troupe_credentials. */
 void pr_routes_init(
 	struct pr_routes *routes, struct pr_nodes *nodes, const char *token, const char *ca);
-/* Returns the hash of the call's entity, or 0 if the call is not one to route. */
+/* Returns the hash of the call's entity, or 0 if such a call is never routed. */
 uint64_t pr_routes_hash(const struct troupe_call *call);
 
 /* Sets pending->route for a new call, and remembers the call until pr_routes_end_attempt. */
 void pr_routes_choose(struct pr_routes *routes, struct pr_pending *pending);
 void pr_routes_end_attempt(struct pr_pending *pending);
-/* Takes in the route of a response from the node `from`, for the entity with this hash. */
+/* Learns the route to the shard of the entity with this hash. `message` is the Route in a response
+ * from the node `from`. */
 void pr_routes_learn(struct pr_routes *routes, const struct pr_node *from, uint64_t hash,
 	struct rt_bytes message);
 bool pr_route_usable(const struct pr_route *route);

@@ -3,7 +3,7 @@
 
 #include "proto/json.h"
 
-/* Appends a member, unless the value is NULL. The node names a required field that is missing. */
+/* Appends a JSON member, unless the value is NULL. The node reports missing required fields. */
 static void schedule_field(struct pr_buffer *ask, const char *name, const char *value)
 {
 	if (value != NULL) {
@@ -11,7 +11,7 @@ static void schedule_field(struct pr_buffer *ask, const char *name, const char *
 	}
 }
 
-/* Completes the call with `ask`, the open JSON object of its payload, and frees `ask`. */
+/* Closes the JSON object in `ask`, makes the call with it as the payload, and frees `ask`. */
 static int schedule_call(struct troupe_client *client, struct troupe_call call,
 	struct pr_buffer *ask, const char *const *metadata, struct troupe_answer *out)
 {

@@ -6,11 +6,11 @@
 #include "proto/client/pending.h"
 #include "proto/together.h"
 
-/* A "$Together" as an ordinary call. */
+/* The commands of a transaction, packed into one ordinary call named "$Together". */
 struct packed_together {
 	struct troupe_call call;
 	uint8_t *payload;
-	struct rt_errinfo info; /* why it cannot be sent */
+	struct rt_errinfo info; /* why the call cannot be sent */
 };
 
 static struct rt_bytes together_text(const char *text)
@@ -72,8 +72,8 @@ static int together_measure(
 	return TROUPE_OK;
 }
 
-/* The caller frees out->payload. The call goes to the first entity in the order of locking, so that
- * the client picks the node that serves it. */
+/* Packs the commands into one call. The caller frees out->payload. The call is addressed to the
+ * first entity in lock order, so that the client routes it to the node that serves that entity. */
 static int together_pack(const struct troupe_together *together, struct packed_together *out)
 {
 	struct pr_parts sorted;

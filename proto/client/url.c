@@ -17,7 +17,7 @@
 
 #define LOOK_UP_S 1
 
-/* ---- how it is written ---- */
+/* ---- parsing ---- */
 
 static RT_PRINTF(3, 4) bool url_refuse(char *why, size_t why_size, const char *format, ...)
 {
@@ -57,7 +57,7 @@ static bool check_host(const char *url, const char *host, char *why, size_t why_
 	       url_refuse(why, why_size, "%s: \"%s\" is not a valid port", url, port + 1);
 }
 
-/* HOST:PORT without a scheme. */
+/* Returns true if the text is HOST:PORT without a scheme. */
 static bool is_address(const char *text)
 {
 	const char *port = strrchr(text, ':');
@@ -74,7 +74,7 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 	}
 	memcpy(given, text.data, text.size);
 	given[text.size] = '\0';
-	/* URLs are repeated in messages and logs. */
+	/* Reject a URL that contains a token, because URLs appear in messages and logs. */
 	if (pr_token_find(given, PR_TOKEN_DIGITS) != NULL) {
 		return url_refuse(why, why_size,
 			"a URL has a token in it; remove the token, and pass it in TROUPE_TOKEN");
@@ -112,7 +112,7 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 	return check_host(out, host, why, why_size);
 }
 
-/* ---- where it leads ---- */
+/* ---- inspecting and resolving ---- */
 
 bool pr_url_is_tls(const char *url)
 {
@@ -148,7 +148,7 @@ bool pr_url_is_local(const char *url)
 		return true;
 	}
 	if (strchr(url, '@') != NULL) {
-		return false; /* nng takes what stands before it for a user */
+		return false; /* nng reads the text before '@' as a user name, not as the host. */
 	}
 	pr_url_host(url, host);
 	if (inet_pton(AF_INET, host, &four) == 1) {
@@ -182,7 +182,8 @@ static bool is_number(const char *host)
 	       strspn(host, "0123456789.") == strlen(host);
 }
 
-/* Resolves on a thread of the C library. A lookup that cannot be cancelled keeps its memory. */
+/* Resolves a host name on a thread of the C library. Returns NULL on failure or after LOOK_UP_S. A
+ * lookup that cannot be cancelled is leaked. */
 static struct addrinfo *url_look_up(const char *host, const char *port)
 {
 	struct question {

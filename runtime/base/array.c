@@ -16,7 +16,7 @@ bool rt_array_reserve_size(void *items, size_t item_size, size_t *cap, size_t wa
 	more = more < wanted ? wanted : more;
 	size_t size;
 	void *old;
-	memcpy(&old, items, sizeof(old)); /* a pointer of any type */
+	memcpy(&old, items, sizeof(old)); /* `items` points to a pointer of any type. */
 	void *moved = __builtin_mul_overflow(more, item_size, &size) ? NULL : realloc(old, size);
 	if (moved == NULL) {
 		return false;

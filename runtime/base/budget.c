@@ -11,7 +11,8 @@
 #define MIB       (UINT64_C(1) << 20)
 /* The limit is divided into this many parts, of 1 MiB each on the smallest supported machine. */
 #define PARTS     512u
-/* The parts that budgets may use. The rest is for read models and the kernel's page cache. */
+/* The number of parts that all budgets together may use. The rest is for read models and the
+ * kernel's page cache. */
 #define PARTS_ALL 480u
 #define PARTS_MAX 120u /* the most parts that connections get on a large machine */
 
@@ -33,7 +34,7 @@ static const struct {
 	[RT_BUDGET_BATCHES] = {8, 1, 128},
 	[RT_BUDGET_CALLS] = {8, 1, 32},
 	[RT_BUDGET_MESSAGES] = {16, 4, 512},
-	[RT_BUDGET_HELD] = {64, 64, 512}, /* the largest answers must fit */
+	[RT_BUDGET_HELD] = {64, 64, 512}, /* the largest responses must fit */
 	[RT_BUDGET_HTTP] = {32, 16, 1024},
 	[RT_BUDGET_CONNECTIONS] = {0, 4, 0},
 };

@@ -27,7 +27,7 @@ enum rt_budget {
 	RT_BUDGET_REPLICAS,
 	RT_BUDGET_PEERS,   /* frames that wait to be sent, for two peer nodes */
 	RT_BUDGET_TAILS,   /* the newest records, which are cached for feeds */
-	RT_BUDGET_PAGES,   /* pages of feeds that no request has taken over */
+	RT_BUDGET_PAGES,   /* cached feed pages that no request owns yet */
 	RT_BUDGET_VIEWS,   /* all memory that SQLite uses for views */
 	RT_BUDGET_BATCHES, /* events that projections have not written yet */
 	RT_BUDGET_CALLS,   /* calls in flight, counted as RT_BUDGET_CALL_BYTES each */

@@ -55,7 +55,7 @@ static int build_id_add_object(struct dl_phdr_info *object, size_t size, void *a
 	for (size_t i = 0; i < object->dlpi_phnum; i++) {
 		const ElfW(Phdr) *part = &object->dlpi_phdr[i];
 		uintptr_t at = object->dlpi_addr + part->p_vaddr;
-		if (part->p_type == PT_LOAD) { /* These ascend. */
+		if (part->p_type == PT_LOAD) { /* PT_LOAD segments are sorted by address. */
 			one.begin = at < one.begin ? at : one.begin;
 			one.end = at + part->p_memsz;
 		} else if (part->p_type == PT_NOTE && one.build == 0) {

@@ -110,7 +110,7 @@ static inline char *rt_put_hex(void *at, struct rt_bytes bytes)
 }
 
 /* Writes the number in decimal, at most 20 digits and no NUL. Returns the address after them.
- * Unlike snprintf, it may be used in a signal handler and in an application. */
+ * Unlike snprintf, it may be used in a signal handler and in pure application code. */
 static inline char *rt_put_decimal(char *at, uint64_t number)
 {
 	char digits[20];

@@ -1,5 +1,5 @@
 /*
- * clock_skip.h - the time by which a test has moved the clock of an ephemeral node forward.
+ * clock_skip.h - the time by which a test has moved a node's clock forward (trouped --ephemeral).
  *
  * The skipped time counts for everything that aggregates see: the times of commands and events,
  * timers, schedules and the retries of effects. Timeouts, logs and signatures keep the real time.
@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 void rt_clock_skip(uint64_t ms);
-/* Returns the sum of all skips, which is 0 in any other node. */
+/* Returns the total time skipped so far. It is always 0 in a node that is not ephemeral. */
 uint64_t rt_clock_skipped_ms(void);
 
 #endif

@@ -13,7 +13,7 @@
 #define STACK_BYTES  65536
 #define LINE_SECONDS 3
 
-/* How glibc runs destructors of thread_local objects; no header declares it. */
+/* glibc's function that registers a destructor for a thread_local object. No header declares it. */
 /* NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
 int __cxa_thread_atexit_impl(void (*run)(void *), void *arg, void *in_object);
 
@@ -76,11 +76,11 @@ static void crash_end(struct rt_crash_text *text, struct rt_crash_context contex
 	if (context.what != NULL) {
 		rt_crash_add_context(text, context);
 	}
-	/* Never unlocked, so that no other thread writes after this one. */
+	/* stderr is never unlocked, so that the crash line is the last line of the log. */
 	flockfile(stderr);
 	rt_log(RT_LOG_ERROR, "crash", "ended by %s", text->data);
 	(void)signal(number, SIG_DFL);
-	(void)raise(number); /* in a handler: when that returns */
+	(void)raise(number); /* In a handler, the signal is delivered when the handler returns. */
 }
 
 static void on_fault(int number, siginfo_t *info, void *context)
@@ -112,12 +112,13 @@ void rt_crash_prepare_thread(void)
 {
 	const stack_t stack = {.ss_sp = own_stack, .ss_size = sizeof(own_stack)};
 	stack_t old;
-	/* A sanitizer has its own, and takes away what it finds at the end of the thread. */
+	/* Keep an existing signal stack. A sanitizer installs its own, and unmaps whichever stack
+	 * it finds when the thread ends. */
 	if (sigaltstack(NULL, &old) == 0 && (old.ss_flags & SS_DISABLE) != 0) {
 		(void)sigaltstack(&stack, NULL);
 	}
-	/* exit runs this first. With atexit it would come after destructors of libraries that other
-	 * threads still use. */
+	/* exit() runs a thread-local destructor first. An atexit handler would run only after the
+	 * destructors of libraries that other threads still use. */
 	if (reporting && !rt_crash_prepared) {
 		(void)__cxa_thread_atexit_impl(crash_on_exit, NULL, &reporting);
 	}

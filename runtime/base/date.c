@@ -1,14 +1,14 @@
 /* date.c - arithmetic on Gregorian dates. */
 #include "runtime/base/date.h"
 
-/* H. Hinnant, "chrono-compatible low-level date algorithms": years begin in March, so that the leap
- * day is the last one; an era is 400 years. */
+/* The algorithms are from H. Hinnant, "chrono-compatible low-level date algorithms". Years begin in
+ * March, so that the leap day is the last day of a year. An era is 400 years. */
 #define ERA_DAYS   146097
-#define EPOCH_DAYS 719468 /* from 0000-03-01 to 1970-01-01 */
+#define EPOCH_DAYS 719468 /* days from 0000-03-01 to 1970-01-01 */
 
 struct rt_date rt_date_of(int32_t days)
 {
-	int all = days + EPOCH_DAYS + ERA_DAYS; /* never below 0 */
+	int all = days + EPOCH_DAYS + ERA_DAYS; /* The extra era keeps this from being negative. */
 	int of_era = all % ERA_DAYS;
 	int years = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
 	int of_year = of_era - (365 * years + years / 4 - years / 100);
@@ -30,7 +30,7 @@ bool rt_date_days(struct rt_date date, int32_t *out_days)
 	int of_year = (153 * (date.month + (date.month > 2 ? -3 : 9)) + 2) / 5 + date.day - 1;
 	int days = (year / 400 - 1) * ERA_DAYS + of_era * 365 + of_era / 4 - of_era / 100 +
 		   of_year - EPOCH_DAYS;
-	if (rt_date_of(days).day != date.day) { /* the 30th of February */
+	if (rt_date_of(days).day != date.day) { /* no such day, as with February 30 */
 		return false;
 	}
 	*out_days = days;

@@ -69,7 +69,7 @@ static bool duration_take_number(struct rt_bytes *text, struct decimal *out)
 	return size > 0;
 }
 
-/* Returns 0 if the text does not begin with a unit. */
+/* Consumes a unit and returns its length in nanoseconds, or 0 if the text starts with no unit. */
 static uint64_t duration_take_unit(struct rt_bytes *text)
 {
 	for (size_t i = 0; i < UNIT_COUNT; i++) {
@@ -82,7 +82,7 @@ static uint64_t duration_take_unit(struct rt_bytes *text)
 	return 0;
 }
 
-/* Saturates at UINT64_MAX, which is above every limit. */
+/* Returns a * b + plus. Saturates at UINT64_MAX, which is above every limit. */
 static uint64_t duration_multiply_add(uint64_t a, uint64_t b, uint64_t plus)
 {
 	uint64_t result = 0;
@@ -92,7 +92,7 @@ static uint64_t duration_multiply_add(uint64_t a, uint64_t b, uint64_t plus)
 		       : result;
 }
 
-/* Integer arithmetic, so that 0.1s is exactly 100ms. Parts of a nanosecond are dropped. */
+/* Uses integer arithmetic, so that 0.1s is exactly 100ms. Fractions of a nanosecond are dropped. */
 static uint64_t duration_to_ns(const struct decimal *number, uint64_t unit)
 {
 	uint64_t whole = 0, part_ns = 0;
@@ -105,7 +105,8 @@ static uint64_t duration_to_ns(const struct decimal *number, uint64_t unit)
 	return duration_multiply_add(whole, unit, part_ns);
 }
 
-/* Much of the world writes 1500 as 1.500. That reading counts only if the limits allow it. */
+/* Returns true if the point may be a thousands separator, since many countries write 1500 as 1.500.
+ * A number is ambiguous only if the larger reading is within the limits too. */
 static bool duration_may_be_thousands(
 	const struct decimal *number, uint64_t ns, const struct rt_duration_limits *limits)
 {
@@ -113,7 +114,7 @@ static bool duration_may_be_thousands(
 	       number->whole.data[0] != '0' && ns <= limits->max * limits->unit / 1000;
 }
 
-/* Names examples that the limits allow. */
+/* Reports a malformed duration, with examples that suit the limits. */
 static rt_err duration_malformed(
 	struct rt_bytes all, const struct rt_duration_limits *limits, struct rt_errinfo *info)
 {
@@ -156,7 +157,8 @@ static rt_err duration_sum(struct rt_bytes all, const struct rt_duration_limits 
 	return RT_OK;
 }
 
-/* Scripts compute time-outs and print them as floats. One above 0 is never rounded to 0. */
+/* Parses a float without a unit, as scripts print the timeouts that they compute. Returns false for
+ * any other text. A positive value is never rounded to 0. */
 static bool duration_read_float(
 	struct rt_bytes text, const struct rt_duration_limits *limits, uint64_t *out_ns)
 {

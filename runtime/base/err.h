@@ -72,8 +72,8 @@ const char *rt_err_text(rt_err err);
 /* Stores the code and a formatted message in *info, unless info is NULL. Returns `code`, so that a
  * caller can write `return rt_errinfo_set(...)`. */
 rt_err rt_errinfo_set(struct rt_errinfo *info, rt_err code, const char *fmt, ...) RT_PRINTF(3, 4);
-/* Adds context to the message that a deeper call left in *info: prepends the formatted text and ":
- * ". Stores and returns `code`. info may be NULL. */
+/* Adds context to the message that a deeper call left in *info, by prepending the formatted text
+ * and a colon. Stores and returns `code`. info may be NULL. */
 rt_err rt_errinfo_wrap(struct rt_errinfo *info, rt_err code, const char *fmt, ...) RT_PRINTF(3, 4);
 
 /* Returns the message in *info, or the description of `err` if there is no message. */

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/* Closes the file and returns `result`, with the errno that belongs to it. */
+/* Closes the file without changing errno, and returns `result`. */
 static int file_close_after(int fd, int result)
 {
 	int saved = errno;

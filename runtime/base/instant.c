@@ -7,7 +7,7 @@
 #include "runtime/base/date.h"
 
 #define DAY_MS  INT64_C(86400000)
-#define LAST_MS UINT64_C(253402300799999) /* of the year 9999 */
+#define LAST_MS UINT64_C(253402300799999) /* the last millisecond of the year 9999 */
 
 /* Consumes `count` digits and returns their value, or returns -1 if they are not all digits. */
 static int instant_take_digits(const char **at, size_t count)
@@ -37,7 +37,7 @@ static bool take_date(const char **at, int64_t *ms)
 	return true;
 }
 
-/* A leap second is the last millisecond of its minute. */
+/* Consumes a time of day. A leap second is read as the last millisecond of its minute. */
 static bool take_time(const char **at, int64_t *ms)
 {
 	int hour = instant_take_digits(at, 2);

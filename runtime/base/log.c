@@ -42,7 +42,7 @@ void rt_log_set_sink(void (*sink)(void *arg, const char *line), void *arg)
 	line_sink_arg = arg;
 }
 
-/* Length of the well-formed UTF-8 sequence of a printable character at s, 0 if there is none. */
+/* Returns the size of the UTF-8 character at s, or 0 if it is malformed or not printable. */
 static size_t utf8_length(const unsigned char *s)
 {
 	size_t n = s[0] < 0x80                   ? 1
@@ -116,6 +116,6 @@ void rt_log(enum rt_log_level level, const char *module, const char *fmt, ...)
 		line_sink(line_sink_arg, line);
 		return;
 	}
-	/* Standard error is unbuffered and locked: one call is one write. */
+	/* Standard error is unbuffered and locked, so one fwrite writes the line in one piece. */
 	(void)fwrite(line, 1, (size_t)(at + 2 - line), stderr);
 }

@@ -1,5 +1,5 @@
 /*
- * scan.h - helpers for parsers that consume a typed line from left to right.
+ * scan.h - helpers for parsers that consume a line of user input from left to right.
  *
  * Threads: any.
  * Memory:  a returned slice points into the text that was passed in.

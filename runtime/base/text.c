@@ -31,7 +31,6 @@ struct rt_bytes rt_text_truncate(struct rt_bytes text, size_t max)
 
 /* ---- whitespace ---- */
 
-/* Recognises Unicode's spaces, including those of zero width. */
 size_t rt_text_space_size(struct rt_bytes text)
 {
 	if (text.size == 0 || text.data[0] < 0x80) {

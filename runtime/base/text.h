@@ -14,7 +14,7 @@
 #include "runtime/base/bytes.h"
 
 /* Returns the file's content without a leading UTF-8 byte order mark (U+FEFF) and without trailing
- * 0x1A bytes, the end-of-file mark of DOS. */
+ * 0x1A bytes, the end-of-file marker of DOS. */
 struct rt_bytes rt_text_strip_bom(struct rt_bytes file);
 
 /* Returns the text without whitespace at either end. Besides ASCII spaces, tabs and line ends,

@@ -5,7 +5,7 @@
 
 #include "runtime/base/version.inc"
 
-/* Weak: its address is NULL in a program that is linked without cmd/commit.c. */
+/* This symbol is weak: its address is NULL in a program that is linked without cmd/commit.c. */
 extern const char rt_version_linked_commit[] __attribute__((weak));
 
 const char *rt_version(void)

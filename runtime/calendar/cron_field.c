@@ -16,7 +16,7 @@ static const char *const weekdays[] = {
 
 static const struct cron_field_kind {
 	const char *label, *expected;
-	int low, count, high; /* high is beyond the count for Sunday, which is 0 and 7 */
+	int low, count, high; /* For weekdays high is 7, since Sunday is both 0 and 7. */
 	const char *const *names;
 } kinds[RT_CRON_FIELDS] = {
 	[RT_CRON_MINUTE] = {"minute", "0 to 59", 0, 60, 59, NULL},
@@ -68,7 +68,8 @@ static int cron_field_value(const struct cron_field_kind *kind, struct rt_bytes 
 	return number >= kind->low && number <= kind->high ? number : -1;
 }
 
-/* A longer step would not mean what it says: 90 minutes would begin anew each hour. */
+/* Parses the step after a slash. A step longer than the field's range is rejected as misleading: a
+ * step of 90 minutes would restart every hour. */
 static rt_err cron_field_read_step(
 	const struct cron_field_kind *kind, struct rt_bytes text, int *out, struct rt_errinfo *info)
 {
@@ -101,7 +102,7 @@ static rt_err cron_field_read_range(const struct cron_field_kind *kind, const st
 	if (out->last < out->first && kind->names == NULL) {
 		return rt_scan_expected("a range from low to high", item, info);
 	}
-	out->last += out->last < out->first ? kind->count : 0; /* fri-mon, nov-feb */
+	out->last += out->last < out->first ? kind->count : 0; /* wraps: fri-mon, nov-feb */
 	return steps ? cron_field_read_step(kind, step, &out->step, info) : RT_OK;
 }
 
@@ -164,7 +165,7 @@ void rt_cron_field_print(enum rt_cron_field field, uint64_t set, char out[RT_CRO
 {
 	RT_ASSERT(field == RT_CRON_DAY || field == RT_CRON_WEEKDAY);
 	size_t size = 0;
-	set |= field == RT_CRON_WEEKDAY ? (set & 1) << 7 : 0; /* a week begins on Monday */
+	set |= field == RT_CRON_WEEKDAY ? (set & 1) << 7 : 0; /* Print Sunday last, as day 7. */
 	for (int value = 1; value <= kinds[field].high; value++) {
 		const int run = __builtin_ctzll(~(set >> value));
 		if (run >= 1) {

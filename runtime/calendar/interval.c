@@ -19,9 +19,9 @@
 
 /* One number with its unit: the "30m" of "1h 30m". */
 struct term {
-	uint64_t unit_ms; /* 0: the text is no term */
+	uint64_t unit_ms; /* 0 if the text is not a valid term */
 	bool numbered;
-	bool spelled; /* "day", not "d" */
+	bool spelled; /* true for "day", false for "d" */
 	const char *end;
 };
 
@@ -53,7 +53,8 @@ static bool interval_reads_as(const char *kind, const char *words, struct rt_par
 	return rt_parse_rule_text(text, out, NULL) == RT_OK;
 }
 
-/* "every day at 9:00" and "every mon 9:00" are rules of the calendar in other words. */
+/* Rejects a calendar rule that is written with "every", such as "every day at 9:00" or "every mon
+ * 9:00". The error suggests the correct form. */
 static rt_err interval_refuse_calendar(const char *words, struct rt_errinfo *info)
 {
 	const struct term first = interval_term(words);
@@ -78,7 +79,8 @@ static rt_err interval_refuse_calendar(const char *words, struct rt_errinfo *inf
 		rt_bytes_str(words), info);
 }
 
-/* In "every day 9h" and "every hour 15m" the second part says when, and is not to be added. */
+/* Rejects a rule such as "every day 9h" or "every hour 15m". The user means the second part as the
+ * time at which to fire, but it would be added to the interval. */
 static rt_err interval_refuse_offset(struct term first, uint64_t sum_ms, struct rt_errinfo *info)
 {
 	const char *offset = first.end + strspn(first.end, " ");
@@ -107,8 +109,8 @@ static rt_err interval_refuse_offset(struct term first, uint64_t sum_ms, struct 
 		offset, cure, rt_duration_format(sum_ms, RT_UNIT_MS, sum));
 }
 
-/* A sum has numbers, and its units descend. "1d 12h" and "1 day 12 hours" are sums, but in "1 day 9h"
- * the change of style marks a time of day. */
+/* Returns true if the terms are meant to be added: each term has a number, and the units descend.
+ * "1d 12h" and "1 day 12 hours" are sums. In "1 day 9h" the change of style means a time of day. */
 static bool interval_is_sum(const char *words)
 {
 	for (struct term term = interval_term(words); *term.end != '\0';) {
@@ -126,14 +128,15 @@ static bool interval_has_calendar(const char *words)
 {
 	const struct term first = interval_term(words);
 	for (struct term term = first; term.unit_ms != 0; term = interval_term(term.end)) {
-		if (term.unit_ms > WEEK_MS) { /* A duration's month has 30 days. */
+		if (term.unit_ms > WEEK_MS) { /* Months and years vary in length. */
 			return true;
 		}
 		if (*term.end == '\0') {
 			return false;
 		}
 	}
-	/* Else the duration's own message is the better one: "15", "5 mnutes". */
+	/* For text such as "15" or "5 mnutes" return false, because the duration parser gives the
+	 * better error. */
 	return strpbrk(words, ":/") != NULL || first.unit_ms != 0 ||
 	       (!first.numbered && words[0] != '\0');
 }
@@ -192,7 +195,7 @@ rt_err rt_interval_read(const char *words, struct rt_parsed_rule *parsed, struct
 	if (interval_has_calendar(words)) {
 		return interval_refuse_calendar(words, info);
 	}
-	snprintf(duration, sizeof(duration), "%s%s", /* every hour */
+	snprintf(duration, sizeof(duration), "%s%s", /* "hour" means "1hour" */
 		!first.numbered && first.end - words > 2 ? "1" : "", words);
 	RT_TRY(rt_duration_parse(
 		rt_bytes_str(duration), &rt_duration_long_ms, &parsed->every_ms, info));

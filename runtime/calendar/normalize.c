@@ -8,7 +8,8 @@
 
 #define COUNT(list) (sizeof(list) / sizeof((list)[0]))
 
-/* Returns the size of the hyphen, dash or minus sign of Unicode that stands first, or 0. */
+/* Returns the size in bytes of a leading Unicode hyphen, dash or minus sign, or 0 if there is
+ * none. */
 static size_t normalize_dash(struct rt_bytes text)
 {
 	const uint8_t *at = text.data;
@@ -33,8 +34,8 @@ static struct rt_bytes normalize_unquote(struct rt_bytes text)
 	return text;
 }
 
-/* "mon #2" is no comment: other crons write the second Monday as mon#2. Nor does a comment hide a
- * second line. */
+/* Removes a trailing "# comment". "mon #2" is not a comment, because other cron dialects write the
+ * second Monday as mon#2. A comment that is followed by another line is not removed either. */
 static struct rt_bytes normalize_uncomment(struct rt_bytes text)
 {
 	for (size_t i = 0; i < text.size; i++) {
@@ -59,7 +60,7 @@ rt_err rt_normalize_rule(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 			"a rule may have at most %u bytes, but has %zu", RT_RULE_MAX, rest.size);
 	}
 	memset(out, 0, RT_RULE_MAX + 1);
-	bool joins = true; /* The last character takes no space behind it. */
+	bool joins = true; /* true if no space may follow the last character written */
 	for (size_t size = 0; rest.size > 0;) {
 		const bool apart = rt_text_space_size(rest) > 0;
 		rest = rt_text_trim(rest);
@@ -83,7 +84,7 @@ rt_err rt_normalize_rule(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 	return RT_OK;
 }
 
-/* Returns what the word becomes, or NULL if it stays. */
+/* Returns the replacement for a filler word, or NULL if the word is to be kept. */
 static const char *normalize_replacement(const char *word, size_t size)
 {
 	static const char *const table[][2] = {{"at", ""}, {"on", ""}, {"the", ""}, {"in", ""},
@@ -112,7 +113,7 @@ void rt_normalize_drop_fillers(char *words, bool ordinals)
 	for (const char *at = copy; *at != '\0'; at += *at == ' ') {
 		const char *end = at + strcspn(at, " ");
 		const char *other = normalize_replacement(at, (size_t)(end - at));
-		if (other != NULL) { /* It joins the word before. */
+		if (other != NULL) { /* A replacement is appended without a space. */
 			memcpy(words + size, other, strlen(other));
 			size += strlen(other);
 			at = end;

@@ -19,7 +19,7 @@
 	"09:00\", \"weekly mon-fri 09:00\", \"@hourly\" or \"@yearly\""
 #define DIGITS "0123456789"
 
-/* Words with one space between them, and none around a comma. */
+/* A normalized rule, with one space between words and none around a comma, and its unread rest. */
 struct rule_parser_line {
 	char text[RT_RULE_MAX + 1];
 	char *rest;
@@ -43,7 +43,8 @@ static rt_err rule_parser_expected(
 		info, rt_scan_expected(what, rt_bytes_str(found), info), "%s", label);
 }
 
-/* Returns the hours that "am" or "pm" adds to 0 to 11, and takes it off *size; -1: there is neither. */
+/* Returns 0 if the word ends in "am" and 12 if it ends in "pm", and subtracts the suffix from
+ * *size. Returns -1 if the word has neither suffix. */
 static int rule_parser_half_day(const char *word, size_t *size)
 {
 	static const char *const suffixes[] = {"am", "pm", "a.m.", "p.m."};
@@ -180,7 +181,8 @@ static rt_err rule_parser_read_cron(const char *first, struct rule_parser_line *
 	for (size_t i = 1; i < RT_CRON_FIELDS; i++) {
 		words[i] = rule_parser_take(line);
 	}
-	/* Other crons have seconds in front or a year behind: the five would mean something else. */
+	/* Reject a sixth field. Other cron dialects have seconds first or a year last, so the first
+	 * five fields could be misread. */
 	char sixth[RT_RULE_MAX + 1];
 	uint64_t set;
 	snprintf(sixth, sizeof(sixth), "%.*s", (int)strcspn(line->rest, " #"), line->rest);
@@ -223,7 +225,7 @@ static rt_err rule_parser_read_times(const char *kind, struct rule_parser_line *
 	return rule_parser_expected("first word", KINDS, kind, info);
 }
 
-/* Says what was probably meant, if the words behind a rule are more times or days. */
+/* Fails with a hint if the words in place of the zone are really more times or weekdays. */
 static rt_err rule_parser_check_zone(const char *words, struct rt_errinfo *info)
 {
 	char first[RT_RULE_MAX + 1];
@@ -245,7 +247,8 @@ static rt_err rule_parser_check_zone(const char *words, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* Other crons name the zone in front: CRON_TZ=Europe/Berlin. Returns NULL if none stands there. */
+/* Consumes a leading CRON_TZ=Europe/Berlin or TZ=..., as other cron dialects write the zone.
+ * Returns the zone's name, or NULL if there is no such prefix. */
 static const char *rule_parser_take_zone(struct rule_parser_line *line)
 {
 	if (strncasecmp(line->rest, "CRON_TZ=", 8) != 0 && strncasecmp(line->rest, "TZ=", 3) != 0) {

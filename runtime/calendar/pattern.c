@@ -4,7 +4,7 @@
 #include "runtime/base/date.h"
 #include "runtime/calendar/posix_tz.h"
 
-#define END_DAY 2932897 /* 10000-01-01 */
+#define END_DAY 2932897 /* 10000-01-01, in days since 1970 */
 
 /* Returns the smallest member of the set that is at least `from`, or -1 if there is none. */
 static int pattern_least(uint64_t set, int from)
@@ -27,7 +27,7 @@ static int pattern_first_time(const struct rt_pattern *pattern, int from_s)
 	return hour < 0 ? -1 : (hour * 60 + minute) * 60 + pattern->second;
 }
 
-/* The set of the days that count in the month that begins with the day `first`. */
+/* Returns the bit set of matching days in the month that starts on day `first` (since 1970). */
 static uint64_t pattern_days(const struct rt_pattern *pattern, int32_t first, int length)
 {
 	const uint64_t last = pattern->days & RT_PATTERN_LAST_DAY ? UINT64_C(1) << length : 0;

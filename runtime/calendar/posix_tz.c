@@ -8,7 +8,7 @@
 #include "runtime/base/scan.h"
 
 #define HOUR_S  3600
-#define CYCLE_S (146097 * RT_DAY_S) /* after 400 years dates and weekdays repeat */
+#define CYCLE_S (146097 * RT_DAY_S) /* Dates and weekdays repeat every 400 years. */
 
 static int posix_tz_peek(const struct rt_bytes *text)
 {
@@ -26,7 +26,7 @@ static bool posix_tz_take_number(struct rt_bytes *text, int32_t low, int32_t hig
 	return digits > 0 && *out >= low && *out <= high;
 }
 
-/* CET, or <+1030>. */
+/* Consumes a zone abbreviation such as CET or <+1030>. */
 static bool posix_tz_take_name(struct rt_bytes *text)
 {
 	const bool quoted = rt_scan_char(text, '<');
@@ -121,8 +121,9 @@ static int32_t posix_tz_last_day(const struct rt_posix_tz_season *season, int ye
 	return day < posix_tz_first_day(year, season->month + 1) ? day : day - 7;
 }
 
-/* Makes the period around time_s end or begin with the end of a season. Of two changes at one
- * moment the one that is given later counts: that is how summer time lasts all year. */
+/* Narrows the period around time_s to one side of the transition that ends a season in `year`. If
+ * two transitions coincide, the one passed later wins; that is how daylight saving time can last
+ * all year. */
 static void posix_tz_narrow(struct rt_period *period, int64_t time_s,
 	const struct rt_posix_tz_season *ending, const struct rt_posix_tz_season *following,
 	int year)
@@ -145,7 +146,7 @@ struct rt_period rt_posix_tz_at(const struct rt_posix_tz *posix_tz, int64_t time
 	}
 	const int64_t within_s = time_s % CYCLE_S;
 	const int year = rt_date_of((int32_t)(within_s / RT_DAY_S)).year;
-	/* A change may lie a week outside of the year that it is given for. */
+	/* Check the neighbouring years too: a transition may lie a week outside its own year. */
 	for (int each = year - 2; each <= year + 2; each++) {
 		posix_tz_narrow(&period, within_s, &posix_tz->standard, &posix_tz->summer, each);
 		posix_tz_narrow(&period, within_s, &posix_tz->summer, &posix_tz->standard, each);

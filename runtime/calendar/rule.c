@@ -12,7 +12,7 @@
 #include "runtime/calendar/warnings.h"
 #include "runtime/calendar/zone.h"
 
-#define END_S  INT64_C(253402300800) /* 10000-01-01 */
+#define END_S  INT64_C(253402300800) /* 10000-01-01, in Unix seconds */
 #define END_MS ((uint64_t)END_S * 1000)
 
 struct rt_rule {

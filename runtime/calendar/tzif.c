@@ -5,7 +5,7 @@
 #define TYPE_BYTES 6u
 #define TIME_MAX_S (INT64_C(1) << 60)
 
-/* A header and the data that it counts. */
+/* The counts in a TZif header, and the data block that follows the header. */
 struct tzif_block {
 	uint64_t ut_flags, standard_flags, leaps, changes, types, letters;
 	const uint8_t *data;
@@ -100,7 +100,8 @@ static rt_err tzif_check_changes(
 	return RT_OK;
 }
 
-/* Later versions may have more behind the footer. */
+/* Parses the footer's POSIX TZ rule. Ignores data after the footer, which later versions may
+ * add. */
 static rt_err tzif_read_footer(struct rt_tzif *tzif, struct rt_bytes rest, struct rt_errinfo *info)
 {
 	const uint8_t *end = rest.size > 1 ? memchr(rest.data + 1, '\n', rest.size - 1) : NULL;
@@ -130,7 +131,7 @@ static rt_err tzif_read_footer(struct rt_tzif *tzif, struct rt_bytes rest, struc
 rt_err rt_tzif_read(struct rt_bytes file, struct rt_tzif *out, struct rt_errinfo *info)
 {
 	struct tzif_block block;
-	RT_TRY(tzif_take_block(&file, 4, &block, info)); /* for readers of version 1 */
+	RT_TRY(tzif_take_block(&file, 4, &block, info)); /* Skip the version 1 block. */
 	RT_TRY(tzif_take_block(&file, 8, &block, info));
 	if (block.leaps > 0) {
 		return rt_errinfo_set(info, RT_E_VERSION,

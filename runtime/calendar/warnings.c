@@ -12,7 +12,8 @@
 #define ALL_MONTHS   UINT64_C(0x1ffe)
 #define ALL_WEEKDAYS UINT64_C(0x7f)
 
-/* Returns the step of a field such as 0/15, also with a star for the 0, or 0. */
+/* Returns the step of a field such as 0/15, which may have a star in place of the 0. Returns 0 for
+ * any other field. */
 static long warnings_step(const char *word)
 {
 	char *end = NULL;

@@ -11,7 +11,7 @@
 
 #include "runtime/base/scan.h"
 
-#define FILE_MAX (1 << 20) /* real ones have 4 KB at most */
+#define FILE_MAX (1 << 20) /* real zone files have at most 4 KB */
 #define LETTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 /* Validates a zone name. A name has no dot and no leading slash, so it cannot lead out of the zone

@@ -41,7 +41,8 @@ struct rt_run {
 
 struct rt_timers {
 	struct rt_timer *first; /* the root of the heap: the timer that is due first */
-	uint64_t order;         /* counts starts, so that timers with one deadline fire in order */
+	/* counts timer starts, so that equal deadlines fire in start order */
+	uint64_t order;
 };
 
 struct rt_loop {

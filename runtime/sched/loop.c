@@ -80,14 +80,14 @@ static bool loop_must_exit(const struct rt_thread *thread)
 
 static void loop_park(struct rt_thread *thread)
 {
-	/* The last slice may have consumed the notification of rt_system_stop. No other will
-	 * come. */
+	/* Do not park if the thread must exit. The last slice may have consumed the notification
+	 * from rt_system_stop, and no other will come. */
 	if (loop_must_exit(thread)) {
 		return;
 	}
 	loop_arm_wakeup(thread);
-	/* The epoch is raised before the thread is marked as parked, so that rt_system_stop can
-	 * tell one long sleep from two sleeps with work in between. */
+	/* Increment the epoch before parking, so that rt_system_stop can tell one long sleep from
+	 * two sleeps with work in between. */
 	atomic_fetch_add_explicit(&thread->epoch, 1, memory_order_relaxed);
 	if (!rt_park_enter(&thread->park)) {
 		return;
@@ -127,8 +127,8 @@ static void loop_on_wake(void *thread)
 	loop_unpark(thread);
 }
 
-/* Runs before libuv blocks. While the thread is marked as parked, the callback of a descriptor may
- * have pushed a message or started a timer. */
+/* Runs before libuv blocks. A descriptor's callback may have pushed a message or started a timer
+ * while the thread was flagged as parked. */
 static void loop_on_prepare(uv_prepare_t *handle)
 {
 	struct rt_thread *thread = handle->data;

@@ -37,9 +37,9 @@ static inline bool rt_park_take(_Atomic uint32_t *word)
 	       (atomic_exchange_explicit(word, 0, memory_order_acquire) & RT_PARK_NOTIFIED) != 0;
 }
 
-/* Marks the owning thread as parked. Returns false if a notification is pending, in which case the
- * thread must not block. The release makes the thread's earlier writes visible to a thread that
- * sees the mark; the acquire is for what the thread reads after it has been woken. */
+/* Sets the parked flag, on the owning thread. Returns false if a notification is pending, in which
+ * case the thread must not block. The release makes the thread's earlier writes visible to a thread
+ * that sees the flag; the acquire is for what the thread reads after it has been woken. */
 static inline bool rt_park_enter(_Atomic uint32_t *word)
 {
 	uint32_t none = 0;
@@ -47,7 +47,7 @@ static inline bool rt_park_enter(_Atomic uint32_t *word)
 		word, &none, RT_PARK_PARKED, memory_order_acq_rel, memory_order_relaxed);
 }
 
-/* Removes the parked mark, on the owning thread, whatever it was that woke the thread. */
+/* Clears the parked flag, on the owning thread, whatever woke the thread. */
 static inline void rt_park_leave(_Atomic uint32_t *word)
 {
 	atomic_fetch_and_explicit(word, ~RT_PARK_PARKED, memory_order_acquire);

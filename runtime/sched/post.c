@@ -25,7 +25,8 @@ void rt_thread_post(struct rt_thread *thread, struct rt_post *post)
 
 void rt_posts_take(struct rt_thread *thread)
 {
-	/* The acquire pairs with the release in rt_thread_post, and shows the poster's writes. */
+	/* The acquire pairs with the release in rt_thread_post, so the poster's writes are
+	 * visible. */
 	struct rt_post *post = atomic_exchange_explicit(&thread->posts, NULL, memory_order_acquire);
 	if (post == NULL) {
 		return;

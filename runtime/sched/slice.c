@@ -5,8 +5,8 @@
  */
 #include "runtime/sched/core.h"
 
-#define ROUND_POSTS  256u /* posts that run in one round */
-#define FLUSH_ROUNDS 5u   /* rounds after which the flush hook runs although more work waits */
+#define ROUND_POSTS  256u /* maximum posts that run in one round */
+#define FLUSH_ROUNDS 5u   /* most rounds by which the flush hook is postponed */
 
 bool rt_slice_is_idle(const struct rt_thread *thread)
 {
@@ -23,7 +23,8 @@ static uint64_t slice_update_time(struct rt_thread *thread)
 }
 
 /* Runs the flush hook, but postpones it for a few rounds while more work waits. The hook then makes
- * fewer and larger writes and frames, which gives a busy machine a fifth more commands a second. */
+ * fewer and larger writes and frames, which raises a busy machine's command throughput by a
+ * fifth. */
 static void slice_flush_if_due(struct rt_thread *thread)
 {
 	uint32_t most = rt_slice_limit(thread, FLUSH_ROUNDS);

@@ -66,13 +66,13 @@ uv_loop_t *rt_thread_loop(struct rt_thread *thread);
 void rt_thread_yield(struct rt_thread *thread);
 /* Returns the rt_thread that the caller runs on, or NULL if the caller is some other thread. */
 struct rt_thread *rt_thread_self(void);
-/* Stores one pointer with the thread, for rt_thread_data. A node keeps the thread's region
- * there. */
+/* Stores one pointer with the thread, for rt_thread_data. A node keeps the thread's region (its set
+ * of shards) there. */
 void rt_thread_set_data(struct rt_thread *thread, void *data);
 void *rt_thread_data(struct rt_thread *thread);
 /* Sets a function that the thread calls after timers, posts or mailboxes have run: as soon as no
- * more work waits, after at most five rounds of work, and always before the thread sleeps. A region
- * uses the hook to propose all records that have accumulated as one batch. */
+ * more work waits, after at most five rounds of work, and always before the thread sleeps. A node
+ * uses the hook to propose all records that have accumulated to Raft as one batch. */
 void rt_thread_set_flush_hook(
 	struct rt_thread *thread, void (*hook)(struct rt_thread *thread, void *arg), void *arg);
 

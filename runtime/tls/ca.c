@@ -73,7 +73,7 @@ bool rt_hostnames_add(struct rt_hostnames *names, struct rt_bytes host)
 	return true;
 }
 
-/* ---- texts ---- */
+/* ---- PEM text ---- */
 
 void rt_secret_free(char *pem)
 {
@@ -93,7 +93,7 @@ char *rt_secret_concat(const char *first, const char *second)
 	return both;
 }
 
-/* Frees the writer. */
+/* Returns the writer's content as a malloc'd string, and frees the writer. */
 static char *pem_written(BIO *writer)
 {
 	char *data = NULL;
@@ -111,7 +111,7 @@ static void pem_read_done(BIO *reader)
 	ERR_clear_error();
 }
 
-/* A password is given, or OpenSSL would ask the terminal for one. */
+/* Passes an empty password, because OpenSSL would otherwise prompt for one on the terminal. */
 EVP_PKEY *rt_key_parse(const char *pem, bool public)
 {
 	char none[] = "";
@@ -143,7 +143,7 @@ char *rt_key_public(const char *pem)
 	return pem_written(writer);
 }
 
-/* ---- making ---- */
+/* ---- generating keys and certificates ---- */
 
 char *rt_key_take_pem(EVP_PKEY *key)
 {

@@ -136,7 +136,7 @@ X509 *rt_certificate_latest_issuer(X509 *certificate, STACK_OF(X509) * among)
 	return latest;
 }
 
-/* Frees `memory`. */
+/* Frees `memory`, and returns its content as a malloc'd string, or NULL if `whole` is false. */
 static char *certificate_text(BIO *memory, bool whole)
 {
 	char *data = NULL;

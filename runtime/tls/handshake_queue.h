@@ -38,8 +38,8 @@ struct rt_unauth_conn {
 
 /* The connections whose source addresses hash to one bucket. */
 struct rt_origin {
-	/* All connections and those with an open handshake, both oldest first, and those that wait
-	 * to be served. */
+	/* Three lists: all connections and those with an open handshake, both oldest first, and the
+	 * connections that wait to be served. */
 	TAILQ_HEAD(rt_unauth_conns, rt_unauth_conn) all, handshaking, queue;
 	TAILQ_ENTRY(rt_origin) in_waiting;
 	uint32_t count, handshaking_count;
@@ -72,8 +72,8 @@ bool rt_handshake_queue_serve(struct rt_handshake_queue *queue);
  * must close to stay within RT_HANDSHAKES_MAX, or NULL. */
 struct rt_unauth_conn *rt_handshake_queue_set_open(
 	struct rt_handshake_queue *queue, struct rt_unauth_conn *conn, bool open);
-/* Returns the connection to evict when slots run short: the oldest one from the origin that has the
- * most connections. Returns NULL if no connection is tracked. */
+/* Returns the connection to evict when the server has too many: the oldest one from the origin that
+ * has the most connections. Returns NULL if no connection is tracked. */
 struct rt_unauth_conn *rt_handshake_queue_victim(struct rt_handshake_queue *queue);
 
 #endif

@@ -61,7 +61,8 @@ const char *rt_identity_public(const struct rt_identity *identity)
 	return identity->public;
 }
 
-/* The purpose with its NUL, then the bytes; malloc'd. Ed25519 takes its message whole. */
+/* Returns the malloc'd message to sign: `purpose`, a NUL, then `what`. The parts are copied because
+ * Ed25519 needs its message in one piece. */
 static struct rt_bytes identity_message(const char *purpose, struct rt_bytes what)
 {
 	size_t head = strlen(purpose) + 1;

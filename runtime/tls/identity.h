@@ -1,9 +1,9 @@
 /*
  * identity.h - the Ed25519 key with which a node proves which cluster member it is.
  *
- * A certificate only shows that the CA has accepted its holder. The identity key, whose public half
- * the cluster stores, shows which member the holder is and whether it is still a member. Every
- * signed message begins with its purpose, so that a signature cannot be reused for another purpose.
+ * A certificate only shows that the CA has accepted a node. The identity key, whose public half the
+ * cluster stores, shows which member the node is and whether it is still a member. Every signed
+ * message begins with its purpose, so that a signature cannot be reused for another purpose.
  *
  * Threads: any.
  * Memory:  the process aborts if memory runs out.

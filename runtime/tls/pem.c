@@ -16,11 +16,11 @@
 #define MARK  "-----"
 
 struct pem {
-	char *text; /* UTF-8 */
+	char *text; /* the file's content as UTF-8 */
 	uint8_t *der;
-	size_t capacity; /* of both `text` and `der` */
+	size_t capacity; /* size in bytes of each of `text` and `der` */
 	const char *at;
-	/* Of the block that was found last. */
+	/* The label, body and line number of the PEM block that was found last. */
 	char label[48];
 	struct rt_bytes body;
 	unsigned line;
@@ -61,13 +61,14 @@ static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo 
 	return RT_OK;
 }
 
-/* Not strstr, which some sanitizers make measure the whole rest of the text each time. */
+/* Searches with memmem, because under some sanitizers each strstr scans the whole remaining
+ * text. */
 static const char *pem_find(const struct pem *pem, const char *from, const char *what)
 {
 	return memmem(from, pem->capacity - (size_t)(from - pem->text), what, strlen(what));
 }
 
-/* RT_E_NOTFOUND: there is no further block. */
+/* Advances to the next PEM block. Returns RT_E_NOTFOUND if there is none. */
 static rt_err pem_next(struct pem *pem, struct rt_errinfo *info)
 {
 	const char *begin = pem_find(pem, pem->at, BEGIN);
@@ -105,7 +106,8 @@ static bool pem_is(const struct pem *pem, const char *ending)
 	return rt_bytes_has_suffix(rt_bytes_str(pem->label), ending);
 }
 
-/* Bytes in pem->der; 0: the block is not base64. Line ends may be written \n, as in JSON. */
+/* Decodes the current block into pem->der. Returns the number of bytes, or 0 if the block is not
+ * base64. Line ends may be escaped as \n, as in JSON. */
 static long pem_decode(struct pem *pem)
 {
 	uint8_t *digits = pem->der + pem->capacity - pem->body.size;

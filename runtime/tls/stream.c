@@ -17,31 +17,31 @@
 #define RECORD_BYTES     16384u
 /* The most bytes that are encrypted for one system call, or requested in one. */
 #define BATCH_BYTES      (4 * RECORD_BYTES)
-/* The limit of unsent bytes. Only a peer that provokes alerts and never reads them can exceed
- * it. */
+/* The limit of buffered unsent bytes. Only a peer that provokes TLS alerts and never reads them can
+ * exceed it. */
 #define UNSENT_BYTES     (2 * BATCH_BYTES)
 #define INPUT_BYTES      (BATCH_BYTES + 1024)
-/* The key updates, tickets and alerts that are allowed after the handshake. One more is allowed for
- * each BATCH_BYTES of data. */
+/* How many key updates, tickets and TLS alerts are allowed after the handshake. One more is allowed
+ * for each BATCH_BYTES of data. */
 #define CONTROL_MESSAGES 32u
-#define HELLO_HEAD_BYTES 9 /* of the first record, and of the message in it */
+#define HELLO_HEAD_BYTES 9 /* size of a record header plus a handshake message header */
 
 struct rt_tls_stream {
 	SSL *ssl;
 	struct rt_trust trust;
 	int fd;
-	int send_error, receive_error; /* errno */
+	int send_error, receive_error; /* errno values, or 0 */
 	uint8_t *unsent;
 	size_t unsent_from, unsent_to, unsent_capacity;
-	size_t sealed;    /* of the caller's bytes: in records, and not yet reported as taken */
-	size_t budget;    /* what this call may still take from the socket */
-	uint64_t carried; /* the callers' bytes, both ways */
+	size_t sealed;    /* caller's bytes that are encrypted but not yet reported as written */
+	size_t budget;    /* bytes that the current call may still read from the socket */
+	uint64_t carried; /* total plaintext bytes read and written */
 	uint64_t control_messages;
-	bool gathering; /* more records follow at once */
-	bool drained;   /* the socket had less than was asked for, in this call */
+	bool gathering; /* true while records are buffered to be sent together */
+	bool drained;   /* true once a recv in the current call came up short */
 	bool heard, foreign, hung_up;
 	bool established, read_ended;
-	bool failed; /* no further call of OpenSSL is allowed: SSL_get_error(3) */
+	bool failed; /* after a fatal error OpenSSL must not be called; see SSL_get_error(3) */
 	bool wants_write, has_input, inside_record;
 };
 
@@ -57,7 +57,7 @@ static size_t stream_send(struct rt_tls_stream *stream, const uint8_t *data, siz
 	return sent > 0 ? (size_t)sent : 0;
 }
 
-/* True: nothing is left. */
+/* Sends buffered bytes. Returns true if the buffer is now empty; a send error also empties it. */
 static bool stream_flush(struct rt_tls_stream *stream)
 {
 	if (stream->unsent == NULL) {
@@ -105,7 +105,8 @@ static int stream_bio_write(BIO *bio, const char *data, int size)
 	return size;
 }
 
-/* OpenSSL would set 170 KB aside for a first message that only says that it is so long. */
+/* Checks the peer's first bytes, and hangs up if they are not TLS or announce an oversized hello.
+ * OpenSSL would allocate 170 KB for a hello that merely claims to be that long. */
 static void stream_look_at_first(struct rt_tls_stream *stream, const uint8_t *bytes, size_t size)
 {
 	if (bytes[0] != SSL3_RT_HANDSHAKE && bytes[0] != SSL3_RT_ALERT) {
@@ -122,7 +123,8 @@ static void stream_look_at_first(struct rt_tls_stream *stream, const uint8_t *by
 	}
 }
 
-/* The end of the socket is "not now" to OpenSSL too: it would refuse to write after it. */
+/* Reads from the socket for OpenSSL. End of file is reported as "retry later" too, because OpenSSL
+ * would refuse to write after an end of file. */
 static int stream_bio_read(BIO *bio, char *into, int capacity)
 {
 	struct rt_tls_stream *stream = BIO_get_data(bio);
@@ -180,7 +182,7 @@ static struct rt_tls_stream *stream_discard(struct rt_tls_stream *stream)
 	return NULL;
 }
 
-/* Without the brackets of an address in a URL, its zone, and the last dot of a name. */
+/* Returns a malloc'd copy of the host without IPv6 brackets, an IPv6 zone or a trailing dot. */
 static char *stream_host(const char *host)
 {
 	host += host[0] == '[';
@@ -227,8 +229,8 @@ struct rt_tls_stream *rt_tls_accept(struct rt_tls *tls, int fd, bool mutual)
 static bool stream_expect(struct rt_tls_stream *stream, char *host)
 {
 	X509_VERIFY_PARAM *expected = SSL_get0_param(stream->ssl);
-	/* An empty name would switch the check off: X509_VERIFY_PARAM_set1_host(3). One that begins
-	 * with a dot would stand for all below it: X509_check_host(3). */
+	/* An empty name would disable the check (X509_VERIFY_PARAM_set1_host(3)), and a name with a
+	 * leading dot would match all subdomains (X509_check_host(3)). */
 	if (host[0] == '\0' || host[0] == '.') {
 		return false;
 	}
@@ -260,7 +262,8 @@ void rt_tls_close(struct rt_tls_stream *stream)
 	if (stream == NULL) {
 		return;
 	}
-	/* With records unsent the stream is cut, and the other side is to see that. */
+	/* Omit close_notify if records are unsent, so that the peer sees the stream as
+	 * truncated. */
 	if (stream->established && !stream->failed && stream_flush(stream) && !stream->send_error) {
 		ERR_clear_error();
 		(void)SSL_shutdown(stream->ssl);
@@ -268,7 +271,8 @@ void rt_tls_close(struct rt_tls_stream *stream)
 	stream_discard(stream);
 }
 
-/* The queue of errors has to be empty: SSL_get_error(3). Looking costs a tenth of emptying. */
+/* Prepares a call of OpenSSL, whose error queue must be empty (SSL_get_error(3)). Peeking at the
+ * queue costs a tenth as much as clearing it. */
 static void stream_begin(struct rt_tls_stream *stream, size_t budget)
 {
 	if (ERR_peek_error() != 0) {
@@ -296,7 +300,7 @@ static void stream_cut(struct rt_tls_stream *stream, int error)
 	}
 }
 
-/* After a call of OpenSSL that did not succeed. */
+/* Updates the stream's state after a call of OpenSSL that did not succeed. */
 static void stream_stopped(struct rt_tls_stream *stream, int result)
 {
 	const int error = SSL_get_error(stream->ssl, result);
@@ -312,13 +316,14 @@ static void stream_stopped(struct rt_tls_stream *stream, int result)
 		rt_trust_explain(&stream->trust);
 		stream->failed = stream->read_ended = true;
 	}
-	/* The budget keeps a peer that sends only records without data from occupying the
-	 * thread. */
+	/* If the read budget is used up, the caller must read again. The budget keeps a peer that
+	 * sends only empty records from occupying the thread. */
 	stream->has_input = stream->budget == 0 && !stream->drained;
 }
 
-/* A change of keys costs as much as thousands of its 27 bytes, and SSL_read goes through all that
- * have come. It stops at the next record once it takes the stream for closed: SSL_set_shutdown(3). */
+/* Ends the stream if the peer sends too many control messages. A key update has only 27 bytes but
+ * costs as much CPU as thousands of bytes of data, and SSL_read handles all updates that have
+ * arrived. After SSL_set_shutdown(3), SSL_read stops at the next record. */
 /* NOLINTNEXTLINE(readability-function-size): the parameters are OpenSSL's. */
 static void stream_on_message(
 	int sent, int version, int type, const void *data, size_t size, SSL *ssl, void *arg)
@@ -380,7 +385,7 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t capacity
 		size_t got = 0;
 		result = SSL_read_ex(stream->ssl, into + size, capacity - size, &got);
 		size += result == 1 ? got : 0;
-		/* Asking again would only make OpenSSL allocate a buffer and free it. */
+		/* Another SSL_read would only allocate a buffer and free it again. */
 		if (result == 1 && stream->drained && SSL_has_pending(stream->ssl) == 0) {
 			break;
 		}
@@ -391,12 +396,13 @@ ssize_t rt_tls_read(struct rt_tls_stream *stream, uint8_t *into, size_t capacity
 		stream_stopped(stream, result);
 	}
 	stream->carried += size;
-	/* Its head alone is not "pending" any more: SSL_rstate_string(3). */
+	/* SSL_has_pending misses a record of which only the header has arrived.
+	 * SSL_rstate_string(3) reports that state as "RB". */
 	stream->inside_record = result != 1 && !stream->read_ended &&
 				(SSL_has_pending(stream->ssl) == 1 ||
 					strcmp(SSL_rstate_string(stream->ssl), "RB") == 0);
 	if (stream->sealed == 0) {
-		(void)stream_flush(stream); /* alerts */
+		(void)stream_flush(stream); /* sends pending TLS alerts */
 	}
 	if (stream->read_ended) {
 		stream->has_input = size > 0;
@@ -482,7 +488,8 @@ char *rt_tls_peer_ca(const struct rt_tls_stream *stream)
 bool rt_tls_binding(struct rt_tls_stream *stream, uint8_t out[RT_TLS_BINDING_BYTES])
 {
 	static const char label[] = "EXPORTER-Channel-Binding";
-	/* In TLS 1.2 they are of one connection only with the extended master secret. */
+	/* In TLS 1.2 the exported bytes are unique to a connection only with the extended master
+	 * secret. */
 	const bool unique = stream->established && (SSL_version(stream->ssl) >= TLS1_3_VERSION ||
 							   SSL_get_extms_support(stream->ssl) == 1);
 	return unique && SSL_export_keying_material(stream->ssl, out, RT_TLS_BINDING_BYTES, label,

@@ -13,9 +13,11 @@ const char *rt_system_ca_file(const char *built_in)
 		built_in,
 		getenv("SSL_CERT_FILE"),
 		"/etc/ssl/certs/ca-certificates.crt", /* Debian, Ubuntu, Arch, Gentoo, NixOS */
-		"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora, RHEL, Amazon Linux */
-		"/etc/pki/tls/certs/ca-bundle.crt",                  /* their older releases */
-		"/etc/ssl/ca-bundle.pem",                            /* SUSE */
+		/* Fedora, RHEL, Amazon Linux */
+		"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+		/* older releases of Fedora, RHEL and Amazon Linux */
+		"/etc/pki/tls/certs/ca-bundle.crt",
+		"/etc/ssl/ca-bundle.pem", /* SUSE */
 		"/etc/ssl/cert.pem",
 	};
 	for (size_t i = 0; i < sizeof(paths) / sizeof(*paths); i++) {

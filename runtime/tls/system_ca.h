@@ -1,10 +1,10 @@
 /*
  * system_ca.h - finds the file in which this machine keeps the certificates of public CAs.
  *
- * A library knows only the path of the distribution that built it. Troupe's downloads bring their
- * own libcurl, and run on distributions that keep the file elsewhere.
+ * A library knows only the path of the distribution that built it. Troupe's prebuilt binaries
+ * bundle their own libcurl, and run on distributions that keep the file elsewhere.
  *
- * Blocking: looks at the file system.
+ * Blocking: accesses the file system.
  */
 #ifndef RUNTIME_TLS_SYSTEM_CA_H
 #define RUNTIME_TLS_SYSTEM_CA_H

@@ -21,7 +21,7 @@
  * of a second. */
 #define QUICK_GROUPS   "X25519:P-256"
 #define GROUPS         QUICK_GROUPS ":P-384:P-521"
-/* 112 bits: no RSA below 2048, no signature with SHA-1. */
+/* OpenSSL's level 2 requires 112 bits of security: no RSA below 2048 bits, no SHA-1 signatures. */
 #define SECURITY_LEVEL 2
 
 struct rt_tls {
@@ -31,10 +31,10 @@ struct rt_tls {
 	bool has_store;
 	/* The CA that expires first; zeroed if there is none. */
 	struct rt_certificate_info first_expiring;
-	X509_STORE *system; /* read when it is first needed */
+	X509_STORE *system; /* the system's CAs, loaded on first use */
 };
 
-/* What the texts of the settings hold. */
+/* The parsed form of a struct rt_tls_settings. */
 struct parts {
 	STACK_OF(X509) * chain, *trust;
 	EVP_PKEY *key;
@@ -43,7 +43,8 @@ struct parts {
 
 struct rt_tls *rt_tls_new(void)
 {
-	/* Else exit() frees OpenSSL under threads that are inside: OPENSSL_init_crypto(3). */
+	/* Without this flag, exit() frees OpenSSL's state while other threads still use it; see
+	 * OPENSSL_init_crypto(3). */
 	(void)OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, NULL);
 	struct rt_tls *tls = calloc(1, sizeof *tls);
 	if (tls != NULL) {
@@ -74,9 +75,10 @@ static bool tls_has_aes(void)
 #endif
 }
 
-/* In TLS 1.3 OpenSSL takes the group that the client has begun with, and P-384 costs ten times what
- * the first two do. A client that knows one of them is asked to begin again. Not one that has to show
- * a certificate: in TLS 1.2 the curve of that must be among the groups. */
+/* Restricts the key exchange to QUICK_GROUPS if the client supports one of them, which may make the
+ * client retry its hello. In TLS 1.3 OpenSSL would otherwise accept the client's first choice, and
+ * P-384 costs ten times as much. Clients that must present a certificate are exempt, because in TLS
+ * 1.2 the certificate's curve must be among the groups. */
 static int tls_on_hello(SSL *ssl, int *alert, void *unused)
 {
 	enum {
@@ -207,8 +209,9 @@ static X509 *tls_own(const struct parts *parts)
 	return own;
 }
 
-/* Of several copies of an intermediate the newest is sent. A root stays the first that is listed,
- * since clients may know it by its fingerprint. */
+/* Returns the issuer to send with a certificate. Of several copies of an intermediate CA, it picks
+ * the one that expires last. For a root CA it picks the first copy, since clients may have pinned
+ * that fingerprint. */
 static X509 *tls_issuer(X509 *certificate, STACK_OF(X509) * among)
 {
 	X509 *first = rt_certificate_issuer(certificate, among);
@@ -218,13 +221,14 @@ static X509 *tls_issuer(X509 *certificate, STACK_OF(X509) * among)
 	return latest != NULL ? latest : first;
 }
 
-/* In the order that TLS 1.2 demands, each after the one that it signed. */
+/* Adds the issuers to the chain in the order that TLS 1.2 requires: each issuer follows the
+ * certificate that it signed. */
 static rt_err tls_present_issuers(
 	SSL_CTX *context, X509 *own, const struct parts *parts, struct rt_errinfo *info)
 {
 	enum {
 		FRAME_BYTES = 9
-	}; /* around a certificate in its message, at most */
+	}; /* maximum framing around one certificate */
 	long bytes = FRAME_BYTES + i2d_X509(own, NULL);
 	X509 *last = own;
 	for (int depth = 0; depth < RT_TLS_DEPTH; depth++) {

@@ -50,7 +50,8 @@ struct rt_tls_settings {
 	/* The fingerprint of a trusted CA whose certificate the peer sends in its chain, or
 	 * NULL. */
 	const char *fingerprint;
-	/* A client proves itself with a server's certificate, which need not have clientAuth. */
+	/* If true, a client authenticates with a server certificate, which need not have
+	 * clientAuth. */
 	bool takes_servers;
 };
 

@@ -75,9 +75,9 @@ void troupe_reply(struct troupe_out *out, const ProtobufCMessage *reply);
  * `return troupe_refuse(out, "insufficient funds")`. */
 bool troupe_refuse(struct troupe_out *out, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-/* Deletes the entity after the events of this command (docs/removing.md). Its timers end, later calls
- * get NOT_FOUND, and the next sweep removes its history. Call it only from decide. It has no effect
- * if the command is refused. */
+/* Deletes the entity after the events of this command (docs/removing.md). Its timers end, later
+ * calls get NOT_FOUND, and the next background sweep removes its history. Call this only from
+ * decide. It has no effect if the command is refused. */
 void troupe_delete(struct troupe_out *out);
 /* Adds a tag to the current event. Call it only from the aggregate's `tags` function. */
 void troupe_tag(struct troupe_out *out, const char *tag);
@@ -213,10 +213,11 @@ struct troupe_aggregate {
 };
 
 /* A field of an event that holds personal data, which `troupe erase` replaces (docs/removing.md). A
- * module exports these as `const struct troupe_personal troupe_personal[]`, which ends with an entry
- * whose type is NULL. If one version of an event has an entry, each version needs one. */
-#define TROUPE_PERSONAL_METADATA "$metadata" /* as `event`: `field` is a key of the metadata */
-/* As `subject` in a node's module: the field is no longer personal. A mark outlasts its build otherwise. */
+ * module exports these as `const struct troupe_personal troupe_personal[]`, which ends with an
+ * entry whose type is NULL. If one version of an event has an entry, each version needs one. */
+#define TROUPE_PERSONAL_METADATA "$metadata" /* as `event`: makes `field` a metadata key */
+/* Use this as `subject`, in a module that runs in the node, to declare that a field is no longer
+ * personal. Merely removing the entry from the module leaves the field personal. */
 #define TROUPE_PERSONAL_NOBODY   "$nobody"
 struct troupe_personal {
 	const char *type, *event; /* the names of the aggregate and of its event */
@@ -224,24 +225,24 @@ struct troupe_personal {
 	 * event has no personal data. */
 	const char *field;
 	const char *subject; /* the kind of person, such as "customer" */
-	/* The field that has the person's id: beside the marked field, or else in the entity's latest
-	 * event that has it. NULL means the id of the entity. */
+	/* The field that holds the person's id. It is looked up beside `field`, or else in the
+	 * entity's latest event that has it. NULL means the id of the entity. */
 	const char *by;
-	const char *stand_in; /* the value that replaces the field, as JSON; a string needs none */
-	uint32_t version;     /* of the event as it is stored; 0 means the current one */
+	const char *stand_in; /* the replacement value as JSON; optional for a string field */
+	uint32_t version;     /* the event's stored version; 0 means the current version */
 };
 
-/* One of 2 to 8 commands that a route, a process manager or a test sends together, so that all take
- * effect or none (docs/together.md). Each part is for another entity. A NULL message has default
- * values. */
+/* One part of a transaction: 2 to 8 commands that a route, a process manager or a test sends
+ * together, so that all take effect or none (docs/together.md). Each part must be for a different
+ * entity. A NULL message has default values. */
 struct troupe_part {
 	const char *type, *id, *command;
 	const ProtobufCMessage *message;
 };
 
 /* A command that the node accepts only together with others (docs/together.md). A module exports
- * these as `const struct troupe_never_alone troupe_never_alone[]`, which ends with an entry whose type
- * is NULL. */
+ * these as `const struct troupe_never_alone troupe_never_alone[]`, which ends with an entry whose
+ * type is NULL. */
 struct troupe_never_alone {
 	const char *type, *command;
 };

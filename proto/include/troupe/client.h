@@ -2,12 +2,12 @@
  * client.h - the C client library of Troupe: asynchronous calls over nng REQ/REP, with automatic
  * batching, retries and failover.
  *
- * By default at most two messages are in flight to a node. Calls that are submitted meanwhile wait in a queue
- * and go into the next message (up to 128 calls), so batching needs no linger time. A call that
- * ends with BUSY, UNAVAILABLE, UNKNOWN or a lost connection is retried with the same command id
- * until its deadline. Long polls (TROUPE_EVENTS, TROUPE_FEED, and TROUPE_VIEW with a position) and
- * TROUPE_PROJECTION calls each get a message of their own, up to eight at a time, so that they do
- * not delay other calls.
+ * By default at most two messages are in flight to a node. Calls that are submitted meanwhile wait
+ * in a queue and go into the next message (up to 128 calls), so batching needs no linger time. A
+ * call that ends with BUSY, UNAVAILABLE, UNKNOWN or a lost connection is retried with the same
+ * command id until its deadline. Long polls (TROUPE_EVENTS, TROUPE_FEED, and TROUPE_VIEW with a
+ * position) and TROUPE_PROJECTION calls each get a message of their own, up to eight at a time, so
+ * that they do not delay other calls.
  *
  * Given several nodes of a cluster, the client talks to one of them, chosen at random. It fails
  * over to another node, with all outstanding calls, if the connection breaks, if the node is silent
@@ -88,7 +88,8 @@ enum troupe_kind {
 	TROUPE_VIEW = 10,
 	/* Lists one page of the entities of the call's type, in byte order of ids. The payload is
 	 * JSON with the optional fields "after", "limit" and "prefix". The response is
-	 * {"entities":[{"id":"a","seq":3}],"next":"a"}; pass "next" as "after" until it is missing. */
+	 * {"entities":[{"id":"a","seq":3}],"next":"a"}; pass "next" as "after" until it is
+	 * missing. */
 	TROUPE_ENTITIES = 12
 };
 
@@ -215,7 +216,7 @@ int troupe_client_call_traced(struct troupe_client *client, const struct troupe_
  * Returns false, and clears the default, if traceparent is NULL or invalid. */
 bool troupe_client_trace(struct troupe_client *client, const char *traceparent);
 
-/* What a call carries besides the members of struct troupe_call. */
+/* Optional context of a call: its trace and its metadata. */
 struct troupe_context {
 	const char *traceparent; /* as for troupe_client_submit_traced */
 	/* For commands: a NULL-terminated list of alternating keys and values, which the command's
@@ -230,10 +231,10 @@ int troupe_client_submit_with(struct troupe_client *client, const struct troupe_
 int troupe_client_call_with(struct troupe_client *client, const struct troupe_call *call,
 	const struct troupe_context *context, struct troupe_answer *out);
 
-/* ---- commands that take effect all or none (docs/together.md) ---- */
+/* ---- transactions: commands that all take effect, or none (docs/together.md) ---- */
 struct troupe_together {
-	/* 2 to 8 commands, each for another entity, with 128 KiB in all. A part sets only type, id,
-	 * name, payload, json and expected, which is -1 for no check. */
+	/* 2 to 8 commands, each for a different entity, with at most 128 KiB in all. A part sets
+	 * only type, id, name, payload, json and expected, which is -1 for no check. */
 	const struct troupe_call *parts;
 	size_t count;
 	/* These apply to the whole call, and mean the same as in struct troupe_call. */
@@ -244,15 +245,16 @@ struct troupe_together {
 	struct troupe_context context;
 };
 /* Like troupe_client_submit and troupe_client_call. With TROUPE_OK all parts have taken effect, and
- * `events` is their total. If a part fails, none takes effect, and the response has that part's code,
- * error and seq. Read replies with troupe_answer_part, not from the response's own payload. */
+ * `events` is their total. If a part fails, none takes effect, and the response has that part's
+ * code, error and seq. Read replies with troupe_answer_part, not from the response's own
+ * payload. */
 int troupe_client_submit_together(struct troupe_client *client,
 	const struct troupe_together *together, troupe_answer_fn *done, void *arg);
 int troupe_client_call_together(struct troupe_client *client,
 	const struct troupe_together *together, struct troupe_answer *out);
-/* Reads the response of the part with this index from the response to such a call. *out points into
- * `answer`, and must not be freed. Returns false if there is none: after a failure, only the part that
- * failed has a response. */
+/* Extracts the response of the part with this index from a transaction's response. *out points into
+ * `answer`, and must not be freed. Returns false if that part has no response: after a failure,
+ * only the part that failed has one. */
 bool troupe_answer_part(
 	const struct troupe_answer *answer, size_t index, struct troupe_answer *out);
 /* Returns the index of the part that failed, or -1 if the call succeeded or failed as a whole. */
@@ -267,8 +269,10 @@ struct troupe_schedule {
 	const char *entity; /* the entity that gets the command, as "TYPE/ID" */
 	const char *command;
 	const char *json; /* the command's payload; NULL means {} */
-	bool skip_missed; /* drops the runs missed in an outage, instead of firing once for all */
-	const char *const *metadata; /* of each run, as in struct troupe_context; NULL for none */
+	/* If true, firings that were missed in an outage are dropped. Otherwise the schedule fires
+	 * once for all of them. */
+	bool skip_missed;
+	const char *const *metadata; /* for each command; as in struct troupe_context, or NULL */
 };
 /* Adds a schedule, or replaces the definition of the schedule with that name. */
 int troupe_client_schedule_add(struct troupe_client *client, const struct troupe_schedule *schedule,

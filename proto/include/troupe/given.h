@@ -86,7 +86,7 @@ void troupe_then_events(struct troupe_test *test, const ProtobufCMessage *const 
  * kind. */
 void troupe_then_accepted(struct troupe_test *test, size_t event_count);
 void troupe_then_refused(struct troupe_test *test, const char *text);
-/* The chosen entity has been deleted with troupe_delete. Any further call to it fails the test. */
+/* Asserts that troupe_delete deleted the selected entity. Any further call to it fails the test. */
 void troupe_then_deleted(struct troupe_test *test);
 void troupe_then_reply(struct troupe_test *test, const ProtobufCMessage *reply);
 /* Asserts that the entity's state, or the snapshot that `save` makes of it, equals `state`. */
@@ -106,12 +106,13 @@ const ProtobufCMessage *troupe_test_event(struct troupe_test *test, size_t index
 /* Returns how many bytes the entity's state has allocated with troupe_alloc. */
 size_t troupe_test_memory(struct troupe_test *test);
 
-/* ---- commands that take effect all or none ----
+/* ---- transactions: commands that all take effect, or none ----
  * If the test program is linked with a module's table `troupe_never_alone`, the kit rejects those
  * commands when they are sent alone, except by troupe_when in a test of a single aggregate. */
 
 /* Sends 2 to 8 commands together. Afterwards the `then` steps see the events and the reply of the
- * selected entity's part. If a part refuses, there are no events, and all entities show its refusal. */
+ * selected entity's part. If a part refuses, there are no events, and all entities show its
+ * refusal. */
 void troupe_when_together(struct troupe_test *test, const struct troupe_part *parts, size_t count);
 /* Asserts that the part with this index refused the last troupe_when_together. */
 void troupe_then_part_refused(struct troupe_test *test, size_t index, const char *text);
@@ -160,28 +161,29 @@ struct troupe_effect_end {
 void troupe_when_effect_ends(struct troupe_test *test, const struct troupe_effect_end *end);
 
 /* ---- process managers ----
- * Process managers see the events of every `when` step, in order. The commands that they send
- * (their "orders") stay pending until a step completes or delivers them. */
+ * Process managers see the events of every `when` step, in order. The commands that they send with
+ * the troupe_order functions stay pending until a step completes or delivers them. */
 
 /* Gives the entity a new event directly, without running a command. */
 void troupe_when_event(struct troupe_test *test, const ProtobufCMessage *event);
-/* Asserts the target and the command of the oldest pending order, which stays pending. */
+/* Asserts the target, name and message of the oldest pending command, which stays pending. */
 void troupe_then_ordered(struct troupe_test *test, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message);
-/* Like troupe_then_ordered, for an order made with troupe_order_effect. method, url and body are
- * compared as in troupe_then_effect. */
+/* Like troupe_then_ordered, for an effect requested with troupe_order_effect. method, url and body
+ * are compared as in troupe_then_effect. */
 void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
 	const char *method, const char *url, const char *body);
-/* Like troupe_then_ordered, for an order made with troupe_order_together. */
+/* Like troupe_then_ordered, for a transaction sent with troupe_order_together. */
 void troupe_then_ordered_together(
 	struct troupe_test *test, const struct troupe_part *parts, size_t count);
 void troupe_then_no_orders(struct troupe_test *test);
-/* Completes the oldest pending order with this outcome, without delivering it to its entity. The
- * kit fills in the outcome's tag. A NULL outcome means that the order was accepted. For an order of
- * troupe_order_together, set `refused_part`, or `parts` if the process manager reads their replies. */
+/* Completes the oldest pending command with this outcome, without delivering it to its entity. The
+ * kit fills in the outcome's tag. A NULL outcome means that the command was accepted. For
+ * troupe_order_together, set `refused_part`, or `parts` if the process manager reads their
+ * replies. */
 void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *outcome);
-/* Delivers pending orders to the application's aggregates until none is left, up to 10,000. An
- * ordered effect becomes a pending effect of its target entity. */
+/* Delivers pending commands to the application's aggregates until none is left, up to 10,000. An
+ * effect from troupe_order_effect becomes a pending effect of its target entity. */
 void troupe_when_delivered(struct troupe_test *test);
 
 /* ---- projections and read models ----

@@ -187,12 +187,13 @@ enum troupe_on_poison {
 	TROUPE_STOP = 1
 };
 
-/* Add this to a projection's `types` if it forgets deleted entities (docs/removing.md). For each of
- * them, `project` then gets an event with this manifest and without a message, whatever `tag` is. As
- * the only item of `types`, it stands for all types. */
+/* Add this to a projection's `types` to be told of deleted entities (docs/removing.md). For each of
+ * them, `project` then gets an event with this manifest and without a message, whatever `tag` is.
+ * If this is the only item of `types`, the projection follows all types. */
 #define TROUPE_DELETED "$Deleted"
-/* Likewise, for an entity whose events were erased or redacted. The payload is a JSON object with the
- * lists "seqs" (of these events), "fields" (such as "Placed.address") and "subjects". */
+/* Like TROUPE_DELETED, for an entity whose events were erased or redacted. The payload is a JSON
+ * object with the lists "seqs" (of these events), "fields" (such as "Placed.address") and
+ * "subjects". */
 #define TROUPE_CHANGED "$Changed"
 
 struct troupe_projection {

@@ -3,8 +3,8 @@
  * function that turns a request into calls, and their results into an HTTP response.
  *
  * `handle` first runs with step 0. It makes one call (troupe_http_command, _together, _query or
- * _view) and returns. It then runs again with step 1 and the result of that call, and so on until it responds.
- * State that must last between steps goes into `keep`.
+ * _view) and returns. It then runs again with step 1 and the result of that call, and so on until
+ * it responds. State that must last between steps goes into `keep`.
  *
  * `handle` sees business results only: the node's HTTP server itself turns BUSY, UNAVAILABLE,
  * UNKNOWN and TIMEOUT into 503 or 504. Calls are made with the permissions of the caller's token,
@@ -67,8 +67,8 @@ struct troupe_http_request {
 	 * Otherwise NULL. `answer` is then the first part's result, with the events of all parts
 	 * counted. */
 	const struct troupe_http_answer *parts;
-	/* After troupe_http_together was refused: the index of the part whose refusal `answer` is.
-	 * Otherwise 0. */
+	/* After troupe_http_together was refused: the index of the refused part, which `answer`
+	 * describes. Otherwise 0. */
 	size_t refused_part;
 };
 
@@ -106,11 +106,12 @@ void troupe_http_metadata(struct troupe_http *http, const char *const *metadata)
 /* ---- calls: each step makes at most one ---- */
 void troupe_http_command(struct troupe_http *http, const char *type, const char *id,
 	const char *name, const ProtobufCMessage *command);
-/* Sends 2 to 8 commands, which take effect all or none. If they are the request's first commands,
- * If-Match and If-None-Match apply to parts[0]. */
+/* Sends 2 to 8 commands as a transaction: all take effect, or none. If they are the request's first
+ * commands, If-Match and If-None-Match apply to parts[0]. */
 void troupe_http_together(struct troupe_http *http, const struct troupe_part *parts, size_t count);
-/* Returns false if the store is from before version 0.13.0, and `troupe cluster upgrade` has not been
- * run since. troupe_http_together then ends the request with 400. This is not a call. */
+/* Returns false if the store is from before version 0.13.0, and `troupe cluster upgrade` has not
+ * been run since. troupe_http_together then ends the request with 400. This check does not count as
+ * the step's call. */
 bool troupe_http_together_is_on(struct troupe_http *http);
 void troupe_http_query(struct troupe_http *http, const char *type, const char *id, const char *name,
 	const ProtobufCMessage *query);
