@@ -14,7 +14,7 @@ void rt_trust_end(struct rt_trust *trust, enum rt_tls_end end, const char *forma
 		(trust->end != RT_TLS_DISCONNECTED || end == RT_TLS_DISCONNECTED)) {
 		return;
 	}
-	/* One size, and written in place, so that what rt_tls_end_reason gave stays readable. */
+	/* The buffer is never reallocated, so a pointer from rt_tls_end_reason stays valid. */
 	if (trust->why == NULL) {
 		trust->why = malloc(RT_ERRINFO_TEXT);
 	}
@@ -36,7 +36,7 @@ void rt_trust_done(struct rt_trust *trust)
 
 static X509 *trust_top(X509 *certificate, STACK_OF(X509) * shown)
 {
-	/* Counted, since certificates can name each other. */
+	/* The loop is bounded, because certificates can name each other as issuers. */
 	for (int i = 0; i < RT_TLS_DEPTH; i++) {
 		X509 *issuer = rt_certificate_issuer(certificate, shown);
 		if (issuer == NULL) {

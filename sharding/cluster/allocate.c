@@ -1,5 +1,5 @@
-/* allocate.c - the shard allocator: replaces lost replicas, gathers each group in a copyset, spreads
- * it over the zones, and then balances replicas and leaders over the nodes. */
+/* allocate.c - the shard allocator: replaces lost replicas, gathers each group in a copyset,
+ * spreads it over the zones, and then balances replicas and leaders over the nodes. */
 #include "sharding/cluster/allocate.h"
 
 #include "runtime/base/array.h"
@@ -8,11 +8,11 @@
 
 #define NOWHERE UINT32_MAX
 
-/* What a plan counts as it goes. Indexes are positions in in->nodes. */
+/* The working state of one plan. The arrays are indexed like in->nodes. */
 struct plan {
 	const struct sh_allocation *in;
 	struct sh_placement *next;
-	uint32_t usable, wanted; /* nodes; replicas of a group */
+	uint32_t usable, wanted; /* number of usable nodes; replicas that a group should have */
 	uint32_t budget;         /* groups that may still begin to move */
 	uint32_t load[SH_CLUSTER_KNOWN_MAX], leads[SH_CLUSTER_KNOWN_MAX];
 	bool in_copysets;
@@ -82,7 +82,7 @@ static uint32_t allocate_slot(const struct sh_allocation *in, uint64_t node)
 	return low < in->node_count && in->nodes[low].node == node ? low : NOWHERE;
 }
 
-/* Position of a usable node, else NOWHERE. */
+/* Returns the node's index in in->nodes, or NOWHERE if the node is unknown or not usable. */
 static uint32_t allocate_usable(const struct sh_allocation *in, uint64_t node)
 {
 	uint32_t at = allocate_slot(in, node);
@@ -100,8 +100,8 @@ static bool may_take(const struct sh_allocation *in, uint32_t at)
 	return in->nodes[at].usable == SH_NODE_USABLE && in->nodes[at].reachable;
 }
 
-/* Returns how many usable replicas would share a zone with the node at `at`, if that took the place
- * of the replica `without`, which may be its own or 0. */
+/* Returns how many usable replicas are in the zone of the node at index `at`. The replica on the
+ * node `without` is not counted; `without` may be that same node, or 0. */
 static uint32_t zone_mates(const struct sh_allocation *in, const struct sh_placement *placement,
 	uint32_t at, uint64_t without)
 {
@@ -140,7 +140,7 @@ static void count_lead(struct plan *plan, const struct sh_placement *placement, 
 	}
 }
 
-/* The meta group comes first. */
+/* Returns the i-th group in order of priority: the meta group, and then the data shards. */
 static uint32_t nth_group(const struct sh_allocation *in, uint32_t i)
 {
 	return i == 0 ? in->group_count - 1 : i - 1;
@@ -153,8 +153,8 @@ static bool is_converged(const struct sh_alloc_group *group)
 
 /* ---- preferred leaders ---- */
 
-/* If the preferred node of a group is not usable, one that is and leads the fewest groups takes its
- * place. */
+/* If the group's preferred leader is not a usable replica, replaces it with the usable replica that
+ * leads the fewest groups. */
 static void fix_preferred(struct plan *plan, struct sh_placement *placement)
 {
 	uint32_t best = NOWHERE;
@@ -178,17 +178,17 @@ static void fix_preferred(struct plan *plan, struct sh_placement *placement)
 	count_lead(plan, placement, 1);
 }
 
-/* One node hands groups to the next along a chain of nodes, so that the first leads one less and
- * the last one more. */
+/* A breadth-first search for a chain of nodes, each of which passes the leadership of one group to
+ * the next. The first node then leads one group fewer, and the last node one more. */
 struct chain {
-	uint32_t from[SH_CLUSTER_KNOWN_MAX]; /* by position; NOWHERE: not reached */
+	uint32_t from[SH_CLUSTER_KNOWN_MAX]; /* each node's predecessor; NOWHERE if not reached */
 	uint32_t group[SH_CLUSTER_KNOWN_MAX];
 	uint32_t queue[SH_CLUSTER_KNOWN_MAX];
 	uint32_t head, tail;
 };
 
-/* Extends the chain from node `at`. Returns a node that leads so few groups that the chain pays
- * off, or NOWHERE. */
+/* Extends the search from node `at`. Returns a newly reached node that leads at most `few` groups,
+ * or NOWHERE. */
 static uint32_t allocate_extend(
 	const struct plan *plan, struct chain *chain, uint32_t at, uint32_t few)
 {
@@ -225,7 +225,8 @@ static uint32_t fewest_leads(const struct plan *plan)
 	return fewest;
 }
 
-/* Hands groups on along the shortest chain from `first` that evens leaders out, if there is one. */
+/* Moves leaderships along the shortest chain from `first` that improves the balance. Returns false
+ * if there is no such chain. */
 static bool shift_leaders(struct plan *plan, uint32_t first)
 {
 	struct chain chain = {.head = 0, .tail = 1};
@@ -256,7 +257,8 @@ static bool shift_leaders(struct plan *plan, uint32_t first)
 static void spread_leaders(struct plan *plan)
 {
 	bool again = plan->usable > 1;
-	/* Every chain lowers the sum of squares of leaders per node. */
+	/* The loop ends, because each shift lowers the sum of squares of the nodes' leader
+	 * counts. */
 	while (again) {
 		again = false;
 		for (uint32_t i = 0; i < plan->in->node_count; i++) {
@@ -265,10 +267,10 @@ static void spread_leaders(struct plan *plan)
 	}
 }
 
-/* ---- groups that miss or lose replicas ---- */
+/* ---- groups with missing, surplus or unusable replicas ---- */
 
-/* The best node to add is in the zone with the fewest replicas. Among those, it is a member of the
- * group already, as that has the data, or else the emptiest. */
+/* Returns the index of the best node to add, or NOWHERE. Prefers the zone with the fewest replicas,
+ * then a member of the group (which has the data), then the least loaded node. */
 static uint32_t best_to_add(const struct plan *plan, const struct sh_placement *placement,
 	const struct sh_members *actual)
 {
@@ -289,8 +291,8 @@ static uint32_t best_to_add(const struct plan *plan, const struct sh_placement *
 	return best;
 }
 
-/* Of too many replicas, the best to give up is in the zone with the most, then one that was not
- * copied yet, then that of the fullest node, then one that does not lead. */
+/* Returns the node whose surplus replica to drop. Prefers the zone with the most replicas, then a
+ * replica that was not copied yet, then the most loaded node, then a node that does not lead. */
 static uint64_t best_to_drop(const struct plan *plan, const struct sh_alloc_group *group,
 	const struct sh_placement *placement)
 {
@@ -315,7 +317,7 @@ static uint64_t best_to_drop(const struct plan *plan, const struct sh_alloc_grou
 	return best;
 }
 
-/* Nodes of the target that are not usable and yet keep their place. */
+/* Keeps the target's unusable nodes in `out` where no replacement was found for them. */
 static void keep_others(
 	const struct plan *plan, const struct sh_placement *target, struct sh_placement *out)
 {
@@ -331,7 +333,7 @@ static void keep_others(
 			}
 		}
 	}
-	/* Why: see sh_allocate in the header. */
+	/* Keep one dead replica if the live ones are even in number; allocate.h says why. */
 	for (uint32_t i = 0; i < target->count && !away_kept && living % 2 == 0 &&
 			     out->count == living && out->count < plan->in->replication;
 		i++) {
@@ -342,7 +344,8 @@ static void keep_others(
 	}
 }
 
-/* As many usable replicas as wanted, from the target with the least change. Loads are counted. */
+/* Changes the target in *out as little as possible, so that it has plan->wanted usable replicas.
+ * Updates plan->load. */
 static void allocate_repair(
 	struct plan *plan, const struct sh_alloc_group *group, struct sh_placement *out)
 {
@@ -366,7 +369,7 @@ static void allocate_repair(
 		plan->load[at]++;
 	}
 	keep_others(plan, &target, out);
-	if (out->count == 0) { /* No node can take it now. */
+	if (out->count == 0) { /* No node can take the group now. */
 		*out = target;
 	}
 }
@@ -376,7 +379,8 @@ static bool needs_copy(const struct sh_alloc_group *group, uint64_t node)
 	return sh_members_find(&group->actual, node) < 0 && !sh_placement_has(&group->target, node);
 }
 
-/* An emptier node instead of one that was chosen, if that costs no copy more. */
+/* Replaces one chosen node with a less loaded node, if that needs no additional copy of the shard.
+ * Returns false if there is no such replacement. */
 static bool choose_better(
 	struct plan *plan, const struct sh_alloc_group *group, struct sh_placement *placement)
 {
@@ -404,8 +408,8 @@ static bool choose_better(
 	return false;
 }
 
-/* Replicas were chosen group by group. That may leave a node too empty: it was a member already of
- * all groups that came last. */
+/* Rebalances the groups whose replicas have changed. Replicas were chosen group by group, which
+ * leaves a node underloaded if it was already a member of all the last groups. */
 static void allocate_refine(struct plan *plan)
 {
 	const struct sh_allocation *in = plan->in;
@@ -421,8 +425,8 @@ static void allocate_refine(struct plan *plan)
 	}
 }
 
-/* Plans all groups, so that the moves that begin now fit those that follow. Then lets only so many
- * begin as the budget allows. */
+/* Plans the repair of all groups, so that the moves that begin now fit the later moves. Then
+ * reverts the moves that exceed the budget. */
 static void repair_all(struct plan *plan)
 {
 	const struct sh_allocation *in = plan->in;
@@ -451,7 +455,7 @@ static void repair_all(struct plan *plan)
 	}
 }
 
-/* ---- groups that are whole, in too few zones or on nodes that are too full ---- */
+/* ---- complete groups that are in too few zones or on overloaded nodes ---- */
 
 static bool is_outside(const struct plan *plan, uint32_t g, uint32_t at)
 {
@@ -470,7 +474,8 @@ static bool may_swap(const struct plan *plan, uint32_t g, uint32_t from, uint32_
 	       !(placement->pinned && placement->preferred == old);
 }
 
-/* A group that can go from one node to the other, if possible one that the first does not lead. */
+/* Returns a group whose replica can move from node `from` to node `to`, or NOWHERE. Prefers a group
+ * that `from` does not lead. */
 static uint32_t group_to_swap(const struct plan *plan, uint32_t from, uint32_t to)
 {
 	const struct sh_allocation *in = plan->in;
@@ -501,8 +506,8 @@ static void allocate_swap(struct plan *plan, uint32_t g, uint32_t from, uint32_t
 	plan->budget--;
 }
 
-/* Moves one replica of the group into a zone that has fewer, from a node that is as full as possible
- * to one that is as empty as possible. */
+/* Moves one replica of the group into a zone that has fewer of its replicas. Prefers a move from a
+ * heavily loaded node to a lightly loaded node. */
 static void spread_over_zones(struct plan *plan, uint32_t g)
 {
 	const struct sh_allocation *in = plan->in;
@@ -530,7 +535,8 @@ static void spread_over_zones(struct plan *plan, uint32_t g)
 	}
 }
 
-/* Replaces a replica by the emptiest node of the group's copyset that suits the zones best. */
+/* Adds a node of the group's copyset, to replace the replica on `from`. Prefers the zone with the
+ * fewest replicas, then the least loaded node. */
 static void move_into_copyset(struct plan *plan, uint32_t g, uint32_t from)
 {
 	struct sh_placement *placement = &plan->next[g];
@@ -551,8 +557,9 @@ static void move_into_copyset(struct plan *plan, uint32_t g, uint32_t from)
 	plan->load[best]++;
 }
 
-/* Moves all of a group's replicas into its copyset at once: a group that is halfway would blur the
- * copysets for the next coordinator. Returns false if it has to wait. */
+/* Moves all of a group's replicas into its copyset at once, because the next coordinator derives
+ * the copysets from the targets, and a half-moved group would mislead it. Returns false if the
+ * group has to wait. */
 static bool gather(struct plan *plan, uint32_t g)
 {
 	struct sh_placement *placement = &plan->next[g];
@@ -575,7 +582,8 @@ static bool gather(struct plan *plan, uint32_t g)
 	return true;
 }
 
-/* The pair of nodes with the greatest difference that have a group to swap. */
+/* Moves one replica between the two nodes that differ most in load and have a group that can move.
+ * Returns false if no move improves the balance. */
 static bool even_out_once(struct plan *plan)
 {
 	const struct sh_allocation *in = plan->in;

@@ -16,7 +16,7 @@
 #include "sharding/cluster/cluster.h"
 
 struct sh_placement {
-	uint64_t node[SH_CLUSTER_REPLICATION_MAX]; /* node ids, ascending; unused slots are 0 */
+	uint64_t node[SH_CLUSTER_REPLICATION_MAX]; /* node ids, ascending; unused entries are 0 */
 	uint32_t count;
 	uint64_t preferred;
 	bool pinned;
@@ -32,7 +32,7 @@ struct sh_alloc_node {
 	uint64_t node;
 	enum sh_usable usable;
 	bool reachable; /* an unreachable node gets no new replicas */
-	uint64_t zone; /* the same for all nodes of a zone; 0 if the node shares a zone with none */
+	uint64_t zone;  /* equal for all nodes of one zone; 0 if the node has no zone */
 };
 
 struct sh_alloc_group {

@@ -24,7 +24,7 @@ enum {
 	CARRY
 };
 
-/* ---- what is valid ---- */
+/* ---- validation ---- */
 
 static bool is_key(const char *text)
 {
@@ -58,7 +58,7 @@ static bool refuse_settings(
 	return true;
 }
 
-/* ---- commands: which nodes there are ---- */
+/* ---- commands: membership ---- */
 
 static bool refuse_node(struct troupe_out *out, const char *key, const char *name)
 {
@@ -73,7 +73,7 @@ static bool refuse_node(struct troupe_out *out, const char *key, const char *nam
 	return true;
 }
 
-/* A URL that is not known yet is empty, and announced later. */
+/* Validates a node's URLs. A URL may be empty if it is not known yet; it is announced later. */
 static bool refuse_urls(struct troupe_out *out, const char *rpc, const char *peer)
 {
 	if (rpc[0] != '\0' && !sh_cluster_url_valid(rpc)) {
@@ -92,7 +92,8 @@ static bool cluster_is_digest(const char *text)
 	return strlen(text) == 64 && strspn(text, "0123456789abcdef") == 64;
 }
 
-/* That of a node which has left counts too: it is not to come back under another number. */
+/* Refuses an identity that is malformed or belongs to a member. Members that have left count too,
+ * so that they cannot return under a new node id. */
 static bool refuse_identity(
 	const Troupe__Cluster__ClusterState *state, const char *identity, struct troupe_out *out)
 {
@@ -157,7 +158,7 @@ static bool decide_found(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* Nothing is emitted if the member has all of it already. */
+/* Emits NodeAnnounced, unless the announcement changes nothing about the member. */
 static void emit_announced(const Troupe__Cluster__Member *member,
 	const Troupe__Cluster__Announce *news, struct troupe_out *out)
 {
@@ -184,7 +185,7 @@ static void emit_announced(const Troupe__Cluster__Member *member,
 	}
 }
 
-/* The nodes as they are once the joining one is among them. */
+/* Replies with the cluster's members, including the joining node. */
 static void reply_joined(const Troupe__Cluster__ClusterState *state,
 	Troupe__Cluster__Member *joined, struct troupe_out *out)
 {
@@ -200,7 +201,7 @@ static void reply_joined(const Troupe__Cluster__ClusterState *state,
 			list[reply.n_members++] = member;
 		}
 	}
-	if (!listed) { /* New ones have the greatest number. */
+	if (!listed) { /* A new node has the highest id, so the list stays sorted. */
 		list[reply.n_members++] = joined;
 	}
 	reply.members = list;
@@ -280,7 +281,8 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* Of two nodes that are started with an authority to make, one does. */
+/* Validates Announce.authority. If several nodes claim the job of creating the cluster's CA, only
+ * the first claim is accepted. */
 static bool refuse_authority(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Announce *command, struct troupe_out *out)
 {
@@ -330,7 +332,7 @@ static bool decide_announce(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* ---- commands: how nodes are ---- */
+/* ---- commands: node states ---- */
 
 static bool cluster_change(uint64_t node, Troupe__Cluster__NodeState to, struct troupe_out *out)
 {
@@ -467,7 +469,8 @@ static bool decide_configure(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* The feature level keeps its own event, by which older versions refuse the store and its backups. */
+/* Repeats the state as events, so that a sweep can remove the earlier events. The feature level
+ * keeps its own event, which makes older versions refuse the store and its backups. */
 static bool cluster_decide_carry(const Troupe__Cluster__ClusterState *state, struct troupe_out *out)
 {
 	Troupe__Cluster__ClusterState event = *state;
@@ -570,7 +573,7 @@ const struct troupe_aggregate sh_cluster_aggregate = {
 	.evolve = sh_cluster_evolve,
 	.answer = sh_cluster_answer,
 	.snapshot = &troupe__cluster__cluster_state__descriptor,
-	.snapshot_version = 2, /* who writes 1 leaves out identities that it has not understood */
+	.snapshot_version = 2, /* releases that write version 1 omit the nodes' identities */
 	.save = sh_cluster_save,
 	.restore = sh_cluster_restore,
 };

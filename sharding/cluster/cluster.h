@@ -17,7 +17,8 @@
  *
  * Purity: like every aggregate, it uses no clock, I/O or threads.
  * Limits: see the constants below. A node that has left is remembered, so that its key is refused.
- *         Once SH_CLUSTER_KNOWN_MAX nodes are known, the node that left first is forgotten.
+ *         Once SH_CLUSTER_KNOWN_MAX nodes are known, a join forgets the node with the lowest id
+ *         that has left and holds no shard.
  */
 #ifndef SHARDING_CLUSTER_CLUSTER_H
 #define SHARDING_CLUSTER_CLUSTER_H

@@ -12,8 +12,8 @@ static bool place_is_same(const Troupe__Cluster__Placement *a, const Troupe__Clu
 	       memcmp(a->replicas, b->replicas, a->n_replicas * sizeof(*a->replicas)) == 0;
 }
 
-/* A node that newly gets a shard must be up. One that has the shard already may even be gone: it is
- * replaced when its turn comes, and until then another node may be the preferred one. */
+/* Refuses a placement that adds a node which is not up. An existing replica may even be on a node
+ * that has left: it is replaced later, and the preferred leader may change before that. */
 static bool place_refuse_replicas(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Placement *wanted, struct troupe_out *out)
 {
@@ -69,8 +69,8 @@ bool sh_cluster_decide_place(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* Index of the replica that makes room for `node`: one whose node is not up, else one in the same
- * zone, else that of the fullest node. */
+/* Returns the index of the replica that `node` replaces. Prefers a replica whose node is not up,
+ * then a replica in the same zone as `node`, then the replica on the most loaded node. */
 static size_t place_victim(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Placement *placement, uint64_t node)
 {
@@ -94,7 +94,8 @@ static size_t place_victim(const Troupe__Cluster__ClusterState *state,
 	return best;
 }
 
-/* Adds the node to the placement, whose replicas are in `nodes` then. */
+/* Adds the node to the placement, and drops another replica if the placement is full.
+ * placement->replicas then points to the caller's array `nodes`. */
 static void place_put_node(const Troupe__Cluster__ClusterState *state,
 	Troupe__Cluster__Placement *placement, uint64_t node, uint64_t *nodes)
 {

@@ -10,7 +10,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/printable.h"
 
-/* ---- what is valid ---- */
+/* ---- validation ---- */
 
 bool sh_cluster_id_valid(const char *text)
 {
@@ -82,7 +82,7 @@ bool sh_cluster_valid(const Troupe__Cluster__ClusterState *state)
 	return true;
 }
 
-/* ---- looking around ---- */
+/* ---- lookups ---- */
 
 Troupe__Cluster__Member *sh_cluster_node(const Troupe__Cluster__ClusterState *state, uint64_t node)
 {
@@ -178,7 +178,7 @@ void sh_cluster_done(void *state)
 
 /* ---- events ---- */
 
-/* At first everything is on the founder. */
+/* Returns a shard's initial placement, whose only replica is on the founding node. */
 static Troupe__Cluster__Placement *first_placement(uint32_t shard, uint64_t node)
 {
 	Troupe__Cluster__Placement placement = TROUPE__CLUSTER__PLACEMENT__INIT;
@@ -217,8 +217,8 @@ static bool apply_founded(struct sh_cluster *cluster, const Troupe__Cluster__Clu
 	return true;
 }
 
-/* At the limit, the node that left first is forgotten. False: there is none that holds no shard any
- * more. */
+/* If the member list is full, forgets the node with the lowest id that has left and holds no shard.
+ * Returns false if there is no such node. */
 static bool cluster_state_make_room(Troupe__Cluster__ClusterState *at)
 {
 	size_t i = 0;

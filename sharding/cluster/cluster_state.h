@@ -44,7 +44,8 @@ bool sh_cluster_decide_upgrade(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Upgrade *command, struct troupe_out *out);
 /* Emits the event that raises the level, which is from 1 to AC_FEATURE_LEVEL. */
 void sh_cluster_emit_upgraded(uint32_t level, struct troupe_out *out);
-/* Returns false after a refusal: the build is malformed, or supports less than the cluster's level. */
+/* Refuses the command and returns false if the build is malformed, or does not support the
+ * cluster's feature level. */
 bool sh_cluster_admit_build(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Build *build, struct troupe_out *out);
 

@@ -29,7 +29,7 @@ void sh_cluster_emit_upgraded(uint32_t level, struct troupe_out *out)
 	troupe_emit(out, &event.base);
 }
 
-/* Dead members count too: they may come back, and their replicas with them. */
+/* Dead members must support the new level too, because they may return with their replicas. */
 bool sh_cluster_decide_upgrade(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Upgrade *command, struct troupe_out *out)
 {

@@ -12,13 +12,13 @@
 #include "sharding/cluster/coordinator_core.h"
 
 #define TICK_MS       200u
-#define PUSH_SOON_MS  10u   /* after a change of leaders: several come together */
-#define PUSH_APART_MS 50u   /* between two of those: a failover changes many, one by one */
-#define ASK_EVER_MS   5000u /* in case sh_coordinator_changed was not called */
+#define PUSH_SOON_MS  10u   /* delay after a leader change, to batch several changes */
+#define PUSH_APART_MS 50u   /* minimum time between such pushes; a failover changes many leaders */
+#define ASK_EVER_MS   5000u /* periodic query, in case sh_coordinator_changed was not called */
 #define ASK_LOST_MS   10000u
 #define LOST_MS       10000u /* a group without a leader for so long does not count as moving */
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 rt_err sh_coordinator_new(const struct sh_coordinator_options *options, struct sh_coordinator **out)
 {
@@ -44,7 +44,7 @@ static void drop_buffers(struct sh_coordinator *coordinator)
 	sh_reports_done(&coordinator->reports);
 }
 
-/* The next coordinator finds everything out anew. */
+/* Discards the in-memory state. The next coordinator rebuilds it from the entity and reports. */
 void sh_coordinator_follow(struct sh_coordinator *coordinator)
 {
 	troupe__cluster__cluster_state__free_unpacked(coordinator->state, NULL);
@@ -77,7 +77,7 @@ static rt_err make_buffers(struct sh_coordinator *coordinator, uint32_t count)
 	return RT_OK;
 }
 
-/* ---- what is heard ---- */
+/* ---- the state of nodes and groups, as reported ---- */
 
 bool sh_coordinator_reaches(const struct sh_coordinator *coordinator, uint64_t node)
 {
@@ -114,7 +114,7 @@ void sh_coordinator_group(const struct sh_coordinator *coordinator, uint32_t gro
 	out->target.pinned = placement->pinned;
 }
 
-/* ---- asking the entity ---- */
+/* ---- calls to the entity ---- */
 
 static rt_err coordinator_ask(struct sh_coordinator *coordinator, struct sh_pending_call *slot,
 	const char *name, const ProtobufCMessage *message, uint64_t expected)
@@ -188,7 +188,7 @@ static void coordinator_found(struct sh_coordinator *coordinator)
 	(void)sh_coordinator_command(coordinator, "Found", &message.base);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void take_state(struct sh_coordinator *coordinator, uint64_t seq, struct rt_bytes payload)
 {
@@ -218,7 +218,7 @@ static void answered_query(
 	} else if (code == TROUPE__CODE__CODE_NOT_FOUND && coordinator->state == NULL) {
 		coordinator_found(coordinator);
 	}
-	/* After any other answer the next tick asks again. */
+	/* After any other response, the next tick queries again. */
 	ask_state(coordinator);
 	sh_coordinator_decide(coordinator);
 }
@@ -232,7 +232,7 @@ static void answered_command(struct sh_coordinator *coordinator, uint32_t code, 
 			coordinator->doing, code);
 		moved = false;
 	}
-	if (!moved) { /* The state did not change: the same decision would follow at once. */
+	if (!moved) { /* Back off, or the unchanged state would repeat the decision at once. */
 		coordinator->hold_ms = coordinator->now + TICK_MS;
 	}
 	coordinator->stale = true;
@@ -252,8 +252,8 @@ void sh_coordinator_answer(struct sh_coordinator *coordinator, uint64_t now_ms, 
 		return;
 	}
 	if (coordinator->asking) {
-		/* The port answers from inside of ask, against its promise. The answer is not
-		 * taken, or asking and answering would never end. */
+		/* The port has responded from inside `ask`, which its contract forbids. Drop the
+		 * response, or calls and responses would recurse forever. */
 		coordinator->query = coordinator->command = (struct sh_pending_call){0};
 		coordinator->stale = true;
 		return;
@@ -267,14 +267,14 @@ void sh_coordinator_answer(struct sh_coordinator *coordinator, uint64_t now_ms, 
 	}
 }
 
-/* ---- waking, hearing, looking ---- */
+/* ---- activation, reports and ticks ---- */
 
 void sh_coordinator_lead(struct sh_coordinator *coordinator, uint64_t now_ms, uint64_t term)
 {
 	sh_coordinator_follow(coordinator);
 	set_now(coordinator, now_ms);
 	coordinator->awake = true;
-	coordinator->copysets.formed_for = 0; /* another coordinator may have chosen others */
+	coordinator->copysets.formed_for = 0; /* the copysets may have changed meanwhile */
 	coordinator->term = term;
 	coordinator->woke = coordinator->tick_at = coordinator->ticked = coordinator->now;
 	coordinator->push_at = UINT64_MAX;
@@ -322,7 +322,8 @@ static void coordinator_step(struct sh_coordinator *coordinator)
 {
 	uint64_t pause = coordinator->now - coordinator->ticked;
 	if (pause > SH_REACH_MS + TICK_MS) {
-		/* This process stood still: nodes are not dead because it did not hear them. */
+		/* This process was stalled, so it could not receive reports. Restart the silence
+		 * timeouts instead of declaring nodes dead. */
 		coordinator->woke = coordinator->now;
 	}
 	coordinator->ticked = coordinator->now;

@@ -57,8 +57,8 @@ struct sh_coordinator {
 /* ---- coordinator.c ---- */
 /* Returns true if the node is reachable. This node always is. */
 bool sh_coordinator_reaches(const struct sh_coordinator *coordinator, uint64_t node);
-/* Returns the ms since the node's last report, or since this coordinator became able to hear
- * reports if that is later. */
+/* Returns the ms since the node's last report, or since this coordinator was activated or resumed
+ * after a stall, if that is later. */
 uint64_t sh_coordinator_silent_ms(
 	const struct sh_coordinator *coordinator, uint64_t node, uint64_t now_ms);
 /* Fills *out with the group's state, as input for sh_allocate. */
@@ -70,7 +70,7 @@ bool sh_coordinator_command(
 	struct sh_coordinator *coordinator, const char *name, const ProtobufCMessage *message);
 
 /* ---- coordinator_decide.c ---- */
-/* Sends the first command that is due, if the newest state is known and no command is under way. */
+/* Sends the first command that is due, if the newest state is known and no command is in flight. */
 void sh_coordinator_decide(struct sh_coordinator *coordinator);
 
 /* ---- coordinator_push.c ---- */

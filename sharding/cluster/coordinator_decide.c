@@ -1,6 +1,6 @@
 /* coordinator_decide.c - chooses the coordinator's next command: declare a node dead or alive,
- * update its URLs, build or zone, let a drained node leave, or move shards. Only one command is in flight
- * at a time, and each is decided on the state that the previous command produced. */
+ * update its URLs, build or zone, let a drained node leave, or move shards. Only one command is in
+ * flight at a time, and each is decided on the state that the previous command produced. */
 #include <inttypes.h>
 
 #include "runtime/base/log.h"
@@ -8,8 +8,8 @@
 
 /* ---- nodes ---- */
 
-/* Returns the newer node that is heard at the address of this one, or 0. Most likely it has lost its data
- * and joined again, so its old number will not be back. */
+/* Returns the id of a newer node that reports from this member's address, or 0. The member has then
+ * most likely lost its data and rejoined, so its old id will not return. */
 static uint64_t decide_find_successor(
 	const struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
 {
@@ -84,9 +84,9 @@ static bool decide_build_and_zone(
 	return sh_coordinator_command(coordinator, "Announce", &message.base);
 }
 
-/* No group has the node as a member or is to have it. Every group's leader must have said so with
- * the newest table in its hands: with an older one it may be about to make the node a member, or to
- * hand the group over to it. */
+/* Returns true if the node is in no group's members or target. Every group's leader must have
+ * reported with the newest table. A leader with an older table may be about to add the node, or to
+ * transfer leadership to it. */
 static bool decide_is_empty(const struct sh_coordinator *coordinator, uint64_t node)
 {
 	for (uint32_t i = 0; i < coordinator->group_count; i++) {
@@ -117,7 +117,8 @@ static bool decide_leave(struct sh_coordinator *coordinator, const Troupe__Clust
 	return sh_coordinator_command(coordinator, "Leave", &message.base);
 }
 
-/* The address alone does not suffice, since nodes may have swapped theirs. */
+/* Removes a dead, empty member that a new node with the same address and name has replaced. The
+ * address alone is not enough, since nodes may have swapped their addresses. */
 static bool decide_retire(struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
 {
 	Troupe__Cluster__Remove message = TROUPE__CLUSTER__REMOVE__INIT;
@@ -157,7 +158,8 @@ static bool decide_nodes(struct sh_coordinator *coordinator)
 
 /* ---- placements ---- */
 
-/* A plan that is made before all nodes could be heard would favour those that were quick. */
+/* Returns true once all nodes that are up have reported, or had the time to. An earlier plan would
+ * favour the nodes that reported first. */
 static bool decide_knows_enough(const struct sh_coordinator *coordinator)
 {
 	const Troupe__Cluster__ClusterState *state = coordinator->state;

@@ -5,7 +5,7 @@
 #include "runtime/base/assert.h"
 #include "sharding/cluster/coordinator_core.h"
 
-#define PUSH_AGAIN_MS 500u /* to a node whose report says that it did not get it */
+#define PUSH_AGAIN_MS 500u /* resend interval for a node that still reports an older table */
 
 static struct sh_pushed_table *push_told(struct sh_coordinator *coordinator, uint64_t node)
 {
@@ -14,7 +14,8 @@ static struct sh_pushed_table *push_told(struct sh_coordinator *coordinator, uin
 		at++;
 	}
 	if (at == coordinator->told_count) {
-		if (at == SH_CLUSTER_KNOWN_MAX) { /* Some of these are forgotten by now. */
+		if (at == SH_CLUSTER_KNOWN_MAX) {
+			/* Reuse the entry of a node that the cluster forgot. */
 			at = 0;
 			while (sh_cluster_node(coordinator->state, coordinator->told[at].node)) {
 				at++;
@@ -47,7 +48,7 @@ static bool push_is_due(const struct sh_coordinator *coordinator,
 	       coordinator->now >= told->at_ms + SH_TABLE_EVERY_MS;
 }
 
-/* malloc'd; data NULL: no memory. */
+/* Returns the packed ClusterTable, which the caller frees. Its data is NULL if out of memory. */
 static struct rt_bytes push_pack_table(const struct sh_coordinator *coordinator)
 {
 	Troupe__Cluster__ClusterTable table = TROUPE__CLUSTER__CLUSTER_TABLE__INIT;
@@ -101,7 +102,7 @@ void sh_coordinator_push(struct sh_coordinator *coordinator)
 	}
 	struct rt_bytes table = push_pack_table(coordinator);
 	if (table.data == NULL) {
-		return; /* The next tick tries again. */
+		return; /* The next tick retries. */
 	}
 	coordinator->pushed = coordinator->now;
 	for (uint32_t i = 0; i < count; i++) {
@@ -110,8 +111,8 @@ void sh_coordinator_push(struct sh_coordinator *coordinator)
 			.version = coordinator->version,
 			.routes = coordinator->reports.routes};
 	}
-	/* The coordinator is not looked at from here on: the table that goes to this node may come
-	 * back as a report from inside push, or end its leadership. */
+	/* Do not access the coordinator from here on. Pushing the table to this node may call back
+	 * with a report, or end this node's leadership. */
 	for (uint32_t i = 0; i < count; i++) {
 		port->push(port->arg, due[i], table);
 	}

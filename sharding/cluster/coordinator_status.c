@@ -17,8 +17,8 @@ static void print_build(const Troupe__Cluster__Build *build, struct pr_buffer *o
 	}
 }
 
-/* A member that is not heard holds features back whatever it ran last: an operator may have stopped
- * it to go back to the older version. */
+/* Returns true if the member prevents raising the feature level. An unreachable member does so
+ * whatever version it ran last, because an operator may have stopped it for a downgrade. */
 static bool holds_features_back(const struct sh_coordinator *coordinator, uint64_t now_ms,
 	const Troupe__Cluster__Member *member)
 {
@@ -84,7 +84,8 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 	pr_buffer_str(out, "}");
 }
 
-/* led: the leader's report is current. Otherwise nobody knows when a replica was heard. */
+/* Prints a group's replicas. `led` is true if the leader's report is current; otherwise "heardMs"
+ * is unknown, and printed as null. */
 static void print_replicas(
 	const struct sh_seen_group *seen, bool led, uint64_t now_ms, struct pr_buffer *out)
 {

@@ -6,15 +6,15 @@
 #include "runtime/base/hash.h"
 
 #define NONE  UINT8_MAX
-#define WHOLE 2520u /* divisible by the size of any copyset */
+#define WHOLE 2520u /* represents 100 %; divisible by the size of any copyset */
 
-/* Nodes are named by their positions in in->nodes, and sets of them are bit masks. */
+/* The input in bit masks: a node is its index in in->nodes, and a set has one bit per node. */
 struct survey {
 	const struct sh_allocation *in;
-	uint64_t zone[SH_CLUSTER_NODES_MAX];      /* the nodes in a node's zone, itself included */
-	uint64_t replicas[SH_CLUSTER_GROUPS_MAX]; /* a group's target */
+	uint64_t zone[SH_CLUSTER_NODES_MAX];      /* for each node, all nodes of its zone */
+	uint64_t replicas[SH_CLUSTER_GROUPS_MAX]; /* the nodes of each group's target */
 	uint16_t shared[SH_CLUSTER_NODES_MAX]
-		       [SH_CLUSTER_NODES_MAX]; /* groups that two nodes hold */
+		       [SH_CLUSTER_NODES_MAX]; /* number of groups that both nodes hold */
 	uint64_t *sets;                        /* the copysets */
 };
 
@@ -38,7 +38,7 @@ static uint32_t least(uint32_t a, uint32_t b)
 	return a < b ? a : b;
 }
 
-/* ---- the survey ---- */
+/* ---- converting the input ---- */
 
 static bool survey_nodes(struct survey *survey)
 {
@@ -88,8 +88,7 @@ static bool survey_groups(struct survey *survey)
 	return true;
 }
 
-/* Returns the sum over the zones of their nodes in `set` times `each`, but at most `most` for one
- * zone. */
+/* Returns the sum, over all zones, of min(the zone's nodes in `set` * each, most). */
 static uint32_t zone_sum(const struct survey *survey, uint64_t set, uint32_t each, uint32_t most)
 {
 	uint32_t sum = 0;
@@ -99,7 +98,7 @@ static uint32_t zone_sum(const struct survey *survey, uint64_t set, uint32_t eac
 	return sum;
 }
 
-/* ---- forming ---- */
+/* ---- forming the copysets ---- */
 
 static uint32_t shared_with(const struct survey *survey, uint32_t node, uint64_t others)
 {
@@ -110,8 +109,9 @@ static uint32_t shared_with(const struct survey *survey, uint32_t node, uint64_t
 	return sum;
 }
 
-/* Returns whether `set` can grow to a copyset so that the other free nodes have enough zones for
- * `later` more. A zone gives at most one node to each of those, so any further node of it is spare. */
+/* Returns true if `set` can grow to a full copyset, and leave unused nodes in enough zones for
+ * `later` more copysets. Each copyset takes at most one node of a zone, so a zone's nodes beyond
+ * `later` are spare. */
 static bool form_can_finish(
 	const struct survey *survey, uint64_t set, uint64_t unused, uint32_t later)
 {
@@ -126,8 +126,9 @@ static bool form_can_finish(
 	return open >= missing && wanted >= size * later + missing - least(spare, missing);
 }
 
-/* Grows one of `left` copysets from a node, by the free nodes that share the most with it. Returns 0
- * if no copyset with that node leaves enough zones for the others. */
+/* Grows one of the `left` remaining copysets from the node `seed`, by adding the unused nodes that
+ * share the most groups with it. Returns 0 if no copyset with `seed` leaves enough zones for the
+ * other copysets. */
 static uint64_t form_from(
 	const struct survey *survey, uint32_t seed, uint64_t unused, uint32_t left)
 {
@@ -154,7 +155,8 @@ static uint64_t form_from(
 	return set;
 }
 
-/* The best copyset shares the fewest groups with other nodes, and then holds the most. */
+/* Returns the copyset that shares the fewest groups with outside nodes. Ties go to the copyset
+ * whose nodes share the most groups with each other. */
 static uint64_t form_best(const struct survey *survey, uint64_t unused, uint32_t left)
 {
 	const uint64_t all = UINT64_MAX >> (64 - survey->in->node_count);
@@ -192,7 +194,7 @@ static bool form_all(struct survey *survey, uint32_t count)
 
 /* ---- dividing the groups ---- */
 
-/* Returns the part of a copyset's groups, of WHOLE, that its fullest node has to hold. */
+/* Returns the fraction of a copyset's groups (WHOLE is all) that its most loaded node must hold. */
 static uint32_t divide_share(const struct survey *survey, uint64_t set)
 {
 	const uint32_t all = survey->in->replication * WHOLE;
@@ -203,8 +205,9 @@ static uint32_t divide_share(const struct survey *survey, uint64_t set)
 	return share;
 }
 
-/* Gives out the groups one by one to the copyset with the lowest load on a node. Among equals it
- * prefers one in which no node jumps to two above that, and then one that holds that many already. */
+/* Computes how many groups each copyset gets. Each group in turn goes to the copyset with the
+ * lowest load per node. Ties go to a copyset in which no node would be two above that load, and
+ * then to a copyset that already holds that many groups. */
 static void divide_quotas(const struct survey *survey, uint32_t count, uint32_t *quota)
 {
 	uint32_t share[SH_CLUSTER_NODES_MAX], holds[SH_CLUSTER_NODES_MAX] = {0};
@@ -264,7 +267,8 @@ static void divide_groups(const struct survey *survey, uint32_t count, uint8_t *
 			quota[of_group[g]]--;
 		}
 	}
-	/* The meta group is the last, and chooses first. */
+	/* Groups with the most replicas in place choose first. Among them the meta group, which has
+	 * the last index, goes first. */
 	for (uint32_t there = in->replication + 1; there-- > 0;) {
 		for (uint32_t g = in->group_count; g-- > 0;) {
 			const uint8_t c =

@@ -7,7 +7,7 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 
-#define REPORT_BYTES   (8u * 1024u * 1024u) /* unpacked */
+#define REPORT_BYTES   (8u * 1024u * 1024u) /* memory limit for one unpacked report */
 #define REPORT_THREADS 1024u
 
 rt_err sh_reports_init(struct sh_reports *reports, uint32_t group_count, uint64_t now_ms)
@@ -61,8 +61,8 @@ Troupe__Cluster__Build sh_reports_build(const struct sh_seen_node *seen)
 
 uint64_t sh_reports_recipient(uint64_t self, uint64_t named, uint64_t leader)
 {
-	/* If the table names the node itself, it is of when this node was the coordinator. Another
-	 * node may have a newer one. */
+	/* A table that names this node dates from when this node was the coordinator. Another node
+	 * may have a newer table, so the report goes to all nodes. */
 	return leader != 0 ? leader : named != self ? named : 0;
 }
 
@@ -84,7 +84,7 @@ uint64_t sh_reports_led(const struct sh_reports *reports, uint32_t group, uint64
 	return reports_is_fresh(seen->led_at_ms, now_ms) ? seen->led_by : 0;
 }
 
-/* ---- what makes sense ---- */
+/* ---- validation ---- */
 
 static bool members_of(const Troupe__Cluster__ReplicaReport *report, struct sh_members *out)
 {
@@ -127,7 +127,7 @@ static bool report_valid(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* ---- who leads ---- */
+/* ---- leaders ---- */
 
 static void set_leader(struct sh_reports *reports, struct sh_seen_group *group, uint64_t leader,
 	uint64_t term, uint64_t now_ms)
@@ -194,7 +194,7 @@ static struct sh_seen_node *reports_add(
 	uint32_t at = 0;
 	if (reports->node_count < SH_CLUSTER_KNOWN_MAX) {
 		at = reports->node_count++;
-	} else { /* The cluster has forgotten some of these. */
+	} else { /* Reuse the entry of a node that the cluster has forgotten. */
 		while (sh_cluster_node(state, reports->nodes[at].node) != NULL) {
 			at++;
 			RT_ASSERT(at < reports->node_count);
@@ -238,8 +238,8 @@ static void reports_take(struct sh_reports *reports, const Troupe__Cluster__Clus
 		Troupe__Cluster__ReplicaReport *replica = report->replicas[i];
 		struct sh_seen_group *group = &reports->groups[replica->shard];
 		const Troupe__Cluster__Member *leader = sh_cluster_node(state, replica->leader);
-		/* A node that serves may know of a newer leader already: then it only names that
-		 * one. */
+		/* A node that still serves as leader may already know of a newer leader. Its report
+		 * then counts as a follower's. */
 		if (replica->leading && replica->leader == report->node) {
 			take_leading(reports, group, replica, report->version, now_ms);
 			continue;
@@ -251,7 +251,7 @@ static void reports_take(struct sh_reports *reports, const Troupe__Cluster__Clus
 	}
 }
 
-/* In the arena. */
+/* Validates the report, and unpacks it into reports->arena. */
 static rt_err reports_unpack(struct sh_reports *reports, const Troupe__Cluster__ClusterState *state,
 	uint64_t from, struct rt_bytes bytes, Troupe__Cluster__NodeReport **out)
 {

@@ -51,7 +51,7 @@ struct sh_seen_group {
 struct sh_reports {
 	struct sh_seen_group *groups;
 	uint32_t group_count, node_count;
-	/* Array of SH_CLUSTER_KNOWN_MAX slots, of which node_count are used. */
+	/* Array of SH_CLUSTER_KNOWN_MAX entries, of which node_count are used. */
 	struct sh_seen_node *nodes;
 	uint64_t routes; /* incremented whenever a group's leader changes */
 	uint64_t dropped;

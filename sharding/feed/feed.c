@@ -20,7 +20,7 @@
 /* The shard thread itself reads up to this many bytes from memory. */
 #define SPOT_BYTES   (32u * 1024u)
 #define SPOT_JSON    (4u * 1024u)
-#define MANY_RECORDS 512u /* worth reading by several threads */
+#define MANY_RECORDS 512u /* with this many new records, several threads share a read */
 #define SLICE_MIN    (64u * 1024u)
 
 /* ---- a request ---- */
@@ -66,7 +66,7 @@ void sh_feed_send(struct sh_feed_request *request)
 	feed_end(request);
 }
 
-/* The page is moved out. */
+/* Responds with the page, adding history marks if requested. Takes ownership of the page's data. */
 static void feed_finish(struct sh_feed_request *request, struct ac_page *page)
 {
 	request->page = *page;
@@ -207,7 +207,8 @@ static void begin_read(struct sh_feed_request *request)
 	request->first_shard = feed->turn++ % feed->options.shard_count;
 }
 
-/* Several threads when there is much to read, and no number of events to keep to. */
+/* Returns how many threads should read the page: several only if there is much to read, and the
+ * request limits bytes but not the number of events. */
 static uint32_t pieces_for(const struct sh_feed_request *request)
 {
 	const struct sh_feed *feed = request->feed;
@@ -224,8 +225,8 @@ static uint32_t pieces_for(const struct sh_feed_request *request)
 	return most < 2 || records < MANY_RECORDS ? 1 : most < shards ? most : shards;
 }
 
-/* A reader that keeps up has its next record in memory. It does not wait behind readers of whole
- * logs. */
+/* Returns true if the request's next record of every shard is in memory. Such a request does not
+ * wait behind requests that read whole logs. */
 static bool keeps_up(const struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
@@ -256,7 +257,7 @@ static void read_by_threads(struct sh_feed_request *request)
 		request->pieces[i].job.low_priority = low_priority;
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		/* The first piece reads everything if there is no room for the others. */
+		/* If the reader queue rejects some pieces, the accepted pieces read all shards. */
 		request->pieces_left += ac_host_read(host, &request->pieces[i].job) == RT_OK;
 	}
 	if (request->pieces_left == 0) {
@@ -266,7 +267,7 @@ static void read_by_threads(struct sh_feed_request *request)
 	}
 }
 
-/* All new records are in memory, and they are few. */
+/* Returns true if all new records are in memory, and small enough for the shard thread to read. */
 static bool is_at_hand(const struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
@@ -350,7 +351,7 @@ static const char *feed_read_position(struct sh_feed_request *request, const cha
 	return "field position: not a token of this node's feed";
 }
 
-/* Fills the request from the call's ReadFeed; the text says what is wrong. */
+/* Fills the request from the call's ReadFeed. Returns NULL, or a text that says what is wrong. */
 static const char *feed_read_request(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
@@ -442,7 +443,7 @@ void sh_feed_frame(struct sh_feed *feed, uint64_t from, struct rt_bytes frame)
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct sh_feed *sh_feed_open(const struct sh_feed_options *options)
 {
@@ -451,7 +452,8 @@ struct sh_feed *sh_feed_open(const struct sh_feed_options *options)
 	memset(feed, 0, sizeof(*feed));
 	feed->post.run = sh_feed_committed_more;
 	feed->options = *options;
-	/* Other nodes may still answer long polls of this node's previous process. */
+	/* Start at a random id: other nodes may still respond to long polls of this node's previous
+	 * process. */
 	feed->part_ids = rt_hash_mix(options->instance);
 	rt_timer_init(&feed->quiet, go_quiet);
 	rt_timer_init(&feed->tick, sh_parts_tick);

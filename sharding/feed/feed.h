@@ -73,7 +73,7 @@ struct sh_feed_stats {
 	uint64_t threads; /* pages that reader threads read */
 	uint64_t woken;   /* long polls that were woken by a commit */
 };
-/* Any thread may call it. */
+/* Any thread may call this function. */
 void sh_feed_stats(const struct sh_feed *feed, struct sh_feed_stats *out);
 
 #endif

@@ -39,7 +39,7 @@ struct sh_feed_piece {
 	struct rt_errinfo info;
 };
 
-/* An entry of a request in a list of requests that wait. */
+/* Links a request into one list of waiting requests. */
 struct sh_feed_link {
 	LIST_ENTRY(sh_feed_link) at;
 	struct sh_feed_request *request;
@@ -93,7 +93,7 @@ struct sh_feed {
 	struct sh_history *history;
 	bool stopped;
 
-	/* Parts of requests that other nodes read for this one. */
+	/* The parts (feed_parts.h) that this node has requested from other nodes. */
 	struct sh_feed_part *parts[SH_FEED_PART_LISTS];
 	uint64_t part_ids, kept_bytes;
 	uint32_t part_count;
@@ -103,8 +103,8 @@ struct sh_feed {
 	/* For each shard, the node whose last read failed; 0 if none. */
 	uint64_t refused[SH_SHARDS_MAX];
 
-	/* Requests that wait: for an entity, a tag or a type, by its hash; for all events of all
-	 * shards; for all events of some shards. */
+	/* Lists of waiting requests. `keyed` is a hash table by entity, tag or type. `everywhere`
+	 * waits for any event of all shards, and `by_shard` for any event of some shards. */
 	struct sh_feed_links keyed[SH_FEED_KEYS], everywhere, by_shard[SH_SHARDS_MAX];
 	uint32_t keyed_count, tag_count;
 	/* For each shard, the offset up to which commits were matched against waiting requests. */
@@ -123,7 +123,7 @@ struct sh_feed {
 
 static inline uint64_t sh_feed_committed(const struct sh_feed *feed, uint32_t shard)
 {
-	/* Pairs with the release store of the region: records up to here can be read. */
+	/* Pairs with the region's release store, so all records up to this offset can be read. */
 	return atomic_load_explicit(&feed->options.committed[shard], memory_order_acquire);
 }
 
@@ -151,7 +151,7 @@ void sh_feed_send(struct sh_feed_request *request);
 void sh_feed_fail(struct sh_feed_request *request, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
 bool sh_feed_has_new(const struct sh_feed_request *request);
-/* Reads new events, and answers or waits. */
+/* Reads new events, and then responds or waits. */
 void sh_feed_continue(struct sh_feed_request *request);
 /* Like sh_feed_continue, but on reader threads. */
 void sh_feed_continue_later(struct sh_feed_request *request);
@@ -188,8 +188,8 @@ enum sh_feed_joined sh_feed_join(struct sh_feed_request *request, struct ac_page
 /* Starts long polls at the other nodes before the request waits. Returns the time until which it
  * should wait, or 0 if its timer is already running. */
 uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now);
-void sh_feed_remote_timeout(struct sh_feed_request *request); /* its timer has run out */
-void sh_feed_remote_stop(struct sh_feed_request *request);    /* the feed stops */
+void sh_feed_remote_timeout(struct sh_feed_request *request); /* called when its timer fires */
+void sh_feed_remote_stop(struct sh_feed_request *request);    /* called when the feed stops */
 void sh_feed_remote_done(struct sh_feed_request *request);
 
 /* ---- feed_wait.c ---- */
@@ -200,7 +200,8 @@ void sh_feed_time_is_up(struct rt_thread *thread, struct rt_timer *timer);
 void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post);
 
 /* ---- feed_read.c ---- */
-/* Reads shards into the piece's page until it is full or nothing is left; moves positions. */
+/* Reads shards into the piece's page until the page is full or nothing is left. Advances the
+ * request's position. */
 void sh_feed_read(struct sh_feed_piece *piece);
 
 #endif

@@ -27,7 +27,7 @@ static void history_read_done(struct ps_job *job, void (*next)(struct sh_feed_re
 		next(request);
 		return;
 	}
-	request->call->out.retry_after_ms = 100; /* Most likely the log is being fetched anew. */
+	request->call->out.retry_after_ms = 100; /* Most likely the log is being copied again. */
 	sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
 		rt_errinfo_text(&request->mark_read.info, err));
 }
@@ -49,7 +49,8 @@ static void feed_history_marked(struct ps_job *job)
 	history_read_done(job, sh_feed_mark);
 }
 
-/* False: the position in this shard is not in this store's history. */
+/* Returns false if the request's position in this shard is known not to be in this store's
+ * history. */
 static bool feed_history_fits(struct sh_feed_request *request, uint32_t shard)
 {
 	struct sh_history *history = request->feed->history;
@@ -57,7 +58,7 @@ static bool feed_history_fits(struct sh_feed_request *request, uint32_t shard)
 	uint64_t upto = sh_feed_committed(request->feed, shard);
 	uint32_t mark = sh_feed_mark_at(request, shard);
 	uint32_t own = 0;
-	/* A log that is here has at least the entry of its first leader. */
+	/* A local log has at least its first leader's entry, so 0 means the shard is not local. */
 	if (upto == 0 || offset > upto) {
 		sh_feed_note_remote(request, shard);
 		return true;

@@ -15,22 +15,24 @@
 #include "sharding/transport/outgoing.h"
 
 #define ANSWER_MS 10000u /* a part without a response by then counts as lost */
-#define KEPT_MS   10000u /* for so long a page may be taken over */
+#define KEPT_MS   10000u /* how long a page is kept for the reader's next request */
 #define TICK_MS   1000u
 
 struct sh_feed_part {
-	struct sh_feed_part *next;       /* in a list of feed->parts, by reader */
-	struct sh_feed_request *request; /* NULL: that has ended, and the next may take over */
-	struct rt_bytes reader;          /* malloc'd */
+	struct sh_feed_part *next; /* in a list of feed->parts, by reader */
+	/* NULL after the request has ended, until another adopts it */
+	struct sh_feed_request *request;
+	struct rt_bytes reader; /* identifies the reader (see reader_of); malloc'd */
 	uint64_t id, node, until_ms;
 	uint64_t shards[SH_BITS];
-	uint64_t *from, *upto; /* positions, per shard; one allocation with the marks */
+	/* each shard's offset before and after the read; one block with `marks` */
+	uint64_t *from, *upto;
 	uint32_t *marks;
 	bool waits;  /* a long poll: there were no events when it began */
 	bool behind; /* there was more to read when it began */
 	bool answered;
 
-	/* The answer. */
+	/* The response, valid once `answered` is set. */
 	uint32_t code;
 	struct rt_bytes bytes; /* the page or the error text; malloc'd and NUL-terminated */
 	struct pr_page page;
@@ -67,7 +69,7 @@ static void feed_parts_drop(struct sh_feed *feed, struct sh_feed_part *part)
 	part_free(part);
 }
 
-/* The fields that the requests of one reader have in common, malloc'd. */
+/* Returns the encoded fields that all requests of one reader share. The caller frees them. */
 static struct rt_bytes reader_of(const struct sh_feed_request *request)
 {
 	static char none[] = "";
@@ -90,7 +92,7 @@ void sh_parts_begin(struct sh_feed_request *request)
 		feed_parts_list_of(request->feed, rt_hash(reader.data, reader.size));
 }
 
-/* The request's first part in the list, from `part` on. */
+/* Returns the request's first part in the list, starting at `part`, or NULL. */
 static struct sh_feed_part *feed_parts_own(
 	const struct sh_feed_request *request, struct sh_feed_part *part)
 {
@@ -117,8 +119,8 @@ static struct sh_feed_part *part_new(
 	part->request = request;
 	part->node = node;
 	part->reader = reader_of(request);
-	/* An answer finds the part by its id, a request by the reader's hash: so the id is made to
-	 * lead to the same list. */
+	/* A response finds the part by its id, and a request finds it by the reader's hash. The id
+	 * is chosen so that both lead to the same list. */
 	struct sh_feed_part **list = request->remote->parts;
 	part->id = ++feed->part_ids * SH_FEED_PART_LISTS + (uint64_t)(list - feed->parts);
 	memcpy(part->shards, shards, sizeof(part->shards));
@@ -129,7 +131,7 @@ static struct sh_feed_part *part_new(
 	return part;
 }
 
-/* ---- asking ---- */
+/* ---- sending parts ---- */
 
 static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *part,
 	uint32_t wait_ms, char *position)
@@ -147,7 +149,7 @@ static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *pa
 	}
 	read.position = position;
 	read.wait_ms = wait_ms;
-	/* The other half of the page is for events that are here, or at other nodes. */
+	/* The other half of the page is left for events from this node or from other nodes. */
 	read.max_bytes = request->sized ? request->max_bytes / 2 : 0;
 	const struct pr_call call = {.call_id = part->id,
 		.kind = TROUPE__KIND__KIND_FEED,
@@ -208,9 +210,10 @@ void sh_parts_ask(
 	free(position);
 }
 
-/* ---- from one request to the next ---- */
+/* ---- passing parts to the reader's next request ---- */
 
-/* Keeps the page of a part without a request for the reader's next request, if it has events. */
+/* Keeps a part whose request has ended, for the reader's next request. Drops the part if it failed,
+ * has no events, or exceeds SH_PARTS_BYTES. */
 static void feed_parts_shelve(struct sh_feed *feed, struct sh_feed_part *part)
 {
 	feed->kept_bytes += part->bytes.size;
@@ -265,7 +268,7 @@ void sh_parts_adopt(struct sh_feed_request *request)
 			part->request = request;
 			feed->kept_bytes -= part->bytes.size;
 			sh_bits_union(remote->asked, part->shards);
-			if (part->waits) { /* If there were events, they would have come. */
+			if (part->waits) { /* A long poll would have returned any events. */
 				sh_bits_union(remote->clear, part->shards);
 			}
 			if (part->behind) {
@@ -275,9 +278,9 @@ void sh_parts_adopt(struct sh_feed_request *request)
 	}
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-/* False: this is no page of such a feed. */
+/* Parses the part's page and position. Returns false if either is invalid for this feed. */
 static bool feed_parts_read_page(const struct sh_feed *feed, struct sh_feed_part *part)
 {
 	uint32_t count = feed->options.shard_count;
@@ -336,8 +339,8 @@ static struct sh_feed_part *find_lost(struct sh_feed_part *part, is_lost_fn *is_
 	return part;
 }
 
-/* Ends all parts of which is_lost is true as failed. A request that hears of that may change the
- * lists, so each search begins anew. */
+/* Fails or drops all parts for which is_lost is true. Notifying a request may change the lists, so
+ * each search restarts at the head of its list. */
 static void feed_parts_lose(
 	struct sh_feed *feed, is_lost_fn *is_lost, uint64_t what, const char *why)
 {
@@ -380,7 +383,7 @@ void sh_parts_tick(struct rt_thread *thread, struct rt_timer *timer)
 	}
 }
 
-/* ---- into the page ---- */
+/* ---- merging parts into the page ---- */
 
 bool sh_parts_pending(const struct sh_feed_request *request)
 {
@@ -400,7 +403,7 @@ bool sh_parts_have_events(const struct sh_feed_request *request)
 	return part != NULL;
 }
 
-/* Size of the events in the page, which stand first. */
+/* Returns the size in bytes of the encoded events, which come first in the part's page. */
 static size_t events_size(const struct sh_feed_part *part)
 {
 	struct rt_bytes rest = part->bytes;
@@ -412,7 +415,8 @@ static size_t events_size(const struct sh_feed_part *part)
 	return size;
 }
 
-/* False: there is no room for it. */
+/* Appends the part's events to the page, and advances the position. Returns false if they do not
+ * fit. */
 static bool feed_parts_add(
 	struct sh_feed_request *request, struct sh_feed_part *part, struct ac_page *page)
 {
@@ -453,7 +457,7 @@ static void take_failure(struct sh_feed_request *request, const struct sh_feed_p
 	sh_bits_subtract(remote->placed, part->shards);
 }
 
-/* A part whose node says that the position is not in the store's history; NULL: none. */
+/* Returns a part whose response is GONE (the position is not in the store's history), or NULL. */
 static const struct sh_feed_part *find_gone(const struct sh_feed_request *request)
 {
 	const struct sh_feed_part *part = first_of(request);
@@ -479,7 +483,7 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 		if (part->code != TROUPE__CODE__CODE_OK) {
 			take_failure(request, part);
 		} else if (!stands_there(request, part)) {
-			/* These events were read here meanwhile. */
+			/* This node has read these events locally in the meantime. */
 			sh_bits_subtract(request->remote->clear, part->shards);
 		} else if (!feed_parts_add(request, part, page)) {
 			page->more = true; /* The part stays for the next page. */

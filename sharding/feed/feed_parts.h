@@ -57,12 +57,12 @@ struct sh_feed_remote {
 	uint64_t stay[SH_BITS];   /* the position is ahead of the local log, which will catch up */
 	uint64_t at_end[SH_BITS]; /* the position is "end", whose offset is not known yet */
 	uint64_t asked[SH_BITS];  /* included in a part */
-	uint64_t clear[SH_BITS];  /* it is known whether the shard had events */
+	uint64_t clear[SH_BITS];  /* it is known whether the shard has new events */
 	uint64_t more[SH_BITS];   /* the shard has more events */
 	uint64_t placed[SH_BITS]; /* the region was asked for the shard's leader */
 	uint64_t until_ms;        /* the request fails at this time if a shard is still not found */
-	/* The request's timer runs until parts are late (gathering), or until the next attempt
-	 * (resting). */
+	/* What the request's timer is running for: the timeout for parts in flight (gathering), or
+	 * the pause before the next attempt (resting). */
 	bool gathering, resting;
 	char why[160]; /* the error of the last part that failed */
 };

@@ -3,13 +3,13 @@
 #include "persistence/sweep/sweep.h"
 #include "sharding/feed/feed_core.h"
 
-#define SCAN_MAX 32768u /* records that one piece looks at, wanted or not */
+#define SCAN_MAX 32768u /* maximum records that one piece scans, whether or not they match */
 
 struct shard_read {
 	struct sh_feed_piece *piece;
 	uint32_t shard;
-	size_t stop;    /* at this size of the page it is the next shard's turn */
-	uint64_t needs; /* the newest sweep that a placeholder names; only with since_ms */
+	size_t stop;    /* page size at which to move on to the next shard */
+	uint64_t needs; /* the newest sweep that a placeholder needs; set only with since_ms */
 };
 
 static bool has_enough(const struct shard_read *read)
@@ -19,7 +19,8 @@ static bool has_enough(const struct shard_read *read)
 	       piece->scanned >= SCAN_MAX || piece->err != RT_OK;
 }
 
-/* A replica that was away gets the placeholders of removed records before it gets their sweep. */
+/* Records which sweep a placeholder of a removed record needs. A replica that was offline receives
+ * the placeholders before it receives the sweep that removed the records. */
 static rt_err feed_read_note_placeholder(
 	struct shard_read *read, uint64_t offset, struct rt_bytes bytes, struct rt_bytes events)
 {
@@ -57,7 +58,7 @@ static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, str
 	return err == RT_E_FULL ? RT_OK : err;
 }
 
-/* False: no more of this shard now. */
+/* Adds one record to the page. Returns false to stop reading this shard for now. */
 static bool feed_read_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct shard_read *read = arg;
@@ -74,7 +75,7 @@ static bool feed_read_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	return !has_enough(read);
 }
 
-/* False: not in memory. */
+/* Reads the next records from memory. Returns false if they are not there. */
 static bool read_tail(struct shard_read *read, uint64_t upto)
 {
 	struct sh_feed_piece *piece = read->piece;
@@ -105,8 +106,9 @@ static bool feed_read_misses(
 	       sh_filter_follows(filter, rt_bytes_str(horizon->type));
 }
 
-/* Call it after the records from `from` on were read. A sweep's horizons are indexed before it removes
- * anything, so that read was complete unless they say otherwise. */
+/* Fails the read if a sweep has removed events that the request wants. Call it after reading the
+ * records from `from` on. A sweep indexes its horizons (the highest removed offsets) before it
+ * removes anything, so the read was complete unless a horizon says otherwise. */
 static rt_err feed_read_check_horizons(struct shard_read *read, uint64_t from)
 {
 	struct sh_feed_piece *piece = read->piece;
@@ -119,7 +121,7 @@ static rt_err feed_read_check_horizons(struct shard_read *read, uint64_t from)
 		indexed = ps_store_index_watermark(piece->store, shard);
 		sweeps = ps_sweep_status_of(piece->store, shard);
 	}
-	/* A read by the index meets no placeholders. */
+	/* A read through the index sees no placeholders, so use the store's sweep status. */
 	if (filter->tag.size + filter->pid.size > 0 && from <= indexed && from < sweeps.needed &&
 		sweeps.needed > sweeps.applied && sweeps.needed > read->needs) {
 		read->needs = sweeps.needed;
@@ -149,7 +151,7 @@ static rt_err feed_read_check_horizons(struct shard_read *read, uint64_t from)
 	return piece->has_missed ? RT_E_NOTFOUND : RT_OK;
 }
 
-/* False: not now. */
+/* Reads the next records from the log. Returns false if it made no progress. */
 static bool feed_read_log(struct shard_read *read, uint64_t upto)
 {
 	struct sh_feed_piece *piece = read->piece;
@@ -169,7 +171,7 @@ static bool feed_read_log(struct shard_read *read, uint64_t upto)
 	}
 	bool moved = walk.next > *position + 1 || walk.next > walk.from;
 	if (piece->err == RT_OK) {
-		*position = walk.next - 1; /* Records that the walk skipped are not wanted. */
+		*position = walk.next - 1; /* The records that the walk skipped do not match. */
 	}
 	return moved;
 }
@@ -195,7 +197,7 @@ void sh_feed_read(struct sh_feed_piece *piece)
 	struct sh_feed_request *request = piece->request;
 	uint32_t shards = request->feed->options.shard_count;
 	while (piece->err == RT_OK && piece->scanned < SCAN_MAX && !ac_page_full(&piece->page)) {
-		/* Relaxed: it only gives each number once. */
+		/* Relaxed order is enough: the counter only hands out each shard once. */
 		uint32_t at = atomic_fetch_add_explicit(&request->cursor, 1, memory_order_relaxed);
 		if (at >= shards) {
 			return;

@@ -19,19 +19,20 @@
 #include "sharding/feed/feed_parts.h"
 #include "sharding/region/region.h"
 
-#define LATE_MS     200u  /* events that are here do not wait longer for other nodes */
-#define AGAIN_MS    50u   /* until a shard that was not found is looked for again */
-#define PATIENCE_MS 3000u /* a request waits at least so long for such a shard */
-#define POLL_MS     5000u /* a long poll at another node; then the next one begins */
+#define LATE_MS     200u  /* how long local events wait for other nodes to respond */
+#define AGAIN_MS    50u   /* retry interval for a shard that was not found */
+#define PATIENCE_MS 3000u /* how long a request normally retries such a shard */
+#define POLL_MS     5000u /* duration of one long poll at another node */
 
 static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
 {
 	return rt_thread_now_ms(request->feed->options.host->thread);
 }
 
-/* ---- what is lacking ---- */
+/* ---- shards that this node lacks ---- */
 
-/* The request fails before its caller gives up, if the caller said when. */
+/* Returns when the request fails if a shard is still not found. That is just before the caller's
+ * timeout if this is short, but never before the end of the request's long poll. */
 static uint64_t feed_remote_deadline(const struct sh_feed_request *request)
 {
 	uint64_t until = feed_remote_now_ms(request) + PATIENCE_MS;
@@ -81,7 +82,7 @@ void sh_feed_remote_done(struct sh_feed_request *request)
 	}
 }
 
-/* The first shard of which it is not known whether it has events; shard_count: there is none. */
+/* Returns the first remote shard for which it is unknown whether it has events, or shard_count. */
 static uint32_t first_unclear(const struct sh_feed_request *request)
 {
 	const struct sh_feed_remote *remote = request->remote;
@@ -114,8 +115,8 @@ static void feed_remote_gathered(struct sh_feed_request *request)
 	struct ac_page page;
 	request->remote->gathering = false;
 	rt_timer_stop(feed->options.host->thread, &request->timer);
-	/* Nothing is shown before the whole position is known. The events of other nodes go first
-	 * half of the time, since the page may be full with either. */
+	/* Skip the local read until the whole position is known. Also skip it half of the time when
+	 * other nodes have sent events, since local events alone could fill every page. */
 	if (sh_bits_overlap(request->remote->at_end, request->remote->shards) ||
 		(sh_parts_have_events(request) && rt_hash_mix(feed->turn++) % 2 == 0)) {
 		ac_page_init(&page, false, 0);
@@ -167,18 +168,19 @@ static void ask_now(struct sh_feed_request *request)
 	}
 }
 
-/* ---- where the shards are ---- */
+/* ---- locating shards ---- */
 
 /* A lookup of shards' leaders. It visits each shard thread in turn, since each knows only its own
  * shards. */
 struct lookup {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct sh_feed_request *request;
 	uint32_t thread, count;
 	struct sh_location places[];
 };
 
-/* False: the request has failed. */
+/* Applies the result of one shard's lookup. Returns false if it has failed and freed the
+ * request. */
 static bool feed_remote_take_place(struct sh_feed_request *request, const struct sh_location *place)
 {
 	struct sh_feed_remote *remote = request->remote;
@@ -190,7 +192,7 @@ static bool feed_remote_take_place(struct sh_feed_request *request, const struct
 		request->feed->routes[place->shard] = place->node;
 	}
 	if (place->here && (request->part || place->node == 0)) {
-		sh_bits_add(remote->stay, place->shard); /* The log here will get there. */
+		sh_bits_add(remote->stay, place->shard); /* The local log will catch up. */
 		sh_bits_remove(remote->shards, place->shard);
 	} else if (request->part) {
 		feed_remote_fail(request, place->shard);
@@ -217,7 +219,7 @@ static void feed_remote_inquire(struct rt_thread *thread, struct rt_post *post)
 	struct lookup *lookup = (struct lookup *)post;
 	struct rt_system *system = rt_thread_system(thread);
 	uint32_t threads = rt_system_thread_count(system);
-	if (lookup->thread == threads) { /* back on the first one */
+	if (lookup->thread == threads) { /* the lookup has returned to shard thread 0 */
 		feed_remote_inquired(lookup);
 		return;
 	}
@@ -271,7 +273,7 @@ void sh_feed_read_remote(struct sh_feed_request *request)
 	}
 }
 
-/* ---- together with the events of this node ---- */
+/* ---- merging with local events ---- */
 
 void sh_feed_part_came(struct sh_feed_request *request)
 {

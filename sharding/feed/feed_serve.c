@@ -9,7 +9,7 @@
 #include "sharding/transport/outgoing.h"
 
 struct served {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	struct sh_feed *feed;
 	uint64_t from;
 	uint8_t payload[];
@@ -27,11 +27,12 @@ static rt_err send_answer(struct sh_feed *feed, uint64_t to, const struct pr_ans
 	return err;
 }
 
-/* An answer that the wire does not take now is lost: the other node asks again. */
+/* Sends a response. If the transport cannot accept it now, it is lost, and the other node
+ * retries. */
 static void feed_serve_answer(struct sh_feed *feed, uint64_t to, const struct pr_answer *out)
 {
 	if (send_answer(feed, to, out) == RT_E_TOOLARGE) {
-		/* A command's events are shown whole, and may be many times as long in JSON. */
+		/* A command's events are never split, and can be many times larger as JSON. */
 		const struct pr_answer why = {.call_id = out->call_id,
 			.code = TROUPE__CODE__CODE_TOO_LARGE,
 			.error = rt_bytes_str(
@@ -44,8 +45,8 @@ static void served_done(struct ac_call *call)
 {
 	struct served *served = (struct served *)call;
 	const struct ac_registry *registry = served->feed->options.host->codec.registry;
-	/* The other node sees no catalog marks of these shards (actors/entity/catalog_mark.h), so the
-	 * response says how many entries of the catalog cover the page's events. */
+	/* The other node does not see these shards' catalog markers (actors/entity/catalog_mark.h),
+	 * so the response says how many catalog entries are needed for the page's events. */
 	call->out.seq = ac_catalog_is_behind(registry) ? UINT64_MAX : ac_catalog_count(registry);
 	feed_serve_answer(served->feed, served->from, &call->out);
 	ac_call_clear(call);
@@ -73,7 +74,8 @@ void sh_feed_serve(struct sh_feed *feed, uint64_t from, struct rt_bytes batch)
 			.payload = rt_bytes_of(served->payload, in.payload.size)};
 		call->done = served_done;
 		call->forwarded = true;
-		/* Counted as if a client of this node had sent it: the answer counts it off. */
+		/* Count the call as in flight, like a client's call. The response decrements
+		 * this. */
 		atomic_fetch_add_explicit(feed->options.calls, 1, memory_order_relaxed);
 		sh_feed_call(feed, call);
 	}

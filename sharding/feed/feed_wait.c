@@ -21,7 +21,7 @@ static void add_link(struct sh_feed_request *request, struct sh_feed_links *list
 	LIST_INSERT_HEAD(list, link, at);
 }
 
-/* Puts the request into the narrowest list that every record it wants leads to. */
+/* Adds the request to the most specific wait list that sees every record it wants. */
 static void link_up(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
@@ -62,7 +62,7 @@ static void unlink_all(struct sh_feed_request *request)
 	request->link_count = 0;
 }
 
-/* None of the records that were committed while it waited was for it: its position skips them. */
+/* No record committed during the wait matched the request, so its position skips those records. */
 void sh_feed_stop_waiting(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
@@ -74,18 +74,21 @@ void sh_feed_stop_waiting(struct sh_feed_request *request)
 	unlink_all(request);
 	request->waiting = false;
 	rt_timer_stop(feed->options.host->thread, &request->timer);
-	/* Relaxed: a commit that still sees the request counted only posts for nothing. */
+	/* Relaxed order is enough: a commit that sees the old count only posts a needless
+	 * wakeup. */
 	atomic_fetch_sub_explicit(&feed->waiting, 1, memory_order_relaxed);
 }
 
 void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until)
 {
 	struct sh_feed *feed = request->feed;
-	/* The request is counted, then looks for commits a last time. sh_feed_progressed reads the
-	 * same number after a commit: either the commit is seen here, or the count there. */
+	/* Increment `waiting`, and then check for commits once more. sh_feed_progressed reads
+	 * `waiting` after each commit, so at least one of the two threads sees the other's
+	 * write. */
 	uint32_t others = atomic_fetch_add_explicit(&feed->waiting, 1, memory_order_acq_rel);
 	for (uint32_t i = 0; others == 0 && i < feed->options.shard_count; i++) {
-		feed->seen[i] = sh_feed_committed(feed, i); /* No request waited for these. */
+		/* Skip commits that nobody waited for. */
+		feed->seen[i] = sh_feed_committed(feed, i);
 	}
 	if (sh_feed_has_new(request)) {
 		atomic_fetch_sub_explicit(&feed->waiting, 1, memory_order_relaxed);
@@ -118,7 +121,7 @@ struct scan {
 	uint32_t shard;
 	uint64_t offset;
 	struct ps_record record;
-	struct sh_feed_request *woken; /* requests that are to read now */
+	struct sh_feed_request *woken; /* the requests to continue after the scan */
 };
 
 static void feed_wait_wake(struct scan *scan, struct sh_feed_request *request)
@@ -148,7 +151,7 @@ static void wake_list(struct scan *scan, const struct sh_feed_links *list)
 	}
 }
 
-/* Requests that follow any tag may want a tombstone or a patch. */
+/* Checks all waiting requests, because a tombstone or a patch can match a request for any tag. */
 static void wake_for_notice(struct scan *scan)
 {
 	struct sh_feed_request *request;
@@ -170,7 +173,8 @@ static void wake_tags(struct scan *scan)
 	}
 }
 
-/* The record was checked before it was written, so it can be read. */
+/* Wakes the requests that want this record. The record was validated before it was written, so
+ * decoding cannot fail. */
 static void wake_for_record(struct scan *scan, struct rt_bytes bytes)
 {
 	struct sh_feed *feed = scan->feed;
@@ -207,7 +211,8 @@ static bool feed_wait_anybody(const struct sh_feed *feed, uint32_t shard)
 	       !LIST_EMPTY(&feed->by_shard[shard]);
 }
 
-/* The records are not in memory any more: every request that may want one reads the log. */
+/* Wakes every request that waits for this shard. The records are no longer in memory, so each
+ * request must read the log. */
 static void wake_all_of(struct scan *scan)
 {
 	struct sh_feed_request *request;
@@ -252,7 +257,7 @@ void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post)
 		uint64_t upto = sh_feed_committed(feed, scan.shard);
 		if (upto < feed->seen[scan.shard]) {
 			feed->seen[scan.shard] = upto;
-			wake_all_of(&scan); /* The log was replaced, or the shard has left. */
+			wake_all_of(&scan); /* The log was replaced, or the shard moved away. */
 		} else if (upto > feed->seen[scan.shard]) {
 			scan_shard(&scan, upto);
 		}
@@ -265,11 +270,11 @@ void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post)
 
 void sh_feed_progressed(struct sh_feed *feed)
 {
-	/* Not a load: that would not be in one order with the store of the committed offset and the
-	 * count in sh_feed_wait. */
+	/* Use a read-modify-write: a plain load would not be ordered with the store of the
+	 * committed offset and with the increment in sh_feed_wait. */
 	if (atomic_fetch_add_explicit(&feed->waiting, 0, memory_order_acq_rel) > 0 &&
 		!atomic_exchange_explicit(&feed->notified, true, memory_order_acq_rel)) {
-		feed->post.next = NULL; /* No other thread posts it before notified is false. */
+		feed->post.next = NULL; /* No other thread posts this while `notified` is true. */
 		rt_thread_post(feed->options.host->thread, &feed->post);
 	}
 }

@@ -44,7 +44,8 @@ static const char *read_shards(
 	return NULL;
 }
 
-/* An entity lives in one shard. A reader that does not want that shard gets nothing. */
+/* Narrows the filter to the requested entity's shard. If the request excludes that shard, nothing
+ * matches. */
 static const char *read_entity(
 	struct sh_filter *filter, const Troupe__ReadFeed *request, uint32_t shard_count)
 {

@@ -24,8 +24,8 @@
 #define SH_FIND_LOOKS 16384u
 #define SH_FIND_BYTES (4u * 1024u * 1024u)
 
-/* A search of one shard with this name is part of a list of entities (services/entities.h). It may ask
- * for more hits, each hit has the entity's sequence number, and the read is linearizable. */
+/* The query name of a one-shard search that serves a list of entities (services/entities.h). It may
+ * ask for more hits, each hit has the entity's sequence number, and the read is linearizable. */
 #define SH_FIND_LIST      "List"
 #define SH_FIND_LIST_HITS 1000u
 

@@ -20,7 +20,7 @@ struct sh_find_scope {
 };
 
 struct sh_find_job {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be the first member */
 	struct ac_host *host;
 	struct ac_call *call;
 	void (*done)(struct ac_host *host, struct ac_call *call);
@@ -31,7 +31,7 @@ struct sh_find_job {
 	struct sh_find_scope *scopes;
 	size_t scope_count;
 
-	/* The reader thread's. Each hit is one allocation. */
+	/* The reader thread writes these fields. Each hit is one allocation. */
 	Troupe__Find__Found found;
 	Troupe__Find__Hit *hits[SH_FIND_LIST_HITS + 1];
 	rt_err err;
@@ -39,7 +39,7 @@ struct sh_find_job {
 };
 
 bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id);
-/* texts: type, id, event, excerpt; copied. */
+/* Allocates a hit with copies of `texts`, which are the type, id, event name and excerpt. */
 Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4]);
 
 struct sh_find_deleted {
@@ -49,7 +49,8 @@ struct sh_find_deleted {
 	struct ps_ids *ids;       /* NULL if the index has no tombstone */
 	rt_err err;
 };
-/* Close it also if the open fails. Closing returns the first error, beginning with `err`. */
+/* Call sh_find_deleted_close even if the open fails. It returns `err` if that is an error, or else
+ * the first error of the lookups or of closing. */
 RT_NODISCARD rt_err sh_find_deleted_open(
 	struct sh_find_deleted *deleted, struct sh_find_job *finding, struct ps_store *store);
 bool sh_find_is_deleted(struct sh_find_deleted *deleted, struct rt_bytes pid);

@@ -8,7 +8,7 @@
 #include "persistence/index/ids.h"
 #include "sharding/find/find_core.h"
 
-/* That of sh_find_compare. */
+/* Compares an entity with a hit, in the order of sh_find_compare. */
 static int ids_compare(struct rt_bytes type, struct rt_bytes id, const Troupe__Find__Hit *hit)
 {
 	int order = rt_bytes_compare(id, rt_bytes_str(hit->id));
@@ -22,7 +22,8 @@ struct listing {
 	struct sh_find_deleted deleted;
 };
 
-/* `seq` is 0 if it is not known yet. Returns false if enough entities come before this one. */
+/* Inserts the entity into the sorted hits. `seq` is 0 if it is not known yet. Returns false if the
+ * list is full of entities that sort before this entity. */
 static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_bytes id, uint64_t seq)
 {
 	struct sh_find_job *finding = listing->finding;
@@ -54,7 +55,7 @@ static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_byt
 }
 
 /* ---- the index ---- */
-/* pid: begins with the type and its bar, and has room for an id. */
+/* Adds the indexed entities of one type and scope. `pid` holds "type|", and has space for an id. */
 static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 	const struct sh_find_scope *scope, uint8_t *pid, size_t type_size)
 {
@@ -83,7 +84,7 @@ static rt_err ids_of_index(struct listing *listing, struct ps_store *store)
 	for (struct rt_bytes at = ps_ids_seek(ids, (struct rt_bytes){0}); at.size > 0;) {
 		ac_pid_split(at, &type, &id);
 		if (type.size == at.size || type.size + 1 + PR_ID_MAX > PS_PID_MAX) {
-			at = ps_ids_next(ids); /* no call can name it */
+			at = ps_ids_next(ids); /* skip an entity that no call can address */
 			continue;
 		}
 		memcpy(pid, at.data, type.size + 1);
@@ -109,7 +110,7 @@ static bool ids_of_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	(void)offset;
 	if (ps_record_peek(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND) {
 		ac_pid_split(record.pid, &type, &id);
-		/* A refusal that was kept makes no entity. */
+		/* A stored refusal has no events, so it does not create an entity. */
 		if (sh_find_covers(listing->finding, type, id) &&
 			ps_pid_table_find(&listing->deleted.read, record.pid) == NULL &&
 			ps_record_begin(bytes, &record) == RT_OK &&
@@ -140,7 +141,7 @@ static bool ids_take_seq(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* Reads the last record of the entity's last index row. */
+/* Sets hit->seq from the last record of the entity's last index row. */
 static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, struct ps_ids *ids,
 	Troupe__Find__Hit *hit)
 {
@@ -148,7 +149,8 @@ static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, 
 	(void)snprintf(pid, sizeof(pid), "%s|%s", hit->type, hit->id);
 	const struct ps_id entity = {.shard = finding->shard, .pid = rt_bytes_str(pid)};
 	struct ps_offsets offsets = {.max = UINT32_MAX};
-	/* This number stays if the row was written so recently that it is above the watermark. */
+	/* The row's first sequence number is the fallback if the row is still above the
+	 * watermark. */
 	hit->seq = ps_ids_last_row(ids, entity.pid);
 	rt_err err = ps_store_index(store, &entity, hit->seq, &offsets, &finding->info);
 	if (err == RT_OK && offsets.count > 0) {
@@ -160,7 +162,7 @@ static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, 
 	return err;
 }
 
-/* Fills in the sequence number of each hit that has no record above the watermark. */
+/* Fills in the sequence number of each hit that has no record above the index watermark. */
 static rt_err ids_read_seqs(struct sh_find_job *finding, struct ps_store *store)
 {
 	struct ps_ids *ids = ps_ids_open(store, finding->shard);
@@ -182,7 +184,8 @@ rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store)
 		sh_find_hit_new((const struct rt_bytes[4]){rt_bytes_of(after, type_size),
 			rt_bytes_str(after + type_size + (after[type_size] == '/'))}),
 		sh_find_is_list(&finding->call->in), {0}};
-	/* Before the index is opened, which then has at least so much. */
+	/* Read the watermark before opening the index, so that the index covers at least that
+	 * much. */
 	uint64_t indexed = ps_store_index_watermark(store, finding->shard);
 	rt_err err = sh_find_deleted_open(&listing.deleted, finding, store);
 	err = err == RT_OK ? ids_of_index(&listing, store) : err;

@@ -14,10 +14,10 @@ struct scan {
 	struct sh_words *words;
 	struct ac_codec codec;
 	struct sh_find_deleted deleted;
-	size_t bytes;       /* of all windows */
-	uint64_t oldest_ms; /* of those that are through */
+	size_t bytes;       /* bytes read in all windows */
+	uint64_t oldest_ms; /* the oldest time in the windows that were read completely */
 
-	/* Of one window. Of its hits the last `room` are kept, in a ring. */
+	/* The state of the current window. A ring buffer keeps its last `room` hits. */
 	uint64_t seen, window_ms;
 	Troupe__Find__Hit *ring[SH_FIND_HITS];
 	size_t hit_count, room;
@@ -122,12 +122,13 @@ static rt_err text_windows(struct scan *scan, struct ps_store *store, uint64_t l
 	while (found->left > end && found->n_hits < scan->finding->search->limit) {
 		count = count < found->left - end ? count : found->left - end;
 		RT_TRY(text_window(scan, store, count));
-		if (found->left == upto) { /* Large records: fewer, or no step would get on. */
+		if (found->left == upto) {
+			/* Large records: retry with fewer, or the search stalls. */
 			count = scan->seen / 2 + (scan->seen < 2);
 			scan->bytes = 0;
 			continue;
 		}
-		/* As many as half of the bytes that are left are likely to hold. */
+		/* Limit the next window to about half of the remaining byte budget. */
 		uint64_t spare = scan->bytes < SH_FIND_BYTES ? SH_FIND_BYTES - scan->bytes : 0;
 		uint64_t fit = spare * (upto - found->left) / (scan->bytes + 1) / 2;
 		count = count * WINDOW_GROWS < fit ? count * WINDOW_GROWS : fit;
@@ -154,7 +155,7 @@ rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store)
 	ac_codec_done(&scan.codec);
 	sh_words_free(scan.words);
 	found->back_to_ms = scan.oldest_ms;
-	if (found->n_hits == search->limit) { /* Older ones of the last window were let go. */
+	if (found->n_hits == search->limit) { /* The last window's older hits were dropped. */
 		found->left = finding->hits[found->n_hits - 1]->offset - 1;
 		found->back_to_ms = UINT64_MAX;
 		for (size_t i = 0; i < found->n_hits; i++) {

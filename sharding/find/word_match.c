@@ -17,25 +17,25 @@
 #include "runtime/base/text.h"
 
 #define KINDS          64u
-#define KIND_FIELDS    256u /* that are looked at, nested ones included */
+#define KIND_FIELDS    256u /* maximum fields examined in an event type, including nested fields */
 #define EXCERPT_BYTES  240u
 #define EXCERPT_BEFORE 60u
 #define NUMBER_CHARS   40u
 
-/* Sets of words have a bit for each. */
+/* One word of the search. A set of words is a bit mask, with one bit for each word. */
 struct word {
-	struct rt_bytes text; /* folded */
-	bool whole, fraction; /* it is a number */
+	struct rt_bytes text; /* case-folded */
+	bool whole, fraction; /* the word is an integer, or a decimal fraction */
 	double value;
-	uint8_t packed[3][10]; /* a whole number as protobuf may have it: plain, zigzag, fixed */
+	uint8_t packed[3][10]; /* the integer's protobuf encodings: varint, zigzag, fixed */
 	size_t packed_size[3];
 };
 
-/* What follows from the type of an event alone. */
+/* Caches what is known about the words from an event's type alone. */
 struct kind {
 	uint64_t hash;
-	uint32_t named;  /* its name has them */
-	uint32_t hidden; /* it may say them although its bytes do not */
+	uint32_t named;  /* the words that occur in the event's name */
+	uint32_t hidden; /* the words that may be in its JSON without being in its stored bytes */
 };
 
 struct buffer {
@@ -59,14 +59,14 @@ static uint8_t *words_room(struct buffer *buffer, size_t size)
 }
 
 /* ---- letter case ---- */
-static locale_t words_locale; /* 0: the system has none, and only ASCII is folded */
+static locale_t words_locale; /* 0 if the system lacks C.UTF-8; then only ASCII is folded */
 
 static void words_find_locale(void)
 {
 	words_locale = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
 }
 
-/* A letter of two or three bytes becomes the small one, if that has as many. */
+/* Converts a UTF-8 letter of two or three bytes to lower case, unless that changes its length. */
 static void words_fold_char(uint8_t *at, size_t left)
 {
 	size_t size = at[0] < 0xe0 ? 2 : 3;
@@ -84,7 +84,7 @@ static void words_fold_char(uint8_t *at, size_t left)
 	}
 }
 
-/* Bytes that are no UTF-8 stay as they are. */
+/* Writes the case-folded text to `out`. Bytes that are not valid UTF-8 stay unchanged. */
 static struct rt_bytes words_fold(struct rt_bytes text, uint8_t *out)
 {
 	uint8_t leads = 0;
@@ -101,7 +101,7 @@ static struct rt_bytes words_fold(struct rt_bytes text, uint8_t *out)
 	return rt_bytes_of(out, text.size);
 }
 
-/* Which of the wanted words are a part of the text. *out_at: where one of them begins. */
+/* Returns the wanted words that occur in the text. *out_at becomes the offset of one match. */
 static uint32_t words_in(
 	struct sh_words *words, uint32_t wanted, struct rt_bytes text, size_t *out_at)
 {
@@ -126,7 +126,7 @@ static uint32_t words_in_name(struct sh_words *words, struct rt_bytes name)
 	return words_in(words, words->all, name, &at);
 }
 
-/* ---- what is asked for ---- */
+/* ---- parsing the search text ---- */
 static bool words_copy_number(struct rt_bytes text, char out[NUMBER_CHARS])
 {
 	if (text.size == 0 || text.size >= NUMBER_CHARS) {
@@ -145,7 +145,7 @@ static void words_read_number(struct word *word)
 		return;
 	}
 	errno = 0;
-	uint64_t value = strtoull(text, &end, 10); /* with a minus: as two's complement */
+	uint64_t value = strtoull(text, &end, 10); /* a negative number becomes two's complement */
 	word->whole = *end == '\0' && errno == 0;
 	word->value = strtod(text, &end);
 	word->fraction = !word->whole && *end == '\0' && strchr(text, '.') != NULL;
@@ -159,7 +159,8 @@ static void words_read_number(struct word *word)
 	}
 }
 
-/* Bytes of the quotation mark or the blank at the beginning; phones type the curly ones. */
+/* Returns the size of the quotation mark (or, with `blanks`, the white space) that begins `text`,
+ * or 0. Curly quotes count too, because phones type them. */
 static size_t words_mark(const char *text, bool blanks)
 {
 	static const char *const marks[] = {
@@ -236,7 +237,7 @@ static uint32_t words_hidden_by_field(struct sh_words *words, const ProtobufCFie
 		return field->default_value == NULL
 			       ? 0
 			       : words_in_name(words, rt_bytes_str(field->default_value));
-	case PROTOBUF_C_TYPE_BYTES: /* base64 */
+	case PROTOBUF_C_TYPE_BYTES: /* shown as base64, which may contain any word */
 		return words->all;
 	case PROTOBUF_C_TYPE_BOOL:
 		return words_in_name(words, rt_bytes_str("true false"));
@@ -250,7 +251,8 @@ static uint32_t words_hidden_by_field(struct sh_words *words, const ProtobufCFie
 		return hidden;
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return 0;
-	default: /* What is not stored is written out all the same. */
+	/* An integer field that is not stored still appears in the JSON, with its default. */
+	default:
 		return field->default_value != NULL ? words->numbers
 						    : words_in_name(words, rt_bytes_str("0"));
 	}
@@ -277,7 +279,8 @@ static uint32_t words_hidden_by(struct sh_words *words, const ProtobufCMessageDe
 	return hidden;
 }
 
-/* NULL: readers are shown something else than is stored, as after an upcaster. */
+/* Returns the message type of the stored event. Returns NULL if the type is unknown, or if readers
+ * see different data than is stored, as after an upcast. */
 static const ProtobufCMessageDescriptor *words_message_of(
 	const struct ac_registry *registry, struct rt_bytes name, const struct ps_event *event)
 {
@@ -350,7 +353,8 @@ static uint32_t words_escaped_char(struct rt_bytes json, size_t at)
 	return (uint32_t)strtoul(digits, NULL, 16) & 0xffff;
 }
 
-/* *at stands on a backslash with something behind it, and moves behind the escape. */
+/* Decodes the escape at *at into `out`, and returns the bytes written. *at must point to a
+ * backslash that is not the last byte, and is advanced past the escape. */
 static size_t words_unescape(struct rt_bytes json, size_t *at, uint8_t *out)
 {
 	static const char letters[] = "bfnrt", signs[] = "\b\f\n\r\t";
@@ -371,7 +375,8 @@ static size_t words_unescape(struct rt_bytes json, size_t *at, uint8_t *out)
 	return rt_text_put_utf8(out, code);
 }
 
-/* *at stands on its first quote, and moves behind the last. */
+/* Returns the unescaped string whose opening quote is at *at. Advances *at past the closing
+ * quote. */
 static struct rt_bytes words_take_string(struct sh_words *words, struct rt_bytes json, size_t *at)
 {
 	uint8_t *out = words_room(&words->plain, json.size);
@@ -410,7 +415,8 @@ static bool words_is_between(uint8_t byte)
 	return byte <= ' ' || strchr("{}[]:,", byte) != NULL;
 }
 
-/* Whether it has all the wanted words. *out_at: about where the first of them is. */
+/* Returns true if the JSON has all the wanted words. *out_at becomes the approximate offset of the
+ * first match. */
 static bool words_in_json(
 	struct sh_words *words, uint32_t wanted, struct rt_bytes json, bool keys, size_t *out_at)
 {

@@ -61,7 +61,7 @@ static void bootstrap_pause(struct sh_node *node)
 	}
 }
 
-/* ---- taken for a node of another cluster ---- */
+/* ---- when another cluster dials this node as its member ---- */
 
 void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bool founded,
 	char *out, size_t capacity)

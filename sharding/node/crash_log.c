@@ -16,14 +16,14 @@
 #include "runtime/base/log.h"
 #include "sharding/transport/outgoing.h"
 
-#define RECEIPTS_MS 300u /* that a dying process waits at most */
+#define RECEIPTS_MS 300u /* how long a dying process waits for acknowledgements */
 #define LIST_BYTES  (AC_CRASHES_MAX * AC_CRASH_BYTES)
-/* In the file the dying process and the thread each have a place, so they need no lock. */
+/* The dying process and the thread write at different file offsets, so they need no lock. */
 #define OWN_AT      0
 #define LIST_AT     AC_CRASH_BYTES
 
 static struct {
-	char path[PATH_MAX]; /* empty: not open */
+	char path[PATH_MAX]; /* empty if the crash log is not open */
 	uint64_t instance;
 	struct sh_peers *peers;
 	uv_thread_t thread;
@@ -31,12 +31,12 @@ static struct {
 	sem_t wake;
 	_Atomic bool stopping, unsaved;
 
-	uint8_t own[AC_CRASH_BYTES];     /* the note of this process, */
-	_Atomic bool dying;              /* once this is set */
-	_Atomic uint32_t told, receipts; /* nodes that it was sent to, and came back from */
+	uint8_t own[AC_CRASH_BYTES];     /* this process's crash note */
+	_Atomic bool dying;              /* true once `own` is filled in */
+	_Atomic uint32_t told, receipts; /* nodes that were sent `own`; nodes that echoed it */
 } crash_log;
 
-/* Async-signal-safe. */
+/* Writes notes at the file offset `at`. The function is async-signal-safe. */
 static bool crash_log_write(struct rt_bytes notes, off_t at, int flags)
 {
 	int fd = open(crash_log.path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600);
@@ -54,7 +54,8 @@ static void crash_log_save(struct rt_bytes list)
 	}
 }
 
-/* In the signal handler. No sync: the system outlives the process, and the next start syncs. */
+/* Runs in the signal handler. The write is not synced, because the kernel's cache outlives the
+ * process, and the next start syncs the note. */
 static void crash_log_record(struct ac_crash *crash)
 {
 	crash->instance = crash_log.instance;
@@ -75,7 +76,7 @@ static void crash_log_broadcast(void)
 	bool unsaved = atomic_exchange(&crash_log.unsaved, false);
 	size_t size = ac_crashes_encode(frame + 1);
 	if (crash_log.dying) {
-		sh_peers_recall(crash_log.peers); /* for the receipts */
+		sh_peers_recall(crash_log.peers); /* so that acknowledgements are still read */
 		memcpy(frame + 1 + size, crash_log.own, AC_CRASH_BYTES);
 		crash_log.told = sh_peers_send_all(
 			crash_log.peers, rt_bytes_of(frame, 1 + size + AC_CRASH_BYTES));
@@ -127,7 +128,7 @@ void sh_crash_log_open(const char *dir, uint64_t instance)
 	}
 	size_t size = fread(notes, 1, sizeof(notes), file);
 	(void)fclose(file);
-	/* At once: the next crash overwrites the note of the last one. */
+	/* Save the list at once, because the next crash overwrites the previous crash's note. */
 	if (ac_crashes_merge(rt_bytes_of(notes, size))) {
 		crash_log_save(rt_bytes_of(notes, ac_crashes_encode(notes)));
 	}

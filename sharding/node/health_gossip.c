@@ -11,7 +11,7 @@
 #include "sharding/node/node_core.h"
 #include "sharding/transport/outgoing.h"
 
-#define TIME_BYTES 6u /* of the wall clock in ms, little endian, behind the frame's kind */
+#define TIME_BYTES 6u /* size of the wall clock time (ms, little endian) after the frame's kind */
 #define HEAD_BYTES (1u + TIME_BYTES)
 
 void sh_health_post(struct sh_node *node, struct rt_bytes text)

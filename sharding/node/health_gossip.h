@@ -23,7 +23,7 @@ struct sh_health {
 	uint64_t node;
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	bool linked, dead;
-	uint64_t via; /* the node through which it is linked; 0 if directly or not at all */
+	uint64_t via; /* the node that relays the connection; 0 if direct or not connected */
 	/* The node's newest report since the last sh_health_take, which the caller frees; empty if
 	 * none has arrived. */
 	struct rt_bytes text;

@@ -7,7 +7,7 @@
 
 /* A frame on its way to one shard thread. */
 struct delivery {
-	struct rt_post post;   /* first */
+	struct rt_post post;   /* must be the first member */
 	struct delivery *next; /* in the inbox */
 	const struct sh_inboxes *inboxes;
 	struct sh_frame *frame;
@@ -15,7 +15,7 @@ struct delivery {
 
 /* A change of a node's connection on its way to one shard thread. */
 struct link_event {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	const struct sh_inboxes *inboxes;
 	uint64_t node;
 	bool up;
@@ -23,7 +23,7 @@ struct link_event {
 
 /* The queue of Raft frames for one shard thread. */
 struct inbox {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	uv_mutex_t lock;
 	struct delivery *first, **last;
 	bool posted;

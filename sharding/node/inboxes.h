@@ -1,6 +1,6 @@
 /*
- * inboxes.h - delivers the frames and connection changes of other nodes to the regions, each on its
- * own shard thread.
+ * inboxes.h - delivers the frames and connection changes of other nodes to the regions (region.h),
+ * each on its own shard thread.
  *
  * Threads: any, unless a function says otherwise.
  * Order:   Raft frames do not wait behind other posts: they have a queue per thread, which the

@@ -19,7 +19,7 @@
 
 struct sh_joining {
 	struct sh_node_keys keys;
-	bool enters; /* by CLUSTER "enter" */
+	bool enters; /* true to send the CLUSTER call "enter" instead of Join */
 	struct troupe_client *client;
 	struct rt_bytes payload;
 

@@ -11,9 +11,10 @@
 #include "runtime/base/clock.h"
 #include "sharding/transport/transport.h"
 
-#define HELLO_MS 200u /* a hello follows the connect at once */
+#define HELLO_MS 200u /* read timeout; a peer sends its hello right after connecting */
 #define NEAR_MS  (2u * SH_RETRY_MS * SH_RETRY_TIMES)
-#define FAR_MS   (SH_CONNECT_MS + NEAR_MS) /* the machine may have been down, too */
+/* this machine may have been down, so allow for a connect timeout */
+#define FAR_MS   (SH_CONNECT_MS + NEAR_MS)
 
 static bool probe_readable(int fd, uint32_t for_ms)
 {
@@ -38,7 +39,7 @@ static bool probe_hear(int fd, struct sh_handshake *out)
 	}
 	rt_err err =
 		have == size ? sh_handshake_decode(rt_bytes_of(buffer, size), out) : RT_E_PROTO;
-	/* A hello of another version counts too, if it names its cluster. */
+	/* A hello of another protocol version counts too, if it names its cluster. */
 	return (err == RT_OK && out->kind == SH_HELLO) ||
 	       (err == RT_E_VERSION && out->who.cluster[0] != '\0');
 }

@@ -25,7 +25,7 @@
 /* ---- steps that run on every shard thread ---- */
 
 struct step {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct sh_node *node;
 	void (*run)(struct sh_node *node, struct sh_region *region);
 };
@@ -61,7 +61,7 @@ void sh_node_on_threads(
 	uv_mutex_unlock(&node->mutex);
 }
 
-/* ---- what regions report ---- */
+/* ---- callbacks from the regions ---- */
 
 void sh_node_answered(struct sh_node *node, struct ac_call *call)
 {
@@ -176,7 +176,7 @@ void sh_node_advertise(struct sh_node *node, const char *rpc)
 
 /* A frame for another shard thread of this node. */
 struct inner {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	uint64_t node;
 	size_t size;
 	uint8_t bytes[];
@@ -195,7 +195,7 @@ static void to_thread(void *arg, uint32_t thread, struct rt_bytes frame)
 	struct sh_node *node = arg;
 	struct inner *inner = malloc(sizeof(*inner) + frame.size);
 	if (inner == NULL) {
-		return; /* Tables and reports come again. */
+		return; /* Dropping is safe: tables and reports are resent. */
 	}
 	*inner = (struct inner){.post.run = run_inner, .node = node->self.node, .size = frame.size};
 	memcpy(inner->bytes, frame.data, frame.size);
@@ -356,8 +356,8 @@ static void start_region(struct sh_node *node, struct sh_region *region)
 static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
-	/* Shard threads do not spin: they wait for clients and the disk, which take longer than
-	 * spinning pays for, and the writer and the connection threads need the core. */
+	/* Shard threads do not busy-poll. They wait for clients and the disk, which take too long
+	 * for spinning to pay off, and the writer and the connection threads need the cores. */
 	struct rt_system_options system = {.threads = o->threads};
 	RT_TRY(rt_system_new(&system, &node->system, info));
 	node->thread_count = rt_system_thread_count(node->system);

@@ -75,9 +75,9 @@ struct sh_node_hooks {
 	/* Sees each call that is submitted to this node. It may wrap the call's `done` to see the
 	 * response too. */
 	void (*follow)(void *arg, struct ac_call *call);
-	/* Verifies the next few pages of the views, and may block. *cursor is 0 before the first call of
-	 * a pass, and after the last. Returns RT_E_CORRUPT for a finding, and any other error if a view
-	 * was skipped. */
+	/* Verifies the next few pages of the views, and may block. *cursor is 0 before the first
+	 * call of a pass, and after the last. Returns RT_E_CORRUPT if it found damage, and any
+	 * other error if a view was skipped. */
 	rt_err (*scrub)(void *arg, uint64_t *cursor, struct rt_errinfo *info);
 	void *arg;
 };
@@ -97,7 +97,7 @@ struct sh_node_options {
 	uint64_t journal_bytes;
 	/* Free disk space below which commands are refused; 0 for the store's default. */
 	uint64_t reserve_bytes;
-	uint64_t scrub_every_ms; /* between the passes of scrub.h; 0: none begins by itself */
+	uint64_t scrub_every_ms; /* interval of scrub passes (scrub.h); 0 for only on request */
 	/* Keep crash notes (crash_log.h); only for a node that is alone in its process. */
 	bool crash_log;
 	bool skips_state_checks; /* see actors/checks/state_checks.h */
@@ -106,8 +106,8 @@ struct sh_node_options {
 	struct sh_node_hooks hooks;
 	/* Called once, on any thread, if a write or sync of the store fails. */
 	void (*failed)(void *arg, const char *why);
-	/* Asks, on any thread, that the node is closed and started again, because a repair needs that.
-	 * If it is NULL, the node repairs nothing that needs a restart. */
+	/* Asks the daemon to close and restart the node, because a repair needs that. Called on any
+	 * thread. If it is NULL, the node makes no repair that needs a restart. */
 	void (*restart)(void *arg, const char *why);
 	void *arg;
 };

@@ -15,7 +15,7 @@
 #define RETRY_MS      500u
 #define READY_LOOK_MS 20u
 
-/* ---- who it is ---- */
+/* ---- presence: the node's identity ---- */
 
 bool sh_node_is_presence(const struct ac_call *call)
 {
@@ -32,7 +32,7 @@ void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
 	out[SH_ID_CHARS] = '\0';
 }
 
-/* Under the node's mutex. A node without data has no number. */
+/* Responds to "presence". The caller holds the node's mutex. A node without data has no id yet. */
 static void admission_presence(struct sh_node *node, struct ac_call *call)
 {
 	char alias[SH_ID_CHARS + 1];
@@ -171,7 +171,7 @@ void sh_admission_take(struct sh_node *node, struct ac_call *chain)
 	}
 }
 
-/* ---- whether it is ready ---- */
+/* ---- readiness ---- */
 
 static void admission_count(struct sh_node *node, struct sh_region *region)
 {
@@ -179,7 +179,7 @@ static void admission_count(struct sh_node *node, struct sh_region *region)
 	sh_node_step_done(node);
 }
 
-/* Every group has a leader that is known here. */
+/* Returns true if admission is open, and this node knows the leader of every group. */
 static bool admission_ready(struct sh_node *node)
 {
 	if (atomic_load_explicit(&node->admission.state, memory_order_acquire) !=

@@ -12,7 +12,7 @@
 #include "sharding/services/entities.h"
 #include "sharding/services/find.h"
 
-#define CALLS_MAX 65536u /* in flight on the node */
+#define CALLS_MAX 65536u /* maximum calls in flight on the node */
 
 void sh_node_return(struct ac_call *call)
 {
@@ -34,7 +34,7 @@ struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *
 		return forwarded ? sh_routes_find(&node->routes, call->out.node)
 				 : (struct rt_bytes){0};
 	}
-	/* A node that has no table yet may still be learning its id. */
+	/* A node that has no cluster table yet may not know its own id. */
 	bool asks = call->in.kind == TROUPE__KIND__KIND_PING &&
 		    call->out.code == TROUPE__CODE__CODE_OK &&
 		    rt_bytes_is(call->in.name, PR_PING_ROUTE) &&
@@ -42,7 +42,7 @@ struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *
 	return asks ? sh_routes_find(&node->routes, node->self.node) : (struct rt_bytes){0};
 }
 
-/* A random id for a command that came without one. */
+/* Assigns a random command id to a command that has none. */
 static void make_command_id(struct ac_call *call)
 {
 	static _Thread_local struct rt_random random;
@@ -58,7 +58,8 @@ static void make_command_id(struct ac_call *call)
 	call->in.made = true;
 }
 
-/* False: the call has failed. */
+/* Validates the call, and sets its shard. Returns false, with an error in call->out, if the call is
+ * rejected. */
 static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum pr_by by)
 {
 	if (by != PR_BY_ENTITY && by != PR_BY_CLUSTER) {
@@ -85,8 +86,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 		ac_consumers_address(node->registry, node->shard_count, &call->in);
 	}
 	sh_region_address(call, node->shard_count);
-	/* Checked here too, because a shard whose two leaders crashed on the call may not elect a
-	 * third. */
+	/* Refuse a call that has crashed nodes here too, not only at the leader: after two leaders
+	 * have crashed on it, the shard may be unable to elect a third. */
 	return !ac_blame_refuses(call);
 }
 
@@ -140,7 +141,8 @@ static void take_feed(struct rt_thread *thread, struct rt_post *post)
 	sh_feed_call(node->feed, RT_CONTAINER(post, struct ac_call, post));
 }
 
-/* False: the node stops, or has too many calls. The call has failed. */
+/* Counts the call as in flight. Fails the call and returns false if the node is stopping, or has
+ * too many calls. */
 static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 {
 	if (atomic_load_explicit(&node->closing, memory_order_acquire) ||

@@ -25,12 +25,12 @@ static void mark_add(struct pr_bookmark *b, const char *position, size_t size, u
 {
 	char *copy = RT_MUST(strndup(position, size));
 	if (b->count == PR_BOOKMARK_MARKS) {
-		mark_drop(b, 1); /* the oldest is the one that is old enough */
+		mark_drop(b, 1); /* keep entry 0: the replay after a restart starts there */
 	}
 	b->marks[b->count++] = (struct pr_mark){time_ms, copy};
 }
 
-/* "TIME POSITION"; the beginning is an empty position. */
+/* Parses a line "TIME POSITION". An empty position means the beginning of the feed. */
 static bool read_line(struct pr_bookmark *b, char *line)
 {
 	char *end = NULL;

@@ -1,4 +1,4 @@
-/* copy.h - copies an event out of its message, into the form that the consumer gets. It is pure. */
+/* copy.h - copies a received event into the struct that the consumer gets. The code is pure. */
 #ifndef SDK_C_QUEUE_COPY_H
 #define SDK_C_QUEUE_COPY_H
 

@@ -9,7 +9,8 @@
 #define SAVE_EVENTS 250u
 #define SAVE_MS     50u
 
-/* A position that cannot be read lies beyond everything: then the replay goes to the feed's end. */
+/* Returns the offsets at which the replay ends. If `newest` cannot be parsed, all offsets are
+ * UINT64_MAX, so the replay runs to the end of the feed. */
 static uint64_t *cursor_make_goal(const char *newest)
 {
 	uint64_t *goal = RT_MUST(calloc((size_t)2 * PR_CURSOR_SHARDS_MAX, sizeof(*goal)));

@@ -48,9 +48,9 @@ static inline uint64_t pr_entity_hash(struct rt_bytes type, struct rt_bytes id)
 	return rt_hash_mix(rt_hash(type.data, type.size)) ^ rt_hash(id.data, id.size);
 }
 
-#define PR_ITEM_OVERHEAD      6u /* tag and length in front of an item */
+#define PR_ITEM_OVERHEAD      6u /* bytes of tag and length in front of an item */
 #define PR_DELIVERY_FRONT_MAX (2u + PR_DELIVERY_SENDER_MAX + 22u)
 uint8_t *pr_delivery_front_put(uint8_t *at, const struct pr_delivery *delivery);
-uint8_t *pr_head_put(uint8_t *at, const struct pr_head *head); /* with tag and length */
+uint8_t *pr_head_put(uint8_t *at, const struct pr_head *head); /* also writes tag and length */
 
 #endif

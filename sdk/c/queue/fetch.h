@@ -15,12 +15,12 @@
 struct pr_entity;
 
 struct pr_fetch {
-	struct pr_fetch *next; /* the owner's */
+	struct pr_fetch *next; /* a list link for the owner's use */
 	void (*done)(struct pr_fetch *fetch);
 	void *owner;
 	struct pr_entity *entity;
 	int code;             /* enum troupe_code */
-	char error[256];      /* unless the code is TROUPE_OK */
+	char error[256];      /* the error text; "" if the code is TROUPE_OK */
 	struct rt_bytes page; /* an EventPage */
 };
 

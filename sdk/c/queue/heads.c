@@ -12,7 +12,7 @@ struct pr_headed {
 	struct pr_headed_list *list;
 	uint64_t hash, seq, due_ms;
 	uint8_t type_size, id_size;
-	char name[]; /* type, id */
+	char name[]; /* the type, followed by the id */
 };
 
 void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms)
@@ -63,7 +63,8 @@ static void list_push(struct pr_headed_list *list, struct pr_headed *e)
 	e->list = list;
 }
 
-/* All of a stage wait equally long, so that its list stays in the order of due times. */
+/* Moves the entity to the end of a stage's list. All entities of a stage wait equally long, so the
+ * list stays sorted by due time. */
 static void heads_enter(struct pr_heads *h, struct pr_headed *e, uint32_t stage, uint64_t now_ms)
 {
 	if (e->list != NULL) {
@@ -145,7 +146,7 @@ void pr_heads_again(struct pr_heads *h)
 	move_all(&h->quiet, &h->again);
 }
 
-/* *next: the stage that it enters then. */
+/* Returns an entity that is due to be announced, or NULL. *next becomes the entity's next stage. */
 static struct pr_headed *next_due(struct pr_heads *h, uint64_t now_ms, uint32_t *next)
 {
 	*next = 0;

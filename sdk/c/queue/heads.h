@@ -36,8 +36,8 @@ struct pr_heads {
 	uint64_t slot_mask;
 	uint32_t count, entities_max;
 	uint64_t interval_ms;
-	struct pr_headed_list stages[PR_HEADS_STAGES]; /* each in the order of due times */
-	struct pr_headed_list again;                   /* due at once */
+	struct pr_headed_list stages[PR_HEADS_STAGES]; /* each sorted by due time */
+	struct pr_headed_list again;                   /* entities that are due at once */
 	struct pr_headed_list quiet;
 };
 

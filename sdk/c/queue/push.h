@@ -16,12 +16,12 @@
 struct pr_push {
 	nng_socket socket;
 	nng_aio *aio;
-	char *name; /* with incarnation and number in front of each message */
+	char *name; /* the sender's name; each message begins with name, incarnation and number */
 	uint64_t incarnation, number;
 	size_t bytes, bytes_max;
 	bool sending;
 	STAILQ_HEAD(, pr_pushed) queue;
-	struct pr_sender_stats *stats; /* the owner's: messages and bytes */
+	struct pr_sender_stats *stats; /* borrowed; the push updates `messages` and `bytes` */
 };
 
 /* Opens the socket. The caller sets the name and the limits first. */

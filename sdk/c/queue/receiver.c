@@ -28,7 +28,7 @@
 #define FETCHES_MAX      64u
 #define RECONNECT_MS     20
 #define RECONNECT_MAX_MS 500
-#define REST_MS          130 /* no multiple of what senders wait before they announce */
+#define REST_MS          130 /* not a multiple of the senders' announcement interval */
 
 struct troupe_queue {
 	/* Set at creation. */
@@ -39,7 +39,7 @@ struct troupe_queue {
 	pthread_t thread;
 	bool thread_started;
 
-	/* Written by many. */
+	/* These fields are shared between threads, and protected by `lock`. */
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
 	bool closing;
@@ -48,17 +48,17 @@ struct troupe_queue {
 	struct troupe_queue_stats shown;
 	char last_error[sizeof(((struct pr_fetch *)0)->error)];
 
-	/* The thread's. */
+	/* Only the receiver's thread uses these fields. */
 	struct pr_sequence sequence;
-	struct rt_arena arena; /* of the batch */
+	struct rt_arena arena; /* holds the data of the events in `batch` */
 	struct troupe_queue_event *batch;
 	uint32_t batch_count;
 	struct pr_loss_counter lost;
-	uint64_t hold_ms, backoff_ms; /* no reads before */
+	uint64_t hold_ms, backoff_ms; /* no fetch starts before hold_ms */
 	struct troupe_queue_stats stats;
 };
 
-/* ---- threads of others --------------------------------------------------------------------- */
+/* ---- callbacks on the threads of nng and of the client ------------------------------------- */
 
 static void receiver_received(void *arg)
 {
@@ -93,7 +93,7 @@ static bool receiver_is_closing(struct troupe_queue *q)
 	return closing;
 }
 
-/* False: closing. */
+/* Sleeps for `ms`. Returns false, at once, if the queue is closing. */
 static bool receiver_pause_ms(struct troupe_queue *q, uint64_t ms)
 {
 	const struct timespec until = pr_wait_until(ms);
@@ -105,7 +105,8 @@ static bool receiver_pause_ms(struct troupe_queue *q, uint64_t ms)
 	return !closing;
 }
 
-/* Takes the answers and, when asked for, the message. False: closing. */
+/* Waits up to `ms` for input. Takes the finished fetches and, unless `message` is NULL, the
+ * received message. Returns false if the queue is closing. */
 static bool wait_inbox(
 	struct troupe_queue *q, uint64_t ms, struct pr_fetch **answers, nng_msg **message)
 {
@@ -129,7 +130,8 @@ static bool wait_inbox(
 
 /* ---- delivering ---------------------------------------------------------------------------- */
 
-/* False: closing. */
+/* Asks the consumer for the entity's sequence number, with retries. Returns false if the queue
+ * closes first. */
 static bool receiver_load(struct troupe_queue *q, const char *type, const char *id, uint64_t *seq)
 {
 	q->stats.loads++;
@@ -149,7 +151,8 @@ static struct pr_entity *receiver_find(
 	return pr_sequence_find(&q->sequence, rt_bytes_str(event->type), rt_bytes_str(event->id));
 }
 
-/* Keeps what is next by the consumer's new numbers. What is beyond is read from the node. */
+/* Filters the batch after the consumer's sequence numbers were reloaded. Keeps the events that are
+ * next in sequence. Events after a gap are dropped, and fetched from the node later. */
 static void sort_again(struct troupe_queue *q)
 {
 	uint32_t kept = 0;
@@ -209,13 +212,13 @@ static void receiver_flush(struct troupe_queue *q)
 	rt_arena_reset(&q->arena);
 }
 
-/* The entity's current has moved to this event already. */
+/* Adds the event to the batch. The caller has already advanced e->current to this event. */
 static void add_to_batch(
 	struct troupe_queue *q, struct pr_entity *e, const struct pr_event *event, bool fetched)
 {
 	struct troupe_queue_event *out = &q->batch[q->batch_count];
 	if (!pr_copy_event(
-		    &q->arena, event, out)) { /* no memory: it is read again when there is some */
+		    &q->arena, event, out)) { /* out of memory: fetch the event again later */
 		pr_sequence_set(&q->sequence, e, event->seq - 1);
 		pr_sequence_head(&q->sequence, e, event->seq, pr_now_ms());
 		return;
@@ -226,9 +229,9 @@ static void add_to_batch(
 	}
 }
 
-/* ---- what came ----------------------------------------------------------------------------- */
+/* ---- incoming events and heads ------------------------------------------------------------- */
 
-/* body is the event as it is packed. */
+/* Batches, stashes or skips one event. `body` is the encoded form of `event`. */
 static void receiver_take_event(struct troupe_queue *q, struct pr_entity *e,
 	const struct pr_event *event, struct rt_bytes body, bool fetched)
 {
@@ -527,17 +530,19 @@ struct troupe_queue *troupe_queue_open(
 	return troupe_queue_open_with(options, NULL, error, error_size);
 }
 
-/* When libnng 1.5.2 closes a connection between the length and the body of an arriving message, it
- * waits for that message for ever, and its one reaper thread with it, as said in client.c. Nobody
- * receives any more, so each connection takes one message and then reads no further: those that are
- * busy rest soon. What remains is a message that arrives just then on an idle one. */
+/* Lets the connections become idle before they are closed. If libnng 1.5.2 closes a connection
+ * between the length and the body of a message, its only reaper thread waits for that message
+ * forever (see proto/client/client.c). Once receiving stops, each connection reads one more message
+ * and no further, so busy connections soon become idle. A race remains if a message arrives on an
+ * idle connection just as it closes. */
 static void let_rest(struct troupe_queue *q)
 {
 	nng_aio_stop(q->aio);
 	nng_msleep(REST_MS);
 }
 
-/* Copes with a queue that is only half open. The client's callbacks come before it is closed. */
+/* Also handles a partly opened queue. The client's callbacks all run before troupe_client_close
+ * returns. */
 void troupe_queue_close(struct troupe_queue *q)
 {
 	if (q == NULL) {

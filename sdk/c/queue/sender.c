@@ -26,18 +26,18 @@
 #include "sdk/c/queue/heads.h"
 #include "sdk/c/queue/push.h"
 
-#define MESSAGE_SOFT ((size_t)256 * 1024) /* no further event once a message is larger */
-#define WAIT_MS      10000u               /* of a long poll */
+#define MESSAGE_SOFT ((size_t)256 * 1024) /* no event is added to a message of this size */
+#define WAIT_MS      10000u               /* how long a long poll waits */
 #define READ_MS      20000u
 #define DRAIN_MS     250u
-#define ENTITIES     65536u /* whose heads are known */
+#define ENTITIES     65536u /* maximum entities whose heads are tracked */
 #define TURN_MS      1000u
 
-/* What happened since the thread looked. */
+/* What other threads have reported since the sender's thread last checked. */
 struct news {
 	bool closing;
-	bool sent;      /* the send is over, well or not */
-	bool connected; /* to another receiver */
+	bool sent;      /* a send has succeeded or failed */
+	bool connected; /* a receiver has newly connected */
 	bool answered;
 	int code;
 	uint8_t *answer; /* the page, or the text of an error */
@@ -52,14 +52,14 @@ struct pr_sender {
 	char *type, *tag;
 	uint32_t page;
 
-	/* Written by many. */
+	/* These fields are shared between threads, and protected by `lock`. */
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
 	struct news news;
 	uint32_t pipes;
 	struct pr_sender_stats shown;
 
-	/* The thread's. */
+	/* Only the sender's thread uses these fields. */
 	struct pr_cursor cursor;
 	struct pr_heads heads;
 	struct pr_push push;
@@ -68,7 +68,7 @@ struct pr_sender {
 	struct pr_sender_stats stats;
 };
 
-/* ---- threads of others --------------------------------------------------------------------- */
+/* ---- callbacks on the threads of nng and of the client ------------------------------------- */
 
 static void send_done(void *arg)
 {
@@ -125,7 +125,7 @@ static bool append_event(nng_msg *msg, struct rt_bytes body)
 	       nng_msg_append(msg, body.data, body.size) == 0;
 }
 
-/* Fills the message with events from the cursor on. False: no memory. */
+/* Fills the message with the next events at *cursor. Returns false if out of memory. */
 static bool sender_fill(nng_msg *msg, struct rt_bytes *cursor, uint64_t *count)
 {
 	struct rt_bytes body;
@@ -138,8 +138,8 @@ static bool sender_fill(nng_msg *msg, struct rt_bytes *cursor, uint64_t *count)
 	return true;
 }
 
-/* One message of events from the cursor on. False: the end, or no memory: then the receiver reads
- * what is not sent. */
+/* Sends one message with the next events at *cursor. Returns false if no events are left, or if out
+ * of memory; the receiver then fetches the unsent events itself. */
 static bool sender_send_some(struct pr_sender *s, struct rt_bytes *cursor)
 {
 	nng_msg *msg = pr_push_message(&s->push);
@@ -177,7 +177,8 @@ static void sender_stop(struct pr_sender *s, rt_err err, struct rt_bytes why)
 	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s", RT_BYTES_ARG(why));
 }
 
-/* Only an operator can decide to start again, because that resends every event. */
+/* Stops the sender after a GONE response. Only an operator can decide to start again, because that
+ * resends every event. */
 static void stop_gone(struct pr_sender *s, struct rt_bytes why)
 {
 	const char *path = s->cursor.bookmark.path;
@@ -213,7 +214,7 @@ static void sender_take_page(struct pr_sender *s, struct rt_bytes bytes)
 
 /* ---- reading ------------------------------------------------------------------------------- */
 
-/* ReadFeed. */
+/* Encodes the next ReadFeed request at `at`, and returns its size. */
 static size_t sender_put_request(const struct pr_sender *s, uint8_t *at)
 {
 	const uint8_t *begin = at;
@@ -221,10 +222,11 @@ static size_t sender_put_request(const struct pr_sender *s, uint8_t *at)
 	at = pr_bytes_put(at, 2, rt_bytes_str(s->type));
 	at = pr_bytes_put(at, 3, rt_bytes_str(s->tag));
 	at = pr_number_put(at, 4, s->page);
-	/* Where "end" is has to be known before something comes: a restart goes back to there. */
+	/* A read from "end" must not wait. The sender needs the actual position before any event
+	 * arrives, because a restart resumes there. */
 	bool wait = !s->cursor.replays && strcmp(s->cursor.position, "end") != 0;
 	at = pr_number_put(at, 5, wait ? WAIT_MS : 0);
-	at = pr_number_put(at, 12, 1); /* marked: the state file may outlive the store */
+	at = pr_number_put(at, 12, 1); /* ask for marks: the state file may outlive the store */
 	return (size_t)(at - begin);
 }
 
@@ -259,7 +261,7 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 	} else if (code == TROUPE_GONE) {
 		stop_gone(s, answer);
 	} else if (code == TROUPE_BAD_REQUEST && pr_position_unmark(s->cursor.position)) {
-		s->next_read_ms = 0; /* An older node: it has no marks to compare. */
+		s->next_read_ms = 0; /* An older node rejects marks, so retry without them. */
 	} else if (code == TROUPE_BAD_REQUEST || code == TROUPE_NOT_FOUND) {
 		sender_stop(s, RT_E_INVAL, answer);
 	} else if (code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) {
@@ -278,7 +280,8 @@ static bool sender_has_space(const struct pr_sender *s)
 	return s->push.bytes + MESSAGE_SOFT <= s->push.bytes_max;
 }
 
-/* One message of heads that are due. They count as announced, so it must fit the queue. */
+/* Sends one message of heads that are due; returns false if none is due. The heads then count as
+ * announced, so the caller must ensure that the message fits the send queue. */
 static bool announce_some(struct pr_sender *s, uint64_t now)
 {
 	struct pr_head head;
@@ -367,7 +370,7 @@ static void *sender_run(void *arg)
 	struct news news = {.closing = false};
 	while (!news.closing) {
 		sender_read_on(s);
-		/* While the node looks for more. */
+		/* Save now, so that the write overlaps with the feed read in flight. */
 		if (pr_cursor_is_save_due(&s->cursor, pr_now_ms())) {
 			save_position(s);
 		}
@@ -382,7 +385,7 @@ static void *sender_run(void *arg)
 	while (!pr_push_is_idle(&s->push) && pr_now_ms() < until) {
 		news = wait_news(s, 5);
 		sender_turn(s, &news);
-		nng_msleep(1); /* closing is set, so that waiting returns at once */
+		nng_msleep(1); /* wait_news returns at once while `closing` is set */
 	}
 	return NULL;
 }
@@ -444,7 +447,7 @@ void pr_sender_stats(struct pr_sender *sender, struct pr_sender_stats *out)
 	pthread_mutex_unlock(&sender->lock);
 }
 
-/* Copes with a sender that is only half open. */
+/* Also handles a partly opened sender. */
 void pr_sender_close(struct pr_sender *s)
 {
 	if (s == NULL) {

@@ -9,7 +9,7 @@
 #include "runtime/base/assert.h"
 #include "sdk/c/queue/delivery.h"
 
-#define EVICT_TRIES 32u /* entities with gaps that are passed over to find one without */
+#define EVICT_TRIES 32u /* maximum entities that one eviction examines to find an idle one */
 
 bool pr_sequence_init(struct pr_sequence *s, uint32_t entities_max, size_t stash_bytes_max)
 {
@@ -55,7 +55,7 @@ void pr_sequence_done(struct pr_sequence *s)
 	*s = (struct pr_sequence){.slots = NULL};
 }
 
-/* ---- the lists an entity is in ------------------------------------------------------------- */
+/* ---- the LRU list and the fetch queue ------------------------------------------------------ */
 
 static void sequence_touch(struct pr_sequence *s, struct pr_entity *e, uint64_t now_ms)
 {
@@ -80,7 +80,7 @@ static void want_remove(struct pr_sequence *s, struct pr_entity *e)
 	e->fetching = PR_FETCH_NONE;
 }
 
-/* Every way in and out of a gap ends here. */
+/* Updates the entity's place in the fetch queue. Call it whenever a gap may open or close. */
 static void sequence_update_wanted(struct pr_sequence *s, struct pr_entity *e)
 {
 	RT_ASSERT(e->head >= e->current);
@@ -88,7 +88,7 @@ static void sequence_update_wanted(struct pr_sequence *s, struct pr_entity *e)
 	if (missing && e->fetching == PR_FETCH_NONE) {
 		want_push(s, e);
 	} else if (!missing && e->fetching == PR_FETCH_WANTED) {
-		want_remove(s, e); /* what was late came by itself */
+		want_remove(s, e); /* the missing events arrived without a fetch */
 	}
 	e->empty_fetches = missing ? e->empty_fetches : 0;
 }
@@ -171,14 +171,14 @@ struct pr_entity *pr_sequence_add(
 	return e;
 }
 
-/* ---- numbers ------------------------------------------------------------------------------- */
+/* ---- sequence numbers ---------------------------------------------------------------------- */
 
 static void raise_head(struct pr_entity *e, uint64_t seq)
 {
 	e->head = seq > e->head ? seq : e->head;
 }
 
-/* Where the item belongs, mostly the last place; NULL: it is there already. */
+/* Returns the link at which to insert `seq`, usually the last, or NULL if it is stashed already. */
 static struct pr_stashed **stash_place(struct pr_entity *e, uint64_t seq)
 {
 	if (e->stash_last != NULL && e->stash_last->seq < seq) {
@@ -205,7 +205,7 @@ static void sequence_stash(
 		item = malloc(size);
 	}
 	if (item == NULL) {
-		s->counts.overflows++; /* head says that it exists: fetched with the rest */
+		s->counts.overflows++; /* e->head covers the event, so it is fetched later */
 		return;
 	}
 	*item = (struct pr_stashed){.next = *link, .seq = seq, .size = body.size};
@@ -256,7 +256,7 @@ void pr_sequence_head(struct pr_sequence *s, struct pr_entity *e, uint64_t seq, 
 struct pr_stashed *pr_sequence_unstash(struct pr_sequence *s, struct pr_entity *e)
 {
 	while (e->stash != NULL && e->stash->seq <= e->current) {
-		free(stash_pop(s, e)); /* the same event came on another way meanwhile */
+		free(stash_pop(s, e)); /* another copy of this event arrived meanwhile */
 		s->counts.duplicates++;
 	}
 	struct pr_stashed *item = NULL;

@@ -61,16 +61,16 @@ struct pr_entity {
 	uint32_t empty_fetches;
 	enum pr_fetching fetching;
 	const char *id;
-	char type[]; /* and the id, each with a zero byte */
+	char type[]; /* the type, followed by the id; each is NUL-terminated */
 };
 
 struct pr_sequence_counts {
 	uint64_t duplicates;
-	uint64_t gaps, tails; /* revealed by an event, by a head */
+	uint64_t gaps, tails; /* losses revealed by an event (gaps) or by a head (tails) */
 	uint64_t overflows;   /* events that did not fit into the stash */
 	uint64_t stash_peak;  /* bytes */
 	uint64_t evicted;     /* entities */
-	uint64_t given_up;    /* gaps of which the node has nothing */
+	uint64_t given_up;    /* gaps abandoned because the node returned no events */
 };
 
 struct pr_sequence {
@@ -78,13 +78,13 @@ struct pr_sequence {
 	uint64_t slot_mask;
 	uint32_t entities, entities_max;
 	size_t stash_bytes, stash_bytes_max;
-	TAILQ_HEAD(, pr_entity) ages;  /* all, the one that was longest quiet first */
-	TAILQ_HEAD(, pr_entity) wants; /* those with gaps, in the order of waiting */
+	TAILQ_HEAD(, pr_entity) ages;  /* all entities, least recently used first */
+	TAILQ_HEAD(, pr_entity) wants; /* entities that need a fetch, longest waiting first */
 	uint32_t wanted, in_flight;
 	struct pr_sequence_counts counts;
 };
 
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool pr_sequence_init(struct pr_sequence *s, uint32_t entities_max, size_t stash_bytes_max);
 void pr_sequence_done(struct pr_sequence *s);
 

@@ -10,7 +10,7 @@ static const Troupe__Work__Effect *effect_unpack(struct troupe_test *test, struc
 	return (const void *)tk_unpack(test, &troupe__work__effect__descriptor, what);
 }
 
-/* As it is if it is text. */
+/* Returns the effect's body unchanged if it is text, and otherwise in base64. */
 static const char *effect_show_body(struct troupe_test *test, const Troupe__Work__Effect *effect)
 {
 	struct rt_bytes body = rt_bytes_of(effect->body.data, effect->body.len);
@@ -103,7 +103,7 @@ const struct troupe_effect *troupe_test_effect(struct troupe_test *test, size_t 
 	return effect;
 }
 
-/* ---- its end ---- */
+/* ---- the outcome of an effect ---- */
 static bool effect_is_done(const struct troupe_effect *effect, uint32_t status)
 {
 	const uint32_t *done = effect->done;

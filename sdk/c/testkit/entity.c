@@ -81,7 +81,7 @@ static struct ac_projection_event entity_next_event(
 		.time_ms = entity->test->time_ms};
 }
 
-/* What stands at this index in the test's `out`. */
+/* Returns the emitted event at this index of the test's `out`. */
 static struct ac_projection_event entity_emitted(struct tk_entity *entity, uint32_t index)
 {
 	const struct troupe_out *out = &entity->test->out;
@@ -209,7 +209,8 @@ struct entity_ask {
 	struct rt_bytes command_id;
 };
 
-/* A message with some of the declared one's fields is read as that one. */
+/* Returns true if every field of `given` is also in `declared`, with the same number, type and
+ * name. Such a reply can be read as the declared message. */
 static bool entity_reply_fits(
 	const ProtobufCMessageDescriptor *given, const ProtobufCMessageDescriptor *declared)
 {
@@ -227,7 +228,7 @@ static bool entity_reply_fits(
 	return true;
 }
 
-/* Into the test's `out`. */
+/* Runs the command or query once on `state`, and leaves the result in the test's `out`. */
 static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state)
 {
 	const struct troupe_aggregate *aggregate = ask->entity->aggregate;
@@ -301,7 +302,8 @@ static const char *entity_ask_shown(const struct entity_ask *ask, struct tk_stat
 	return tk_take(test, &text);
 }
 
-/* A field that `save` forgets shows in no snapshot, only in what a restored state does. */
+/* Runs the call twice on the entity's state and once on a restored state, and compares the results.
+ * If `save` omits a field, only the behaviour of a restored state can reveal that. */
 static void entity_ask_checked(const struct entity_ask *ask)
 {
 	struct tk_entity *entity = ask->entity;
@@ -352,7 +354,7 @@ static struct entity_ask entity_ask_of(struct troupe_test *test, const struct tk
 	return ask;
 }
 
-/* Lets the decision in the test's `out` take effect. */
+/* Applies the decision in the test's `out`: its events, timers, effects and deletion. */
 static void entity_apply(const struct entity_ask *ask)
 {
 	struct tk_entity *entity = ask->entity;

@@ -12,10 +12,10 @@
 #define DELIVERED_MAX 10000u
 
 struct tk_processes {
-	size_t event, process; /* what is looked at next */
+	size_t event, process; /* indexes of the next log event and process manager to run */
 	bool is_open;
 	struct ac_jobs jobs[RUNS];
-	struct ac_job *job[RUNS]; /* NULL: nothing was ordered */
+	struct ac_job *job[RUNS]; /* NULL if the process manager sent no command */
 };
 
 void tk_processes_free(struct tk_processes *processes)
@@ -41,7 +41,8 @@ static struct tk_call order_as_call(struct troupe_test *test, const struct ac_ca
 		.payload = order->in.payload};
 }
 
-/* A node would refuse one that is wrong, and only `outcome` would hear of it. */
+/* Decodes an effect that a process manager requested, and fails the test if it is invalid. A node
+ * would refuse the effect, and tell only the process manager's `outcome` function. */
 static struct ps_timer order_as_effect(struct troupe_test *test, const struct ac_call *order)
 {
 	struct rt_errinfo info = {0};
@@ -66,7 +67,8 @@ static const char *order_show_effect(struct troupe_test *test, const struct ac_c
 	return tk_take(test, &text);
 }
 
-/* Its message is shown as the aggregate would read it, if the test has that. */
+/* Formats a process manager's command. The payload is decoded with the aggregate's message type if
+ * the test has that aggregate, or else with the type of `expected`. */
 static const char *order_show_command(
 	struct troupe_test *test, const struct ac_call *order, const ProtobufCMessage *expected)
 {
@@ -92,7 +94,8 @@ static const char *order_show_command(
 				   : tk_show(test, tk_unpack(test, descriptor, call.payload)));
 }
 
-/* The first `known` of the parts that the test expects give message types, as `expected` does above. */
+/* Formats commands that are sent together. The first `known` entries of `expected` supply the
+ * message types of aggregates that the test lacks. */
 static const char *order_show_parts(struct troupe_test *test, struct rt_bytes payload,
 	const struct troupe_part *expected, size_t known)
 {

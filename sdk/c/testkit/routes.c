@@ -16,7 +16,7 @@ struct tk_routes {
 	struct troupe_http http;
 	struct ac_exchange_header *next_headers, *headers, *parameters;
 	uint64_t requests;
-	size_t streamed; /* events of the log that a stream has passed */
+	size_t streamed; /* how many events of the log a streaming response has examined */
 };
 
 static struct tk_routes *request_routes(struct troupe_test *test)
@@ -99,7 +99,7 @@ void troupe_given_caller(struct troupe_test *test, const char *name)
 	test->caller = name == NULL ? NULL : tk_copy(test, rt_bytes_str(name));
 }
 
-/* at: the ?, or the end of the target. */
+/* Parses the query string. `at` points to the "?", or to the end of the target if there is none. */
 static void request_read_parameters(struct troupe_test *test, const char *at)
 {
 	struct tk_routes *routes = test->routes;
@@ -120,7 +120,7 @@ static void request_read_parameters(struct troupe_test *test, const char *at)
 }
 
 /* ---- steps ---- */
-/* text: "field NAME: why", or only why. */
+/* Responds that the request is invalid. `text` is "field NAME: reason", or only the reason. */
 static void request_invalid(struct troupe_test *test, const char *text)
 {
 	const char *field = "";

@@ -9,12 +9,12 @@
 #include "runtime/base/hash.h"
 #include "sdk/c/testkit/test.h"
 
-#define STEPS_CHECKED 100u /* the first ones of an entity, however large it is */
-#define STEP_BYTES    256u /* of state that each later step pays the checks for */
+#define STEPS_CHECKED 100u /* an entity's first steps are all checked, whatever its size */
+#define STEP_BYTES    256u /* each later step earns the credit to check this much state */
 
 struct tk_state {
-	size_t bytes; /* first: the account of troupe_alloc */
-	void *blocks; /* from troupe_alloc; a tree of tsearch */
+	size_t bytes; /* bytes from troupe_alloc; must be the first member */
+	void *blocks; /* the blocks from troupe_alloc, in a tsearch(3) tree */
 	void *data;
 	struct tk_entity *entity;
 };
@@ -28,7 +28,7 @@ static void state_took(size_t *account, void *block, size_t kept)
 {
 	struct tk_state *state = (struct tk_state *)account;
 	size_t size = malloc_usable_size(block);
-	/* All of it is hashed, so none of it may be undefined. */
+	/* The whole block is hashed, so no byte may stay uninitialised. */
 	if (size > kept) {
 		memset((char *)block + kept, 0xa5, size - kept);
 	}

@@ -8,7 +8,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
-#define SHOWN_BYTES 600 /* of a text, around the first difference */
+#define SHOWN_BYTES 600 /* bytes of a text that a failure shows around the first difference */
 
 static const char *step_file = "test";
 static int step_line;
@@ -61,7 +61,7 @@ void tk_expect(const char *what, const char *expected, const char *found)
 		expected + from, dots, SHOWN_BYTES, found + from);
 }
 
-/* In one spelling, for free(). */
+/* Returns JSON in compact form with sorted keys, or a copy of other text. The caller frees it. */
 static char *test_respell(const char *text)
 {
 	json_t *json = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
@@ -157,7 +157,7 @@ const ProtobufCMessage *troupe_test_json(
 	return message;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 struct troupe_test *troupe_test_application(const struct troupe_application *application)
 {
 	struct rt_errinfo info = {0};

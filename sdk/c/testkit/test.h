@@ -42,7 +42,8 @@ struct tk_entity {
 	size_t first, end;          /* the range of the test's log that holds the entity's events */
 	size_t steps, credit_bytes; /* the budget for checks, kept by tk_state_is_due */
 	struct tk_plans timers, effects; /* pending, oldest first */
-	/* The outcome of the entity's timers or part, in the last step that had one for each entity. */
+	/* This entity's outcome of the last step that advanced the time or sent commands
+	 * together. */
 	struct troupe_http_answer answer;
 };
 
@@ -61,7 +62,7 @@ struct tk_call {
 	/* If true, a reply that is declared but not given is returned as a message of default
 	 * values. */
 	bool wants_defaults;
-	/* True for a part, and for other commands that troupe_never_alone does not apply to. */
+	/* True if troupe_never_alone does not apply, as for a part of a transaction. */
 	bool may_be_alone;
 	bool is_trial;        /* the command is decided, but does not take effect */
 	const char *together; /* as in struct ac_projection_event */
@@ -91,11 +92,12 @@ struct troupe_test {
 	struct rt_bytes command_id; /* empty to generate ids from a counter */
 
 	const char *caller;   /* name of the calling token, or NULL */
-	const char *metadata; /* of the commands, as JSON; NULL or "" for none */
+	const char *metadata; /* metadata of the commands, as JSON; NULL or "" for none */
 
 	/* The following fields describe the last `when` step. */
 	bool has_run;
-	/* True if each entity has an outcome of its own: the step advanced the time, or had parts. */
+	/* True if each entity has its own outcome, because the step advanced the time or sent
+	 * commands together. */
 	bool is_per_entity;
 	int refused_part; /* the part that refused troupe_when_together, or -1 */
 	size_t before;    /* log_count before the step */
@@ -160,7 +162,7 @@ struct troupe_event tk_event_read(
 RT_NODISCARD rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	struct troupe_http_answer *out, struct rt_errinfo *info);
 
-/* together.c. call->payload is that of a "$Together". */
+/* together.c. In this file, call->payload is the payload of a "$Together" command. */
 /* Applies the program's troupe_never_alone, if it has one, to the aggregates of the test. */
 void tk_never_alone_load(struct troupe_test *test);
 /* Fails the test if the parts of a step have a defect. Returns them packed, in the test's arena. */
@@ -186,7 +188,7 @@ void tk_plan_fire(
 /* Sets a timer, replacing the entity's timer of the same name. A due time of 0 only clears that
  * timer. */
 void tk_timer_set(struct tk_plan *plan);
-void tk_timers_end(struct tk_entity *entity); /* all of a deleted entity */
+void tk_timers_end(struct tk_entity *entity); /* clears all timers of a deleted entity */
 const char *tk_timer_show(struct tk_entity *entity, const struct ps_timer *timer);
 
 /* effects.c. The parameter `what` is a packed Effect. */

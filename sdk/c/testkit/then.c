@@ -14,7 +14,7 @@ const ProtobufCMessage *troupe_test_reply(struct troupe_test *test)
 	return test->answer.message;
 }
 
-/* The entity's next new event from *at on; NULL: none. */
+/* Returns the chosen entity's next new event from log index *at on, or NULL. Advances *at. */
 static const ProtobufCMessage *then_next_event(struct troupe_test *test, size_t *at)
 {
 	struct tk_entity *entity = tk_entity_chosen(test);

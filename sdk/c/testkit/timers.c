@@ -7,7 +7,7 @@
 
 #define FIRED_MAX 100000u
 
-/* As "3d 2h 5ms". */
+/* Formats a duration, for example as "3d 2h 5ms". */
 static const char *timer_show_length(struct troupe_test *test, uint64_t ms)
 {
 	static const struct {
@@ -37,7 +37,7 @@ const char *tk_timer_show(struct tk_entity *entity, const struct ps_timer *timer
 		tk_plan_show_command(entity, timer));
 }
 
-/* ---- those that wait ---- */
+/* ---- pending timers ---- */
 static struct tk_plan *timer_find(struct tk_entity *entity, struct rt_bytes name)
 {
 	struct tk_plan *plan = TAILQ_FIRST(&entity->timers);
@@ -84,7 +84,7 @@ void tk_timers_end(struct tk_entity *entity)
 
 /* ---- steps ---- */
 
-/* As `decide` would set it. */
+/* Returns the packed timer that `decide` would produce with troupe_timer_after. */
 static struct rt_bytes timer_plan(struct tk_entity *entity, const char *name, uint64_t in_ms,
 	const char *command, const ProtobufCMessage *message)
 {
@@ -148,7 +148,7 @@ void troupe_when_time_passes(struct troupe_test *test, uint64_t ms)
 	}
 }
 
-/* The one of that name; if there is none, or no name, all that the entity has. */
+/* Formats the named timer. If `name` is NULL or not found, formats all timers of the entity. */
 static const char *timer_show_found(struct tk_entity *entity, const char *name)
 {
 	const struct tk_plan *plan = name == NULL ? NULL : timer_find(entity, rt_bytes_str(name));

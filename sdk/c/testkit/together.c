@@ -5,7 +5,7 @@
 #include "actors/catalog/never_alone.h"
 #include "sdk/c/testkit/test.h"
 
-/* It is NULL unless the test is linked with a module's source that defines it. */
+/* This weak symbol is NULL unless the test is linked with a module's source that defines it. */
 extern const struct troupe_never_alone troupe_never_alone[] __attribute__((weak));
 
 void tk_never_alone_load(struct troupe_test *test)

@@ -31,7 +31,8 @@ struct troupe_view_event tk_view_event(
 	return read;
 }
 
-/* A projection that forgets is told of a deletion after the entity's last event. */
+/* Writes the log's event at `index` to `out`, and returns the number of events written. The last
+ * event of a deleted entity is followed by a TROUPE_DELETED event. */
 static size_t question_events_at(
 	const struct troupe_test *test, size_t index, struct ac_projection_event out[2])
 {
@@ -102,7 +103,7 @@ static rt_err question_select(struct view_question *question, struct rt_errinfo 
 	return err;
 }
 
-/* As a JSON array. */
+/* Builds the view in a temporary directory, runs the query, and returns a JSON array of rows. */
 static const char *question_rows(
 	struct view_question *question, const struct troupe_projection *projection)
 {
