@@ -1,21 +1,21 @@
 /*
  * node_core.h - private declarations shared by the files of the node (node.h).
  *
- *   node.c             opens and closes the node; callbacks of the regions
- *   node_calls.c       validates, admits and dispatches submitted calls
- *   services/catalog.c     records the workers' types in the cluster's catalog
- *   services/releases.c    calls about the catalog's types and releases
- *   node_admission.c   calls that arrive while the node is not serving; presence; readiness
- *   node_invitation.c  admits new nodes that have an invitation
- *   services/features.c    the feature gate
- *   node_identity.c    registers the node's identity and CA with the cluster
- *   node_membership.c  opens the store as a cluster member, and finds the other nodes
- *   bootstrap.c        joins or founds a cluster when there is no data (bootstrap.h)
- *   services/work.c        calls from workers, the programs that run aggregates
- *   node_status.c      the node's status as JSON
- *   services/hash.c        hashes the replicas' logs, to compare copies
- *   services/sweeps.c      calls about sweeps and retention rules (sweep_job.h)
- *   services/usage.c       what takes the node's disk
+ *   node.c               opens and closes the node; callbacks of the regions
+ *   node_calls.c         validates, admits and dispatches submitted calls
+ *   node_admission.c     calls that arrive while the node is not serving; presence; readiness
+ *   node_invitation.c    admits new nodes that have an invitation
+ *   node_identity.c      registers the node's identity and CA with the cluster
+ *   node_membership.c    opens the store as a cluster member, and finds the other nodes
+ *   node_status.c        the node's status as JSON
+ *   bootstrap.c          joins or founds a cluster when there is no data (bootstrap.h)
+ *   services/catalog.c   records the workers' types in the cluster's catalog
+ *   services/releases.c  calls about the catalog's types and releases
+ *   services/features.c  the feature gate
+ *   services/work.c      calls from workers, the programs that run aggregates
+ *   services/hash.c      hashes the replicas' logs, to compare copies
+ *   services/sweeps.c    calls about sweeps and retention rules (sweep_job.h)
+ *   services/usage.c     reports the node's disk usage
  */
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
@@ -50,27 +50,27 @@ struct sh_admission {
 	_Atomic int state; /* enum sh_admission_state */
 	char why[1024];    /* the reason for rejecting calls */
 	struct ac_calls waiting;
-	_Atomic bool stranded; /* an operator has to decide something: bootstrap.h */
+	_Atomic bool stranded; /* the node waits for an operator's decision (bootstrap.h) */
 };
 
 /* The node's state as a member of a cluster. */
 struct sh_membership {
 	struct sh_peers *peers; /* NULL for a standalone node */
-	/* The socket for other nodes; negative if there is none, or the transport has taken it. */
+	/* The listener for other nodes; negative if there is none, or the transport owns it. */
 	int socket;
 	char listens[256]; /* the URL of that socket */
 	char name[SH_CLUSTER_NAME_MAX + 1];
-	/* While the node has no data: key of the node that is to found the cluster; under the
-	 * node's mutex. */
+	/* While this node has no data: the key of the node that will found the cluster. Guarded by
+	 * the node's mutex. */
 	char founder[SH_ID_CHARS + 1];
 	struct sh_coordinator_options coordinator;
 	Troupe__Cluster__Build build;
 	_Atomic bool heard;           /* a cluster table has arrived since the start */
 	struct sh_presences *seeking; /* asks for the other nodes' current addresses */
 	uint32_t rounds;              /* how many times `seeking` has asked */
-	/* It was logged that a URL of `join` belongs to another cluster. */
+	/* The warning that a --join URL belongs to another cluster has been logged. */
 	bool foreign_said;
-	bool is_join_settled;  /* the URLs of `join` lead to this node's cluster, or once did */
+	bool is_join_settled;  /* the --join URLs lead to this node's cluster, or once did */
 	bool is_checking_join; /* under the node's mutex: sh_node_check_join has begun */
 };
 
@@ -117,7 +117,7 @@ struct sh_node {
 	uint32_t shard_count, thread_count;
 	struct sh_region **regions;      /* one for each shard thread */
 	struct ac_processes **processes; /* one for each shard thread */
-	struct ac_runs **runs;           /* likewise */
+	struct ac_runs **runs;           /* one for each shard thread */
 	struct ac_positional *positional;
 	struct ac_consumers_load consumers_load;
 	struct sh_feed *feed;
@@ -127,7 +127,7 @@ struct sh_node {
 	struct sh_usage *usage;
 	struct sh_scrub *scrub;
 	struct sh_sweeps *sweeps;
-	uint64_t copied_ms; /* see copy_mark.h */
+	uint64_t copied_ms; /* time of the last start from a copied directory, or 0 (copy_mark.h) */
 
 	uv_mutex_t mutex;
 	/* Signalled when a step ends on a shard thread, or the last call drains. */
@@ -148,10 +148,10 @@ void sh_node_on_threads(
 void sh_node_step_done(void *node);
 /* Completes an admitted call: runs its `done`, and stops counting it as in flight. */
 void sh_node_answered(struct sh_node *node, struct ac_call *call);
-/* Asks for the node to be closed and started again. Returns false if its process cannot do that. Any
- * thread may call it. */
+/* Requests a restart of the node. Returns false if the process cannot restart it. Any thread may
+ * call it. */
 bool sh_node_restart(struct sh_node *node, const char *why);
-/* A seed that differs between nodes, and between two starts of one. */
+/* Returns a random seed that differs between nodes, and between starts of the same node. */
 uint64_t sh_node_random(void);
 
 /* ---- node_calls.c ---- */
@@ -161,7 +161,7 @@ void sh_node_return(struct ac_call *call);
  * failed or its reply is malformed. */
 void *sh_node_unpack_reply(
 	const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
-/* Continues a process manager's command after it was checked against the journal (positional.h). */
+/* Resumes a process manager's command after its check against "$journal" (positional.h). */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- services/catalog.c ---- */
@@ -177,7 +177,7 @@ void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
 /* Records in the catalog that this release is dropped. `done` is as for sh_catalog_declare. */
 void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
-/* Is an ac_retire_snapshots (actors/checks/state_checks.h). Any thread may call it. */
+/* Implements ac_retire_snapshots (actors/checks/state_checks.h). Any thread may call it. */
 void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
 /* Reads the cluster's current catalog. `done` runs once, on any thread; sure is false if the
  * catalog could not be read. */
@@ -204,11 +204,11 @@ bool sh_node_is_presence(const struct ac_call *call);
 void sh_node_presence(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_invitation.c ---- */
-/* Answers an admitted CLUSTER "enter". */
+/* Responds to an admitted CLUSTER call "enter", with which an invited node joins. */
 void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/features.c ---- */
-/* Takes the feature level from the store. RT_E_VERSION: it is higher than this build supports. */
+/* Loads the stored feature level. Returns RT_E_VERSION if this build does not support it. */
 RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info);
 /* Applies the feature level of a new cluster table. Called on shard thread 0. */
 void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
@@ -219,12 +219,12 @@ RT_NODISCARD rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info
 /* Opens the store. A new node first joins or founds a cluster, and then creates the store. */
 RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
-/* Asks the nodes of `join` who they are, for a moment. Returns RT_E_INVAL, with the remedy in info, if they
- * are another cluster than that of the data directory. */
+/* Waits briefly for the nodes at the --join URLs to identify themselves. Returns RT_E_INVAL, with
+ * the fix in info, if they belong to a different cluster than the data directory. */
 RT_NODISCARD rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
 /* Applies a newer cluster table; implements `table` of struct sh_region_options. */
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
-/* Lets the members of a ClusterState connect, and dials them: `members` of region.h. */
+/* Accepts and dials the members of a ClusterState; implements `members` of sh_region_options. */
 void sh_node_take_members(void *node, const void *state);
 /* Reports through the option `refused` that the cluster does not accept this node. */
 void sh_node_refused(void *node, const char *why);
@@ -236,9 +236,9 @@ void sh_node_unlisten(struct sh_node *node);
 void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_status.c ---- */
-/* Answers the call with what sh_node_status says. */
+/* Responds to the call with the node's status (sh_node_status). */
 void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
-/* Responds to the CLUSTER call "sweeps" with how far this node's replicas have come. */
+/* Responds to the CLUSTER call "sweeps" with the sweep progress of this node's replicas. */
 void sh_node_answer_swept(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/timers.c ---- */
@@ -261,8 +261,8 @@ bool sh_node_is_sweeps(const struct ac_call *call);
 void sh_node_answer_sweeps(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/hash.c ---- */
-/* Answers with a number for the content of each replica, so that copies can be compared. Payload: a
- * HashRequest as JSON. Nothing beyond what is committed here is read. The answer is
+/* Responds with a hash of each replica's committed records, so that replicas can be compared. The
+ * payload is a HashRequest as JSON. The response is
  * {"node":N,"shards":[{"shard":N,"first":N,"upto":N,"hash":"16 digits"},...]}. */
 void sh_node_answer_hash(struct sh_node *node, struct ac_call *call);
 
@@ -270,7 +270,7 @@ void sh_node_answer_hash(struct sh_node *node, struct ac_call *call);
 /* Call it once the store is open. sh_usage_free does nothing for NULL. */
 struct sh_usage *sh_usage_new(struct sh_node *node);
 void sh_usage_free(struct sh_usage *usage);
-/* Stops pausing between slices, so that no call holds up the close. Call it on shard thread 0. */
+/* Stops the pauses in usage scans, so that none delays shutdown. Call it on shard thread 0. */
 void sh_usage_stop(struct sh_usage *usage);
 /* Responds to an admitted CLUSTER "usage"; docs/protocol.md has the fields. */
 void sh_node_answer_usage(struct sh_node *node, struct ac_call *call);

@@ -14,7 +14,7 @@
 #define LOOK_MS 10u
 
 struct question {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	uv_sem_t answered;
 };
 
@@ -85,7 +85,7 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 	rt_bytes_free(packed);
 }
 
-/* Asks `holder` for the CA over TLS, even though a lenient node advertises a plain URL. */
+/* Requests the CA from `holder`, always over TLS, even if that node advertises a plaintext URL. */
 static void identity_fetch_ca(
 	struct sh_node *node, const Troupe__Cluster__Member *holder, struct rt_errinfo *info)
 {

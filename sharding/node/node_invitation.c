@@ -22,12 +22,12 @@
 #define RETRY_MS 200u
 
 struct invite {
-	struct ac_call step; /* first */
+	struct ac_call step; /* must be the first member */
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Cluster__Enter *said;
 	char *authority;         /* NULL if the new node does not want the CA */
-	struct rt_bytes payload; /* of the current step; malloc'd */
+	struct rt_bytes payload; /* payload of the current step; malloc'd */
 };
 
 /* Completes the call, whose response is set, and frees the invitation. */
@@ -180,8 +180,8 @@ static void invite_looked(struct ac_call *step)
 	}
 }
 
-/* Makes the checks that need no cluster, before the invitation is used up. Returns the error and
- * sets *code, or returns NULL. */
+/* Makes the checks that do not need the cluster's state, before the invitation is used up. Returns
+ * an error message and sets *code, or returns NULL if all checks pass. */
 static const char *invite_check(struct invite *invite, uint32_t *code)
 {
 	const struct sh_node_keys *keys = &invite->node->options.keys;

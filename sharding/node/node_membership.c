@@ -25,16 +25,17 @@
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 
-#define FRESH_NS         (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
-#define ROUNDS           3u   /* of questions in sh_node_find_peers, at least */
-#define ROUNDS_UNSETTLED 30u  /* likewise, while `join` may name another cluster */
-#define CHECK_MS         500u /* for so long a start waits for the responses */
+/* how long a cluster counts as just founded */
+#define FRESH_NS         (600u * UINT64_C(1000000000))
+#define ROUNDS           3u   /* minimum number of polling rounds in sh_node_find_peers */
+#define ROUNDS_UNSETTLED 30u  /* that minimum while --join may name another cluster */
+#define CHECK_MS         500u /* how long startup waits for the --join nodes to respond */
 #define CHECK_STEP_MS    5u
-/* The file with the first table of a node that has joined, until its store has the table. */
+/* The file that holds a newly joined node's first cluster table until the store has that table. */
 #define MEMBERS          "members"
 #define MEMBERS_BYTES    (256u * 1024u)
 
-/* ---- the address ---- */
+/* ---- listening address ---- */
 
 rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info)
 {
@@ -132,7 +133,7 @@ static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
 	return err;
 }
 
-/* Joins a cluster or founds one, and makes the store. */
+/* Joins or founds a cluster, and creates the store. */
 static rt_err make_store(
 	struct sh_node *node, struct ps_store_options *store, struct rt_errinfo *info)
 {
@@ -156,7 +157,7 @@ static rt_err make_store(
 	return err;
 }
 
-/* Opens the store, or an empty one for the same member in place of a damaged one. */
+/* Opens the store. A damaged store is repaired, or replaced by an empty one for the same member. */
 static rt_err open_or_renew(
 	struct sh_node *node, struct ps_store_options *store, struct rt_errinfo *info)
 {
@@ -228,7 +229,7 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* ---- the others ---- */
+/* ---- peers ---- */
 
 void sh_node_refused(void *arg, const char *why)
 {
@@ -345,7 +346,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	}
 }
 
-/* ---- where the others are now ---- */
+/* ---- discovering the peers' current addresses ---- */
 
 /* Returns true if another member has, or had, this URL for clients or for nodes. */
 static bool membership_lists(const struct sh_node *node, const Troupe__Cluster__ClusterTable *table,
@@ -371,14 +372,15 @@ static bool membership_is_recovered(const struct sh_node *node)
 	return err == RT_OK;
 }
 
-/* What the URLs of `join` have responded so far, without this node itself. */
+/* Counts the --join URLs that have not responded, and those that belong to another cluster. */
 struct join_census {
 	uint32_t silent, foreign;
-	char why[1024]; /* if there are foreign nodes */
+	char why[1024]; /* the error message, if foreign > 0 */
 };
 
-/* A member's address may have gone to another cluster, as when a founder has lost its data. And the command
- * line of a recovered node may still name its old cluster. Neither shows that the directory is wrong. */
+/* Evaluates the responses from the --join URLs. Another cluster there does not always mean that the
+ * data directory is wrong: it may have taken over a member's address, as when a founder lost its
+ * data, or the command line of a recovered node may still name the old cluster. */
 static void take_presences(struct sh_node *node, struct join_census *out)
 {
 	struct sh_membership *membership = &node->membership;

@@ -20,12 +20,12 @@
 #define STUCK_MS 4000u
 
 struct status_walk {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct sh_node *node;
-	struct ac_call *call; /* to be answered; NULL: sh_node_status waits */
+	struct ac_call *call; /* the call to respond to; NULL if sh_node_status is waiting */
 	uv_sem_t made;
 	struct pr_buffer text;
-	struct pr_buffer attention; /* what an operator has to see to; comes first in the text */
+	struct pr_buffer attention; /* alerts for the operator; they come first in the JSON */
 	size_t threads_at;          /* where the list of threads begins in `text` */
 	uint32_t next;              /* index of the next shard thread to visit */
 };
@@ -226,7 +226,7 @@ static uint64_t status_silent_ms(const struct sh_node *node)
 	return most;
 }
 
-/* All that any thread may look at. The object stays open. */
+/* Adds the status fields that any thread may read. Leaves the JSON object unclosed. */
 static void status_add_brief(struct status_walk *walk)
 {
 	struct sh_node *node = walk->node;

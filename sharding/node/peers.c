@@ -21,8 +21,8 @@
 #include "sharding/transport/relay.h"
 #include "sharding/transport/transport.h"
 
-#define REFUSED_FOR_MS 10000u /* reported once all nodes have refused for this long */
-#define CLONE_FOR_MS   1000u  /* the same for a node whose id is in use from its start on */
+#define REFUSED_FOR_MS 10000u /* report it when all peers have refused this node this long */
+#define CLONE_FOR_MS   1000u  /* report a clone when this node's id stays in use this long */
 #define TEXT_MAX       256u
 #define LEFT_WORDS     "has left the cluster"
 
@@ -32,13 +32,13 @@
 struct known {
 	uint64_t node;
 	char key[SH_ID_CHARS + 1];
-	char identity[RT_IDENTITY_CHARS + 1]; /* empty: none is recorded */
-	char url[TEXT_MAX];                   /* where it is dialled */
-	char told[TEXT_MAX];                  /* by the newest table */
-	char version[SH_BUILD_TEXT_MAX + 1];  /* by the newest table; empty: it has none */
-	uint32_t feature_level;               /* of its last handshake, if `greeted` */
+	char identity[RT_IDENTITY_CHARS + 1]; /* TLS identity; empty if none is recorded */
+	char url[TEXT_MAX];                   /* the URL that this node dials */
+	char told[TEXT_MAX];                  /* the URL in the newest cluster table */
+	char version[SH_BUILD_TEXT_MAX + 1];  /* from the newest table; may be empty */
+	uint32_t feature_level;               /* from the last handshake, if `greeted` */
 	bool greeted, hung_up, left, up;
-	struct sh_health health; /* owns its text */
+	struct sh_health health; /* health.text is owned by this struct */
 };
 
 struct sh_peers {
@@ -55,11 +55,11 @@ struct sh_peers {
 	uv_mutex_t lock;
 	struct known *known;
 	uint32_t known_count, known_cap;
-	uint32_t up_count;         /* nodes that are connected */
-	uint64_t refused_since_ms; /* 0: no node refuses this one, or one is connected */
+	uint32_t up_count;         /* number of connected nodes */
+	uint64_t refused_since_ms; /* when refusals began; 0 if none, or a peer has connected */
 	uint64_t clone_since_ms;   /* when a peer first said that this node is already running */
 	bool refused_said, was_connected;
-	uint32_t feature_level; /* of the cluster; it never falls */
+	uint32_t feature_level; /* the cluster's feature level; it never decreases */
 	char needed_version[SH_BUILD_TEXT_MAX + 1];
 };
 
@@ -126,7 +126,7 @@ static void on_receive(void *arg, struct sh_frame *frame)
 {
 	struct sh_peers *peers = arg;
 	if (!sh_relay_receive(peers->relay, frame->lane, &frame->from, &frame->bytes)) {
-		/* It was a probe, or for another node. */
+		/* The relay has consumed the frame: it was a probe, or for another node. */
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
 		sh_crash_log_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_STAMP) {
@@ -177,7 +177,7 @@ static void on_reachable(void *arg, uint64_t node, bool up)
 	sh_inboxes_put_link(peers->inboxes, node, up);
 }
 
-/* ---- which node is which ---- */
+/* ---- authenticating and dialling peers ---- */
 
 /* Dials the node at the URL, or disconnects it if the URL is empty. */
 static void peers_connect(struct sh_peers *peers, uint64_t node, const char *url)
@@ -192,7 +192,7 @@ static void peers_connect(struct sh_peers *peers, uint64_t node, const char *url
 /* A request to dial, posted to a shard thread because the transport must not be called from its own
  * callback. */
 struct dial {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct sh_peers *peers;
 	uint64_t node;
 	char url[TEXT_MAX];
@@ -220,8 +220,8 @@ static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	rt_thread_post(rt_system_thread(peers->options.system, 0), &later->post);
 }
 
-/* Returns true if the proven identity fits the member. A lenient node accepts a peer that proves
- * none, but never a peer that proves a different identity. */
+/* Returns true if the TLS identity that a peer proved matches the member's. A lenient node accepts
+ * a peer without an identity, but never a peer with a different identity. */
 static bool peers_is_it(
 	const struct sh_peers *peers, const struct known *known, const char *identity)
 {
@@ -249,8 +249,8 @@ static bool peers_admit_level(const struct sh_peers *peers, struct known *known,
 	return level >= peers->feature_level;
 }
 
-/* The handshake takes precedence, because under an old coordinator the table has no versions, or
- * stale ones. */
+/* Returns the member's version. The handshake takes precedence over the cluster table, because an
+ * old coordinator records no versions there, or stale ones. */
 static const char *peers_version_of(const struct known *known)
 {
 	if (known->greeted && known->feature_level == 0) {
@@ -269,7 +269,8 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 	if (known == NULL) {
 		snprintf(why, capacity, "node %llu is not known as a member here (yet)",
 			(unsigned long long)who->node);
-		/* A copy may be older than the caller's membership. No identity is recorded then. */
+		/* This node may run on an old copy of its directory, made before the caller joined.
+		 * Check for that, although no identity is recorded for the caller. */
 		if (peers_is_it(peers, &(struct known){0}, who->identity)) {
 			(void)sh_copies_check(peers->options.copies, who, peers->url);
 		}
@@ -328,7 +329,8 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 	}
 	bool say = peers->up_count == 0 && !peers->refused_said &&
 		   now_ms - peers->refused_since_ms >= REFUSED_FOR_MS;
-	/* One such refusal may be due to the last frames of the process before this one. */
+	/* A single "already running" refusal may be caused by the last frames of this node's
+	 * previous process, so only repeated refusals indicate a clone. */
 	const bool is_twin = strstr(why, SH_REFUSAL_RUNNING) != NULL && !peers->was_connected;
 	if (is_twin && peers->clone_since_ms == 0) {
 		peers->clone_since_ms = now_ms;
@@ -337,7 +339,7 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 	peers->refused_said = peers->refused_said || say;
 	uv_mutex_unlock(&peers->lock);
 	(void)node;
-	/* The table that says so may never reach this node, so the peer's refusal counts too. */
+	/* The table that removes this node may never arrive, so a peer's refusal counts too. */
 	if (strstr(why, LEFT_WORDS) != NULL) {
 		peers->options.left(peers->options.arg);
 	} else if (is_clone) {
@@ -382,7 +384,8 @@ static void on_tick(void *arg)
 	sh_relay_tick(peers->relay, members, count);
 }
 
-/* The member that relays has made the handshake with the origin. */
+/* Returns true if relayed frames from `node` are accepted. The relaying member has already done the
+ * handshake with that node. */
 static bool on_relayed(void *arg, uint64_t node, uint64_t instance)
 {
 	struct sh_peers *peers = arg;
@@ -429,8 +432,9 @@ static bool peers_take_node(
 		snprintf(known->told, sizeof(known->told), "%s", member->peer);
 		snprintf(known->url, sizeof(known->url), "%s", member->peer);
 	}
-	/* A node that went back to an older version just before the upgrade may be connected. It is
-	 * dialled again with the next table, or when it has called with a newer version. */
+	/* A node that was downgraded just before the cluster's upgrade may still be connected, so
+	 * disconnect it. It is redialled at the next table, or once it connects with a newer
+	 * version. */
 	bool hang_up = known->left || (known->up && known->feature_level < peers->feature_level);
 	known->hung_up = hang_up;
 	snprintf(url, TEXT_MAX, "%s", hang_up ? "" : known->url);
@@ -464,7 +468,7 @@ bool sh_peers_has_others(struct sh_peers *peers)
 		return false;
 	}
 	uv_mutex_lock(&peers->lock);
-	const bool has_others = peers->known_count > 1; /* The node knows itself too. */
+	const bool has_others = peers->known_count > 1; /* The count includes this node. */
 	uv_mutex_unlock(&peers->lock);
 	return has_others;
 }
@@ -550,7 +554,7 @@ uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; peers != NULL; i++) {
-		/* Not under the lock, which the transport's thread needs. */
+		/* Send outside the lock, because the transport's thread needs the lock. */
 		uv_mutex_lock(&peers->lock);
 		uint64_t node = i < peers->known_count ? peers->known[i].node : 0;
 		uv_mutex_unlock(&peers->lock);
@@ -612,7 +616,7 @@ const char *sh_peers_url(const struct sh_peers *peers)
 	return peers == NULL ? "" : peers->url;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 rt_err sh_peers_open(
 	const struct sh_peers_options *options, struct sh_peers **out, struct rt_errinfo *info)

@@ -39,7 +39,7 @@ struct sh_peers_options {
 	uint32_t shard_count;
 	/* Called when all other nodes keep refusing this node. */
 	void (*refused)(void *arg, const char *why);
-	/* Takes an SH_FRAME_SCRUB, on any thread. May be NULL. */
+	/* Called with each frame of the kind SH_FRAME_SCRUB, on any thread. May be NULL. */
 	void (*scrub)(void *arg, uint64_t node, struct rt_bytes frame);
 	/* Called when this node has left the cluster. */
 	void (*left)(void *arg);
@@ -79,7 +79,7 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread);
 /* Makes the transport's own thread read the peers' sockets from now on, because the shard thread
  * that did so may never run again. NULL is a no-op. */
 void sh_peers_recall(struct sh_peers *peers);
-/* Drops the frames for the shard threads from now on, because those will not start. */
+/* Discards all further frames for the shard threads, because those threads will not start. */
 void sh_peers_mute(struct sh_peers *peers);
 /* Sends the frame on the CALL lane to every connected node. Returns the number of those nodes, or 0
  * if peers is NULL. */

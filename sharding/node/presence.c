@@ -17,7 +17,7 @@ struct asked {
 	struct sh_presences *presences;
 	char url[SH_PRESENCE_URL];
 	struct troupe_client *client;
-	/* Under the lock: */
+	/* Guarded by presences->lock: */
 	bool asking;
 	struct sh_presence last;
 };

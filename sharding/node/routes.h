@@ -17,7 +17,7 @@ struct sh_routes {
 	_Atomic(struct sh_route *) newest;
 };
 
-/* Takes the members' URLs from a new state of the cluster whose id is `cluster`. */
+/* Updates the routes from the members' URLs in `state`. `cluster` is the cluster's id. */
 void sh_routes_update(
 	struct sh_routes *routes, const char *cluster, const Troupe__Cluster__ClusterState *state);
 /* Returns the node's encoded Route, which is empty if the node's URL is not known. */

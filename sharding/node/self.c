@@ -24,7 +24,7 @@ void sh_self_random(char out[SH_ID_CHARS + 1])
 
 rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info)
 {
-	/* A file that cannot be read is as good as none. */
+	/* An unreadable file is treated like a missing one. */
 	if (ps_file_read_text(dir, SH_JOINING, out, SH_ID_CHARS + 1) &&
 		strspn(out, "0123456789abcdef") == SH_ID_CHARS) {
 		return RT_OK;

@@ -28,8 +28,9 @@ struct sh_self {
 };
 
 #define SH_SELF_BYTES     (2u + 16u + 2u * SH_ID_CHARS)
-/* The row's first byte during a refill, so that older releases refuse the store. They would never fill it, and
- * would overlook the store that was set aside. */
+/* The row's first byte while the store is being refilled from peers. It makes older releases refuse
+ * the store, since they would never refill it, and would overlook the old store that was set
+ * aside. */
 #define SH_SELF_REFILLING 2u
 /* Encodes `self` as the row that is stored. */
 void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES]);
@@ -48,8 +49,8 @@ RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
  * is malformed. */
 RT_NODISCARD rt_err sh_self_open(
 	struct ps_store *store, bool is_refilling, struct sh_self *out, struct rt_errinfo *info);
-/* Reads the cluster's feature level from the newest table in the store. *out is SH_NO_TABLE if there
- * is none. RT_E_VERSION: the level is higher than this build supports; info names both versions. */
+/* Reads the cluster's feature level from the newest stored table, or SH_NO_TABLE if there is none.
+ * Returns RT_E_VERSION, with both versions in info, if this build does not support that level. */
 #define SH_NO_TABLE UINT32_MAX
 RT_NODISCARD rt_err sh_self_feature_level(
 	struct ps_store *store, uint32_t *out, struct rt_errinfo *info);

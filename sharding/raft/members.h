@@ -17,7 +17,7 @@
 #define SH_MEMBERS_BYTES (2u + 8u * SH_MEMBERS_MAX) /* maximum size of an encoded set */
 
 struct sh_members {
-	uint64_t node[SH_MEMBERS_MAX]; /* node ids (from 1), ascending; unused slots are 0 */
+	uint64_t node[SH_MEMBERS_MAX]; /* node ids (from 1), ascending; unused entries are 0 */
 	uint8_t count;
 	uint8_t voters; /* bit i is set if node[i] is a voter */
 };

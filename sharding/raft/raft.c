@@ -13,7 +13,7 @@
 #define ELECTION_MS  1000u
 #define HEARTBEAT_MS 100u
 #define WINDOW       1000u
-#define NUMBER_MAX   (UINT64_MAX / 4) /* of terms and indexes: room to add to them */
+#define NUMBER_MAX   (UINT64_MAX / 4) /* limit on terms and indexes, so that sums fit */
 
 /* ---- the output queue ---- */
 void sh_out_queue_done(struct sh_out_queue *queue)
@@ -67,9 +67,9 @@ void sh_core_emit_role(struct sh_raft *raft)
 	out->role.term = raft->term;
 }
 
-/* An input puts out at most: hard state and role twice each, one append, install, commit, answer
- * and removal, a message to a removed member, two messages for every peer, and each set of members once
- * in use and once committed. */
+/* One input emits at most: two hard states and two roles; one append, install, commit, response and
+ * removal; a message to a removed member; two messages for each peer; and each membership twice,
+ * once when it takes effect and once when it is committed. */
 rt_err sh_core_begin(struct sh_raft *raft, uint64_t now, uint32_t changes)
 {
 	struct sh_out_queue *queue = raft->out;
@@ -82,7 +82,7 @@ rt_err sh_core_begin(struct sh_raft *raft, uint64_t now, uint32_t changes)
 	return RT_OK;
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *settings,
 	const struct sh_raft_restore *restore, struct sh_out_queue *out)
 {
@@ -133,11 +133,11 @@ rt_err sh_raft_start(struct sh_raft *raft, uint64_t now)
 	raft->stored = raft->last;
 	raft->verified = raft->commit;
 	raft->contact = raft->now;
-	/* The last message of a leader may have given it a lease [D 6.4.1]. */
+	/* Before the restart, this node may have granted a leader a read lease [D 6.4.1]. */
 	raft->had_contact = raft->term > 0;
 	sh_core_reset_election(raft);
-	/* A leader that has taken itself out may live, with a lease this node gave it, until that
-	 * is known to be committed [D 6.4.1]. */
+	/* A sole voter campaigns at once only if that membership is committed. Until then the
+	 * leader that removed itself may still lead, with a lease from this node [D 6.4.1]. */
 	const struct sh_raft_set *set = sh_raft_members(raft);
 	if (sh_members_voter_count(&set->members) == 1 && set->index <= raft->commit &&
 		sh_core_votes(raft, raft->settings.node)) {
@@ -190,8 +190,7 @@ uint64_t sh_raft_next_timeout(const struct sh_raft *raft)
 	return at;
 }
 
-/* Its leader is another one, and only what is committed is known to be in that one's log too
- * [D 3.6.3]. */
+/* A new leader's log is known to match this log only up to the commit index [D 3.6.3]. */
 void sh_core_enter_term(struct sh_raft *raft, uint64_t term, uint64_t vote)
 {
 	raft->term = term;
@@ -235,7 +234,7 @@ static bool entries_fit(const struct sh_raft_message *m, const struct sh_raft_en
 	return m->log_term <= m->term && (m->index == 0) == (m->log_term == 0);
 }
 
-/* How many runs or sets the entries may add: nearly always one at most. */
+/* Returns how many term runs or membership sets the entries may add; nearly always 1. */
 static uint32_t raft_changes(const struct sh_raft_message *m, const struct sh_raft_entry *entries)
 {
 	uint32_t runs = 1;
@@ -247,7 +246,7 @@ static uint32_t raft_changes(const struct sh_raft_message *m, const struct sh_ra
 	return runs > sets ? runs : sets;
 }
 
-/* False: no leader, follower or candidate that keeps to the protocol says this. */
+/* Returns false if no node that follows the protocol could have sent this message. */
 static bool raft_message_valid(const struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries)
 {
@@ -264,12 +263,12 @@ static bool raft_message_valid(const struct sh_raft *raft, const struct sh_raft_
 	if (m->count > 0 && (m->flags & SH_FLAG_NOTIFY) != 0) {
 		return false;
 	}
-	/* Two leaders of one term cannot be. */
+	/* A term cannot have two leaders. */
 	bool rival = m->term == raft->term && raft->role == SH_LEADER;
 	return !rival && (m->count == 0 || entries != NULL) && entries_fit(m, entries);
 }
 
-/* No leader of this term or a later one has a log that says so. */
+/* Returns true if the APPEND would overwrite a committed entry, which no valid leader does. */
 static bool undoes_committed(const struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries)
 {
@@ -278,9 +277,9 @@ static bool undoes_committed(const struct sh_raft *raft, const struct sh_raft_me
 	       sh_core_fits(raft, m, entries, &skip) == SH_CORE_UNDOES;
 }
 
-/* A newer term makes this node a follower [D 3.3], with three exceptions. A request for a vote must
- * not disturb a working leader [D 4.2.3]; a granted pre-vote names a term that nobody is in yet;
- * and a removed member has no part in terms. */
+/* Returns true if the message's newer term makes this node a follower [D 3.3]. There are three
+ * exceptions: a vote request must not disturb a working leader [D 4.2.3]; a granted pre-vote names
+ * a term that no node has entered yet; and a removed member takes no part in terms. */
 static bool brings_term(const struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	bool pre_granted = m->type == SH_MSG_VOTE_RESULT && (m->flags & SH_FLAG_PRE) != 0 &&
@@ -335,8 +334,8 @@ rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now, const struct sh_raft_mes
 }
 
 /* ---- completions ---- */
-/* What was written under an older generation was cut off since, or is covered by the completion of
- * what was written after the cut. */
+/* A report with an older `generation` is ignored: its entries have since been truncated, or will be
+ * covered by the report of a write after the truncation. */
 rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation)
 {
 	if (generation != raft->generation || index <= raft->stored) {

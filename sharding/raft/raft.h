@@ -62,7 +62,7 @@ enum sh_message_flag {
 	SH_FLAG_GRANTED = 4,  /* in VOTE_RESULT: the vote is granted */
 	SH_FLAG_TRANSFER = 8, /* in VOTE: the election is part of a leadership transfer */
 	SH_FLAG_LAST = 16,    /* in CHUNK: this chunk completes the install */
-	/* In APPEND_RESULT: the follower could not serve at once (sh_raft_set_behind). */
+	/* In APPEND_RESULT: the follower is not ready to lead (sh_raft_set_behind). */
 	SH_FLAG_BEHIND = 32,
 	/* In APPEND_RESULT: the follower wants prompt notice of commits (sh_raft_set_listens). */
 	SH_FLAG_LISTENS = 64,
@@ -84,10 +84,11 @@ struct sh_raft_message {
 	uint64_t index;
 	/* Term of the entry at index, in APPEND, VOTE, INSTALL and the last CHUNK. */
 	uint64_t log_term;
-	/* In APPEND: the leader's commit index. In APPEND_RESULT: the nonce of a sender with amnesia. */
+	/* In APPEND: the leader's commit index. In APPEND_RESULT: the sender's nonce, if it has
+	 * amnesia. */
 	uint64_t commit;
-	/* In a rejecting APPEND_RESULT: the index to send first next time. In APPEND: the receiver's
-	 * nonce, once its fence is committed. */
+	/* In a rejecting APPEND_RESULT: the index to retry from. In APPEND: the receiver's nonce,
+	 * once its fence is committed. */
 	uint64_t hint;
 	/* Number of the heartbeat round that confirms leadership; a result echoes the newest round
 	 * that its sender has seen. */
@@ -177,8 +178,9 @@ struct sh_raft_settings {
 	/* The shard's number, which rotates the order in which voters start elections. */
 	uint32_t rank;
 	uint64_t seed;
-	/* Terms to skip in elections until the first leader is known. Entries are compared by their terms,
-	 * so an old copy should not be elected in a term that it has forgotten. */
+	/* The number of terms to skip in each election until a leader is first known. Raft compares
+	 * entries by term, so a node on an old copy of its data must avoid reusing a forgotten
+	 * term. */
 	uint32_t leap;
 };
 
@@ -195,7 +197,7 @@ enum sh_peer_state {
 	SH_PEER_PIPELINE,
 	SH_PEER_INSTALL
 };
-/* Each group counts SH_INFLIGHT_GROUP messages, so at most 64 appends are in flight to a peer. */
+/* Appends in flight to a peer are counted in batches of SH_INFLIGHT_GROUP; at most 64 in all. */
 #define SH_INFLIGHT_GROUPS 8u
 #define SH_INFLIGHT_GROUP  8u
 
@@ -220,7 +222,7 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	/* The peer's last response had SH_FLAG_LISTENS (sh_raft_set_listens). */
 	bool listens;
 	uint64_t commit_sent; /* the newest commit index that was sent to the peer */
-	/* While the peer has amnesia: its nonce, and the index of its fence. Otherwise fence is 0. */
+	/* The peer's nonce and the index of its fence; fence is 0 unless the peer has amnesia. */
 	uint64_t nonce, fence;
 };
 
@@ -230,7 +232,7 @@ struct sh_raft_entry_id {
 	uint64_t index, term;
 };
 
-/* The term of the vote floor of a member with amnesia. No log reaches that floor. */
+/* The value of vote_floor.term for a member with amnesia. No log is ever that up to date. */
 #define SH_TERM_UNKNOWN UINT64_MAX
 
 /* Lists the indexes at which the term (runs) and the membership (sets) change. The first element of
@@ -274,7 +276,8 @@ struct sh_raft {
 	uint8_t granted;    /* while candidate: bit i is set if member i granted its vote */
 	bool transfer_vote; /* while candidate: the leader requested this election */
 	bool removed;
-	/* Without a vote in its own log, it has long been refusing a candidate for its shorter log. */
+	/* This node is a learner in its own log, and has long been refusing its vote to a candidate
+	 * with an older log. It may then campaign itself. */
 	bool blocks_election;
 	struct sh_raft_install install;
 
@@ -295,7 +298,7 @@ struct sh_raft {
 	/* When a leader was last heard; votes are refused for one election timeout afterwards. */
 	uint64_t contact;
 	bool had_contact;
-	bool is_level; /* as follower: it has committed all that the leader's last message had */
+	bool is_level; /* as follower: `commit` has reached the leader's last known commit index */
 	bool behind, listens; /* as set by sh_raft_set_behind and sh_raft_set_listens */
 	uint64_t deadline;    /* as follower or candidate: when to start an election */
 	struct {
@@ -415,8 +418,8 @@ bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now);
 /* ---- accessors ---- */
 /* Returns the term of the entry at index, or 0 if index is below the floor or beyond the log. */
 uint64_t sh_raft_term_at(const struct sh_raft *raft, uint64_t index);
-/* Returns true if the entries up to `index` include all that had been committed when this node last heard
- * from the leader. */
+/* Returns true if the entries up to `index` include every entry that was committed when this node
+ * last heard from the leader. */
 static inline bool sh_raft_is_current(const struct sh_raft *raft, uint64_t index)
 {
 	return (raft->role == SH_LEADER ||
@@ -439,7 +442,7 @@ static inline bool sh_raft_has_amnesia(const struct sh_raft *raft)
 {
 	return raft->vote_floor.term == SH_TERM_UNKNOWN;
 }
-/* Returns true if the log reaches the vote floor, and so makes up for all that was discarded or lost. */
+/* Returns true if the log has reached the vote floor, and so makes up for all lost entries. */
 bool sh_raft_is_whole(const struct sh_raft *raft);
 /* Returns true if this node leads, and a peer with amnesia waits for it to append any entry. */
 bool sh_raft_needs_fence(const struct sh_raft *raft);

@@ -39,7 +39,7 @@ void sh_core_advance(struct sh_raft *raft);
 /* Tells the leader how far this node's log is durable and matches the leader's. */
 void sh_core_acknowledge(struct sh_raft *raft);
 
-/* The log: terms and sets. */
+/* ---- raft_log.c: the log's terms and membership sets ---- */
 rt_err sh_core_log_init(struct sh_raft *raft, const struct sh_raft_restore *restore);
 rt_err sh_core_log_reserve(struct sh_raft *raft, uint32_t changes);
 void sh_core_log_push(

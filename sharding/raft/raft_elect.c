@@ -14,7 +14,7 @@
 #include "runtime/base/random.h"
 #include "sharding/raft/raft_core.h"
 
-#define BLOCKED_ELECTIONS 8u /* timeouts without a leader */
+#define BLOCKED_ELECTIONS 8u /* election timeouts without a leader before a learner may campaign */
 
 static bool may_become(enum sh_role from, enum sh_role to)
 {
@@ -33,7 +33,7 @@ static const struct sh_raft_set *set_before(const struct sh_raft *raft)
 					   : NULL;
 }
 
-/* The entry that removes this node is in its log, committed or not. */
+/* Returns true if the log has the entry that removes this node, whether committed or not. */
 static bool removal_in_log(const struct sh_raft *raft)
 {
 	const struct sh_raft_set *before = set_before(raft);
@@ -42,7 +42,7 @@ static bool removal_in_log(const struct sh_raft *raft)
 	       sh_members_find(&before->members, raft->settings.node) >= 0;
 }
 
-/* The entry that takes this node's vote is in its log, and not known to be committed. */
+/* For a non-voter: returns true if its log has its demotion, not yet known to be committed. */
 static bool demotion_in_log(const struct sh_raft *raft)
 {
 	const struct sh_raft_set *before = set_before(raft);
@@ -50,8 +50,9 @@ static bool demotion_in_log(const struct sh_raft *raft)
 	       sh_members_votes(&before->members, raft->settings.node);
 }
 
-/* Election restriction [D 3.6.1], by the log that is here and by the one that this node had and
- * forgot. */
+/* Applies the election restriction [D 3.6.1]: returns true if a log that ends at (term, index) is
+ * at least as up to date as this node's log, and as any log that it has discarded (the vote
+ * floor). */
 static bool up_to_date(const struct sh_raft *raft, uint64_t term, uint64_t index)
 {
 	return sh_core_at_least(term, index, sh_raft_term_at(raft, raft->last), raft->last) &&
@@ -63,10 +64,10 @@ bool sh_raft_is_whole(const struct sh_raft *raft)
 	return up_to_date(raft, sh_raft_term_at(raft, raft->last), raft->last);
 }
 
-/* Voters stand for election, if their log is as good as any that they had before. So does a member
- * that is losing its vote or being removed: it may be the only one with the entry that says so
- * [D 4.2.2]. If another node has that entry too, its answer tells. And so does a learner whose
- * promotion only a candidate with an older log has, if that candidate needs its vote. */
+/* A node may campaign if its log has reached its vote floor, and it is one of these: a voter; a
+ * member that is being demoted or removed, since it may be the only node with that entry [D 4.2.2]
+ * (another node with the entry says so in its response); or a learner whose promotion is only in
+ * the older log of a candidate that needs its vote. */
 bool sh_core_may_campaign(const struct sh_raft *raft)
 {
 	return !raft->removed && !raft->install.running && sh_raft_is_whole(raft) &&
@@ -74,9 +75,10 @@ bool sh_core_may_campaign(const struct sh_raft *raft)
 		       demotion_in_log(raft) || raft->blocks_election);
 }
 
-/* A member without a vote never stands. But it asks for pre-votes when it hears from no leader: if
- * it was removed, an answer tells. Else it would take its old state for the newest for ever. So
- * does a node whose log does not name it or is not whole: it may have been removed meanwhile. */
+/* Returns true if this node may request pre-votes. A non-voter requests them when it hears from no
+ * leader, to learn from the response whether it was removed. Otherwise it would consider its stale
+ * state current forever. The same applies to a node that its own log does not list as a member, or
+ * whose log is below its vote floor. */
 static bool may_ask(const struct sh_raft *raft)
 {
 	return sh_core_may_campaign(raft) ||
@@ -86,8 +88,8 @@ static bool may_ask(const struct sh_raft *raft)
 		       (!sh_core_votes(raft, raft->settings.node) || !sh_raft_is_whole(raft)));
 }
 
-/* The delay grows with a voter's rank, turned by the shard, so that voters stand one after the
- * other and leaders spread; the random part is smaller than the step between two ranks. */
+/* The timeout grows with the voter's rank, rotated by the shard number, so that voters campaign in
+ * turn and leaders spread over the nodes. The jitter is smaller than the step between two ranks. */
 void sh_core_reset_election(struct sh_raft *raft)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -137,14 +139,14 @@ static void candidate_ask(struct sh_raft *raft, bool pre)
 	}
 }
 
-/* The node's vote would not count, but its answer says whether this node was removed. */
+/* The vote of `node` would not count, but its response says whether this node was removed. */
 rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node)
 {
 	rt_err err = sh_core_begin(raft, now, 1);
 	if (err == RT_OK && !sh_core_may_campaign(raft) && may_ask(raft) &&
 		raft->now - raft->contact > raft->settings.election_ms &&
 		(raft->role != SH_PRE_CANDIDATE || raft->now >= raft->deadline)) {
-		sh_core_campaign(raft, true); /* no timer does that for a member without a vote */
+		sh_core_campaign(raft, true); /* a non-voter has no election timer to do this */
 	}
 	if (err == RT_OK && raft->role == SH_PRE_CANDIDATE && !sh_core_votes(raft, node)) {
 		ask_one(raft, node, true);
@@ -167,7 +169,7 @@ static void become_candidate(struct sh_raft *raft, bool pre)
 	sh_core_emit_role(raft);
 }
 
-/* Stands for election: first asks whether it would be elected [D 9.6], then for votes [D 3.4]. */
+/* Starts an election: first a pre-vote [D 9.6] if `pre` is set, then the real vote [D 3.4]. */
 void sh_core_campaign(struct sh_raft *raft, bool pre)
 {
 	sh_core_reset_election(raft);
@@ -192,8 +194,8 @@ void sh_core_campaign(struct sh_raft *raft, bool pre)
 	}
 }
 
-/* A leader's message protects that leader for an election timeout, and so the lease of its reads
- * [D 4.2.3, 6.4.1]. */
+/* Returns true if this node leads, or heard from a leader within an election timeout. It then
+ * refuses votes, which protects that leader and its read lease [D 4.2.3, 6.4.1]. */
 static bool leader_is_protected(const struct sh_raft *raft)
 {
 	return raft->role == SH_LEADER ||
@@ -213,12 +215,13 @@ static void answer_vote(
 	result->stamp = m->stamp;
 }
 
-/* A removed member does not hear of its removal any other way [D 4.2.3]. */
+/* Responds with SH_MSG_REMOVED, and returns true, if the vote request comes from a removed member,
+ * which might never learn of its removal otherwise [D 4.2.3]. */
 static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_raft_set *newest = sh_raft_members(raft);
 	const struct sh_raft_set *set = sh_raft_members_at(raft, raft->commit);
-	/* A new leader may not know what is committed, so there must be no set between the two. */
+	/* A new leader's commit index may lag, so no other set may lie between these two. */
 	if (raft->role != SH_LEADER || newest - set > 1 ||
 		sh_members_find(&set->members, m->from) >= 0 ||
 		sh_members_find(&newest->members, m->from) >= 0) {
@@ -231,8 +234,9 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	return true;
 }
 
-/* The voters that could win without this learner are gone, or have amnesia. It leads only until its
- * first entry is committed (sh_core_advance), and then the voters have its log. */
+/* Lets this learner campaign if it keeps blocking an election, because the voters that could win
+ * without it are gone or have amnesia. It leads only until its first entry is committed
+ * (sh_core_advance), by which time the voters have its log. */
 static void note_blocking(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -245,9 +249,9 @@ static void note_blocking(struct sh_raft *raft, const struct sh_raft_message *m)
 				BLOCKED_ELECTIONS * raft->settings.election_ms);
 }
 
-/* Whether this node votes in its own set does not matter: the set may be old, and the candidate's
- * quorum may need it [D 4.1]. A refused pre-vote carries the real term, so that a candidate with
- * the better log and the lower term catches up with it. */
+/* A node votes even if its own membership says that it is no voter: that membership may be stale,
+ * and the candidate's quorum may need the vote [D 4.1]. A refused pre-vote carries this node's real
+ * term, so that a candidate with a better log but a lower term can catch up. */
 void sh_core_on_vote(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	bool pre = (m->flags & SH_FLAG_PRE) != 0;
@@ -302,8 +306,8 @@ void sh_core_on_vote_result(struct sh_raft *raft, const struct sh_raft_message *
 	}
 }
 
-/* The leader hands over [D 3.10]. Voters that gave their vote to another node meanwhile refuse this
- * one. */
+/* The leader is transferring leadership to this node [D 3.10]. Voters that have meanwhile voted for
+ * another node will refuse this node. */
 void sh_core_on_timeout_now(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (m->term != raft->term || raft->role != SH_FOLLOWER ||
@@ -315,9 +319,9 @@ void sh_core_on_timeout_now(struct sh_raft *raft, const struct sh_raft_message *
 	raft->transfer_vote = false;
 }
 
-/* Whether the leader's committed set at `index`, which lacks this node, is as new as what is known
- * to be committed here. Later sets in this log do not count: another leader may have replaced them,
- * and then no set of the group need ever reach their index. */
+/* Returns true if the leader's committed membership at `index`, which lacks this node, is at least
+ * as new as the one committed here. Uncommitted sets in this log are ignored: another leader may
+ * have overwritten them, and the group's membership might then never reach their index. */
 static bool removal_is_current(const struct sh_raft *raft, uint64_t index)
 {
 	const struct sh_raft_set *committed = sh_raft_members_at(raft, raft->commit);
@@ -326,8 +330,8 @@ static bool removal_is_current(const struct sh_raft *raft, uint64_t index)
 		       sh_members_find(&committed->members, raft->settings.node) < 0);
 }
 
-/* A failed transfer may leave this node one term ahead of the leader that then removes it. It would never
- * believe that leader, which sends it nothing else. A refusal makes the leader begin a newer term. */
+/* A failed transfer may leave this node one term ahead of the leader that then removes it. The node
+ * would ignore that leader's REMOVED forever, so it sends a refusal to force a newer term. */
 static void tell_newer_term(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const uint64_t newer = raft->term;
@@ -337,9 +341,9 @@ static void tell_newer_term(struct sh_raft *raft, const struct sh_raft_message *
 	}
 }
 
-/* Believed only as the answer to the campaign under way: an older message may be about a removal
- * after which this node was added again. A node that has not asked does so now, with a pre-vote,
- * which disturbs no leader [D 9.6]. */
+/* Accepts REMOVED only as a response to the current pre-vote, because an older message may refer to
+ * a removal after which this node was added again. A follower that gets it unasked starts a
+ * pre-vote, which disturbs no leader [D 9.6]. */
 void sh_core_on_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (raft->role == SH_FOLLOWER && m->term == raft->term && m->from == raft->leader &&

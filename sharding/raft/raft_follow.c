@@ -24,15 +24,15 @@ static struct sh_raft_message *follower_answer(struct sh_raft *raft, uint64_t to
 	return result;
 }
 
-/* Differs from start to start, so the leader's response shows that the fence is newer than the loss. */
+/* The nonce differs at each start, so its echo proves that the fence follows the data loss. */
 static uint64_t follower_nonce(const struct sh_raft *raft)
 {
 	return raft->settings.seed >> 2 | 1;
 }
 
 /* A member with amnesia may have voted in a newer term, so it neither acknowledges entries nor
- * confirms rounds. Returns true once the others have committed its fence. No election or commit that
- * counted on the forgotten state can then succeed any more, and the fence becomes its vote floor. */
+ * confirms rounds. Returns true once the others have committed its fence, which becomes its vote
+ * floor. No election or commit that relied on the forgotten state can succeed after that. */
 static bool follower_is_fenced(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (m->hint != follower_nonce(raft)) {
@@ -45,8 +45,8 @@ static bool follower_is_fenced(struct sh_raft *raft, const struct sh_raft_messag
 	return true;
 }
 
-/* What is durable here, as far as it is known to be the leader's [D 3.5, 10.2.1]: an entry of an
- * earlier leader may be stored and still not be in this one's log. */
+/* Acknowledges only the entries that are durable and known to match the leader's log. A stored
+ * entry from an earlier leader may be absent from the current leader's log [D 3.5, 10.2.1]. */
 void sh_core_acknowledge(struct sh_raft *raft)
 {
 	if (raft->leader == 0 || raft->leader == raft->settings.node) {
@@ -56,7 +56,7 @@ void sh_core_acknowledge(struct sh_raft *raft)
 	result->index = raft->stored < raft->verified ? raft->stored : raft->verified;
 }
 
-/* Names the first entry of the term that does not fit, to skip it whole [D 3.5]. */
+/* Rejects an APPEND. The hint makes the leader skip the whole conflicting term [D 3.5]. */
 static void follower_reject(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	uint64_t hint = raft->last + 1;
@@ -70,7 +70,7 @@ static void follower_reject(struct sh_raft *raft, const struct sh_raft_message *
 	result->hint = hint;
 }
 
-/* Entries skip..count-1 of the message go in at the end, after what contradicts them is cut off. */
+/* Truncates any conflicting entries, and appends the message's entries skip..count-1. */
 static void follower_take(struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries, uint32_t skip)
 {
@@ -98,8 +98,8 @@ static void follower_take(struct sh_raft *raft, const struct sh_raft_message *m,
 	}
 }
 
-/* Where the entries of the message meet the log. Those below the floor are skipped: they are
- * committed, so both logs have them. */
+/* Compares the message's entries with the log, and sets *out_skip to the number already present.
+ * Entries below the floor count as present: they are committed, so both logs have them. */
 enum sh_core_fit sh_core_fits(const struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries, uint32_t *out_skip)
 {
@@ -134,7 +134,7 @@ void sh_core_on_append(
 {
 	if (m->term < raft->term) {
 		struct sh_raft_message *result = sh_core_send(raft, SH_MSG_APPEND_RESULT, m->from);
-		result->flags = SH_FLAG_REJECT; /* refuses the term, not an entry */
+		result->flags = SH_FLAG_REJECT; /* rejects the stale term, not an entry */
 		return;
 	}
 	follower_hear(raft, m);
@@ -142,8 +142,8 @@ void sh_core_on_append(
 		return;
 	}
 	if (raft->install.running) {
-		/* Any committed log will do. The leader of the newer term is the one that
-		 * answers. */
+		/* An install can fetch from any committed log, so switch to the current leader,
+		 * which is known to respond. */
 		if (raft->install.source != m->from) {
 			fetch_from(raft, m);
 		}
@@ -152,7 +152,7 @@ void sh_core_on_append(
 	}
 	uint32_t skip = 0;
 	enum sh_core_fit fit = sh_core_fits(raft, m, entries, &skip);
-	RT_ASSERT(fit != SH_CORE_UNDOES); /* sh_raft_recv looked. */
+	RT_ASSERT(fit != SH_CORE_UNDOES); /* sh_raft_recv has ruled this out. */
 	if (fit == SH_CORE_MISMATCH) {
 		follower_reject(raft, m);
 		return;
@@ -183,9 +183,9 @@ static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message
 	}
 }
 
-/* The leader's log does not reach back to here [D 5]. If this log has the entry at the leader's
- * floor, nothing is missing. Any other log is behind or differs, and no majority ever counted on
- * it. */
+/* Handles INSTALL: the leader has compacted entries that this node may need [D 5]. If this log has
+ * the entry at the leader's floor, nothing is missing. Otherwise the log lags or conflicts, so no
+ * majority ever relied on it, and it is discarded. */
 void sh_core_on_install(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (m->term < raft->term || raft->role == SH_LEADER || sh_raft_has_amnesia(raft)) {

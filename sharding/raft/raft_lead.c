@@ -2,17 +2,17 @@
  * read index and lease. Replication to the peers is in raft_peers.c. */
 #include "sharding/raft/raft_core.h"
 
-#define LIVE_ENTRIES 64u /* that a member may still lack when it gets a vote */
+#define LIVE_ENTRIES 64u /* most entries still unsent to a learner when it is promoted */
 
-/* ---- becoming, and time ---- */
-/* Multiples of the interval, so that all groups of a node beat together and share their frames. */
+/* ---- becoming leader, and timeouts ---- */
+/* Aligns heartbeats to multiples of the interval, so that all groups of a node share frames. */
 static uint64_t next_beat(const struct sh_raft *raft)
 {
 	uint64_t every = raft->settings.heartbeat_ms;
 	return (raft->now / every + 1) * every;
 }
 
-/* The newest `count` entries, which the log has already. */
+/* Tells the replica to write the last `count` entries, which are already in the core's log. */
 static void append_own(struct sh_raft *raft, uint32_t count, enum sh_entry_source source)
 {
 	struct sh_out *out = sh_core_emit(raft, SH_OUT_APPEND);
@@ -23,8 +23,8 @@ static void append_own(struct sh_raft *raft, uint32_t count, enum sh_entry_sourc
 	out->append.source = source;
 }
 
-/* Leads its term. The first entry is its own, since only entries of the own term are committed by
- * counting, and all before with them [D 3.6.2, 6.4]. */
+/* Becomes leader, and appends a no-op entry. Only entries of the current term are committed by
+ * counting replicas, so the no-op is needed to commit all earlier entries [D 3.6.2, 6.4]. */
 void sh_core_lead(struct sh_raft *raft)
 {
 	raft->role = SH_LEADER;
@@ -42,7 +42,7 @@ void sh_core_lead(struct sh_raft *raft)
 	sh_core_offer_all(raft);
 }
 
-/* Check-quorum: a leader that hears no majority steps down [D 6.2]. */
+/* Check-quorum: a leader steps down unless a majority of voters has responded recently [D 6.2]. */
 static bool quorum_is_heard(const struct sh_raft *raft)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -77,7 +77,7 @@ void sh_core_lead_tick(struct sh_raft *raft)
 }
 
 /* ---- commit ---- */
-/* The value that a majority of voters has reached, of one per member. */
+/* Given one value for each member, returns the highest that a majority of voters has reached. */
 static uint64_t quorum_value(const struct sh_raft *raft, const uint64_t *of)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -96,8 +96,8 @@ static uint64_t quorum_value(const struct sh_raft *raft, const uint64_t *of)
 	return count == 0 ? 0 : value[count / 2];
 }
 
-/* A removed member gets no entries any more, and would follow this leader until an election timeout
- * is over. So it is told. */
+/* Tells a member that its removal was just committed. It gets no more entries, and would otherwise
+ * follow this leader until its election timeout. */
 static void tell_removed_member(struct sh_raft *raft, uint64_t committed_before)
 {
 	const struct sh_raft_set *set = sh_raft_members(raft);
@@ -114,9 +114,9 @@ static void tell_removed_member(struct sh_raft *raft, uint64_t committed_before)
 	}
 }
 
-/* Only entries of the own term are committed by counting, all before them with them [D 3.6.2]. A
- * leader that is no voter any more does not count itself and leads until that is committed
- * [D 4.2.2]. */
+/* Only entries of the current term are committed by counting replicas; earlier entries are
+ * committed with them [D 3.6.2]. A leader that is no longer a voter does not count itself, and
+ * steps down once that membership change is committed [D 4.2.2]. */
 void sh_core_advance(struct sh_raft *raft)
 {
 	uint64_t held[SH_MEMBERS_MAX] = {0};
@@ -138,7 +138,7 @@ void sh_core_advance(struct sh_raft *raft)
 	}
 	bool removed = sh_members_find(&set->members, raft->settings.node) < 0;
 	uint64_t at = set->index;
-	/* The others learn of the commit before this node stops sending. */
+	/* Send a last heartbeat, so that the others learn of the commit before the step-down. */
 	sh_core_start_round(raft);
 	sh_core_follow(raft, raft->term, 0, 0);
 	if (removed) {
@@ -173,8 +173,8 @@ rt_err sh_raft_propose(struct sh_raft *raft, uint32_t count, uint64_t *out_first
 	return RT_OK;
 }
 
-/* The peer answers, was sent all but the newest entries, and gets those as they come, not from the
- * log. */
+/* Returns true if the peer is responding, has been sent all but the newest entries, and gets new
+ * entries from memory instead of from disk. */
 static bool is_live(const struct sh_raft *raft, const struct sh_raft_peer *peer)
 {
 	return peer->state == SH_PEER_PIPELINE && !peer->held &&
@@ -182,8 +182,8 @@ static bool is_live(const struct sh_raft *raft, const struct sh_raft_peer *peer)
 	       peer->match + raft->settings.window >= raft->last;
 }
 
-/* A voter that has part of the log still to come would make every commit wait for it once another
- * one goes [D 4.2.1], and one that does not answer, for ever. */
+/* Returns true if every new voter has caught up. Once another voter fails, a lagging voter would
+ * delay every commit [D 4.2.1], and an unresponsive voter would block commits forever. */
 static bool is_caught_up(struct sh_raft *raft, const struct sh_members *members)
 {
 	for (int i = 0; i < members->count; i++) {
@@ -199,8 +199,8 @@ static bool is_caught_up(struct sh_raft *raft, const struct sh_members *members)
 	return true;
 }
 
-/* One change at a time, the one before committed [D 4.1], and an entry of the own term too (Ongaro
- * 2015): else two sets could be in use whose majorities do not meet. */
+/* The previous membership change must be committed [D 4.1], and so must an entry of the current
+ * term (Ongaro 2015). Otherwise two memberships with disjoint majorities could be in use. */
 rt_err sh_raft_propose_members(
 	struct sh_raft *raft, const struct sh_members *members, uint64_t *out_index)
 {
@@ -232,8 +232,8 @@ rt_err sh_raft_propose_members(
 	return RT_OK;
 }
 
-/* Leadership transfer [D 3.10]. Its votes pass by the protection of the leader, so the lease ends
- * for the rest of the term: TIMEOUT_NOW may arrive after the attempt was given up [D 6.4.1]. */
+/* Voters grant transfer votes even while they have a leader [D 3.10]. So the read lease ends for
+ * the rest of the term: TIMEOUT_NOW may arrive after the transfer was abandoned [D 6.4.1]. */
 rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node)
 {
 	if (raft->role != SH_LEADER) {
@@ -278,8 +278,8 @@ rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *re
 	return quorum_value(raft, rounds) >= read->round ? RT_OK : RT_E_AGAIN;
 }
 
-/* Voters refuse other candidates for an election timeout after a leader's message. Half of it
- * leaves room for clocks that run at different speeds [D 6.4.1]. */
+/* Voters refuse other candidates for one election timeout after a leader's message. The lease lasts
+ * half as long, to allow for clock drift [D 6.4.1]. */
 bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now)
 {
 	if (raft->role != SH_LEADER || raft->commit < raft->lead.noop || raft->lead.lease_ended) {

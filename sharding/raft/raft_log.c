@@ -45,7 +45,7 @@ rt_err sh_core_log_init(struct sh_raft *raft, const struct sh_raft_restore *rest
 	return RT_OK;
 }
 
-/* An empty log above a floor. */
+/* Empties the log, and sets its floor with the term and membership in force there. */
 void sh_core_log_reset(
 	struct sh_raft *raft, uint64_t floor, uint64_t term, const struct sh_raft_set *set)
 {
@@ -89,7 +89,7 @@ uint64_t sh_raft_term_start(const struct sh_raft *raft, uint64_t index)
 	return first == 0 ? UINT64_MAX : first;
 }
 
-/* First index above the floor of the term that index has. */
+/* Returns the first index above the floor that has the same term as `index`. */
 uint64_t sh_core_run_first(const struct sh_raft *raft, uint64_t index)
 {
 	uint64_t first = run_at(raft, index)->first;
@@ -110,7 +110,7 @@ const struct sh_raft_set *sh_raft_members_at(const struct sh_raft *raft, uint64_
 	return set;
 }
 
-/* A set is in force from the moment its entry is in the log [D 4.1]. */
+/* A membership takes effect as soon as its entry is in the log, before the commit [D 4.1]. */
 void sh_core_log_push(
 	struct sh_raft *raft, uint32_t count, uint64_t term, const struct sh_members *members)
 {
@@ -127,8 +127,8 @@ void sh_core_log_push(
 	}
 }
 
-/* Removes from..last. The newest set that stays is in force again; there is one, at the floor
- * [D 4.1]. */
+/* Removes the entries from..last. The newest remaining membership takes effect again [D 4.1]; the
+ * one at the floor always remains. */
 void sh_core_log_truncate(struct sh_raft *raft, uint64_t from)
 {
 	RT_ASSERT(from > raft->commit && from > raft->floor && from <= raft->last);
@@ -152,7 +152,7 @@ void sh_core_emit_members(struct sh_raft *raft, const struct sh_raft_set *set, b
 	out->members.committed = committed;
 }
 
-/* Entries up to index are committed: for good, in every later leader's log [D 3.6.3]. */
+/* Advances the commit index. Every later leader's log will have these entries [D 3.6.3]. */
 void sh_core_commit(struct sh_raft *raft, uint64_t index)
 {
 	if (index <= raft->commit) {
@@ -169,7 +169,7 @@ void sh_core_commit(struct sh_raft *raft, uint64_t index)
 	}
 }
 
-/* A peer is being sent the log up to the floor or beyond: the floor must not move away from it. */
+/* Returns true if a responding peer is getting an install. The floor must not move meanwhile. */
 static bool installs_in_progress(const struct sh_raft *raft)
 {
 	for (int i = 0; raft->role == SH_LEADER && i < sh_raft_members(raft)->members.count; i++) {

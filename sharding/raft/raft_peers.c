@@ -25,8 +25,8 @@ struct sh_raft_peer *sh_core_peer(struct sh_raft *raft, uint64_t node)
 }
 
 /* ---- the window of appends in flight ----
- * Messages are counted in groups, each with the last index that it holds: an acknowledgement frees
- * all groups at or below it, so that lost ones cost nothing for good. */
+ * Appends are counted in batches, each with its last log index. An acknowledgement frees all
+ * batches up to its index, so a lost acknowledgement never shrinks the window permanently. */
 static void window_clear(struct sh_raft_peer *peer)
 {
 	peer->group_count = 0;
@@ -71,7 +71,7 @@ static void probe_from(struct sh_raft_peer *peer, uint64_t next)
 	window_clear(peer);
 }
 
-/* Below the floor terms are not known here any more: the shard itself is sent [D 5]. */
+/* Starts an install, because the peer needs entries that are below the floor [D 5]. */
 static void send_install(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	peer->state = SH_PEER_INSTALL;
@@ -97,8 +97,8 @@ static struct sh_raft_message *send_append(
 	return append;
 }
 
-/* A peer that listens (sh_raft_set_listens) hears of commits at once, not with the next heartbeat. If
- * entries are on their way to it, those say it. */
+/* Sends the commit index at once, instead of with the next heartbeat, to a peer that asked for that
+ * (sh_raft_set_listens). Does nothing if an append is about to carry it anyway. */
 static void peer_notify(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	if (peer->listens && peer->state == SH_PEER_PIPELINE && !peer->offered &&
@@ -114,8 +114,8 @@ void sh_core_peers_notify(struct sh_raft *raft)
 	}
 }
 
-/* AppendEntries [D 3.5], pipelined [D 10.2.1]: one entry while it is not known where the logs meet,
- * as much as the window takes afterwards. */
+/* Sends AppendEntries [D 3.5], pipelined [D 10.2.1]: one entry at a time while probing for the
+ * point where the logs match, and then as many as the window allows. */
 static void peer_offer(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	if (sh_core_is_self(raft, peer) || peer->offered || peer->held ||
@@ -144,8 +144,8 @@ void sh_core_offer_all(struct sh_raft *raft)
 	}
 }
 
-/* A heartbeat waits for no disk, on either side. It names the entry before the next one, so that a
- * peer that lost an append says so [D 3.5]. */
+/* A heartbeat waits for no disk on either side. Its index is that of the last entry sent, so that a
+ * peer that missed an append rejects the heartbeat [D 3.5]. */
 static void peer_heartbeat(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	uint64_t before = peer->next - 1;
@@ -170,7 +170,7 @@ rt_err sh_raft_sent(struct sh_raft *raft, uint64_t node, uint32_t count)
 {
 	struct sh_raft_peer *peer = raft->role == SH_LEADER ? sh_core_peer(raft, node) : NULL;
 	if (peer == NULL || !peer->offered) {
-		return RT_OK; /* this node does not lead any more, or the other is no member */
+		return RT_OK; /* this node no longer leads, or the peer is no longer a member */
 	}
 	if (count > raft->last + 1 - peer->next) {
 		return RT_E_INVAL;
@@ -217,9 +217,9 @@ void sh_core_peers_reset(struct sh_raft *raft)
 	}
 }
 
-/* What is known of a peer stays. A new member starts at the end of the log, and with the newest
- * round: answers from an earlier membership in this term, when it may have had another log, carry
- * an older round and do not count. */
+/* Existing peers keep their progress. A new member starts at the end of the log and at the newest
+ * round. So its responses from an earlier membership in this term, when it may have had another
+ * log, carry an older round and are ignored. */
 void sh_core_peers_sync(struct sh_raft *raft)
 {
 	struct sh_raft_peer old[SH_MEMBERS_MAX];
@@ -239,7 +239,7 @@ void sh_core_peers_sync(struct sh_raft *raft)
 	}
 }
 
-/* Starts over with a peer that has lost data. Its earlier responses carry an older round. */
+/* Resets the progress of a peer that lost data. A new round invalidates its earlier responses. */
 static void peer_forget(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	raft->round++;
@@ -260,11 +260,10 @@ bool sh_raft_needs_fence(const struct sh_raft *raft)
 	return false;
 }
 
-/* What was lost on the way is sent again. */
 static void peer_retry(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	if (peer->state == SH_PEER_INSTALL) {
-		/* Not with every heartbeat: an install takes a while. */
+		/* An install is slow, so repeat the request only once per election timeout. */
 		if (raft->now - peer->install_at >= raft->settings.election_ms) {
 			send_install(raft, peer);
 		}
@@ -294,8 +293,8 @@ void sh_core_try_transfer(struct sh_raft *raft, const struct sh_raft_peer *peer)
 	}
 }
 
-/* The logs differ at or before m->index. A rejection that is older than what the peer said since
- * changes nothing [D 3.5]. */
+/* Handles a rejection: the logs differ at or before m->index. A rejection that a later response has
+ * superseded is ignored [D 3.5]. */
 static void on_reject(
 	struct sh_raft *raft, struct sh_raft_peer *peer, const struct sh_raft_message *m)
 {
@@ -330,7 +329,8 @@ static void on_match(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t i
 	}
 }
 
-/* The fence is the next entry, which the peer cannot have acknowledged before its loss. */
+/* Handles a peer with amnesia. Its fence is the next entry, which it cannot have acknowledged
+ * yet. */
 static void on_amnesia(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t nonce)
 {
 	if (peer->nonce != nonce || peer->fence == 0) {
@@ -340,7 +340,8 @@ static void on_amnesia(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t
 	}
 }
 
-/* A rejection from a newer round than all acknowledgements cannot be a late one. */
+/* Returns true if the peer rejects entries that it had acknowledged. The newer round proves that
+ * the rejection is not merely late. */
 static bool has_lost_entries(const struct sh_raft_peer *peer, const struct sh_raft_message *m)
 {
 	return (m->flags & SH_FLAG_REJECT) != 0 && m->round > peer->round &&
@@ -367,7 +368,8 @@ rt_err sh_core_on_append_result(struct sh_raft *raft, const struct sh_raft_messa
 		peer_forget(raft, peer);
 	}
 	if (m->round < peer->round) {
-		return RT_OK; /* a later answer came before it, or it is from an earlier membership */
+		/* a later response overtook it, or it is from an earlier membership */
+		return RT_OK;
 	}
 	peer->fence = 0;
 	peer->heard_at = raft->now;

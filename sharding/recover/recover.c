@@ -29,8 +29,8 @@ struct group {
 	struct ps_store *store;
 	uint32_t number;
 	uint64_t last, term;
-	bool whole; /* as far as is known here: this node is a voter, and not being refilled */
-	bool alone; /* and the only one */
+	bool whole; /* by its own log, this node is a voter and is not being refilled */
+	bool alone; /* `whole`, and this node is the only voter */
 	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
 	uint8_t record[SH_CONTROL_BYTES];
 	struct rt_bytes mark; /* malloc'd */
@@ -38,22 +38,22 @@ struct group {
 
 struct recovery {
 	struct ps_store *store;
-	bool is_restored;    /* it lacks nothing, even if a log is empty */
-	struct sh_self self; /* as it will be */
+	bool is_restored;    /* from a backup, so nothing is missing, even if a log is empty */
+	struct sh_self self; /* the node's identity in the new cluster */
 	struct group *groups;
 	struct ps_log_row *rows;
 	struct ps_meta_row *meta;
 	uint32_t group_count, row_count, meta_count;
-	uint64_t *last; /* of each shard's log as it is kept */
+	uint64_t *last; /* for each shard, the last offset that is kept */
 	struct sh_positions positions;
 	struct sh_runs_recovery runs;
-	struct rt_byte_list appended; /* the records of `runs` */
+	struct rt_byte_list appended; /* owns the records encoded from runs.rows */
 	struct rt_bytes settings;
-	const struct sh_restored *restored; /* or NULL */
+	const struct sh_restored *restored; /* NULL unless a backup is being restored */
 	struct sh_meta_log kept;            /* the meta group's new log */
 };
 
-/* ---- what is there ---- */
+/* ---- inspecting the old state ---- */
 
 static uint64_t recover_first(void *arg)
 {
@@ -87,9 +87,10 @@ static rt_err recover_look(struct group *group, uint64_t node, struct rt_errinfo
 	struct sh_replica *replica;
 	RT_TRY(sh_replica_open(&options, &replica, info));
 	const struct sh_raft *raft = sh_replica_raft(replica);
-	group->last = raft->last; /* 0: removed, never there, or a copy that was not finished */
+	group->last = raft->last; /* 0 if removed, never stored here, or only partly installed */
 	group->term = raft->term + 1;
-	/* An old copy that no leader has reached yet is as complete as it was when it was made. */
+	/* An old copy of the data that no leader has contacted yet has amnesia, but is still
+	 * complete. */
 	const bool is_filled = sh_raft_has_amnesia(raft) || sh_raft_is_whole(raft);
 	group->whole = raft->last > 0 && is_filled &&
 		       sh_members_votes(&sh_raft_members(raft)->members, node);
@@ -145,8 +146,8 @@ static bool recover_find_upgrade(void *arg, uint64_t offset, struct rt_bytes byt
 	return true;
 }
 
-/* The new cluster gets this build's feature level, so the data must not be of a higher one. A
- * restored store has the level in the meta group's log; a node without that log has it in its table. */
+/* Checks that this build supports the data's feature level, since the new cluster gets the build's
+ * level. The level is in the meta group's log or, without that log, in the cluster table. */
 static rt_err recover_check_features(struct recovery *recovery, struct rt_errinfo *info)
 {
 	char mismatch[SH_MISMATCH_BYTES] = "";
@@ -159,7 +160,7 @@ static rt_err recover_check_features(struct recovery *recovery, struct rt_errinf
 	return mismatch[0] == '\0' ? RT_OK : rt_errinfo_set(info, RT_E_VERSION, "%s", mismatch);
 }
 
-/* A sole voter lacks nothing. */
+/* Lists the partly lost transactions. There are none if this node was every shard's only voter. */
 static rt_err recover_find_torn(
 	const struct recovery *recovery, struct sh_torn *out, struct rt_errinfo *info)
 {
@@ -170,7 +171,7 @@ static rt_err recover_find_torn(
 	return may_lag ? sh_torn_find(recovery->store, recovery->last, out, info) : RT_OK;
 }
 
-/* ---- what is to be ---- */
+/* ---- writing the new state ---- */
 
 static void recover_put_meta(struct recovery *recovery, struct rt_bytes key, struct rt_bytes value)
 {
@@ -182,8 +183,8 @@ static void recover_put_row(struct recovery *recovery, const struct ps_log_row *
 	recovery->rows[recovery->row_count++] = *row;
 }
 
-/* Empties the log. The meta group's log keeps what stored_state.h says; its nodes and placements are
- * no longer true. */
+/* Empties the log. The meta group's new log gets only the entities that stored_state.h lists as
+ * kept, because the old nodes and placements no longer apply. */
 static void recover_begin_anew(struct recovery *recovery, struct group *group)
 {
 	recover_put_row(recovery,
@@ -198,7 +199,7 @@ static void recover_begin_anew(struct recovery *recovery, struct group *group)
 	}
 }
 
-/* These records follow the floor. The first leader commits them. */
+/* Appends the repaired rows of runs after the new Raft floor. The first leader commits them. */
 static void recover_put_runs(struct recovery *recovery, const struct group *group)
 {
 	const struct rt_byte_list *rows = &recovery->runs.rows[group->number];
@@ -219,8 +220,8 @@ static void recover_put_runs(struct recovery *recovery, const struct group *grou
 	}
 }
 
-/* Appends an entry that makes this node the only member, and is committed: the floor. An empty log
- * stays empty, as if it were new. */
+/* Appends a committed membership entry that makes this node the only member, and moves the Raft
+ * floor to that entry. An empty log stays empty, as if it were new. */
 static rt_err recover_take_over(struct recovery *recovery, struct group *group, bool anew)
 {
 	struct sh_mark mark = {.base.members = {.node = {1}, .count = 1, .voters = 1}};
@@ -249,7 +250,8 @@ static rt_err recover_take_over(struct recovery *recovery, struct group *group, 
 	return err;
 }
 
-/* A later backup may be of a newer version, whose events this one cannot read. */
+/* Returns the log to take the tokens and the audit log from: the later backup's, unless it is
+ * unreadable or of a newer version, or else the store's own. */
 static struct sh_meta_source recover_access_source(const struct recovery *recovery)
 {
 	char mismatch[SH_MISMATCH_BYTES] = "";
@@ -272,7 +274,8 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 {
 	uint32_t shards = recovery->group_count - 1;
 	struct sh_positions *positions = &recovery->positions;
-	/* The other half is for the commands that come before the repeats. */
+	/* Use half the deduplication window; the rest is for new commands ahead of the resent
+	 * ones. */
 	*positions = (struct sh_positions){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
 	for (uint32_t i = 0; !recovery->is_restored && i < shards; i++) {
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;

@@ -7,11 +7,11 @@
  * group, and makes it node 1 of a new cluster. The new cluster refuses nodes with data of the old
  * cluster, so a node that returns after all cannot cause a conflict; it must join with an empty
  * directory. The workers' declarations are kept. If the node has the meta group's log, then tokens,
- * the audit trail, the tables (recover_tables.h) and the positions of process managers
+ * the audit log, the tables (recover_tables.h) and the positions of process managers
  * (recover_positions.h) are kept too.
  *
- * Commands that other nodes acknowledged, but that had not reached this node, are lost. Those
- * that runs have sent are sent again (recover_runs.h).
+ * Commands that other nodes acknowledged, but that had not reached this node, are lost. Lost
+ * commands that came from runs are sent again (recover_runs.h).
  *
  * Threads: no other thread or process may use the store.
  * Source:  etcd's --force-new-cluster.
@@ -31,7 +31,7 @@ struct sh_recovered {
 	/* Malloc'd list of the shards of which this node has no complete replica. */
 	uint32_t *missing;
 	uint32_t missing_count;
-	struct sh_torn torn; /* the caller clears its buffer */
+	struct sh_torn torn; /* partly lost transactions; the caller clears torn.listed */
 	struct sh_recovered_runs runs;
 };
 
@@ -44,11 +44,11 @@ struct ps_pid_table;
 struct sh_restored {
 	bool (*is_erased)(void *arg, struct rt_bytes pid); /* see recover_runs.h */
 	void *arg;
-	const struct rt_byte_list *rows; /* for each shard, the `timers` of records to append */
-	/* The meta group's log of a later backup, for the tokens, the audit trail and the receipts. Its
-	 * `read` is NULL if there is none. */
+	const struct rt_byte_list *rows; /* for each shard, timer rows to append to its log */
+	/* The meta group's log in a later backup, from which the tokens, the audit log and the
+	 * erasure receipts are taken. later.read is NULL if there is no such backup. */
 	struct sh_meta_source later;
-	const struct ps_pid_table *untold; /* see recover_tables.h */
+	const struct ps_pid_table *untold; /* see sh_tables_records (recover_tables.h) */
 };
 /* Like sh_recover with accept_missing, for a restored backup. */
 RT_NODISCARD rt_err sh_recover_restored(struct ps_store *store, const struct sh_restored *restored,

@@ -1,5 +1,4 @@
-/* recover_access.c - copies the events of the entities that are kept whole into the meta group's new
- * log. */
+/* recover_access.c - copies the events of the preserved entities into the meta group's new log. */
 #include "sharding/recover/recover_access.h"
 
 #include "actors/access/access.h"
@@ -11,17 +10,19 @@
 
 struct kept_entity {
 	struct rt_bytes pid;
-	uint64_t seq; /* of the last event that was kept */
+	uint64_t seq; /* sequence number of the last event that was kept */
 	uint64_t
-		carry; /* the offset of its last carry. A backup may have only some of the records before */
+		/* Offset of the entity's last carry: a record whose events alone give the whole
+		 * state. A backup may have only some of the records before it. */
+		carry;
 };
 
 struct keeping {
-	struct sh_meta_log *log; /* NULL: the trail is measured */
-	uint64_t trail_bytes;    /* that are still to come */
+	struct sh_meta_log *log; /* NULL in the first pass, which only measures */
+	uint64_t trail_bytes;    /* bytes of the audit log that are still to be visited */
 	uint64_t trail_bytes_max;
 	struct ps_pid_table entities;
-	struct ps_sweep_range *ranges; /* of all sweeps */
+	struct ps_sweep_range *ranges; /* the offset ranges of all sweeps */
 	size_t range_count, range_cap;
 };
 
@@ -50,7 +51,7 @@ static void recover_access_note_range(
 	}
 }
 
-/* A backup has the records that were copied before their sweep. */
+/* Returns true if a sweep removed this record. A backup made before the sweep still has it. */
 static bool recover_access_is_swept(
 	const struct keeping *keeping, uint64_t offset, const struct ps_record *record)
 {

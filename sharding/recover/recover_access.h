@@ -1,10 +1,10 @@
 /*
- * recover_access.h - carries the tokens, the audit trail and the erasures over into a recovered cluster.
+ * recover_access.h - copies the tokens, the audit log and the erasures into a recovered cluster.
  *
  * They are entities in the meta group's log, which a recovery starts afresh. Services must not need
  * new tokens on top of an outage, and a recovery must not be a way to erase who did what.
  *
- * Limits: only the newest SH_TRAIL_KEPT_BYTES of the audit trail are kept, renumbered from 1.
+ * Limits: only the newest SH_TRAIL_KEPT_BYTES of the audit log are kept, renumbered from 1.
  */
 #ifndef SHARDING_RECOVER_RECOVER_ACCESS_H
 #define SHARDING_RECOVER_RECOVER_ACCESS_H
@@ -20,8 +20,8 @@ struct sh_meta_source {
 };
 struct sh_meta_source sh_meta_source_of(struct ps_store *store);
 
-/* Appends their records to the meta group's new log. Of the audit trail it takes only the newest
- * trail_bytes, and no entry that a sweep has removed. */
+/* Appends the records of the tokens, the audit log and the erasures to the meta group's new log.
+ * Takes only the newest trail_bytes of the audit log, and no entry that a sweep has removed. */
 RT_NODISCARD rt_err sh_access_records(struct sh_meta_source source, uint64_t trail_bytes,
 	struct sh_meta_log *log, struct rt_errinfo *info);
 

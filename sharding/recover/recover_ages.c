@@ -7,7 +7,7 @@
 #include "persistence/sweep/sweep.h"
 
 struct ages_window {
-	uint64_t time_ms, damaged; /* of its last command; the offset of a damaged record, or 0 */
+	uint64_t time_ms, damaged; /* time of the last command; offset of a damaged record, or 0 */
 };
 
 static bool ages_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -23,7 +23,7 @@ static bool ages_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return window->damaged == 0;
 }
 
-/* The windows grow, because a sweep may have left a long gap. */
+/* Searches backwards in windows of doubling size, because a sweep may have left a long gap. */
 rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_ms,
 	struct rt_errinfo *info)
 {
@@ -86,7 +86,7 @@ rt_err sh_ages_last_sweep(
 	return RT_OK;
 }
 
-/* *offset: in, the end of the log; out, the last record that is not younger than time_ms. */
+/* Lowers *offset from the end of the log to the last record that is not newer than time_ms. */
 static rt_err ages_find(struct ps_store *store, uint32_t shard, uint64_t time_ms, uint64_t *offset,
 	struct rt_errinfo *info)
 {

@@ -23,16 +23,16 @@
 #define REACHED  "Reached"
 #define SKIPPED  "Skipped"
 #define PARTED   "Parted"
-#define SKEW_MS  1000u /* between the clocks of two leaders */
+#define SKEW_MS  1000u /* assumed clock skew between two leaders */
 
-/* One pass over the log. */
+/* The state of one pass over the meta group's log. */
 struct reading {
 	struct sh_positions *positions;
-	uint64_t doubt_ms;  /* the second pass takes the places before it; 0: this is the first */
-	uint64_t newest_ms; /* of the last record */
+	uint64_t doubt_ms;  /* the rewind time: pass 2 reads earlier positions; 0 in pass 1 */
+	uint64_t newest_ms; /* time of the last progress record */
 };
 
-/* ---- what the log says ---- */
+/* ---- reading the old log ---- */
 static struct sh_manager_position *positions_find(
 	struct sh_positions *positions, struct rt_bytes pid)
 {
@@ -71,7 +71,8 @@ static void take_fork_point(struct sh_manager_position *position, struct rt_byte
 	}
 }
 
-/* A process manager with runs may have no entity, and even no rows, yet its commands may survive. */
+/* Adds the registered process managers. A manager that uses runs may have no progress entity and no
+ * rows, although its commands survive. */
 static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_positions *positions = arg;
@@ -99,7 +100,7 @@ static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes 
 	return true;
 }
 
-/* Keeps the last row of each shard. Rows of an earlier history do not count. */
+/* Keeps each shard's last row of finished events. Ignores rows from before an earlier recovery. */
 static bool positions_take_finished(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_positions *positions = arg;
@@ -172,8 +173,9 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	bool first_pass = reading->doubt_ms == 0;
 	struct sh_manager_position *position = positions_find(reading->positions, record.pid);
 	const bool is_carry = record.boundary == PS_BOUNDARY_BEGINS;
-	/* A recovery writes several events at once. A carry repeats the earlier events, which go only once
-	 * they are days old. */
+	/* Pass 2 skips records from the rewind time on, except those of a recovery, which have
+	 * several events. A carry record repeats earlier events, which are removed only when days
+	 * old, so it is skipped too if an earlier record was read. */
 	if (!first_pass && record.time_ms >= reading->doubt_ms &&
 		(record.event_count == 1 || (is_carry && position->has_earlier))) {
 		return true;
@@ -198,7 +200,7 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	return true;
 }
 
-/* ---- where to go on ---- */
+/* ---- computing the new positions ---- */
 /* Clamps the positions to the ends of the logs, since new events will reuse the offsets of lost
  * ones. Lowers *whole_ms to the end time of each log that has lost events. A log that starts empty
  * has lost its entities too, so no command is resent for its sake. */
@@ -233,8 +235,8 @@ static void positions_go_back(
 	}
 }
 
-/* A sweep may have removed the responses to the commands of all events before the positions that it
- * saw. A repeat would then be decided again, and be refused or take effect twice. */
+/* Moves the rewind time to after the last sweep. The sweep may have removed the stored responses to
+ * the commands for earlier events, so a resent command would be refused or take effect twice. */
 static rt_err positions_stay_after_sweeps(
 	struct ps_store *store, struct reading *reading, uint64_t whole_ms, struct rt_errinfo *info)
 {
@@ -366,7 +368,7 @@ bool sh_positions_have_lost(const struct sh_positions *positions, uint32_t shard
 	       offset > positions->last[shard];
 }
 
-/* ---- the new record ---- */
+/* ---- writing the new records ---- */
 
 static struct rt_bytes pack_reached(
 	const struct sh_positions *positions, const struct sh_manager_position *position)
@@ -386,7 +388,8 @@ static struct rt_bytes pack_reached(
 	return packed;
 }
 
-/* A skip of a lost event is dropped, because another event will get its offset. */
+/* Returns true if the skipped event is still ahead, and not lost: a new event would get its
+ * offset. */
 static bool is_still_to_skip(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct rt_bytes payload)
 {
@@ -405,7 +408,8 @@ static struct ps_event_out positions_event(const char *manifest, struct rt_bytes
 		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
 }
 
-/* Makes the rows part of the new history, in which other events get the offsets past each log's end. */
+/* Rewrites the rows of finished events for the new log. Clamps each row to the end of its shard's
+ * log, because new events will reuse the later offsets. */
 static void positions_record_finished(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct sh_meta_log *log)
 {

@@ -33,15 +33,15 @@
 struct sh_manager_position {
 	struct rt_bytes pid;
 	uint32_t key;      /* see ac_process_key */
-	uint64_t *offsets; /* of each shard */
-	uint64_t *sure;    /* likewise, before the time of doubt */
+	uint64_t *offsets; /* the position: one offset for each shard */
+	uint64_t *sure;    /* the position as it was before the rewind time */
 	struct rt_byte_list skips;
 	Troupe__Consumer__Finished **finished; /* by shard; NULL where there is no row */
 	Troupe__Process__Parted **forks;
 	uint32_t fork_count, fork_cap;
-	bool has_earlier;  /* `sure` has taken one of its records */
-	bool is_fresh;     /* it is registered, and has only ever had runs */
-	bool has_progress; /* it has a checkpoint in its entity or in a shard */
+	bool has_earlier;  /* a record has already been applied to `sure` */
+	bool is_fresh;     /* the manager is registered, and has only ever used runs */
+	bool has_progress; /* the manager has a checkpoint in its entity or in a shard */
 };
 
 struct sh_positions {
@@ -63,16 +63,16 @@ void sh_positions_done(struct sh_positions *positions);
 /* Returns the process manager with this key, or NULL. */
 struct sh_manager_position *sh_positions_of_key(const struct sh_positions *positions, uint32_t key);
 struct rt_bytes sh_positions_name(const struct sh_manager_position *position);
-/* Raises a position to what a shard's rows say, and adds the process manager if it is not known. */
+/* Raises the process manager's position in the shard, and adds the manager if it is unknown. */
 void sh_positions_raise(
 	struct sh_positions *positions, const char *name, uint32_t shard, uint64_t offset);
-/* Gives a known process manager at least this many fork points, before all offsets. */
+/* Adds fork points (Parted) at offset 0 until a known process manager has `count` of them. */
 void sh_positions_assume_forks(struct sh_positions *positions, uint32_t key, uint32_t count);
 uint32_t sh_positions_forks_before(
 	const struct sh_manager_position *position, uint32_t shard, uint64_t offset);
 /* Returns the offset at which the previous recovery forked the shard's log, or 0. */
 uint64_t sh_positions_last_fork(const struct sh_positions *positions, uint32_t shard);
-/* Returns true if the record lies past the end of a log that does not start empty. */
+/* Returns true if `offset` lies past the end of the shard's log, unless that log starts empty. */
 bool sh_positions_have_lost(const struct sh_positions *positions, uint32_t shard, uint64_t offset);
 
 /* Appends records to the meta group's new log. They hold the position of the process manager at

@@ -1,4 +1,4 @@
-/* recover_runs.c - compares the census of runs with the ends of the logs, and writes the changed rows. */
+/* recover_runs.c - repairs the rows of runs (run_census.h) that disagree with the logs. */
 #include "sharding/recover/recover_runs.h"
 
 #include "proto/pack.h"
@@ -18,18 +18,18 @@ struct repair {
 	struct repair_record {
 		struct pr_buffer rows;
 		uint32_t count;
-	} * records; /* for each shard, the one that is being built */
+	} * records; /* for each shard, the record that is being built */
 	struct rt_errinfo *info;
 };
 
-/* The last journal of a run, as it is read again. */
+/* A run's last stored head and operations, read back from the log. */
 struct journal {
 	struct sh_census_run *run;
 	struct ac_process_step trigger;
-	struct rt_bytes process, entity; /* both in `text` */
+	struct rt_bytes process, entity; /* both point into `text` */
 	char text[AC_PROCESS_NAME_MAX + PS_PID_MAX];
 	Troupe__Rows__Head *head;
-	Troupe__Rows__Op **ops; /* head->op_count of them; NULL where a row is gone */
+	Troupe__Rows__Op **ops; /* head->op_count operations; NULL where a row is missing */
 	enum ac_run_queue queue, stored;
 	uint64_t due_ms;
 	bool is_changed;
@@ -84,7 +84,8 @@ static void journal_put_row(struct repair *repair, const struct journal *journal
 	repair_put(repair, journal->trigger.shard, row, message);
 }
 
-/* The operations stay where they were: the last ones in the head, and the others in rows of their own. */
+/* Writes or clears the run's rows in their old layout: the last operations are in the head, and
+ * each earlier one has its own row. */
 static void journal_write(struct repair *repair, const struct journal *journal)
 {
 	const bool clears = journal->queue == AC_RUN_QUEUE_NONE;
@@ -111,7 +112,7 @@ static void journal_set_names(
 	(void)rt_bytes_put(rt_bytes_put(journal->text, process), entity);
 }
 
-/* Sets *out to the Head or the Op of the row with this ticket. */
+/* Sets *out to the Head or the Op in the row that the ticket (ps_ticket) identifies. */
 static rt_err journal_read_row(
 	struct repair *repair, struct journal *journal, uint64_t ticket, void **out)
 {
@@ -126,7 +127,7 @@ static rt_err journal_read_row(
 		has = ps_timers_next(&record.timers, &packed, &timer);
 	}
 	has = has && ac_stored_row_peek(&timer, &row) && ac_stored_row_unpack(&timer, &row);
-	RT_ASSERT(has); /* The census has read it. */
+	RT_ASSERT(has); /* The census has already decoded this row. */
 	*out = row.head != NULL ? (void *)row.head : row.own;
 	if (ticket == journal->run->head) {
 		journal_set_names(journal, row.name.process, row.entity);
@@ -139,7 +140,7 @@ static rt_err journal_read_row(
 	return RT_OK;
 }
 
-/* The last head of a run that was skipped or cleared may lack the operations of an earlier one. */
+/* Takes the operations from an earlier head. A skipped or cleared run's last head may lack them. */
 static rt_err journal_borrow_ops(struct repair *repair, struct journal *journal)
 {
 	Troupe__Rows__Head *head = journal->head, *earlier = NULL;
@@ -153,7 +154,7 @@ static rt_err journal_borrow_ops(struct repair *repair, struct journal *journal)
 	return RT_OK;
 }
 
-/* Returns RT_E_NOTFOUND if the journal is not whole. */
+/* Reads the run's head and operations. Returns RT_E_NOTFOUND if an operation is missing. */
 static rt_err journal_read(struct repair *repair, struct journal *journal, bool borrows)
 {
 	const struct sh_census_run *run = journal->run;
@@ -179,7 +180,7 @@ static rt_err journal_read(struct repair *repair, struct journal *journal, bool 
 	return RT_OK;
 }
 
-/* Makes the head of a run whose trigger is all that is left in its shard. */
+/* Creates a head for a run that has lost all its rows, from the event that triggered the run. */
 static rt_err journal_begin(struct repair *repair, struct journal *journal)
 {
 	const struct ac_process_step *trigger = &journal->trigger;
@@ -200,7 +201,8 @@ static rt_err journal_begin(struct repair *repair, struct journal *journal)
 		head->event = RT_MUST(strndup(rt_bytes_chars(event.manifest), event.manifest.size));
 		head->time_ms = record.time_ms;
 		head->history = journal->run->history;
-		head->redo = true; /* It must not overtake earlier runs that have no head either. */
+		/* The run must not overtake earlier runs that also lack a head. */
+		head->redo = true;
 		journal_set_names(journal,
 			sh_positions_name(
 				sh_positions_of_key(repair->census.positions, trigger->key)),
@@ -222,7 +224,7 @@ static void journal_done(struct journal *journal)
 	troupe__rows__head__free_unpacked(journal->head, NULL);
 }
 
-/* ---- one run ---- */
+/* ---- repairing one run ---- */
 
 static void journal_reopen(struct journal *journal)
 {
@@ -234,15 +236,15 @@ static void journal_reopen(struct journal *journal)
 	journal->is_changed = true;
 }
 
-/* The last outcomes of a finished run are in no row. Only `depends_on` has told of them, for all runs of
- * the shard together. */
+/* Returns true if the operation's command or awaited event may be lost. A finished run's last
+ * outcomes are in no row, so for those only `depends_on` is known, for the shard as a whole. */
 static bool journal_has_lost(
 	const struct repair *repair, const struct journal *journal, const Troupe__Rows__Op *op)
 {
 	const struct sh_positions *positions = repair->census.positions;
 	const uint64_t *lost_from = repair->census.shards[journal->trigger.shard].lost_from;
 	struct ac_op_targets targets;
-	if (!ac_op_lacks_outcome(op)) { /* A wait without an event has the position of its watch. */
+	if (!ac_op_lacks_outcome(op)) { /* A wait that got no event stores its watch's offset. */
 		return (ac_op_is_command(op) || op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_OK ||
 			       op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_DELETED) &&
 		       sh_positions_have_lost(positions, op->shard, op->offset);
@@ -262,7 +264,8 @@ static bool journal_has_lost(
 	return false;
 }
 
-/* A run that has ended needs its function again only for an outcome that was never recorded. */
+/* Flags the run's lost operations, and reopens the run if there are any. A run that had ended
+ * replays its function only if a lost operation's outcome was never recorded. */
 static void journal_mark_lost(struct repair *repair, struct journal *journal)
 {
 	Troupe__Rows__Head *head = journal->head;
@@ -285,7 +288,8 @@ static void journal_mark_lost(struct repair *repair, struct journal *journal)
 	}
 }
 
-/* New events will get the sequence numbers of lost ones, so the wait reads from its start again. */
+/* Restarts the waits that lost their event or watch, since new events reuse lost sequence
+ * numbers. */
 static void journal_rewind_waits(struct journal *journal)
 {
 	const struct sh_census_run *run = journal->run;
@@ -377,9 +381,10 @@ static rt_err repair_one_run(struct repair *repair, struct sh_census_run *run)
 	return err == RT_E_NOTFOUND ? RT_OK : err;
 }
 
-/* ---- commands whose entries are lost ---- */
+/* ---- surviving commands whose operations are lost ---- */
 
-/* Returns the process manager of the command with this id, or NULL if that or the trigger is lost. */
+/* Returns the process manager that sent this command, or NULL if it or the trigger event is
+ * lost. */
 static const struct sh_manager_position *repair_find_sender(
 	const struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
 {
@@ -393,7 +398,8 @@ static const struct sh_manager_position *repair_find_sender(
 	return ac_job_command_history(id) == forks % AC_JOB_HISTORIES ? position : NULL;
 }
 
-/* The commands of process managers without rows have their entries in "$journal". */
+/* Returns true if a run sent this command, but has lost the operation that records it. Process
+ * managers without run rows record their commands in "$journal" instead. */
 static bool repair_needs_entry(
 	struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
 {
@@ -457,7 +463,7 @@ static void repair_take_command(
 	run->history = ac_job_command_history(record->command_id);
 }
 
-/* Without the meta group's log, only the ids of commands tell how often the logs have forked. */
+/* Without the meta group's log, only command ids show how many recoveries have forked the logs. */
 static void repair_count_forks(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record)
 {
@@ -482,7 +488,8 @@ static rt_err repair_read_all(struct repair *repair, sh_census_visit_fn *visit)
 
 /* ---- all shards ---- */
 
-/* Leaves `needs_watch` set in the waits that have no watch. */
+/* Clears `needs_watch` in the wait that this watch belongs to, or deletes the watch if it has
+ * none. */
 static void repair_match_watch(struct repair *repair, const struct sh_census_watch *watch)
 {
 	const struct sh_census *census = &repair->census;
@@ -510,7 +517,8 @@ static void repair_match_watch(struct repair *repair, const struct sh_census_wat
 		NULL);
 }
 
-/* A position in process/NAME says that all earlier events are handled, which a checkpoint does not. */
+/* Lowers partition->finished to just before an unfinished run. Unlike a checkpoint, a position in
+ * process/NAME asserts that all earlier events are fully handled. */
 static void repair_note_unfinished(const struct repair *repair, const struct sh_census_run *run)
 {
 	const struct ac_process_step trigger = sh_census_trigger(run);

@@ -1,15 +1,15 @@
 /*
- * recover_runs.h - makes the rows of runs agree with what a recovery or a restore has kept of the other
- * shards. It only appends rows; actors/consumer/runs/redo.c acts on them.
+ * recover_runs.h - repairs the stored rows of runs, so that they agree with what a recovery or a
+ * restore kept of the other shards. It only appends rows; actors/consumer/runs/redo.c acts on them.
  *
- *   what the logs show                              what is written
- *   a command or an awaited event is lost           Op.lost, and the run is open again, even if it was cleared
- *   a command survives, but not its journal entry   Head.unjournaled, which the replay has to match
- *   a part of a transaction has lost an earlier one the run is held, since a repeat would double that part
- *   a wait has lost its watch                       the run wakes, and watches again
- *   a watch has lost its wait                       the watch is cleared
- *   a journal may hold values that were erased      the run is held, or cleared if it has ended
- *     after the restore point
+ *   what the logs show                         what is written
+ *   a command or an awaited event is lost      Op.lost; the run is reopened, even if cleared
+ *   a command survives, but its Op is lost     Head.unjournaled, which the replay must match
+ *   a transaction has lost an earlier part     the run is held: a retry would repeat later parts
+ *   a wait has lost its watch                  the run wakes, and sets the watch again
+ *   a watch has lost its wait                  the watch is cleared
+ *   a run's operations may hold values that    the run is held, or cleared if it has ended
+ *     were erased after the restore point
  *
  * A restore is causally consistent, so only the last three can happen there.
  */
@@ -19,7 +19,7 @@
 #include "runtime/base/array.h"
 #include "sharding/recover/recover_positions.h"
 
-struct sh_recovered_runs { /* numbers of runs */
+struct sh_recovered_runs { /* how many runs were repaired in each way */
 	uint64_t reopened, unjournaled, held;
 };
 
@@ -28,11 +28,11 @@ struct sh_runs_recovery {
 	struct ps_store *store;
 	struct sh_positions
 		*positions; /* gets the checkpoints, and every process manager with rows */
-	/* Returns true if a restore erases the entity's events although its point is older. May be NULL. */
+	/* Returns true if the entity was erased after the restore point. May be NULL. */
 	bool (*is_erased)(void *arg, struct rt_bytes pid);
 	void *arg;
 
-	/* For each shard, the `timers` of the records of AC_RUNS_PID that are to be appended. */
+	/* Out: for each shard, the `timers` field of each AC_RUNS_PID record to append. */
 	struct rt_byte_list *rows;
 	uint32_t record_count;
 	struct sh_recovered_runs counts;

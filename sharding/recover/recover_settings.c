@@ -1,4 +1,4 @@
-/* recover_settings.c - replays the entity cluster/cluster for its settings. */
+/* recover_settings.c - replays the entity cluster/cluster to find the cluster's settings. */
 #include "sharding/recover/recover_settings.h"
 
 #include "proto/pack.h"
@@ -7,7 +7,7 @@
 #include "sharding/recover/meta_log.h"
 #include "sharding/region/region.h"
 
-/* Three events have the settings, under the same names. */
+/* Copies the settings from any of the three event types that have these fields. */
 #define SETTINGS_TAKE(settings, from)                                                              \
 	((settings)->replication = (from)->replication, (settings)->moves_max = (from)->moves_max, \
 		(settings)->dead_after_ms = (from)->dead_after_ms)

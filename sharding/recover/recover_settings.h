@@ -1,6 +1,6 @@
 /*
- * recover_settings.h - carries the cluster's settings over a recovery or a restore. They wait in a row of
- * the node's store until it founds the new cluster.
+ * recover_settings.h - preserves the cluster's settings across a recovery or a restore. They are
+ * kept in a metadata row of the node's store until the node founds the new cluster.
  */
 #ifndef SHARDING_RECOVER_RECOVER_SETTINGS_H
 #define SHARDING_RECOVER_RECOVER_SETTINGS_H
@@ -10,10 +10,10 @@
 
 #define SH_SETTINGS_KEY "settings"
 
-/* Sets *out to the malloc'd value of that row, by the meta group's log or else the node's cluster table. */
+/* Sets *out to a malloc'd settings row, from the meta group's log or else the cluster table. */
 RT_NODISCARD rt_err sh_settings_find(
 	struct ps_store *store, struct rt_bytes *out, struct rt_errinfo *info);
-/* Replaces the options that have their default by those of the row, if the store has one. */
+/* Applies the stored settings row, if any, to the options that still have their default values. */
 void sh_settings_apply(struct ps_store *store, struct sh_coordinator_options *options);
 
 #endif

@@ -16,7 +16,7 @@
 
 struct rows {
 	const char *pid;
-	/* Says whether a row with a value is kept, and may change it. NULL keeps all. */
+	/* Returns true to keep a non-empty row, which it may modify. NULL keeps all rows. */
 	bool (*keeps)(const struct rows *rows, Troupe__Consumer__Row *row);
 	Troupe__Consumer__Row **at;
 	uint32_t count, cap;
@@ -38,8 +38,9 @@ static bool tables_is_untold(const struct rows *rows, const Troupe__Consumer__Re
 	return is;
 }
 
-/* A process manager without a checkpoint may have lost its first position, which its worker sets again
- * when it registers. A pause ends with the recovery. */
+/* Keeps a consumer's registration, except that of a process manager without a checkpoint: its start
+ * position may be lost, and its worker sets that when it registers again. A recovery also unpauses
+ * process managers. */
 static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row *row)
 {
 	Troupe__Consumer__Registration *entry =
@@ -63,7 +64,7 @@ static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row 
 	return has;
 }
 
-/* Takes ownership of the row, which replaces or removes the one with the same key. */
+/* Takes ownership of the row, which replaces the row with the same key, or deletes it if empty. */
 static void tables_put(struct rows *rows, Troupe__Consumer__Row *row)
 {
 	for (uint32_t i = 0; i < rows->count; i++) {
@@ -104,7 +105,7 @@ static bool tables_take(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* The meta log of the chosen run may be older than the erasure. */
+/* Records a removal for each type in `untold`. The restored meta log may predate the erasure. */
 static void tables_note_untold(struct rows *rows)
 {
 	const struct rt_bytes *type;

@@ -1,12 +1,12 @@
 /*
- * recover_tables.h - carries the tables of the meta group (actors/system/consumer_table.h) over into a
- * recovered or restored cluster, whose meta log starts afresh. stored_state.h says which.
+ * recover_tables.h - copies the meta group's tables (actors/system/consumer_table.h) into a
+ * recovered or restored cluster, whose meta log starts afresh. stored_state.h lists which tables.
  *
- * Consumers stay registered, so that sweeps and erasures know of them before their workers are back.
- * The positions of outlets and subscriptions are rows of their home shards, which count only for these
- * entries; if a home is lost, its entries' older positions remain. The entries keep the old cluster's
- * id, so they deliver nothing until an operator has decided how they go on
- * (actors/consumer/subscription/subscription.c).
+ * Consumers stay registered, so that sweeps and erasures know of them before their workers return.
+ * Outlets and subscriptions store their positions in their home shards, and those rows are valid
+ * only with these registry entries. If a home shard is lost, the older position in the entry
+ * applies. The entries keep the old cluster's id, so nothing is delivered until an operator decides
+ * how to continue (actors/consumer/subscription/subscription.c).
  */
 #ifndef SHARDING_RECOVER_RECOVER_TABLES_H
 #define SHARDING_RECOVER_RECOVER_TABLES_H
@@ -14,9 +14,9 @@
 #include "persistence/pid_table.h"
 #include "sharding/recover/recover_positions.h"
 
-/* Appends a record for each row to the meta group's new log. `untold` may be NULL. Its keys are the
- * types in which a restore has repeated an erasure whose notice lies after the restore point. The
- * projections that follow one are listed as not told, until they are rebuilt. */
+/* Appends a record for each table row to the meta group's new log. `untold`, which may be NULL,
+ * lists the types in which a restore repeated an erasure from after the restore point. Projections
+ * of those types miss the erasure's notice, so they are listed as "not told" until rebuilt. */
 RT_NODISCARD rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
 	const struct ps_pid_table *untold, struct sh_meta_log *log, struct rt_errinfo *info);
 

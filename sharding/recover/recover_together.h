@@ -1,8 +1,8 @@
 /*
- * recover_together.h - finds the transactions that a recovery has torn.
+ * recover_together.h - finds *torn* transactions, of which a recovery keeps only some parts.
  *
  * The replicas of one node may lag by different amounts. A record of a transaction can therefore
- * survive while its cause, in another shard, is lost.
+ * survive while its cause, the preceding record in another shard, is lost.
  */
 #ifndef SHARDING_RECOVER_RECOVER_TOGETHER_H
 #define SHARDING_RECOVER_RECOVER_TOGETHER_H
@@ -15,13 +15,13 @@
 
 struct sh_torn {
 	uint64_t count;
-	struct pr_buffer listed; /* the first of them, as the items of a JSON list */
+	struct pr_buffer listed; /* the first SH_TORN_LISTED, as the items of a JSON array */
 };
 
-/* Returns true if the record is a part of a transaction, or its lock, whose cause is lost. */
+/* Returns true if the record is a transaction's part or lock whose cause is lost. */
 bool sh_torn_is(const struct ps_record *record, const uint64_t *last, uint32_t shard_count,
 	struct ps_together *out);
-/* Reads all shards' logs. `last` has the offset at which each of them ends. */
+/* Searches all shards' logs for torn transactions. last[shard] is the end of each log. */
 RT_NODISCARD rt_err sh_torn_find(
 	struct ps_store *store, const uint64_t *last, struct sh_torn *out, struct rt_errinfo *info);
 

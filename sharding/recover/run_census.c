@@ -137,8 +137,9 @@ static void census_set_row(const struct sh_census *census, struct sh_census_run 
 	}
 }
 
-/* A cleared run is remembered only if it may rest on a lost record. In a record that a sweep has changed,
- * an old version of a row looks like one that clears it. */
+/* Applies one row of a run. A cleared run stays in the table only if it may depend on a lost
+ * record. In a record that a sweep has rewritten, a superseded row looks like a row that clears the
+ * run. */
 static void census_take_run(const struct census_pass *pass, const struct ps_timer *timer,
 	struct ac_stored_row *row, uint64_t ticket)
 {
@@ -211,7 +212,8 @@ static void census_take_watch(
 
 /* ---- records ---- */
 
-/* A log that starts empty has lost its entities too, so no command is resent for its sake. */
+/* Notes the first record that depends on a lost record of each other shard. A log that starts empty
+ * does not count: it has lost its entities too, so no command is resent to it. */
 static void census_take_causes(
 	const struct census_pass *pass, uint64_t offset, const struct ps_record *record)
 {
@@ -237,7 +239,7 @@ static void census_take_causes(
 	}
 }
 
-/* The ranges of a sweep whose leader has not written its end have no effect. */
+/* Collects a sweep's ranges. They take effect only if the log also has the sweep's end record. */
 static void census_take_sweep(struct sh_census_shard *shard, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_sweep_record sweep = {.offset = offset};

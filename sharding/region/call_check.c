@@ -47,7 +47,7 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 	}
 }
 
-/* What is wrong with the position that a command depends on, or NULL. */
+/* Validates the call's depends_on. Returns an error message, or NULL if it is valid. */
 static const char *check_depends(const struct ac_call *call, uint32_t shard_count)
 {
 	struct pr_shard_offsets places;
@@ -60,8 +60,9 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 	return pr_shard_offsets_parse(call->in.depends_on, shard_count, &places);
 }
 
-/* A process manager or schedule would take BAD_REQUEST as final. It has to retry instead, since this
- * node may only be late in learning of the upgrade. */
+/* Returns the error code for a call that needs a disabled feature. A process manager or schedule
+ * would take BAD_REQUEST as final, but must retry: this node may just not know of the upgrade
+ * yet. */
 static uint32_t check_code_while_off(const struct ac_call *call)
 {
 	return call->in.settled && call->in.content == AC_CONTENT_GIVEN
@@ -69,7 +70,7 @@ static uint32_t check_code_while_off(const struct ac_call *call)
 		       : TROUPE__CODE__CODE_BAD_REQUEST;
 }
 
-/* Returns false if the call has failed. An object without keys becomes no metadata. */
+/* Validates the metadata, or fails the call and returns false. An empty object counts as none. */
 static bool check_metadata(const struct ac_registry *registry, struct ac_call *call)
 {
 	struct pr_metadata metadata;
@@ -88,7 +89,7 @@ static bool check_metadata(const struct ac_registry *registry, struct ac_call *c
 		call->in.metadata = (struct rt_bytes){0};
 		return true;
 	}
-	/* The node that forwarded a call has checked the gate, and may know of the upgrade first. */
+	/* A forwarding node has checked the feature, and may know of the upgrade first. */
 	if (call->forwarded || ac_feature_is_on(registry, AC_FEATURE_METADATA)) {
 		return true;
 	}
@@ -118,7 +119,7 @@ static rt_err check_part(const struct pr_part *part, struct rt_errinfo *info)
 				 part->index);
 }
 
-/* Addresses a "$Together" to its first part. Returns false if the call has failed. */
+/* Validates a "$Together" and addresses it to its first part, or fails it and returns false. */
 static bool check_together(const struct ac_registry *registry, struct ac_call *call)
 {
 	struct pr_call *in = &call->in;
@@ -153,8 +154,8 @@ static bool check_together(const struct ac_registry *registry, struct ac_call *c
 	return true;
 }
 
-/* An older node could not replay the events of these commands. A node that forwards one has checked the
- * feature. */
+/* Returns true if the command must be rejected because only a sweep may send it. An older node
+ * could not replay its events. A forwarding node has already checked the feature. */
 static bool check_is_for_sweeps(const struct ac_registry *registry, const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;

@@ -3,11 +3,11 @@
  * forwarded once to the presumed leader, or held while no leader is known or leadership is being
  * transferred.
  *
- *   route --serves here----------------> entity --answer--> caller
- *     |  --another node leads----------> forwarded --answer--> caller
- *     |                                      |--moved: not run there; held
- *     |                                      |--connection broke: a command UNKNOWN, a read again
- *     |  --none is known, or moving----> held --leader known--> route
+ *   route --served here----------------> entity --response--> caller
+ *     |  --another node leads----------> forwarded --response--> caller
+ *     |                                      |--"moved": it did not run there; held
+ *     |                                      |--disconnected: a command is UNKNOWN, a read retried
+ *     |  --no leader, or in transfer---> held --leader known--> route
  *     |                                      |--too many: BUSY; too long: UNAVAILABLE
  *
  * A call from another node is served, held while this node is about to serve, or else gets the
@@ -22,9 +22,9 @@
 
 #define HELD_SHARD_MAX     1024u
 #define HELD_REGION_MAX    16384u
-#define HELD_MS            5000u /* without a leader */
+#define HELD_MS            5000u /* longest time that a call is held without a leader */
 #define SWEEP_MS           20u
-#define DEFAULT_TIMEOUT_MS 10000u /* of a call that names no time */
+#define DEFAULT_TIMEOUT_MS 10000u /* for a call without a deadline */
 #define STUCK_MS           500u
 
 /* Empties the list, and returns its calls as a chain. */
@@ -77,7 +77,7 @@ static struct ac_call *calls_take_held(struct sh_group *group)
 	return calls_take(&group->held);
 }
 
-/* The calls keep their order, and those that must go on waiting are held again. */
+/* The calls keep their order. Calls that still cannot be routed are held again. */
 void sh_calls_wake(struct sh_group *group)
 {
 	for (struct ac_call *call = calls_take_held(group), *next; call != NULL; call = next) {
@@ -101,8 +101,8 @@ void sh_calls_link(struct sh_region *region, uint64_t node, bool up)
 	}
 }
 
-/* ---- the way ---- */
-/* Responds to a list only if this node is certain that it still leads the shard. */
+/* ---- routing ---- */
+/* Sends the response to a list query only if this node is certain that it still leads the shard. */
 static void calls_listed(struct ac_host *host, struct ac_call *call)
 {
 	struct sh_region *region = RT_CONTAINER(host, struct sh_region, host);
@@ -161,7 +161,7 @@ static void calls_sweeps(struct sh_group *group, struct ac_call *call)
 	}
 }
 
-/* An older node forwards the call without checking its parts, so the leader checks the gate too. */
+/* An older node forwards the call unchecked, so the leader checks the feature gate too. */
 static void calls_together(struct sh_group *group, struct ac_call *call)
 {
 	struct sh_region *region = group->region;
@@ -178,7 +178,8 @@ static void calls_together(struct sh_group *group, struct ac_call *call)
 	}
 }
 
-/* A session of runs has other shards too, so its calls do not wait for this one. */
+/* Returns true unless the call must wait for a leadership transfer. A worker's reads of runs do not
+ * wait, because its session serves other shards too. */
 static bool calls_pass_transfer(const struct sh_group *group, const struct ac_call *call)
 {
 	return group->transfer.to == 0 || (ac_runs_is_call(&call->in) && sh_calls_is_read(call)) ||
@@ -224,7 +225,7 @@ static void calls_stuck(struct sh_group *group, struct ac_call *call)
 	sh_calls_answer(group->region, call);
 }
 
-/* This node is about to serve the shard, or handed it over and is about to hear which one does. */
+/* Returns true if this node is about to serve the shard, or to learn to whom it transferred it. */
 static bool calls_may_wait(const struct sh_group *group)
 {
 	return group->serve.state == SH_PREPARING || group->transfer.to != 0 ||
@@ -233,7 +234,7 @@ static bool calls_may_wait(const struct sh_group *group)
 		       sh_region_now_ms(group->region) < group->transfer.until_ms);
 }
 
-/* From another node, and this one does not serve the shard either. */
+/* Handles a forwarded call for a shard that this node does not serve: holds or redirects it. */
 static void calls_not_here(struct sh_group *group, struct ac_call *call)
 {
 	if (calls_may_wait(group)) {
@@ -247,7 +248,7 @@ static void calls_not_here(struct sh_group *group, struct ac_call *call)
 	sh_calls_answer(group->region, call);
 }
 
-/* Takes the call and returns true if this node serves it, whichever node leads the group. */
+/* Handles a call that a non-leader can serve too. Returns false if the call still needs routing. */
 static bool calls_take_anywhere(struct sh_group *group, struct ac_call *call)
 {
 	if (ac_consumers_is_call(&call->in)) {
@@ -261,9 +262,9 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (sh_region_is_dropped(region)) {
-		ac_shard_call(&group->shard, call); /* The shard says why it serves nothing. */
+		ac_shard_call(&group->shard, call); /* The shard fails the call with the reason. */
 	} else if (calls_take_anywhere(group, call)) {
-		/* It was taken. */
+		/* The call has been handled. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&
 		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in) &&
@@ -298,7 +299,7 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 void sh_calls_again(struct sh_region *region, struct ac_call *call)
 {
 	ac_calls_add(&region->calls.again, call);
-	sh_calls_sweep_soon(region); /* At the latest. */
+	sh_calls_sweep_soon(region); /* This ensures another turn of the loop. */
 }
 
 void sh_calls_turn(struct sh_region *region)
@@ -365,5 +366,5 @@ void sh_calls_end(struct sh_region *region, const char *why)
 		sh_calls_wake(&region->groups[i]);
 	}
 	sh_forwards_end(region, why);
-	sh_calls_turn(region); /* host.failed is set: each is told. */
+	sh_calls_turn(region); /* host.failed is set, so each call fails. */
 }

@@ -5,8 +5,8 @@
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
-#define WAIT_MS  2u  /* for such a frame, at most */
-#define QUIET_MS 10u /* without commits: none is to be expected */
+#define WAIT_MS  2u  /* longest wait for a frame to piggyback on */
+#define QUIET_MS 10u /* after this long without a commit, a notice is sent at once */
 
 static void notices_due(struct rt_thread *thread, struct rt_timer *timer)
 {

@@ -8,7 +8,7 @@
 #include "sharding/region/region_core.h"
 
 struct sh_warmup_job {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be the first member */
 	struct sh_group *group;
 	struct ac_filter filter;
 	uint32_t dedupe_epoch;
@@ -64,7 +64,7 @@ static void warmup_start(struct sh_region *region, struct sh_group *group)
 	}
 }
 
-/* One shard after the other, so that readers stay free for entities. */
+/* Loads one shard at a time, so that reader threads stay free for loading entities. */
 void sh_warmup_next(struct sh_region *region)
 {
 	while (!region->warmup.busy && region->warmup.next < region->count &&

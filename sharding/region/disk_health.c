@@ -1,18 +1,18 @@
 /*
- * disk_health.c - finds out whether the node's disk is sick, so that other nodes should lead.
+ * disk_health.c - detects a disk that hangs, fails or is slow, so that other nodes can lead.
  *
- * Slow is relative: a leader's write races with those of its followers, and loses if they commit the
- * records without it long before. So the disks of a cluster cannot all be slow, nor those of a majority.
- * Hangs are counted in ticks, because a paused process must not blame its disk.
+ * Slowness is relative. A leader's write *races* with the writes of its followers, and loses if
+ * they commit the records long before it finishes. So a majority of disks can never count as slow.
+ * Hangs are measured in ticks, because a paused process must not blame its disk.
  */
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
 #define TICK_MAX_MS   250u
-#define OUTRUN_MS     2000u  /* a write hangs if the other replicas have made it */
-#define STUCK_MS      5000u  /* otherwise */
-#define HELD_MS       30000u /* if it waits for the indexer or a checkpoint, as under heavy load */
-#define BLOCKED_MS    2500u  /* of a read */
+#define OUTRUN_MS     2000u  /* a write hangs after this, if other replicas have committed it */
+#define STUCK_MS      5000u  /* any other write hangs after this */
+#define HELD_MS       30000u /* the limit while waiting for the indexer or a checkpoint */
+#define BLOCKED_MS    2500u  /* a read hangs after this */
 #define SLOWER_TIMES  4u
 #define SLOWER_MS     100u
 #define LOST_RACES    5u
@@ -75,7 +75,7 @@ void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submi
 	if (round == disk->race.round) {
 		disk_end_race(region, now_ms);
 	}
-	/* A sick node leads nothing, so it is held to the limit of its last race. */
+	/* A sick node leads no group and so has no races. Use the limit from its last lost race. */
 	if (disk->ailment == PS_WELL || disk->limit_ms == 0 ||
 		now_ms - submitted_ms <= disk->limit_ms) {
 		disk->slow_since_ms = 0;
@@ -86,7 +86,7 @@ void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submi
 	}
 }
 
-/* ---- the verdict ---- */
+/* ---- diagnosis ---- */
 
 static enum ps_ailment disk_find_symptom(struct sh_region *region, uint64_t elapsed_ms)
 {
@@ -116,7 +116,7 @@ static enum ps_ailment disk_find_symptom(struct sh_region *region, uint64_t elap
 static void disk_say(const struct sh_region *region, enum ps_ailment ailment)
 {
 	if (rt_thread_index(region->host.thread) != 0) {
-		return; /* once for the node */
+		return; /* only thread 0 logs, once for the whole node */
 	}
 	if (ailment != PS_WELL) {
 		rt_log(RT_LOG_WARN, "region",
@@ -141,7 +141,8 @@ void sh_disk_tick(struct sh_region *region, uint64_t now_ms)
 	disk->ailment = ps_health_ailment(region->host.store, now_ms);
 	disk->sick_ms =
 		before != PS_WELL && disk->ailment != PS_WELL ? disk->sick_ms + elapsed_ms : 0;
-	/* If the peers are sick too, they notice within a tick, and recover a little earlier or later. */
+	/* Wait before giving up leadership: if the peers are sick too, they notice within a tick,
+	 * and recover at slightly different times. */
 	disk->gives_up =
 		region->count > 0 && ps_health_is_acute(region->host.store, now_ms) &&
 		disk->sick_ms >= TICK_MAX_MS + 2 * sh_replica_raft(region->groups[0].replica)

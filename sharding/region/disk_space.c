@@ -7,12 +7,12 @@
 #include "sharding/region/region_core.h"
 
 #define MIB         (1024u * 1024u)
-#define RECOVERY_MS 10000u /* leadership does not go back and forth at the limit */
+#define RECOVERY_MS 10000u /* hysteresis, so that leadership does not flap near the limit */
 
 static void space_say(struct sh_region *region, bool low)
 {
 	if (rt_thread_index(region->host.thread) != 0) {
-		return; /* once for the node */
+		return; /* only thread 0 logs, once for the whole node */
 	}
 	if (low) {
 		rt_log(RT_LOG_WARN, "region",

@@ -11,16 +11,16 @@
 #define FORWARDS_MAX 65536u
 #define MOVES_MAX    2u /* immediate redirects; two nodes may point at each other */
 
-/* The id of a forwarded call packs thread, slot and generation, so that the response finds its
- * call. */
+/* The id of a forwarded call packs the thread, the table index and the entry's reuse counter
+ * (`generation`), so that the response finds its call. */
 #define ID_THREAD_BITS 6u
 #define ID_PLACE_BITS  20u
 
 struct sh_forward {
-	struct ac_call *call; /* NULL: free */
+	struct ac_call *call; /* NULL if the entry is free */
 	uint64_t node;
 	uint64_t expires_ms;
-	uint64_t flushes; /* before it was sent; as many as now: its frame has not left yet */
+	uint64_t flushes; /* sh_forwards.flushes when queued; while equal, the frame is unsent */
 	uint32_t generation;
 	uint32_t next_free;
 };
@@ -36,7 +36,7 @@ static bool forwards_grow(struct sh_region *region)
 		return false;
 	}
 	for (uint32_t i = forwards->cap; i < cap; i++) {
-		/* Answers to calls of an earlier process of this node may still come. */
+		/* Start at random: responses to this node's previous process may arrive. */
 		uint64_t begin = rt_hash_mix(region->options.instance + i);
 		slots[i] = (struct sh_forward){.next_free = i + 1, .generation = (uint32_t)begin};
 	}
@@ -97,7 +97,7 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	sh_calls_sweep_soon(region);
 }
 
-/* The frame with these calls did not leave: no node ran them. */
+/* The frame with these calls was never sent, so no node has run them. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
@@ -110,7 +110,7 @@ void sh_forwards_lost(struct sh_region *region, uint64_t node)
 	}
 }
 
-/* No answer will come. A read may be retried, but a command's outcome is unknown. */
+/* Gives up waiting for a response. A read may be retried, but a command's outcome is unknown. */
 static void forwards_give_up(
 	struct sh_region *region, uint32_t place, uint32_t code, const char *why)
 {
@@ -123,7 +123,7 @@ static void forwards_give_up(
 	sh_calls_answer(region, call);
 }
 
-/* ---- answers from there ---- */
+/* ---- responses from the leader ---- */
 static void forwards_copy_answer(struct ac_call *call, const struct pr_answer *from)
 {
 	struct rt_bytes made = call->out.command_id;
@@ -147,7 +147,7 @@ static void forwards_copy_answer(struct ac_call *call, const struct pr_answer *f
 	call->out.command_id = made;
 }
 
-/* The node that was asked says which one leads, and in which term. */
+/* Handles a redirect, in which the node `from` names the leader and its term. */
 static void forwards_moved(struct sh_region *region, struct ac_call *call, uint64_t from,
 	const struct pr_answer *answer)
 {
@@ -192,7 +192,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
 	}
 }
 
-/* ---- the end of those without an answer ---- */
+/* ---- calls that get no response ---- */
 void sh_forwards_broken(struct sh_region *region, uint64_t node)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {

@@ -32,7 +32,7 @@ uint64_t sh_leader_term(const struct sh_group *group)
 							  : group->leader.term;
 }
 
-/* Nobody is known to lead: a node that should hold the shard may know more. */
+/* Returns the next reachable replica, or 0. With no leader known here, it may know more. */
 static uint64_t leader_guess(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -60,10 +60,10 @@ uint64_t sh_leader_target(struct sh_group *group)
 	return leader == 0 && !sh_group_is_member(group) ? leader_guess(group) : 0;
 }
 
-/* ---- what is heard ---- */
-/* A late message may name the leader of an older term. The term then goes back with the node.
+/* ---- updating the presumed leader ---- */
+/* A late message may name the leader of an older term, so the stored term is lowered to match.
  * Otherwise that node would pass for the leader of the newer term, and sh_leader_hint would ignore
- * the real one until the next election. */
+ * the real leader until the next election. */
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term)
 {
 	group->leader.node = node;
@@ -79,7 +79,7 @@ void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint6
 	}
 }
 
-/* A term has one leader: the same term again is news only to a node that forgot it. */
+/* A term has only one leader, so a hint for the known term counts only if no leader is stored. */
 void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term)
 {
 	struct sh_leader *leader = &group->leader;

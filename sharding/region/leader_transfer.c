@@ -2,14 +2,14 @@
  * pause. New calls are held from the start of the transfer. Once the shard has nothing in flight,
  * the replica starts Raft's leadership transfer. The held calls then go to the new leader.
  *
- * A sick disk may never finish what is in flight, so such a node waits only briefly. It needs no write
- * for the transfer, and its commands in flight end with UNKNOWN. */
+ * A sick disk may never finish the writes in flight, so such a node waits only briefly. The
+ * transfer needs no write, and the node's commands in flight end with UNKNOWN. */
 #include "sharding/region/region_core.h"
 
 #define TRANSFERS_MIN       2u
 #define GROUPS_PER_TRANSFER 64u
-#define QUIET_MS            5000u /* after one that failed */
-#define HOLD_OFF_MS         3000u /* after one that brought leadership here */
+#define QUIET_MS            5000u /* backoff after a failed transfer */
+#define HOLD_OFF_MS         3000u /* pause after this node begins to serve a group */
 #define NEAR_ENTRIES        1000u
 #define READY_ENTRIES       64u
 #define SICK_WAIT_MS        100u
@@ -23,8 +23,8 @@ static bool transfer_is_near(const struct sh_raft *raft, uint64_t node)
 	       raft->now - raft->lead.peers[at].heard_at <= raft->settings.election_ms;
 }
 
-/* Calls would not wait for this node: it has what is committed, took it over, and answers without
- * delay. */
+/* Returns true if the node could serve without delaying calls: it has nearly all committed records,
+ * does not report itself as behind, and responds promptly. */
 static bool transfer_is_ready(const struct sh_raft *raft, uint64_t node)
 {
 	int at = sh_members_find(&sh_raft_members(raft)->members, node);
@@ -33,7 +33,8 @@ static bool transfer_is_ready(const struct sh_raft *raft, uint64_t node)
 	       raft->now - raft->lead.peers[at].heard_at <= 2 * raft->settings.heartbeat_ms;
 }
 
-/* The voter that has most of the log, of those that could serve at once or of all; 0: none. */
+/* Returns the nearly caught-up voter with the longest matching log, or 0. Voters that report
+ * themselves as behind count only if behind_too is set. */
 static uint64_t transfer_best(const struct sh_raft *raft, bool behind_too)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -49,7 +50,8 @@ static uint64_t transfer_best(const struct sh_raft *raft, bool behind_too)
 	return best;
 }
 
-/* The node that should lead, or any if this one is to go; 0: none is ready. */
+/* Returns the preferred leader if it is ready, or else any ready voter unless this node `stays`.
+ * Returns 0 if there is no such node. */
 static uint64_t transfer_ready(
 	const struct sh_raft *raft, const Troupe__Cluster__Placement *target, bool stays)
 {
@@ -138,7 +140,7 @@ void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement
 
 void sh_transfer_hold_off(struct sh_group *group)
 {
-	/* The node that led before may still be there, and be the preferred one. */
+	/* The previous leader may still be up and preferred, so do not transfer straight back. */
 	group->transfer.quiet_until_ms = sh_region_now_ms(group->region) + HOLD_OFF_MS;
 }
 

@@ -12,14 +12,14 @@
 #include "sharding/region/log.pb-c.h"
 #include "sharding/region/region_core.h"
 
-#define PAGE_BYTES   (384u * 1024u) /* its buffer mostly stays below what malloc maps anew */
-#define PAGE_RECORDS 1u             /* fields of a Page */
+#define PAGE_BYTES   (384u * 1024u) /* small enough that malloc rarely needs a new mmap */
+#define PAGE_RECORDS 1u             /* protobuf field numbers of a Page */
 #define PAGE_BUSY    2u
 #define PAGE_PAGES   3u
 #define PAGE_SWEEP   4u
 
 struct log_read {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be the first member */
 	struct sh_region *region;
 	struct ac_call *call;
 	struct ps_span span;
@@ -80,7 +80,7 @@ static uint64_t log_cpu_us(int who)
 
 static void log_read_page(struct ps_job *job, struct ps_store *store)
 {
-	static _Atomic uint64_t pages_us; /* of all so far */
+	static _Atomic uint64_t pages_us; /* total CPU time spent reading pages */
 	static _Thread_local uint32_t cores;
 	struct log_read *read = (struct log_read *)job;
 	uint64_t began_us = log_cpu_us(RUSAGE_THREAD);
@@ -165,7 +165,8 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 		sh_calls_answer(region, call);
 	} else if (reads && !knows_sweeps && (sweeps.newest > 0 || sweeps.needed > 0) &&
 		   !sh_region_is_meta(region, call->shard)) {
-		/* A restore needs only the newest state of the meta group, whatever a sweep has left. */
+		/* An old backup tool cannot read a swept shard. The meta group is exempt, because a
+		 * restore needs only its newest state. */
 		region->has_old_backup = true;
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"this version of `troupe backup` cannot back up a cluster that has been "
@@ -180,7 +181,7 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 	} else if (ends) {
 		log_answer_end(group, call);
 	} else {
-		/* Or this node leads no more, and does not know it yet. */
+		/* The error is retryable, because this node may have lost leadership unnoticed. */
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"cannot read the log: shard %u ends at offset %" PRIu64
 			" on this node, before the requested offset %" PRIu64,

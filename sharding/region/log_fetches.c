@@ -14,7 +14,7 @@
 #include "sharding/region/region_core.h"
 
 struct sh_fetch {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be the first member */
 	STAILQ_ENTRY(sh_fetch) next;
 	struct sh_group *group;
 	struct sh_replica_read read;
@@ -22,9 +22,9 @@ struct sh_fetch {
 	rt_err err;
 	struct rt_bytes *records;
 	uint32_t count, record_cap;
-	uint32_t pieces; /* that it may read */
-	bool paid;       /* in advance, as if it was full */
-	uint8_t *block;  /* the records, one behind the other */
+	uint32_t pieces; /* how many pieces (pace.h) the job may read */
+	bool paid;       /* the rate limit was charged in advance for a full read */
+	uint8_t *block;  /* the records, concatenated */
 	size_t bytes, cap;
 };
 
@@ -47,12 +47,12 @@ static void fetch_work(struct ps_job *job, struct ps_store *store)
 {
 	struct sh_fetch *fetch = (struct sh_fetch *)job;
 	const struct sh_replica_read *read = &fetch->read;
-	uint64_t upto = read->from + read->max_count - 1; /* The store reads ahead, but no more. */
+	uint64_t upto = read->from + read->max_count - 1; /* This bounds the store's read-ahead. */
 	rt_err err = ps_store_read(store, fetch->group->shard.index, read->from,
 		upto < read->upto ? upto : read->upto, fetch_one, fetch, NULL);
 	fetch->err = fetch->err == RT_OK ? err : fetch->err;
 	size_t at = 0;
-	for (uint32_t i = 0; i < fetch->count; i++) { /* The block no longer moves. */
+	for (uint32_t i = 0; i < fetch->count; i++) { /* `block` is no longer reallocated. */
 		fetch->records[i].data = fetch->block + at;
 		at += fetch->records[i].size;
 	}
@@ -110,7 +110,7 @@ static bool fetches_may_begin(struct sh_region *region)
 	return fetches->busy == 0 && wait_ns == 0;
 }
 
-/* Charges the read in advance, so that what commands write meanwhile counts towards it. */
+/* Charges the rate limit in advance, so that credit from commands during the read pays for it. */
 static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
 {
 	struct sh_replica_read *read = &fetch->read;
@@ -131,7 +131,7 @@ static void fetches_begin(struct sh_region *region)
 		fetches->busy++;
 		fetch_pay(region, fetch);
 		fetch->begun_ms = rt_thread_clock_ms(region->host.thread);
-		/* Once the job is taken, fetch->err is the reader thread's. */
+		/* Once the job is accepted, fetch->err belongs to the reader thread. */
 		rt_err err = ac_host_read(&region->host, &fetch->job);
 		if (err != RT_OK) {
 			fetch->err = err;

@@ -24,7 +24,7 @@
 /* A piece that is read within this many ms shows spare capacity. */
 #define SH_PACE_QUICK   2u
 #define SH_PACE_SPARE   (63u * 256u) /* upper limit of sh_pace.spare */
-/* A round with this many records shows that commands queue up. Such rounds lower
+/* A write batch with this many records shows that commands are queueing. Such batches lower
  * sh_pace.spare to about SH_PACE_LOADED. */
 #define SH_PACE_QUEUE   64u
 #define SH_PACE_LOADED  (4u * 256u)

@@ -14,7 +14,7 @@ static bool reconcile_may_go(const struct sh_members *set, uint32_t alive, int a
 	return 2 * __builtin_popcount(without & alive) > __builtin_popcount(without);
 }
 
-/* A node that is dead goes before one that lives: else the group may be left with the dead. */
+/* Dead nodes are removed before live ones. Otherwise the group could lose its quorum. */
 bool sh_reconcile_next(const Troupe__Cluster__Placement *target, uint64_t self, uint32_t alive,
 	struct sh_members *set)
 {
@@ -40,8 +40,8 @@ bool sh_reconcile_next(const Troupe__Cluster__Placement *target, uint64_t self, 
 	return false;
 }
 
-/* Bit i: member i acknowledged something in this term, and within an election timeout, or is this
- * node. A new leader has yet to hear which members live. */
+/* Returns a mask with bit i set if member i is this node, or has acknowledged entries in this term
+ * and responded within an election timeout. A new leader does not yet know who is alive. */
 static uint32_t reconcile_alive(const struct sh_raft *raft)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -60,10 +60,10 @@ static void reconcile_change(struct sh_group *group, const struct sh_members *ne
 {
 	uint64_t index = 0;
 	if (group->shard.entry_count > 0) {
-		return; /* Their offsets are given already. */
+		return; /* The shard's unproposed records already have the next offsets. */
 	}
-	/* The offset is taken first. A smaller quorum may commit records or confirm reads at once, and
-	 * a transaction may then append a record before the proposal returns. */
+	/* Reserve the offset first. A smaller quorum may commit records or confirm reads at once,
+	 * and a transaction may then append a record before the proposal returns. */
 	const uint64_t offset = ++group->shard.tail;
 	rt_err err = sh_replica_propose_members(group->replica, next, &index);
 	if (err == RT_OK) {
@@ -72,7 +72,7 @@ static void reconcile_change(struct sh_group *group, const struct sh_members *ne
 	} else if (index == 0) {
 		group->shard.tail--;
 	}
-	/* RT_E_AGAIN: a change is under way, or the node that is to vote is not ready. */
+	/* RT_E_AGAIN means that another change is in flight, or the new voter has not caught up. */
 	sh_region_check(group, err);
 }
 
@@ -82,7 +82,8 @@ static void reconcile_step(
 	struct sh_region *region = group->region;
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	struct sh_members set = sh_raft_members(raft)->members;
-	/* A member that is removed drops its log, which may be the last good copy. */
+	/* While this log is damaged, remove no member: it would erase what may be the last good
+	 * copy. */
 	const bool is_damaged = ps_health_is_damaged(region->host.store, group->shard.index);
 	const uint32_t alive = is_damaged ? 0 : reconcile_alive(raft);
 	if (sh_reconcile_next(target, region->options.node, alive, &set)) {
@@ -115,7 +116,8 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 	}
 }
 
-/* This node leads the group and cannot read it all, has no room for its commands, or has a sick disk. */
+/* Returns true if this leader should transfer the group away, because it cannot decode the whole
+ * log, is low on disk space, or has a sick disk. */
 static bool reconcile_is_unfit(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -131,8 +133,9 @@ static bool reconcile_is_unfit(const struct sh_group *group)
 			       region->transfers.done == NULL && sh_transfer_is_possible(group)));
 }
 
-/* An empty replica may be a member of a group that is moving away. Only the leader's messages show
- * that, so the leader must be within reach. */
+/* Returns true if the group needs no more refilling. An empty replica may still be a member of a
+ * group that is moving away. Only the leader's messages show that, so the leader must be
+ * reachable. */
 static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_region *region = group->region;
@@ -150,7 +153,8 @@ static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 	return wire != NULL && wire->up(wire->arg, leader);
 }
 
-/* The count stays above 0 until every leader has had time to send something. */
+/* Counts the groups still to be refilled. The count stays above 0 until all leaders had time to
+ * send. */
 static void reconcile_count_unfilled(struct sh_region *region, uint64_t now_ms)
 {
 	uint32_t count = 0;

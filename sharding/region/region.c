@@ -33,7 +33,7 @@ void sh_region_check(struct sh_group *group, rt_err err)
 	}
 }
 
-/* Hand-overs and routed calls may make records, records make messages, so in this order. */
+/* The order matters: transfers and routed calls produce records, which produce messages. */
 static void region_serve(struct sh_region *region)
 {
 	sh_disk_turn(region);
@@ -76,8 +76,8 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
 	sh_upkeep_turn(region);
 }
 
-/* ---- life ---- */
-#define LEAP_MIN 16u /* more terms than an ordinary election takes */
+/* ---- life cycle ---- */
+#define LEAP_MIN 16u /* minimum for sh_raft_settings.leap; more terms than an election uses */
 
 static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct rt_errinfo *info)
 {
@@ -86,7 +86,7 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	group->region = region;
 	ac_shard_init(&group->shard, &region->host, shard);
 	sh_serve_open(group);
-	for (uint32_t i = 0; i < 2; i++) { /* It counts until the log shows an older one. */
+	for (uint32_t i = 0; i < 2; i++) { /* The secret applies unless the log has an older one. */
 		const uint32_t name[2] = {shard, i};
 		group->shard.secret[i] = rt_hash_keyed(options->secret, name, sizeof(name));
 	}
@@ -225,7 +225,7 @@ static void region_started_one(struct sh_region *region)
 {
 	if (--region->starting == 0) {
 		region_goes_on(region, SH_RUNNING);
-		sh_warmup_next(region); /* of the groups that began to serve before */
+		sh_warmup_next(region); /* for the groups that began to serve during startup */
 		region->started(region->started_arg);
 	}
 }
@@ -245,7 +245,7 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
 	region->started_arg = arg;
 	sh_upkeep_start(region);
 	sh_time_start(region);
-	region->starting = 1; /* this function */
+	region->starting = 1; /* counts this function, so that `done` cannot run too early */
 	for (uint32_t i = 0; i < region->count; i++) {
 		region->groups[i].starts_node = sh_replica_alone(region->groups[i].replica);
 		region->starting += region->groups[i].starts_node;
@@ -286,7 +286,7 @@ void sh_region_end_polls(struct sh_region *region)
 void sh_region_drop(struct sh_region *region, const char *why)
 {
 	region_goes_on(region, SH_DROPPED);
-	region->host.failed = true; /* for entities */
+	region->host.failed = true; /* makes the entities fail their calls */
 	region->host.reader = NULL;
 	for (uint32_t i = 0; i < region->count; i++) {
 		sh_replica_fail(region->groups[i].replica);

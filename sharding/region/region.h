@@ -56,7 +56,7 @@ struct sh_region_options {
 	struct sh_divergence *divergences; /* one for each group of the node; may be NULL */
 	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
 	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
-	struct ac_runs *runs;           /* the engine of this thread; may be NULL */
+	struct ac_runs *runs;           /* drives the runs of this thread; may be NULL */
 	/* The region adds `thread`, `shard` and `is_open`, and makes an instance of the consumer
 	 * service for each group. It makes none if `load` is NULL. */
 	struct ac_consumers_options consumers;
@@ -64,7 +64,7 @@ struct sh_region_options {
 	/* ---- this node ---- */
 	uint64_t node;
 	bool founder;      /* new groups start with this node as their only member */
-	bool is_refilling; /* see sh_region_unfilled */
+	bool is_refilling; /* the store is being refilled from peers (sh_region_unfilled) */
 	/* Raft election timeout and heartbeat interval; 0 means 1,000 and 100. */
 	uint32_t election_ms, heartbeat_ms;
 	uint32_t mark_every, cache_bytes; /* passed to each replica (struct sh_replica_options) */
@@ -106,7 +106,7 @@ struct sh_region_options {
 	 * thread; sure is false if the catalog could not be read. NULL if workers cannot declare
 	 * types. */
 	void (*catalog)(void *arg, void (*done)(void *arg, bool sure), void *done_arg);
-	/* See actors/checks/state_checks.h. NULL if no states are to be checked. */
+	/* An ac_retire_snapshots (actors/checks/state_checks.h); NULL disables state checks. */
 	void (*retire)(void *arg, const struct ac_type *type, uint32_t count);
 	void *arg;
 };
@@ -182,7 +182,7 @@ void sh_region_together(const struct sh_region *region, struct pr_buffer *out);
 /* Returns the shard's replica, or NULL if another thread owns the shard. For the status and the
  * simulator's checks. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
-/* Returns ac_sweeps_missed for the shards that the region leads. */
+/* Returns the number of entities spared by the last sweeps, plus failures (ac_sweeps_missed). */
 uint64_t sh_region_sweeps_missed(const struct sh_region *region);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Returns how many of the region's groups have no known leader that can be reached, or are led by

@@ -9,9 +9,9 @@
 
 #define RETRY_MS 100u
 
-/* A question of the coordinator to its entity. */
+/* A call from the coordinator to the entity "cluster". */
 struct ask {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	struct sh_region *region;
 	uint64_t ticket;
 	uint64_t id[2];
@@ -39,7 +39,7 @@ static void region_coord_coordinate(struct rt_thread *thread, struct rt_timer *t
 	}
 }
 
-/* ---- questions ---- */
+/* ---- calls to the entity "cluster" ---- */
 static void ask_done(struct ac_call *call)
 {
 	struct ask *ask = (struct ask *)call;
@@ -57,7 +57,7 @@ static struct ask *ask_new(struct sh_region *region, const char *name, struct rt
 {
 	struct ask *ask = RT_MUST(calloc(1, sizeof(*ask) + payload.size));
 	ask->region = region;
-	/* A node leads a term once, so no two of these are the same. */
+	/* The command id is unique, because a node leads each term at most once. */
 	ask->id[0] = region->options.node << 40 ^
 		     sh_region_group(region, region->options.shard_count)->serve.term;
 	ask->id[1] = region->options.instance ^ ++region->coord.count;
@@ -90,7 +90,7 @@ static rt_err region_coord_entity(void *arg, const char *name, bool command,
 	call->done = ask_done;
 	sh_region_address(call, meta);
 	atomic_fetch_add_explicit(region->options.calls, 1, memory_order_relaxed);
-	/* If this node does not lead any more it is not asked elsewhere either. */
+	/* As a forwarded call, it goes to no other node if this node stops leading. */
 	call->forwarded = true;
 	sh_calls_again(region, call);
 	return RT_OK;
@@ -114,7 +114,7 @@ static void region_coord_push(void *arg, uint64_t node, struct rt_bytes table)
 	const struct sh_wire *wire = region->options.wire;
 	uint8_t *bytes = malloc(table.size + 1);
 	if (bytes == NULL) {
-		return; /* The node reports an old version, and gets it again. */
+		return; /* The node will report an old version, and then get the table again. */
 	}
 	bytes[0] = SH_FRAME_TABLE;
 	memcpy(bytes + 1, table.data, table.size);
@@ -127,7 +127,7 @@ static void region_coord_push(void *arg, uint64_t node, struct rt_bytes table)
 	free(bytes);
 }
 
-/* ---- what happens to it ---- */
+/* ---- inputs from the region ---- */
 rt_err sh_coord_open(struct sh_region *region)
 {
 	const struct sh_coordinator_options *options = region->options.coordinator;

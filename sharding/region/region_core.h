@@ -29,7 +29,7 @@
 #define SH_UP_MAX       64u
 #define SH_UNREAD_CHARS 192u
 #define SH_BUSY_MS      50u /* retry_after_ms of the responses BUSY and UNAVAILABLE */
-/* A response code between nodes only: the call was not run, and out.node leads in term out.seq. */
+/* A redirect, only between nodes: the call was not run, and out.node leads in term out.seq. */
 #define SH_CODE_MOVED   64u
 
 struct sh_group;
@@ -78,7 +78,7 @@ void sh_calls_sweep_soon(struct sh_region *region);
 /* Fails all held and forwarded calls with the reason `why`. */
 void sh_calls_end(struct sh_region *region, const char *why);
 
-/* ---- forwarding.c: calls that went to the node which leads their shard ---- */
+/* ---- forwarding.c: calls forwarded to their shard's leader ---- */
 struct sh_forwards {
 	struct sh_forward *slots;
 	uint32_t cap, count, free;
@@ -97,7 +97,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
  * as UNKNOWN. */
 void sh_forwards_broken(struct sh_region *region, uint64_t node);
 void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms);
-/* Fails the forwarded long polls for effects and of consumers, because the node is stopping. */
+/* Fails the forwarded long polls of effects, runs and consumers, because the node is stopping. */
 void sh_forwards_end_polls(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);
@@ -193,7 +193,7 @@ struct sh_serve {
 	 * While it is set, the node keeps its copy, does not serve the shard, and gives leadership
 	 * away. */
 	char unreadable_why[SH_UNREAD_CHARS];
-	uint64_t swept; /* the newest applied sweep that the region has taken note of */
+	uint64_t swept; /* the newest applied sweep that the region has processed */
 };
 void sh_serve_open(struct sh_group *group);
 /* Updates the replica's flag that tells the leader whether this node could take over and serve at
@@ -226,7 +226,7 @@ void sh_serve_tick(struct sh_region *region);
 /* Notifies the feed of new commits, at the end of each turn. */
 void sh_serve_turn(struct sh_region *region);
 
-/* ---- shard_secret.c: the secret behind the `random` of commands ---- */
+/* ---- shard_secret.c: the secret from which commands derive their `random` ---- */
 struct sh_secret {
 	struct ps_job job;
 	uint32_t shard;
@@ -238,20 +238,20 @@ struct sh_secret {
 /* Returns true if a group that is about to serve has its secret. Otherwise the log is searched, and
  * sh_serve_prepare is called afterwards. */
 bool sh_secret_is_ready(struct sh_group *group);
-/* Repeats the searches that the readers had no capacity for. */
+/* Retries the searches that were postponed because the readers' queue was full. */
 void sh_secret_tick(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;
 extern const struct ac_runs_port sh_runs_port;
-bool sh_time_has_peers(struct ps_store *store); /* decides by the stored cluster table; blocks */
+bool sh_time_has_peers(struct ps_store *store); /* reads the stored cluster table; blocks */
 void sh_time_start(struct sh_region *region);
 void sh_time_link(struct sh_region *region, uint64_t node); /* the node became reachable */
 void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body);
-/* For messages of the type SH_MSG_VOTE_RESULT, which carry the voter's wall clock. */
+/* Write and read the voter's wall clock in a message of the type SH_MSG_VOTE_RESULT. */
 struct sh_message sh_time_stamp_vote(const struct sh_message *vote);
 void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote);
-void sh_time_tick(struct sh_region *region); /* once a second */
+void sh_time_tick(struct sh_region *region); /* called once a second */
 
 /* ---- dedupe_warmup.c: loads stored command ids, one shard at a time ---- */
 struct sh_warmup {
@@ -345,16 +345,16 @@ struct sh_timeouts {
 	struct sh_group *changed;
 };
 void sh_timeouts_open(struct sh_timeouts *timeouts);
-/* Ticks the replicas if the timer has fired. Runs after the turn's posts. */
+/* Ticks the replicas if the timer has fired. Runs after the turn's posted tasks. */
 void sh_timeouts_run(struct sh_region *region);
-/* Moves the timer forward for replicas whose timeout changed in this turn. */
+/* Sets the timer earlier if a replica's timeout has moved earlier in this turn. */
 void sh_timeouts_set(struct sh_region *region);
 
 /* ---- log_fetches.c: records for peers that are behind ---- */
 struct sh_fetches {
 	STAILQ_HEAD(, sh_fetch) waiting; /* reads that wait for the rate limit */
 	uint32_t busy;
-	uint32_t pieces; /* pieces in the next read that allows several */
+	uint32_t pieces; /* size of the next multi-piece read, in pieces (pace.h) */
 	struct rt_timer timer;
 };
 void sh_fetches_open(struct sh_fetches *fetches);
@@ -374,8 +374,8 @@ void sh_reset_tick(struct sh_region *region, uint64_t now_ms);
 
 /* ---- upkeep.c: periodic work ---- */
 struct sh_upkeep {
-	struct rt_timer slow;  /* disk space, idle entities */
-	struct rt_timer timer; /* removed logs, members, reports */
+	struct rt_timer slow;  /* checks disk space and idle entities */
+	struct rt_timer timer; /* erases removed logs, changes members, sends reports */
 	bool wanted;           /* some work is urgent */
 	bool soon;             /* the timer is set to the short interval */
 	/* When `timer` is due, or 0 if it is not set; any thread may read it. */
@@ -383,7 +383,7 @@ struct sh_upkeep {
 };
 void sh_upkeep_open(struct sh_upkeep *upkeep);
 void sh_upkeep_start(struct sh_region *region);
-void sh_upkeep_turn(struct sh_region *region); /* at the end of each turn */
+void sh_upkeep_turn(struct sh_region *region); /* called at the end of each turn */
 void sh_upkeep_stop(struct sh_region *region);
 
 /* ---- disk_space.c: a disk that is nearly full ---- */
@@ -397,30 +397,30 @@ void sh_space_tick(struct sh_region *region);
 
 /* ---- disk_health.c: a disk that hangs, fails or is slow ---- */
 struct sh_disk_health {
-	enum ps_ailment ailment; /* of the node, at the last tick */
-	bool gives_up; /* it is acute, and the peers have had time to say that they are sick too */
+	enum ps_ailment ailment; /* the node's disk problem at the last tick */
+	/* transfer leadership: the problem is acute, and peers had time to report theirs */
+	bool gives_up;
 	uint64_t ticked_ms, sick_ms;
-	uint64_t failed_reads, stall_ns; /* of the store, at the last tick */
-	uint64_t held_ms;  /* for which the writer has waited for the indexer or a checkpoint */
-	uint32_t rounds;   /* that the writer has */
-	uint64_t stuck_ms; /* for which it has finished none of them */
-	/* One round at a time is timed against the other replicas of a group that this node leads. */
+	uint64_t failed_reads, stall_ns; /* the store's counters at the last tick */
+	uint64_t held_ms;  /* how long the writer has waited for the indexer or a checkpoint */
+	uint32_t rounds;   /* rounds submitted to the writer and not yet durable */
+	uint64_t stuck_ms; /* how long the writer has finished none of those rounds */
+	/* Times one round at a time against the followers of a group that this node leads. */
 	struct sh_race {
-		const void *round; /* NULL if there is none */
+		const void *round; /* the round being timed, or NULL */
 		const struct sh_group *group;
 		uint64_t term, offset, began_ms, stall_ns;
-		uint64_t
-			limit_ms; /* when this node's write counts as slow; 0 until they have committed it */
+		uint64_t limit_ms; /* a longer local write is slow; 0 until the records commit */
 	} race;
-	uint32_t lost_races;    /* in a row */
-	uint64_t lost_since_ms; /* when the first of them began */
-	uint64_t limit_ms;      /* of the last one */
-	uint64_t slow_since_ms; /* since when all rounds have taken longer than that; or 0 */
+	uint32_t lost_races;    /* consecutive races that this node's write has lost */
+	uint64_t lost_since_ms; /* when the first of those races began */
+	uint64_t limit_ms;      /* race.limit_ms of the last lost race */
+	uint64_t slow_since_ms; /* since when all rounds have exceeded limit_ms, or 0 */
 };
-/* `led` is a group with new records in the round that this node leads, or NULL. */
+/* Notes a round given to the writer. `led` is a group in it that this node leads, or NULL. */
 void sh_disk_submitted(struct sh_region *region, const void *round, const struct sh_group *led);
 void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submitted_ms);
-void sh_disk_turn(struct sh_region *region); /* at the end of each turn */
+void sh_disk_turn(struct sh_region *region); /* called at the end of each turn */
 void sh_disk_tick(struct sh_region *region, uint64_t now_ms);
 
 /* ---- report.c: tables from the coordinator, reports to it ---- */
@@ -445,7 +445,7 @@ void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes re
 const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *region, uint32_t shard);
 void sh_report_done(struct sh_region *region);
 
-/* ---- member_gossip.c: the members, from node to node while there is no coordinator ---- */
+/* ---- member_gossip.c: gossips the member list while there is no coordinator ---- */
 struct sh_gossip {
 	struct rt_bytes frame; /* malloc'd frame with the newest table */
 	uint64_t version;      /* version of that table; 0 if there is none */
@@ -487,7 +487,7 @@ struct sh_group {
 	bool reset;           /* replica_reset.c: the replica was removed, and awaits its reset */
 	/* replica_reset.c: a peer has contacted the removed replica, so reset it at once. */
 	bool reset_now;
-	struct sh_group *next_changed; /* timeouts.c */
+	struct sh_group *next_changed; /* timeouts.c: next group with timeout_changed */
 	struct sh_serve serve;
 	struct sh_secret secret;
 	struct sh_transfer transfer;
@@ -496,16 +496,16 @@ struct sh_group {
 		uint64_t older, newer, at_ms;
 	} past_commit;
 	struct ac_calls held;           /* calls.c: calls that wait for a known leader */
-	struct sh_snapshot *snapshots;  /* snapshots.c */
+	struct sh_snapshot *snapshots;  /* snapshots.c: snapshots received from the leader */
 	struct ac_consumers *consumers; /* NULL if the node feeds no consumers */
 };
 
 /* The life cycle of a region. The state only ever moves forward. */
 enum sh_region_state {
-	SH_STARTING, /* until the groups of which this node is the only member serve */
+	SH_STARTING, /* waiting until the groups whose only member is this node are serving */
 	SH_RUNNING,
-	SH_CLOSING, /* the node stops: long polls end */
-	SH_DROPPED, /* the node stops, or a write failed: nothing is served */
+	SH_CLOSING, /* the node is stopping: long polls end */
+	SH_DROPPED, /* the node is stopping, or a write failed: nothing is served */
 	SH_STOPPED  /* entities are freed */
 };
 
@@ -522,7 +522,7 @@ struct sh_region {
 	void *started_arg;
 	bool had_peers; /* the stored table listed other nodes when the region was opened */
 	_Atomic uint32_t unfilled; /* see sh_region_unfilled; reconcile.c counts it down */
-	uint64_t unfilled_ms;      /* when a group was last found unfilled */
+	uint64_t unfilled_ms;      /* when a group was last found to need refilling */
 
 	/* ---- used in every turn ---- */
 	struct sh_out_queue outs; /* output queue shared by all replicas */
@@ -539,12 +539,12 @@ struct sh_region {
 	bool progressed;       /* serve.c: records were committed in this turn */
 	const void *readable;  /* region_host.c: the call whose read index completed last */
 
-	/* ---- for the status, since the start ---- */
+	/* ---- counters for the status, since the node started ---- */
 	struct {
 		uint64_t commits, elections;          /* serve.c */
 		uint64_t transfers, transfers_failed; /* leader_transfer.c */
 	} counts;
-	bool has_old_backup; /* log_calls.c: the last reader of a shard's log knew no sweeps */
+	bool has_old_backup; /* log_calls.c: the last backup tool to read a log predates sweeps */
 
 	/* ---- periodic and background work ---- */
 	struct sh_upkeep upkeep;
@@ -559,7 +559,7 @@ struct sh_region {
 	struct ac_sweeps *sweeps;
 	struct ac_state_checks *checks;
 	struct ac_together *together;
-	size_t snapshot_bytes; /* snapshots.c: of all groups */
+	size_t snapshot_bytes; /* snapshots.c: bytes of received snapshots in all groups */
 };
 
 /* Returns the maximum number of groups that a shard thread can own. */

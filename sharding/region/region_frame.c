@@ -4,8 +4,8 @@
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-#define SHARD_FIELD 3u    /* of a peer message */
-#define REFUSED_MS  5000u /* between two lines about messages that make no sense */
+#define SHARD_FIELD 3u    /* protobuf field number of the shard in a peer message */
+#define REFUSED_MS  5000u /* minimum interval between log lines about invalid messages */
 
 void sh_region_bad_message(struct sh_region *region)
 {
@@ -34,7 +34,7 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 		if (sh_region_owns(region, message.shard)) {
 			struct sh_group *group = sh_region_group(region, message.shard);
 			sh_reset_heard(group);
-			/* Feeds would learn of a commit by the next heartbeat. */
+			/* Request commit notices, or feeds would wait for the next heartbeat. */
 			sh_replica_set_listens(
 				group->replica, sh_tails_wanted(region->options.tails));
 			sh_region_check(group, sh_replica_recv(group->replica,
@@ -83,12 +83,13 @@ void sh_region_frame(
 			region->options.feed(region->options.arg, from, frame);
 		}
 		return;
-	default: /* Of a newer version: it will say the same in a way that is known here. */
+	default: /* Ignore a kind from a newer version, which also sends a form known here. */
 		return;
 	}
 }
 
-/* Shard of the message at the front; it is taken off. False: not a message. */
+/* Consumes the frame's first message, and sets *out to its shard. Returns false if it is
+ * malformed. */
 static bool frame_next_shard(struct rt_bytes *frame, uint32_t *out)
 {
 	uint64_t size;

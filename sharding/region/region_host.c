@@ -24,12 +24,12 @@ void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index)
 	}
 }
 
-/* Nothing of it was done: it is routed anew. */
+/* Routes a call again that has had no effect on this node. */
 static void host_moved(struct ac_host *host, struct ac_call *call)
 {
-	/* Else a command that is accepted elsewhere might be answered with why it was not here. */
+	/* A leftover error could end up in the response to a command that another node accepts. */
 	RT_ASSERT(call->out.code == 0 && call->out.error.size == 0 && call->out.payload.size == 0);
-	if (call->firing != NULL) { /* The next leader has the timer. */
+	if (call->firing != NULL) { /* The next leader will fire the timer. */
 		call->out.code = TROUPE__CODE__CODE_UNAVAILABLE;
 		call->done(call);
 		return;

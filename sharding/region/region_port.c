@@ -8,14 +8,14 @@
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-/* Notes which event versions and releases a peer's record needs, also for the next start. */
+/* Records which event versions and releases a peer's record needs, also in the store. */
 static rt_err port_note_versions(struct sh_group *group, struct rt_bytes bytes)
 {
 	struct ac_host *host = &group->region->host;
 	struct rt_errinfo info = {0};
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK) {
-		return RT_OK; /* Nobody can read it. */
+		return RT_OK; /* No version can decode this record. */
 	}
 	RT_TRY(ac_catalog_mark_note(&group->shard, host->round, &record));
 	rt_err err = ac_versions_record(
@@ -83,9 +83,9 @@ static rt_err port_scan(
 		visit, visit_arg, info);
 }
 
-/* ---- what the replica says ---- */
-/* Returns true if the message has records for a replica that is far behind. No command waits for
- * those. */
+/* ---- outputs of the replica ---- */
+/* Returns true if the message carries records for a replica that is far behind. No command waits
+ * for such a message. */
 static bool is_catch_up(const struct sh_raft_message *head)
 {
 	return head->count > 0 &&
@@ -117,7 +117,7 @@ static void port_send(void *arg, const struct sh_message *message)
 		: is_catch_up(head)
 			? sh_outgoing_alloc_compressed(&region->outgoing, head->to, kind, size)
 			: sh_outgoing_alloc(&region->outgoing, head->to, kind, size);
-	if (at != NULL) { /* Else it is lost on the way. */
+	if (at != NULL) { /* Otherwise the message is dropped, as if the network had lost it. */
 		sh_message_encode(at, message);
 	}
 }

@@ -6,7 +6,7 @@
 #include "sharding/region/region_core.h"
 
 /* A node without a replica forgets a leader whose connection breaks, and learns of it again only
- * from a call or the next table. Until then the last table counts. */
+ * from a call or the next cluster table. Until then, the status uses the last table's leader. */
 static uint64_t region_status_leader(const struct sh_group *group)
 {
 	const Troupe__Cluster__ClusterTable *table = group->region->report.table;
@@ -50,13 +50,13 @@ void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out)
 
 /* ---- groups ---- */
 
-/* Over the groups that are led here. */
+/* Statistics of each follower, summed over the groups that this node leads. */
 struct followers {
 	uint32_t count;
 	struct follower {
 		uint64_t node, silent_ms, lag_records;
-		uint64_t voter_lag_records; /* without groups in which it is still being filled */
-		uint32_t behind_shards;     /* likewise */
+		uint64_t voter_lag_records; /* counts only groups in which the node is a voter */
+		uint32_t behind_shards;     /* counts only groups in which the node is a voter */
 	} all[SH_UP_MAX];
 };
 
@@ -77,7 +77,8 @@ static void region_status_add_follower(struct followers *followers, struct follo
 	}
 }
 
-/* Returns how many voters answer, this one too. Lag is of what is committed: the rest is on its way. */
+/* Adds the group's followers to the statistics, and returns how many voters respond, this node
+ * included. Lag counts only committed records, since later ones are still in flight. */
 static uint32_t region_status_look(const struct sh_group *group, struct followers *followers)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
@@ -100,7 +101,8 @@ static uint32_t region_status_look(const struct sh_group *group, struct follower
 	return answering;
 }
 
-/* A node that was given up counts: a copy less is what it costs, until another takes its place. */
+/* Returns the target number of replicas. A dead node still counts, so that its groups show as
+ * under-replicated until another node replaces it. */
 static uint32_t region_status_copies_wanted(const struct sh_region *region)
 {
 	if (region->report.table == NULL) {
@@ -128,8 +130,8 @@ static bool region_status_is_zone_bound(
 	return is;
 }
 
-/* The leader of the meta group counts for all shards. A cluster that has always had one node is meant to
- * be so. */
+/* Adds the numbers of groups that have too few replicas or depend on one zone. Only the meta
+ * group's leader counts them, and not in a cluster that has always been a single node. */
 static void region_status_add_redundancy(const struct sh_region *region, struct pr_buffer *out)
 {
 	const struct sh_coordinator_options *coordinator = region->options.coordinator;

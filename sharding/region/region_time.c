@@ -6,11 +6,11 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
-#define TIME_BYTES 6u /* Unix milliseconds, little endian, behind the frame's kind */
+#define TIME_BYTES 6u /* Unix milliseconds, little endian, after the frame's kind byte */
 
 static const struct sh_group *time_group_of(const struct ac_shard *shard)
 {
-	return (const struct sh_group *)(const void *)shard; /* It stands first. */
+	return (const struct sh_group *)(const void *)shard; /* `shard` is the first member. */
 }
 
 static bool time_is_open(const struct ac_shard *shard)
@@ -35,7 +35,7 @@ static void time_tell(const struct sh_region *region, uint64_t node)
 	uint8_t frame[1 + TIME_BYTES] = {SH_FRAME_CLOCK};
 	if (wire != NULL && rt_thread_index(region->host.thread) == 0) {
 		rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES);
-		/* Or the next one. */
+		/* A send error is ignored, because the next tick sends the clock again. */
 		(void)wire->send(wire->arg, node, SH_LANE_CALL, rt_bytes_of(frame, sizeof(frame)));
 	}
 }
@@ -48,7 +48,8 @@ bool sh_time_has_peers(struct ps_store *store)
 	return several;
 }
 
-/* The only replica of a shard leads it at once, before any other node has told its time. */
+/* A shard's only replica leads at once, before any peer has sent its clock, so expect those
+ * clocks. */
 void sh_time_start(struct sh_region *region)
 {
 	if (region->had_peers) {

@@ -9,7 +9,7 @@
 #define REMOTE_MAX 65536u
 
 struct remote {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	struct sh_region *region;
 	uint64_t from;
 	uint8_t bytes[];

@@ -12,7 +12,7 @@
 #include "sharding/region/region_core.h"
 
 #define REPORT_MS     500u
-#define VERSION_FIELD 4u /* of a report */
+#define VERSION_FIELD 4u /* protobuf field number of the table version in a report */
 
 /* ---- tables ---- */
 static bool report_is_newer(
@@ -106,8 +106,8 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		sh_report_soon(region);
 	}
 	if (changed && rt_thread_index(region->host.thread) == 0) {
-		/* So that a node which starts knows whom to look for. After a start, another node may
-		 * relay a table that is older than the stored one. */
+		/* Store the table, so that the node knows its peers after a restart. Skip a table
+		 * older than the stored one, which another node may relay after a start. */
 		if (table->version >= region->gossip.version) {
 			sh_region_put_meta(region, rt_bytes_str(SH_TABLE_KEY), packed);
 		}
@@ -132,7 +132,7 @@ void sh_report_done(struct sh_region *region)
 /* ---- reports ---- */
 struct report_buffer {
 	Troupe__Cluster__NodeReport report;
-	Troupe__Cluster__ReplicaReport **list; /* its replicas, each in an entry */
+	Troupe__Cluster__ReplicaReport **list; /* pointers to the `replica` of each entry */
 	struct report_entry {
 		Troupe__Cluster__ReplicaReport replica;
 		uint64_t nodes[SH_MEMBERS_MAX], match[SH_MEMBERS_MAX], silent[SH_MEMBERS_MAX];
@@ -239,7 +239,7 @@ void sh_report_link(struct sh_region *region, uint64_t node, bool up)
 	}
 }
 
-/* Node that coordinates, as far as is known here; 0: none, or it cannot be reached. */
+/* Returns the node believed to run the coordinator, or 0 if it is unknown or unreachable. */
 static uint64_t report_coordinator(const struct sh_region *region)
 {
 	uint32_t meta = region->options.shard_count;
@@ -257,7 +257,8 @@ static void report_deliver(struct sh_region *region, uint64_t to, struct rt_byte
 	if (to != region->options.node) {
 		const struct sh_wire *wire = region->options.wire;
 		if (wire != NULL) {
-			(void)wire->send(wire->arg, to, SH_LANE_CALL, frame); /* or the next one */
+			/* reports are repeated */
+			(void)wire->send(wire->arg, to, SH_LANE_CALL, frame);
 		}
 	} else if (thread == rt_thread_index(region->host.thread)) {
 		sh_coord_report(region, to, rt_bytes_of(frame.data + 1, frame.size - 1));
@@ -266,13 +267,14 @@ static void report_deliver(struct sh_region *region, uint64_t to, struct rt_byte
 	}
 }
 
-/* To one node; to = 0: none is known to coordinate, so to all that can be reached. */
+/* Sends the message to the node `to`. If `to` is 0, because no coordinator is known, sends it to
+ * all reachable nodes. */
 static void report_send(struct sh_region *region, uint64_t to, enum sh_frame_kind kind,
 	const ProtobufCMessage *message)
 {
 	uint8_t *bytes = malloc(1 + protobuf_c_message_get_packed_size(message));
 	if (bytes == NULL) {
-		return; /* The next report makes up for it. */
+		return; /* The next report replaces the dropped message. */
 	}
 	bytes[0] = (uint8_t)kind;
 	struct rt_bytes frame = rt_bytes_of(bytes, 1 + protobuf_c_message_pack(message, bytes + 1));
@@ -285,7 +287,7 @@ static void report_send(struct sh_region *region, uint64_t to, enum sh_frame_kin
 	free(bytes);
 }
 
-/* For the status: a follower is behind if it lacks what was committed a while ago. */
+/* Samples the commit offsets. The status calls a follower behind if it lacks the older sample. */
 static void report_note_commits(struct sh_region *region, uint64_t now_ms)
 {
 	for (uint32_t i = 0; i < region->count; i++) {
@@ -314,8 +316,8 @@ void sh_report_tick(struct sh_region *region, uint64_t now_ms)
 	}
 }
 
-/* ---- a table for a node that missed it ---- */
-/* Version of the table that the reporting node has; false: not a report. */
+/* ---- relaying the table to a node that missed it ---- */
+/* Sets *out to the reporting node's table version. Returns false if the report is malformed. */
 static bool report_version(struct rt_bytes report, uint64_t *out)
 {
 	struct pr_field field;

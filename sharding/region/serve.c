@@ -20,7 +20,8 @@ static void serve_stage(struct sh_group *group);
 void sh_serve_open(struct sh_group *group)
 {
 	struct ps_store *store = group->region->host.store;
-	/* What lies above may not be committed; it is staged once it is known to be. */
+	/* Records above the watermark may be uncommitted. They are staged once known to be
+	 * committed. */
 	group->serve.staged = ps_store_index_watermark(store, group->shard.index);
 	group->shard.dedupe.complete = ps_store_last_offset(store, group->shard.index) == 0;
 }
@@ -37,9 +38,9 @@ bool sh_serve_is_consistent(const struct sh_group *group)
 	       !ps_health_is_rebuilding(group->region->host.store, group->shard.index);
 }
 
-/* This node should not become leader while it catches up, needs a sweep or cannot decode the log. Nor during the
- * dedupe warm-up, whose reads would delay its calls, or while its disk is sick, or too full to
- * accept commands. */
+/* This node should not become leader while it catches up, needs a sweep or cannot decode the log;
+ * during the dedupe warm-up, whose reads would delay its calls; or while its disk is sick, or too
+ * full to accept commands. */
 void sh_serve_set_behind(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -61,7 +62,7 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		return;
 	}
 	if (serve->dedupe_epoch != serve->catch_epoch) {
-		/* The log was replaced; the writer may not have come to it yet. */
+		/* The log was replaced, though the writer may not have done that yet. */
 		err = RT_E_FENCED;
 	}
 	if (err == RT_OK) {
@@ -70,7 +71,7 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		sh_warmup_restart(&region->warmup);
 	} else if (err == RT_E_CORRUPT &&
 		   ps_health_find_file(catchup->scan.info.text, (char[PS_FILE_NAME_BYTES]){0})) {
-		serve->catching = true; /* until the repair; see sh_serve_tick */
+		serve->catching = true; /* until the file is repaired; sh_serve_tick retries */
 		catchup->done = NULL;
 		return;
 	} else if (err != RT_E_FENCED && err != RT_E_CLOSED) {
@@ -93,7 +94,7 @@ static void serve_catch_up(struct sh_group *group)
 	struct sh_serve *serve = &group->serve;
 	struct ac_host *host = &region->host;
 	if (host->reader == NULL) {
-		return; /* The node stops. */
+		return; /* The node is stopping. */
 	}
 	group->shard.dedupe.complete = false;
 	serve->catch_epoch = ++serve->dedupe_epoch;
@@ -109,12 +110,12 @@ static void serve_catch_up(struct sh_group *group)
 		.arg = group};
 	if (!sh_region_is_meta(group->region, group->shard.index)) {
 		sh_tails_clear(group->region->options.tails,
-			group->shard.index); /* A sweep may be among them. */
+			group->shard.index); /* The records to catch up on may include a sweep. */
 	}
 	ps_catchup_start(&serve->catchup);
 }
 
-/* A record that was just committed, for feeds that keep up. */
+/* Caches a newly committed record in the shard's tail, for feeds that are up to date. */
 static void serve_keep_for_feeds(struct sh_group *group, uint64_t offset)
 {
 	const struct sh_region *region = group->region;
@@ -154,11 +155,12 @@ static void serve_stage(struct sh_group *group)
 			return;
 		}
 		rt_err err = ps_record_decode(bytes, &record);
-		RT_ASSERT(err == RT_OK); /* It was checked when it came in. */
+		RT_ASSERT(err == RT_OK); /* The record was validated when it arrived. */
 		if (record.kind == PS_KIND_SWEEP_END &&
 			!sh_region_is_meta(region, group->shard.index)) {
 			sh_tails_clear(region->options.tails,
-				group->shard.index); /* They have what it removes. */
+				/* The tail may hold records that the sweep removes. */
+				group->shard.index);
 		}
 		ps_stage_record(region->host.stage, group->shard.index, ++serve->staged, &record);
 		if (!group->shard.leading && record.kind == PS_KIND_COMMAND) {
@@ -166,7 +168,8 @@ static void serve_stage(struct sh_group *group)
 		} else if (record.kind == PS_KIND_PATCH) {
 			ac_shard_note_patch(&group->shard, serve->staged, &record);
 		}
-		/* A waiting reader would pass over a placeholder. */
+		/* Do not cache a placeholder for a later sweep, which a waiting reader would
+		 * skip. */
 		if (record.needs_sweep <= serve->staged) {
 			serve_keep_for_feeds(group, serve->staged);
 		}
@@ -192,7 +195,7 @@ void sh_serve_cannot_read(struct sh_group *group, const char *why)
 	}
 }
 
-/* ---- to serve ---- */
+/* ---- starting and stopping to serve ---- */
 static void serve_begin(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
@@ -251,7 +254,7 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 	sh_serve_prepare(group);
 }
 
-/* The timers go first: what entities answer as they leave finds none of them. */
+/* Stops the timers first, so that the responses of departing entities find no timer to update. */
 static void serve_drop_shard(struct sh_group *group, const char *why, uint64_t kept_upto)
 {
 	struct ac_shard *shard = &group->shard;
@@ -270,7 +273,7 @@ static void serve_stop(struct sh_group *group, const char *why)
 {
 	struct ac_shard *shard = &group->shard;
 	if (group->serve.state == SH_SERVING) {
-		/* What was proposed may be committed yet; what waits in the open round will not. */
+		/* Proposed records may still commit; those in the open round never will. */
 		serve_drop_shard(group, why, ac_shard_proposed(shard));
 		if (sh_region_is_meta(group->region, shard->index)) {
 			sh_coord_follow(group);
@@ -289,7 +292,7 @@ void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, con
 {
 	serve_stop(group, why);
 	group->serve.state = SH_NOT_LEADING;
-	/* That nobody leads as far as the replica knows does not make what others said untrue. */
+	/* If the replica knows no leader, keep the leader that other nodes have reported. */
 	if (leader == 0) {
 		sh_leader_moved(group, group->region->options.node, 0, 0);
 	} else {
@@ -303,7 +306,7 @@ void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, con
 void sh_serve_refused(struct sh_group *group, const char *why)
 {
 	serve_stop(group, why);
-	/* It still leads, as far as it knows, and serves again if nobody takes over. */
+	/* If Raft still says that this node leads, it serves again unless it is replaced. */
 	group->serve.state =
 		sh_raft_leads(sh_replica_raft(group->replica)) ? SH_PREPARING : SH_NOT_LEADING;
 	if (group->serve.state == SH_NOT_LEADING) {
@@ -317,7 +320,7 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	struct sh_region *region = group->region;
 	uint32_t shard = group->shard.index;
 	group->serve.committed = upto;
-	/* A feed must never see the flag together with an offset for which it does not hold. */
+	/* Clear the flag before publishing the offset, so that a feed never sees it wrongly set. */
 	const bool is_current = sh_raft_is_current(sh_replica_raft(group->replica), upto);
 	if (!is_current) {
 		ps_sweep_set_current(region->host.store, shard, false);
@@ -404,7 +407,8 @@ void sh_serve_tick(struct sh_region *region)
 	for (struct sh_group *group = region->groups; group < region->groups + region->count;
 		group++) {
 		if (group->serve.catching && group->serve.catchup.done == NULL) {
-			serve_caught_up(&group->serve.catchup, RT_E_FENCED); /* It tries again. */
+			/* Retries the catch-up. */
+			serve_caught_up(&group->serve.catchup, RT_E_FENCED);
 		}
 		const uint64_t applied = serve_sweeps(group).applied;
 		ps_sweep_set_current(region->host.store, group->shard.index,

@@ -14,7 +14,8 @@
 
 #define OFFSETS_END (UINT64_C(1) << 48)
 
-/* Does the term at the offset have a secret? It is kept then. Terms still to come will have one. */
+/* Returns true, and stores the secret, if the term at this offset has one. Also returns true if the
+ * read fails, and past the end of the log, because future terms will have a secret. */
 static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint64_t offset)
 {
 	struct rt_bytes bytes;

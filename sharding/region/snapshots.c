@@ -17,17 +17,17 @@
 #include "proto/validate.h"
 #include "sharding/region/region_core.h"
 
-#define STATE_MAX   (64u * 1024u)   /* larger ones would hold up calls */
-#define WAITING_MAX (1024u * 1024u) /* bytes of a region's that wait for a commit */
-#define EACH        2u              /* of so many that are taken one is sent */
-#define HANDED_MS   5000u           /* is not asked for any more */
+#define STATE_MAX   (64u * 1024u)   /* larger states are not sent: they would delay calls */
+#define WAITING_MAX (1024u * 1024u) /* most bytes of received snapshots in a region */
+#define EACH        2u              /* one snapshot in this many is sent */
+#define HANDED_MS   5000u           /* how long a transferred snapshot stays in memory */
 
 struct sh_snapshot {
 	struct sh_snapshot *next;
-	struct ps_snapshot snapshot; /* its state is in bytes, behind the pid */
+	struct ps_snapshot snapshot; /* snapshot.state points into `bytes`, after the pid */
 	struct rt_bytes pid;
 	size_t size;
-	uint64_t until_ms; /* 0: not needed once it is stored */
+	uint64_t until_ms; /* when to free it; 0 means as soon as it is stored */
 	bool staged;
 	uint8_t bytes[];
 };
@@ -40,7 +40,7 @@ static bool snapshots_is_outdated(const struct sh_group *group, uint64_t offset)
 	return offset <= sweeps.newest || offset <= sweeps.needed || offset <= sweeps.patched;
 }
 
-/* ---- out ---- */
+/* ---- sending ---- */
 static bool snapshots_is_due(const struct sh_region *region, uint64_t seq)
 {
 	uint64_t every = region->host.snapshot_every;
@@ -54,8 +54,8 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	const struct sh_group *group = sh_region_group(region, shard->index);
 	const struct sh_members *set = &sh_raft_members(sh_replica_raft(group->replica))->members;
 	uint64_t transfer_target = group->transfer.to;
-	/* A follower that lacks a later patch would keep the patched state beside the old events, and a
-	 * recovery from that node would use it. */
+	/* Send no outdated snapshot. A follower that lacks a later patch would store the patched
+	 * state beside the old events, and a recovery from that node would use that state. */
 	if (set->count < 2 || snapshot->state.size > STATE_MAX ||
 		(transfer_target == 0 && !snapshots_is_due(region, snapshot->seq)) ||
 		snapshots_is_outdated(group, snapshot->offset)) {
@@ -80,7 +80,7 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 			(transfer_target != 0 && set->node[i] != transfer_target)) {
 			continue;
 		}
-		/* One behind the other they are one message. */
+		/* Concatenated protobuf messages parse as one message with a longer list. */
 		uint8_t *at = sh_outgoing_alloc(
 			&region->outgoing, set->node[i], SH_OUTGOING_SNAPSHOTS, size);
 		if (at != NULL) {
@@ -89,7 +89,7 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	}
 }
 
-/* ---- in ---- */
+/* ---- receiving ---- */
 static struct sh_snapshot *snapshots_copy(const Troupe__Cluster__EntitySnapshot *from)
 {
 	size_t size = sizeof(struct sh_snapshot) + from->pid.len + from->state.len;
@@ -97,7 +97,7 @@ static struct sh_snapshot *snapshots_copy(const Troupe__Cluster__EntitySnapshot 
 	if (kept == NULL) {
 		return NULL;
 	}
-	/* First, since the bytes may begin in the padding. */
+	/* Assign the struct first, because `bytes` may begin in its trailing padding. */
 	*kept = (struct sh_snapshot){.size = size};
 	memcpy(kept->bytes, from->pid.data, from->pid.len);
 	rt_bytes_put(kept->bytes + from->pid.len, rt_bytes_of(from->state.data, from->state.len));
@@ -117,7 +117,8 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 	}
 	struct sh_group *group = sh_region_group(region, one->shard);
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
-	/* Far ahead of what is here it would wait for long, and there will be newer ones. */
+	/* Drop a snapshot that is ahead of the log: it would wait long, and newer ones will
+	 * follow. */
 	if (group->serve.committed == 0 || raft->install.running || one->offset > raft->last ||
 		region->snapshot_bytes > WAITING_MAX) {
 		return;
@@ -176,7 +177,7 @@ const struct ps_snapshot *sh_snapshots_known(
 {
 	struct sh_region *region = (struct sh_region *)(void *)host;
 	const struct sh_group *group = sh_region_group(region, shard->index);
-	const struct sh_snapshot *kept = group->snapshots; /* the newest first */
+	const struct sh_snapshot *kept = group->snapshots; /* the list is newest first */
 	while (kept != NULL && (kept->snapshot.offset > group->serve.committed ||
 				       !rt_bytes_equal(kept->pid, pid))) {
 		kept = kept->next;

@@ -11,18 +11,18 @@
 #define SHARD_LEAST (16u * 1024u)
 #define SHARD_MOST  (1024u * 1024u)
 
-/* Records that follow each other in one chunk hold it once together. */
+/* One shard's tail. Consecutive records in the same chunk share one reference to that chunk. */
 struct tail {
 	_Alignas(RT_CACHELINE) uv_mutex_t lock;
-	struct sh_shared *slots; /* ring, power of two */
+	struct sh_shared *slots; /* ring buffer; its size is a power of two */
 	const struct sh_chunk *newest;
-	uint64_t first;       /* offset of the oldest; meaningless when count is 0 */
-	uint64_t bytes, held; /* of the records, and of their chunks */
+	uint64_t first;       /* offset of the oldest record; meaningless when count is 0 */
+	uint64_t bytes, held; /* total size of the records, and of their chunks */
 	uint32_t mask, head, count;
 };
 
 struct sh_tails {
-	uint32_t shard_count, most; /* most: bytes a shard */
+	uint32_t shard_count, most; /* `most` is the limit in bytes for each shard */
 	_Atomic bool wanted;
 	struct tail *tails;
 };
@@ -61,7 +61,7 @@ static void tail_clear(struct tail *tail)
 	tail->mask = tail->head = 0;
 }
 
-/* Short of memory it forgets: readers find the log. */
+/* Empties the tail if memory runs out. Readers then fall back to the log. */
 static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared *record)
 {
 	if (tail->count > 0 && tail->first + tail->count != offset) {
@@ -84,8 +84,9 @@ static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared
 	tail->bytes += record->bytes.size;
 }
 
-/* In a quiet shard each record has a chunk to itself, which is ten times its size. Those at the ends
- * count by their records only: one chunk may be larger than the share of a shard. */
+/* Estimates the tail's memory. In a quiet shard each record has its own chunk, ten times its size.
+ * The first and last chunks count only by their records, since one chunk may exceed a shard's
+ * limit. */
 static uint64_t tail_memory(const struct tail *tail)
 {
 	uint64_t bytes = tail->bytes;
@@ -103,7 +104,7 @@ void sh_tails_push(
 	struct tail *tail = tail_of(tails, shard);
 	uv_mutex_lock(&tail->lock);
 	tail_push(tail, offset, record);
-	/* Many go at once: the oldest are in no cache of the CPU, and lie together. */
+	/* Evict in batches: the oldest records are adjacent, and not in the CPU's cache. */
 	uint32_t most = tails->most - (tail_memory(tail) > tails->most ? tails->most / 32 : 0);
 	while (tail->count > 1 && tail_memory(tail) > most) {
 		tail_drop_oldest(tail);

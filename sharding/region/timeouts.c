@@ -39,7 +39,7 @@ void sh_timeouts_run(struct sh_region *region)
 	}
 }
 
-/* Only an earlier time sets the timer anew; later ones are looked at when it fires. */
+/* Restarts the timer only for an earlier timeout. Later ones are checked when it fires. */
 void sh_timeouts_set(struct sh_region *region)
 {
 	struct sh_timeouts *timeouts = &region->timeouts;

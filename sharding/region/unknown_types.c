@@ -36,7 +36,8 @@ static bool unknown_types_is_known(const struct sh_region *region, const struct 
 	       ac_runs_is_call(&call->in);
 }
 
-/* A step goes on even if its type is not known, because only its shard can give a verdict. */
+/* Fails a call whose type is unknown. A step of a transaction is routed anyway, because only its
+ * shard can decide the outcome. */
 static void unknown_types_give_up(struct sh_region *region, struct ac_call *call, bool sure)
 {
 	if (ac_part_is_call(&call->in) ||
@@ -49,7 +50,7 @@ static void unknown_types_give_up(struct sh_region *region, struct ac_call *call
 	sh_calls_answer(region, call);
 }
 
-/* Those whose type was published meanwhile go on, in their order. */
+/* Routes the waiting calls whose type has been published meanwhile, in their original order. */
 static void unknown_types_release(struct sh_region *region)
 {
 	struct sh_unknown_types *unknown_types = &region->unknown_types;
@@ -59,7 +60,8 @@ static void unknown_types_release(struct sh_region *region)
 	for (size_t i = 0; i < 2 && published != unknown_types->published; i++) {
 		for (uint32_t left = lists[i]->count; left > 0; left--) {
 			struct ac_call *call = ac_calls_take(lists[i]);
-			/* Not one that is published during this walk: its first calls are passed. */
+			/* Skip types published during this loop, whose first calls were already
+			 * passed over. */
 			if (ac_registry_published_index(registry, call->in.type) < published &&
 				!pr_together_is_call(&call->in)) {
 				sh_calls_route(region, call);
@@ -85,7 +87,7 @@ static void unknown_types_decide(struct rt_thread *thread, struct rt_post *post)
 	unknown_types_ask(region);
 }
 
-/* Any thread. */
+/* Called on any thread when the catalog read has finished. */
 static void unknown_types_heard(void *arg, bool sure)
 {
 	struct sh_region *region = arg;
