@@ -4,7 +4,7 @@
 #include "sharding/region/region_core.h"
 
 #define SLOW_MS 1000u
-#define SOON_MS 50u /* while something is to be done */
+#define SOON_MS 50u /* the timer's interval while work is pending */
 #define CALM_MS 250u
 
 static void upkeep_slow(struct rt_thread *thread, struct rt_timer *timer)

@@ -1,6 +1,6 @@
 /* write_rounds.c - proposes the records that a region's groups wrote in one loop turn, and submits
- * them to the writer as one batch, a round. A struct sh_round_writes remembers which writes of
- * which replicas the round makes durable. */
+ * them to the writer as one batch, called a round. A struct sh_round_writes lists, for each
+ * replica, the newest write that the round makes durable. */
 #include <stdlib.h>
 
 #include "persistence/journal/writer.h"
@@ -60,7 +60,7 @@ struct ps_round *sh_rounds_join(struct sh_group *group)
 	return host->round;
 }
 
-/* Notes the newest write of each replica in the round. NULL: nothing was written. */
+/* Notes the newest write of each replica in the round. Returns NULL if nothing was written. */
 static struct sh_round_writes *rounds_close_writes(struct sh_rounds *rounds)
 {
 	struct sh_round_writes *writes = rounds->open;
@@ -120,7 +120,8 @@ static bool rounds_collect(struct sh_region *region, const struct ac_shard *shar
 		size += entry->size;
 		at = entry->next;
 	}
-	/* What the coordinator decides is no load: it decides all the time while a node joins. */
+	/* The coordinator's records do not count as load, because it writes all the time while a
+	 * node joins. */
 	if (!sh_region_is_meta(region, shard->index)) {
 		rounds->records += shard->entry_count;
 		rounds->bytes += size;
@@ -128,7 +129,8 @@ static bool rounds_collect(struct sh_region *region, const struct ac_shard *shar
 	return true;
 }
 
-/* Records of a shard whose leadership is gone leave the round; their callers were told. */
+/* Removes a shard's records from the round after this node has lost the shard's leadership. The
+ * callers of those commands have been told. */
 static void rounds_take_back(struct ps_round *round, const struct ac_shard *shard)
 {
 	uint32_t at = shard->first_entry;

@@ -1,5 +1,5 @@
-/* copies.c - tells, stores and compares stamps. The key of each row has the cluster's id, so that a
- * recovered store starts without any. */
+/* copies.c - sends, stores and compares stamps. The key of each row contains the cluster's id, so
+ * that a store recovered into a new cluster starts without these rows. */
 #include "sharding/repair/copies.h"
 
 #include <fcntl.h>
@@ -24,29 +24,29 @@
 #include "sharding/transport/outgoing.h"
 
 #define ROW_TIMELINES "timelines"
-#define ROW_STAMP     "stamp"          /* one for each peer */
-#define ROW_DIVERGED  "diverged"       /* the rival of each group, as u64 */
-#define STAMPS        "members.stamps" /* the stamps again, for the successor of a damaged store */
+#define ROW_STAMP     "stamp"          /* one row per peer, with that peer's stamp */
+#define ROW_DIVERGED  "diverged"       /* sh_divergence.rival of each group, as u64 */
+#define STAMPS        "members.stamps" /* file that keeps the stamps if the store is replaced */
 #define STAMPS_BYTES  (256u * 1024u)
 #define KEY_BYTES     64u
 #define TELL_MS       100u
-#define REPEAT_MS     1000u /* how often an unchanged stamp is told */
+#define REPEAT_MS     1000u /* interval for resending an unchanged stamp */
 
 struct sh_copies {
 	struct sh_node *node;
 	uint32_t group_count;
 	struct sh_divergence *divergences;
-	uint64_t timeline; /* the id for the timeline of this start */
-	bool is_refilled;  /* this start has begun an era */
-	uint64_t exported; /* the hash of STAMPS; belongs to the thread that exports */
+	uint64_t timeline; /* id of the timeline that this start begins */
+	bool is_refilled;  /* this start begins a refill, and so a new era (timelines.h) */
+	uint64_t exported; /* hash of the file STAMPS; only the exporting thread uses it */
 
-	/* Shard thread 0. */
+	/* Only shard thread 0 uses these fields. */
 	struct rt_timer timer;
 	uint64_t told_ms;
-	uint64_t told;         /* the progress that the peers were told */
-	uint8_t *saved_rivals; /* ROW_DIVERGED as it is stored */
+	uint64_t told;         /* the progress that was last sent to the peers */
+	uint8_t *saved_rivals; /* the stored value of ROW_DIVERGED */
 	bool is_writing;
-	bool bars_rollback; /* the row "self" has SH_SELF_REFILLING */
+	bool bars_rollback; /* the row "self" has SH_SELF_REFILLING, which older releases refuse */
 
 	uv_mutex_t lock; /* guards the timelines and the peers */
 	struct sh_timelines timelines;
@@ -73,7 +73,8 @@ static struct rt_bytes copies_key(
 
 /* ---- the stamps of peers ---- */
 
-/* Needs the lock. Reads the peer's row, which is in memory, at the first call. */
+/* Finds or adds a peer's entry. A new entry is loaded from the peer's row, which the store keeps in
+ * memory. The caller holds the lock. */
 static struct copies_peer *copies_peer(struct sh_copies *copies, uint64_t node)
 {
 	char key[KEY_BYTES];
@@ -128,7 +129,8 @@ void sh_copies_export(struct sh_copies *copies)
 	uv_mutex_unlock(&copies->lock);
 	const uint64_t hash = text.failed ? copies->exported : rt_hash(text.data, text.size);
 	char *path = ps_path(copies->node->options.dir, STAMPS);
-	/* In place and without a sync: the hash shows a torn file, and its loss does no harm alone. */
+	/* The file is overwritten in place without a sync. The hash detects a torn write, and
+	 * losing only this file does no harm. */
 	const int fd =
 		hash != copies->exported ? open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
 	if (fd >= 0) {
@@ -226,15 +228,16 @@ bool sh_copies_check(struct sh_copies *copies, const struct sh_identity *peer, c
 	struct sh_stamp stamp = {0};
 	const char *url = copies_parse(peer->stamp, &stamp);
 	uv_mutex_lock(&copies->lock);
-	/* Eras follow the wall clock, which may have been set back before a refill. */
+	/* Eras are wall-clock times, and the clock may have been set back before a refill. So a
+	 * node that is being refilled also accepts a stamp of a later era. */
 	const bool is_whole = url == NULL || sh_timelines_include(&copies->timelines, &stamp) ||
 			      (copies->is_refilled && stamp.era > copies->timelines.era);
 	uv_mutex_unlock(&copies->lock);
 	if (is_whole) {
 		return !sh_copies_is_cut_off(copies);
 	}
-	/* A caller that knows this node at another address may itself belong to a cloned cluster. So only
-	 * a peer that this node has dialled can make it exit. */
+	/* A peer that dials in, and knows this node at another address, may itself belong to a
+	 * cloned cluster. So only a peer that this node has dialled can make this node exit. */
 	if (strcmp(url, own_url) == 0) {
 		copies_cut_off(copies, peer->node, NULL);
 	} else if (peer->was_dialled) {
@@ -253,7 +256,8 @@ bool sh_copies_is_cut_off(const struct sh_copies *copies)
 static void copies_on_saved(struct ps_round *round, rt_err err)
 {
 	struct sh_copies *copies = round->arg;
-	/* After a failure the timeline may not be durable, so no stamp is told any more. */
+	/* After a failed write the timeline may not be durable. is_writing then stays set, so that
+	 * no more stamps are sent. */
 	copies->is_writing = copies->is_writing && err != RT_OK;
 	ps_round_release(round);
 }
@@ -277,7 +281,8 @@ static void copies_write(struct sh_copies *copies, struct rt_bytes key, struct r
 	RT_ASSERT(err == RT_OK);
 }
 
-/* Needs the lock. Rows of meta are no progress, so idle nodes do not keep each other writing. */
+/* Advances the timeline to the store's progress. Metadata rows do not count as progress, so idle
+ * nodes do not keep each other writing stamps. The caller holds the lock. */
 static void copies_advance(struct sh_copies *copies, struct ps_round **round)
 {
 	char key[KEY_BYTES];
@@ -295,7 +300,7 @@ static void copies_advance(struct sh_copies *copies, struct ps_round **round)
 	}
 }
 
-/* Needs the lock. */
+/* Adds changed stamps and divergences to the write batch. The caller holds the lock. */
 static void copies_save(struct sh_copies *copies, struct ps_round **round)
 {
 	char key[KEY_BYTES];
@@ -386,7 +391,7 @@ void sh_copies_stop(struct sh_copies *copies)
 	}
 }
 
-/* ---- life ---- */
+/* ---- open and free ---- */
 
 static void copies_open_divergences(struct sh_copies *copies)
 {

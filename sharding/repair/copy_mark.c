@@ -1,4 +1,4 @@
-/* copy_mark.c - reads and replaces the file that identifies itself. */
+/* copy_mark.c - reads and replaces the marker file, which records its own identity. */
 #include "sharding/repair/copy_mark.h"
 
 #include <errno.h>
@@ -17,7 +17,8 @@
 #define TEXT_BYTES 80u
 #define NEXT       SH_COPY_MARK ".new"
 
-/* An overlay file system may number its inodes anew at each mount, so the time counts if there is one. */
+/* Returns the file's creation time, or its inode if that time is unknown. The time is preferred,
+ * because an overlay file system may renumber its inodes at each mount. */
 static uint64_t copy_mark_identity(const char *path)
 {
 	struct statx status = {0};
@@ -73,7 +74,7 @@ rt_err sh_copy_mark_renew(
 			"or rebuilt",
 			dir);
 	}
-	/* A full disk must not keep the node from starting. The old mark then stays. */
+	/* A full disk must not keep the node from starting. The old marker file then stays. */
 	const rt_err err = copy_mark_write(dir, *out_copied_ms, info);
 	return err == RT_E_NOSPACE ? RT_OK : err;
 }

@@ -1,11 +1,11 @@
 /*
- * copy_mark.h - notices that a single node starts from a copy of its data directory.
+ * copy_mark.h - detects that a single node starts from a copy of its data directory.
  *
- * The copy may be older than what subscriptions and outlets have delivered, and their positions are as old
- * as the copy, so nothing in the store can tell. But a copy of a file is another file. Each start writes a
- * new file that holds its own inode and time of birth, and the next start compares these.
+ * The copy may be older than what subscriptions and outlets have delivered. Their positions were
+ * copied too, so nothing in the store shows that. But a copied file has a new identity. Each start
+ * writes a marker file that holds its own inode or creation time, and the next start checks it.
  *
- * Limits: a file system that is rolled back to a snapshot keeps its inodes.
+ * Limits: a file system that is rolled back to a snapshot keeps its inodes, and is not detected.
  */
 #ifndef SHARDING_REPAIR_COPY_MARK_H
 #define SHARDING_REPAIR_COPY_MARK_H
@@ -14,8 +14,9 @@
 
 #define SH_COPY_MARK "started"
 
-/* Sets *out_copied_ms to the time of the last start from a copy, or to 0. A member of a larger cluster
- * has the other replicas to go by, so its copies do not count. */
+/* Checks and rewrites the marker file. Sets *out_copied_ms to the time of the last start from a
+ * copy, or to 0. Copies of a member of a larger cluster are ignored, because it can rely on the
+ * other replicas. */
 RT_NODISCARD rt_err sh_copy_mark_renew(
 	const char *dir, struct ps_store *store, uint64_t *out_copied_ms, struct rt_errinfo *info);
 

@@ -1,4 +1,4 @@
-/* refill.c - writes and reads the files of a refill, and ends the refill when all replicas are whole. */
+/* refill.c - writes and reads the files of a refill, and ends it when all replicas are complete. */
 #include "sharding/repair/refill.h"
 
 #include <inttypes.h>
@@ -16,15 +16,17 @@
 #include "sharding/node/node_core.h"
 #include "sharding/replica/restart_mark.h"
 
-/* SH_REFILLING has a letter for the kind, the store's key, and the reason. MEMBER has the incarnation,
- * the number of replaced stores and the day of the last one, the key, and a Joined as JSON. */
+/* The file SH_REFILLING holds a letter for the sh_refill_kind, the store's key, and the reason. The
+ * file MEMBER holds the incarnation, the number of replaced stores and the day of the last
+ * replacement, the key, and a Joined message as JSON. */
 #define MEMBER       "members.last"
-#define DIVERGED     "diverged" /* exists while a replica has; for a store that does not open */
+/* Exists while a replica has diverged; read if the store does not open. */
+#define DIVERGED     "diverged"
 #define MEMBER_BYTES (256u * 1024u)
 #define REASON_BYTES 400u
 #define KIND_LETTERS "od"
-#define HAS_BEGUN    'b' /* in place of the kind, once the replicas have amnesia */
-#define REPLICAS_MIN 3u  /* so that the others are a majority */
+#define HAS_BEGUN    'b' /* replaces the kind's letter once the replicas have amnesia */
+#define REPLICAS_MIN 3u  /* so that the other replicas form a majority */
 #define STORES_A_DAY 10u
 #define DAY_MS       86400000u
 #define LOOK_NS      (200u * RT_NS_PER_MS)
@@ -37,19 +39,19 @@ struct refill_tally {
 
 struct sh_refill {
 	struct sh_node *node;
-	char key[SH_ID_CHARS + 1], reason[REASON_BYTES]; /* of SH_REFILLING, read at the start */
-	bool has_begun;                                  /* likewise */
+	char key[SH_ID_CHARS + 1], reason[REASON_BYTES]; /* read from SH_REFILLING at start */
+	bool has_begun;                                  /* SH_REFILLING had HAS_BEGUN */
 	struct refill_tally replaced;
 	_Atomic bool is_running, has_set_aside, has_peers;
 
 	uv_thread_t thread;
-	bool is_marked;    /* the thread's: DIVERGED exists */
+	bool is_marked;    /* the file DIVERGED exists; used by the refill thread */
 	uv_mutex_t asking; /* held during a request, and while the refill ends */
-	bool is_asked[2];  /* by kind */
-	uv_mutex_t lock;   /* guards the rest */
+	bool is_asked[2];  /* a restart was requested; indexed by sh_refill_kind */
+	uv_mutex_t lock;   /* guards the fields below */
 	uv_cond_t wake;
 	bool has_thread, is_stopping, is_changed;
-	char *member; /* the JSON for MEMBER; empty if the file is to be removed; NULL if not known */
+	char *member; /* JSON for MEMBER; empty to remove the file; NULL if not known yet */
 };
 
 struct sh_refill *sh_refill_new(struct sh_node *node)
@@ -82,7 +84,7 @@ static bool refill_exists(const struct sh_node *node, const char *name)
 /* ---- the file MEMBER ---- */
 
 struct member_file {
-	struct sh_self self; /* only its key and incarnation */
+	struct sh_self self; /* only the key and incarnation are set */
 	struct refill_tally replaced;
 	Troupe__Cluster__Joined *joined; /* NULL if the file is missing or damaged */
 };
@@ -232,7 +234,8 @@ static const char *refill_find_obstacle(
 	return NULL;
 }
 
-/* A running node knows which member it is, although its disk may have damaged that file too. */
+/* Reads the file MEMBER. If the disk has damaged that file too, a running node first rewrites it
+ * from memory. */
 static struct member_file member_renew(struct sh_refill *refill)
 {
 	struct rt_errinfo info = {0};
@@ -351,7 +354,7 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 	if (!refill->is_running) {
 		return RT_OK;
 	}
-	/* The store is no longer the one that had the loss. */
+	/* The key differs, so the store that had the loss has been replaced. Drop the refill. */
 	if (refill->key[0] != '\0' && strcmp(refill->key, node->self.key) != 0) {
 		refill->is_running = false;
 		RT_TRY(ps_file_remove(node->options.dir, MEMBER, info));
@@ -396,7 +399,8 @@ static rt_err refill_end(struct sh_refill *refill, struct rt_errinfo *info)
 	return err;
 }
 
-/* Is called with the lock, and releases it meanwhile. */
+/* Updates the files, and ends a completed refill. The caller holds the lock, which is released
+ * during the I/O. */
 static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
 {
 	char *member = refill->is_changed ? RT_MUST(strdup(refill->member)) : NULL;

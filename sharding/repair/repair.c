@@ -1,8 +1,8 @@
 /*
- * repair.c - the thread that repairs the store, and its frames.
+ * repair.c - the thread that repairs the store, and the frames that it exchanges with peers.
  *
- * A frame has the byte SH_FRAME_REPAIR, a letter, and the id of the request. A request goes on with
- * struct ps_piece_request, and a response with struct ps_piece. Numbers are u64, little endian.
+ * A frame begins with the byte SH_FRAME_REPAIR, the letter REQUEST or RESPONSE, and the request's
+ * id. Then follows a struct ps_piece_request, or a struct ps_piece. Numbers are u64, little endian.
  */
 #include "sharding/repair/repair.h"
 
@@ -24,14 +24,15 @@
 #define RESPONSE       'r'
 #define HEAD_BYTES     10u
 #define REQUEST_BYTES  (HEAD_BYTES + 48u)
-#define RESPONSE_BYTES (HEAD_BYTES + 16u) /* before the rows */
+#define RESPONSE_BYTES (HEAD_BYTES + 16u) /* size without the rows */
 #define QUEUE_FRAMES   (2u * SH_CLUSTER_NODES_MAX)
 #define LOOK_MS        250u
 #define RESPONSE_MS    3000u
-#define STALL_MS       2000u /* a shorter wait is no stall, as when the peers are still connecting */
+#define STALL_MS       2000u /* shorter waits are not reported: peers may still be connecting */
 #define RETRY_MAX_MS   16000u
-#define SILENT_ASKS    6u    /* after which the connected nodes count as too old to answer */
-#define START_RECORDS  8192u /* at the end of each log; a start reads about half as many */
+/* After this many requests without a response, the peers count as too old to support repairs. */
+#define SILENT_ASKS    6u
+#define START_RECORDS  8192u /* records to check at the end of each log; a start reads about half */
 
 struct repair_frame {
 	uint64_t from;
@@ -43,15 +44,15 @@ struct sh_repair {
 	uv_thread_t thread;
 	bool has_thread;
 	_Atomic uint64_t repairs, fetched_bytes;
-	_Atomic bool has_repaired;    /* a round of repairs has ended that has replaced a file */
-	_Atomic uint32_t silent_asks; /* in a row */
+	_Atomic bool has_repaired;    /* a round of repairs has replaced a file and ended */
+	_Atomic uint32_t silent_asks; /* consecutive requests without a response */
 
-	/* The thread's. */
+	/* Only the repair thread uses these two fields. */
 	uint64_t request_id;
 	bool is_restarting;
 
 	uv_mutex_t rebuilding; /* held while a rebuild is requested */
-	uv_mutex_t lock;       /* guards the rest */
+	uv_mutex_t lock;       /* guards the fields below */
 	uv_cond_t wake;
 	_Atomic bool is_stopping;
 	struct repair_frame queue[QUEUE_FRAMES];
@@ -133,8 +134,8 @@ static void repair_respond(struct sh_node *node, const struct repair_frame *aske
 	pr_buffer_clear(&rows);
 }
 
-/* Responds to requests until the time, or until the request in flight has a response. Returns that
- * response, which the caller frees, or nothing. */
+/* Serves peers' requests until until_ms, or until this node's own request gets a response. Returns
+ * that response, which the caller frees, or empty bytes. */
 static struct rt_bytes repair_serve(struct sh_repair *repair, uint64_t until_ms)
 {
 	for (;;) {
@@ -264,7 +265,8 @@ static void repair_report(struct sh_repair *repair, const char *stall)
 	}
 }
 
-/* Tries each damage once, also those that it finds meanwhile. Returns true if it has repaired any. */
+/* Makes one attempt to repair each recorded damage, including damage that is found meanwhile.
+ * Returns true if any repair succeeded. */
 static bool repair_try_all(struct sh_repair *repair, bool has_waited)
 {
 	struct ps_store *store = repair->node->store;
@@ -363,7 +365,7 @@ static bool repair_skip_record(void *arg, uint64_t offset, struct rt_bytes recor
 	return true;
 }
 
-/* Notes the damage that the next start would find. */
+/* Reads the end of each log, so that the store records the damage that the next start would hit. */
 static void repair_read_ends(struct ps_store *store)
 {
 	for (uint32_t shard = 0; shard < ps_store_log_count(store); shard++) {
@@ -392,7 +394,7 @@ rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	rt_log(RT_LOG_WARN, "node", "%s", why);
 	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 	sh_peers_mute(node->membership.peers);
-	repair->silent_asks = 0; /* Until now nobody may have read the responses. */
+	repair->silent_asks = 0; /* Earlier responses may have gone unread. */
 	repair_read_ends(node->store);
 	repair->has_thread = repair->has_thread ||
 			     uv_thread_create(&repair->thread, repair_thread_run, repair) == 0;

@@ -15,17 +15,17 @@
 #define PROGRESS_FILE  "scrub"
 #define PROGRESS_BYTES (SH_SCRUB_NUMBERS * 21u + 2u * RT_ERRINFO_TEXT + 8u)
 #define SAVE_MS        60000u
-#define FIRST_MS       (15u * 60000u) /* after a start, no pass begins by itself */
-#define RECHECK_MS     3600000u       /* from a pass with findings to the next */
-#define GRACE_MS       86400000u      /* beyond two periods, until a pass is overdue */
+#define FIRST_MS       (15u * 60000u) /* no automatic pass this soon after a start */
+#define RECHECK_MS     3600000u       /* delay from a pass with findings to the next */
+#define GRACE_MS       86400000u      /* a pass is overdue after two periods plus this */
 #define IDLE_MS        5000u
-#define BUSY_NS        (500u * RT_NS_PER_MS) /* after a write */
-/* Rests, as multiples of the work before them. */
+#define BUSY_NS        (500u * RT_NS_PER_MS) /* the node counts as busy so long after a write */
+/* Lengths of pauses, as multiples of the time that the preceding work took. */
 #define REST_BUSY      24u
 #define REST_IDLE      3u /* while nothing is written */
 #define REST_SIZES     20u
 #define SIZING_MAX_NS  (2000u * RT_NS_PER_MS)
-/* Of the time that a step has waited, more than this is taken to be a wait for a core. */
+/* At most this much of a step's waiting time counts as disk I/O; the rest is a wait for a CPU. */
 #define DISK_MAX_NS    (5u * RT_NS_PER_MS)
 
 struct sh_scrub *sh_scrub_new(struct sh_node *node)
@@ -89,7 +89,7 @@ void sh_scrub_note_finding(struct sh_scrub *scrub, const char *text)
 	scrub->saved_ms = 0;
 }
 
-/* ---- the pace ---- */
+/* ---- throttling ---- */
 
 static void scrub_begin_work(struct sh_scrub *scrub)
 {
@@ -186,7 +186,8 @@ static bool scrub_read_views(struct sh_scrub *scrub)
 	return cursor == 0;
 }
 
-/* The journal is read again after each restart, because that replaces much of it. */
+/* Verifies the store's files. The journal is read again after each restart, because a restart
+ * replaces much of the journal. */
 static bool scrub_read_files(struct sh_scrub *scrub)
 {
 	uint64_t *of = scrub->progress.of;
@@ -251,7 +252,7 @@ static void scrub_continue(struct sh_scrub *scrub)
 		of[SH_SCRUB_FINDINGS], of[SH_SCRUB_SKIPPED]);
 }
 
-/* A pass with findings is soon followed by another, which checks the repair or reports them again. */
+/* A pass with findings is soon followed by another, which checks the repair or repeats them. */
 static bool scrub_is_due(const struct sh_scrub *scrub)
 {
 	const uint64_t *of = scrub->progress.of, period_ms = scrub->node->options.scrub_every_ms;

@@ -1,12 +1,13 @@
 /*
- * scrub.h - finds damage before a call meets it. A pass verifies the checksums of the journal and of
- * all table files, compares each committed log with its other replicas, and reads the views. Between
- * passes, the thread looks for missing files, and hashes ranges for the passes of other nodes.
+ * scrub.h - finds damaged data before a call needs it. A pass verifies the checksums of the journal
+ * and of all table files, compares each committed log with its other replicas, and reads the views.
+ * Between passes, the thread looks for missing files, and hashes ranges for the passes of other
+ * nodes.
  *
- * The file "scrub" has the progress, so that a pass goes on after a restart.
+ * The file "scrub" stores the progress, so that a pass continues after a restart.
  *
- * Threads: the scrub has a thread of its own. The thread that starts the node calls the functions of
- *          the life cycle, and any thread the others.
+ * Threads: the scrub has a dedicated thread. The thread that starts the node calls the life-cycle
+ *          functions, and any thread may call the others.
  */
 #ifndef SHARDING_REPAIR_SCRUB_H
 #define SHARDING_REPAIR_SCRUB_H
@@ -24,10 +25,10 @@ RT_NODISCARD rt_err sh_scrub_start(struct sh_scrub *scrub, struct rt_errinfo *in
 void sh_scrub_stop(struct sh_scrub *scrub);
 void sh_scrub_free(struct sh_scrub *scrub);
 
-/* Takes an SH_FRAME_SCRUB; implements `scrub` of struct sh_peers_options. */
+/* Handles a received SH_FRAME_SCRUB; implements `scrub` of struct sh_peers_options. */
 void sh_scrub_take_frame(void *node, uint64_t from, struct rt_bytes frame);
 void sh_scrub_add_status(struct sh_scrub *scrub, struct pr_buffer *text);
-/* Responds to an admitted CLUSTER "scrub": begins a new pass, and returns the scrub's status. */
+/* Serves the admitted CLUSTER call "scrub": begins a new pass, and responds with the status. */
 void sh_scrub_answer(struct sh_scrub *scrub, struct ac_call *call);
 
 #endif

@@ -1,8 +1,9 @@
 /*
  * scrub_compare.c - compares a committed log with its other replicas, range by range.
  *
- * A range that differs is halved down to one record, so that replicas which are damaged in different
- * places still have a majority for each. A node blames only itself. Older nodes ignore the frames.
+ * A range that differs is halved down to one record, so that replicas which are damaged in
+ * different places still have a majority for each record. A node reports only its own replica as
+ * damaged. Nodes of older releases ignore these frames.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,11 +14,11 @@
 #include "sharding/repair/scrub_core.h"
 #include "sharding/transport/outgoing.h"
 
-#define FRAME_WORDS 7u /* of struct sh_scrub_message, little endian, behind the frame's kind */
+#define FRAME_WORDS 7u /* little-endian u64s of sh_scrub_message after the frame's kind */
 #define FRAME_BYTES (1u + 8u * FRAME_WORDS)
 #define PATIENCE_MS 30000u
 #define RESEND_MS   200u
-#define WIDTH_MAX   (UINT64_C(1) << 20) /* offsets of a range */
+#define WIDTH_MAX   (UINT64_C(1) << 20) /* maximum number of offsets in a range */
 
 enum compare_verdict {
 	COMPARE_SAME,     /* no other hash is as common as this node's */
@@ -78,7 +79,8 @@ void sh_scrub_take_frame(void *node, uint64_t from, struct rt_bytes frame)
 	uv_mutex_unlock(&scrub->lock);
 }
 
-/* Turns a request into its response. RocksDB must not read a file that was cut. */
+/* Hashes the requested range, and turns the request into its response. Refuses while a file is
+ * damaged, because RocksDB must not read a truncated file. */
 static void compare_hash(struct sh_scrub *scrub, struct sh_scrub_message *message)
 {
 	struct ps_store *store = scrub->node->store;
@@ -112,8 +114,8 @@ void sh_scrub_serve(struct sh_scrub *scrub)
 	}
 }
 
-/* Sends the request to the peers, and waits for their responses, in the same order. A peer that gives
- * none gets the kind 0. Returns false like sh_scrub_yield. */
+/* Sends the request to the peers, and writes their responses to `out` in the order of `peers`. A
+ * peer that does not respond gets the kind 0. Returns false if the pass is to be abandoned. */
 static bool compare_ask(struct sh_scrub *scrub, const struct sh_scrub_peers *peers,
 	struct sh_scrub_message request, struct sh_scrub_message *out)
 {
@@ -198,7 +200,7 @@ static enum compare_verdict compare_count_votes(
 					    : COMPARE_TIED;
 }
 
-/* Compares from..*last, and lowers *last to what was compared. */
+/* Compares the offsets from..*last with the peers, and lowers *last to the last one compared. */
 static enum compare_verdict compare_range(
 	struct sh_scrub *scrub, struct sh_scrub_peers *peers, uint64_t from, uint64_t *last)
 {
@@ -231,8 +233,9 @@ static enum compare_verdict compare_range(
 
 /* ---- one log ---- */
 
-/* A record was stored wrongly only if the logs agree again after it. Otherwise their histories may
- * have diverged, and this node may have the only true one. Returns false like sh_scrub_yield. */
+/* Reports a record that differs. This node's record counts as damaged only if the logs agree again
+ * after it. Otherwise the histories may have diverged, and this node may have the only true
+ * history. Returns false if the pass is to be abandoned. */
 static bool compare_report(struct sh_scrub *scrub, struct sh_scrub_peers *peers, uint64_t offset,
 	enum compare_verdict verdict)
 {
@@ -256,7 +259,8 @@ static bool compare_report(struct sh_scrub *scrub, struct sh_scrub_peers *peers,
 	return true;
 }
 
-/* All members are asked at first, and those without a replica say so. */
+/* Lists all living members that have not been silent in this pass. Members without a replica of the
+ * shard say so in their first response. */
 static void compare_list_peers(const struct sh_scrub *scrub, struct sh_scrub_peers *out)
 {
 	const uint32_t count =

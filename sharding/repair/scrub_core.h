@@ -6,28 +6,29 @@
 #include "sharding/node/node_core.h"
 #include "sharding/repair/scrub.h"
 
-/* The numbers of the file "scrub", in its order. */
+/* The numbers in the progress file "scrub", in the order in which they are stored. */
 enum sh_scrub_number {
-	SH_SCRUB_PASSES,   /* that are complete */
-	SH_SCRUB_ENDED_MS, /* of the last complete pass */
-	/* The others describe the pass that is running, or else the last. */
+	SH_SCRUB_PASSES,   /* number of completed passes */
+	SH_SCRUB_ENDED_MS, /* when the last completed pass ended */
+	/* The remaining numbers describe the running pass, or else the last pass. */
 	SH_SCRUB_BEGAN_MS,
 	SH_SCRUB_IS_RUNNING,
 	SH_SCRUB_FINDINGS,
 	SH_SCRUB_SKIPPED,
 	SH_SCRUB_HAS_DIFFERED,
-	SH_SCRUB_TABLE,      /* the number of the last table that was read */
-	SH_SCRUB_LAST_TABLE, /* later ones were written during the pass */
+	SH_SCRUB_TABLE,      /* number of the last table file that was read */
+	SH_SCRUB_LAST_TABLE, /* table files with higher numbers were written during the pass */
 	SH_SCRUB_SHARD,
-	SH_SCRUB_OFFSET, /* up to which that shard has been compared */
+	SH_SCRUB_OFFSET, /* SH_SCRUB_SHARD has been compared up to this offset */
 	SH_SCRUB_PERCENT,
 	SH_SCRUB_NUMBERS
 };
 
 struct sh_scrub_progress {
 	uint64_t of[SH_SCRUB_NUMBERS];
-	char finding[RT_ERRINFO_TEXT]; /* the last */
-	/* Where replicas differ and none can be blamed. It stays until a pass finds no such place. */
+	char finding[RT_ERRINFO_TEXT]; /* text of the last finding */
+	/* Says where replicas differ although none is known to be the damaged one. The text stays
+	 * until a pass finds no such difference. */
 	char differs[RT_ERRINFO_TEXT];
 };
 
@@ -40,7 +41,7 @@ enum sh_scrub_message_kind {
 
 /* A request for the hash of the records from..last, or the response, whose `last` may be lower. */
 struct sh_scrub_message {
-	uint64_t node; /* the peer; it is not sent */
+	uint64_t node; /* the peer's id; not part of the frame */
 	uint64_t kind, id, shard, from, last, sweep, hash;
 };
 
@@ -54,38 +55,42 @@ struct sh_scrub {
 	uv_thread_t thread;
 	bool has_thread;
 
-	/* The scrub's thread; times are monotonic. */
+	/* Only the scrub's thread uses these fields; times are monotonic. */
 	struct sh_scrub_progress progress;
-	struct sh_scrub_peers silent; /* are not asked again in this pass */
+	struct sh_scrub_peers silent; /* peers that did not respond; skipped for this pass */
 	uint64_t resumed_ns, resumed_cpu_ns, saved_ms;
-	uint64_t records, busy_ns; /* the sum of all offsets, and until when its last rise counts */
-	uint64_t sized_ns, sizing_ns; /* when the sizes were last checked, and how long that took */
-	bool is_whole;                /* by that check */
+	/* The sum of all shards' last offsets, and the time until which the node counts as busy
+	 * because that sum rose. */
+	uint64_t records, busy_ns;
+	uint64_t sized_ns, sizing_ns; /* when file sizes were last checked, and how long it took */
+	bool is_whole;                /* that check found no missing or truncated file */
 
-	uv_mutex_t lock; /* guards the rest */
+	uv_mutex_t lock; /* guards the fields below */
 	uv_cond_t wake;
 	bool is_stopping, is_asked, has_news;
 	struct sh_scrub_progress shown;
-	uint64_t id; /* of this node's current request */
-	/* At most one of each kind for each peer. */
+	uint64_t id; /* id of this node's current request */
+	/* Received messages: at most one request and one response per peer. */
 	struct sh_scrub_message requests[SH_CLUSTER_NODES_MAX], responses[SH_CLUSTER_NODES_MAX];
 	uint32_t request_count, response_count;
 };
 
 /* ---- scrub.c ---- */
-/* Rests in proportion to the work since the last rest. Returns false if the scrub is stopping. */
+/* Sleeps in proportion to the work since the last pause. Returns false if the scrub is stopping. */
 bool sh_scrub_pace(struct sh_scrub *scrub);
-/* Waits up to wait_ms for a message, and does what cannot wait for the end of a pass. Returns false
- * if the pass is to be given up. */
+/* Waits up to wait_ms for a message. Also saves the progress, checks file sizes and serves peers,
+ * which cannot wait for the end of a pass. Returns false if the pass is to be abandoned. */
 bool sh_scrub_yield(struct sh_scrub *scrub, uint32_t wait_ms);
-/* Returns false if a file is missing or cut. Checks that anew, unless that takes too much time. */
+/* Returns false if a file of the store is missing or truncated. Reuses the last result if checking
+ * again would take too large a share of the time. */
 bool sh_scrub_is_whole(struct sh_scrub *scrub);
 void sh_scrub_note_finding(struct sh_scrub *scrub, const char *text);
 
 /* ---- scrub_compare.c ---- */
-/* Responds to the requests that are waiting. */
+/* Responds to the peers' waiting requests for hashes. */
 void sh_scrub_serve(struct sh_scrub *scrub);
-/* Compares the log at which the progress stands. Returns false like sh_scrub_yield. */
+/* Compares the log of the shard SH_SCRUB_SHARD with its other replicas. Returns false if the pass
+ * is to be abandoned. */
 bool sh_scrub_compare(struct sh_scrub *scrub);
 
 #endif

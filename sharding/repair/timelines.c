@@ -1,5 +1,5 @@
-/* timelines.c - keeps the list of timelines. Its row has is_open u8, era and floor, then the id and the end
- * of each timeline, all u64 and little endian. */
+/* timelines.c - keeps the list of timelines. The stored row holds is_open as u8, then era, floor,
+ * and the id and end of each timeline, all as little-endian u64. */
 #include "sharding/repair/timelines.h"
 
 #define HEAD_BYTES 17u

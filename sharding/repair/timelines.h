@@ -1,13 +1,16 @@
 /*
- * timelines.h - the history of one data directory, by which a node finds out that it runs on an old copy.
+ * timelines.h - the history of one data directory, by which a node detects that it runs on an old
+ * copy.
  *
- * Each start that changes a log begins a *timeline* with a random id, and the next start ends it at the
- * store's progress (persistence/journal/progress.h). A *stamp* is a timeline and a progress within it. A copy lacks
- * the stamps that the original has reached since. Restarts do not change that, because they begin other
- * timelines. A refill makes up for all that was lost, so it begins an *era*, which voids older stamps.
+ * Each start that changes a log begins a *timeline* with a random id. The next start ends it at the
+ * store's *progress*, a counter that never falls (persistence/journal/progress.h). A *stamp* is a
+ * timeline and a progress within it. A copy lacks the stamps that the original has reached since
+ * the copy was made. Restarting the copy does not change that, because each start begins a new
+ * timeline. A refill restores all that was lost, so it begins a new *era*, which voids older
+ * stamps.
  *
  * Purity: no I/O, clock or random source.
- * Limits: the newest SH_TIMELINES are kept, and any stamp from before those passes.
+ * Limits: only the newest SH_TIMELINES timelines are kept. Any older stamp is accepted.
  */
 #ifndef SHARDING_REPAIR_TIMELINES_H
 #define SHARDING_REPAIR_TIMELINES_H
@@ -34,13 +37,13 @@ struct sh_timelines {
 
 /* Sets the end of the open timeline, and begins one with this id if none is open. */
 void sh_timelines_advance(struct sh_timelines *timelines, uint64_t id, uint64_t progress);
-/* Ends the open timeline, if there is one, at the progress that a start has found. */
+/* Ends the open timeline, if there is one. `progress` is the store's progress at this start. */
 void sh_timelines_end(struct sh_timelines *timelines, uint64_t progress);
 struct sh_stamp sh_timelines_newest(const struct sh_timelines *timelines);
 /* Returns false if the stamp shows that the directory has lost data. */
 bool sh_timelines_include(const struct sh_timelines *timelines, const struct sh_stamp *stamp);
 
-/* Returns a view of out. */
+/* Encodes the timelines into `out`, and returns the bytes written. */
 struct rt_bytes sh_timelines_encode(
 	const struct sh_timelines *timelines, uint8_t out[SH_TIMELINES_BYTES]);
 /* Returns false if the row is malformed. */

@@ -12,7 +12,7 @@
 
 struct sh_chunk {
 	struct sh_chunk *prev, *next;
-	_Atomic uint32_t holders; /* the cache is one */
+	_Atomic uint32_t holders; /* reference count, including the cache's reference */
 	uint32_t cap;
 	uint8_t bytes[];
 };
@@ -51,7 +51,7 @@ static rt_err grow_slots(struct sh_cache *cache, uint32_t want)
 	return RT_OK;
 }
 
-/* Twice the last one, so that a shard with little to do stays small. */
+/* Adds a chunk twice as large as the last, so that the cache of a quiet shard stays small. */
 static rt_err add_chunk(struct sh_cache *cache, size_t bytes)
 {
 	size_t cap = CHUNK_MIN;
@@ -80,7 +80,7 @@ static rt_err add_chunk(struct sh_cache *cache, size_t bytes)
 
 void sh_chunk_hold(struct sh_chunk *chunk)
 {
-	/* The caller holds it already, so this need not be ordered with anything. */
+	/* Relaxed order is enough, because the chunk is already referenced. */
 	atomic_fetch_add_explicit(&chunk->holders, 1, memory_order_relaxed);
 }
 
@@ -91,14 +91,14 @@ size_t sh_chunk_size(const struct sh_chunk *chunk)
 
 void sh_chunk_drop(struct sh_chunk *chunk)
 {
-	/* Release: this holder has read all it wanted. Acquire: the last holder frees after them
-	 * all. */
+	/* The release order completes this thread's reads of the chunk. The acquire order makes the
+	 * last thread free the chunk only after the reads of all others. */
 	if (atomic_fetch_sub_explicit(&chunk->holders, 1, memory_order_acq_rel) == 1) {
 		free(chunk);
 	}
 }
 
-/* Pairs with the release in sh_chunk_drop: what the other holders read is read. */
+/* The acquire pairs with the release in sh_chunk_drop, so former holders have finished reading. */
 static bool is_shared(const struct sh_chunk *chunk)
 {
 	return atomic_load_explicit(&chunk->holders, memory_order_acquire) > 1;
@@ -164,14 +164,15 @@ bool sh_cache_share(const struct sh_cache *cache, uint64_t index, struct sh_shar
 	return true;
 }
 
-/* The newest chunk stays, since what was reserved lies in it. */
+/* The newest chunk is kept, because it holds the space that sh_cache_reserve has reserved. */
 void sh_cache_cut(struct sh_cache *cache, uint64_t index)
 {
 	if (cache->count == 0 || cache->first + cache->count <= index) {
 		return;
 	}
 	cache->count = index <= cache->first ? 0 : (uint32_t)(index - cache->first);
-	const struct sh_slot *slot = cache_slot_at(cache, cache->count); /* the first that goes */
+	/* the first record to remove */
+	const struct sh_slot *slot = cache_slot_at(cache, cache->count);
 	for (struct sh_chunk *chunk = slot->chunk->next; chunk != NULL && chunk != cache->tail;) {
 		struct sh_chunk *next = chunk->next;
 		remove_chunk(cache, chunk);
@@ -180,7 +181,7 @@ void sh_cache_cut(struct sh_cache *cache, uint64_t index)
 	while (cache->count == 0 && cache->head != cache->tail) {
 		remove_chunk(cache, cache->head);
 	}
-	/* Bytes before this place may be shared still, even if their records were dropped here. */
+	/* Bytes before slot->pos are not reused: other threads may still share evicted records. */
 	cache->used = cache->tail == slot->chunk ? slot->pos : 0;
 }
 
@@ -198,8 +199,7 @@ void sh_cache_drop(struct sh_cache *cache)
 	if (cache->count > 0) {
 		return;
 	}
-	/* An empty chunk stays for the next record, but for one that a single large record
-	 * needed. */
+	/* The empty chunk is kept for the next record, unless it was sized for one large record. */
 	if (!is_shared(cache->tail)) {
 		cache->used = 0;
 	}

@@ -2,7 +2,7 @@
  * cache.h - an in-memory cache of the newest records of one shard's log, by index.
  *
  * A replica sends recent records to its peers from this cache, and reads only older records from
- * disk. Records are packed into chunks, and a ring of slots maps consecutive indexes to them.
+ * disk. Records are packed into chunks, and a ring buffer maps consecutive indexes to the records.
  *
  * Threads: the cache belongs to one thread. Any thread may read and release a shared record.
  * Memory:  records are copied in. Nothing is allocated before the first record, and chunks grow
@@ -21,7 +21,7 @@ struct sh_chunk;
 struct sh_slot;
 
 struct sh_cache {
-	struct sh_slot *slots; /* ring buffer with one slot for each record */
+	struct sh_slot *slots; /* ring buffer with one entry for each record */
 	struct sh_chunk *head, *tail;
 	uint64_t first; /* index of the oldest record; meaningless when count is 0 */
 	uint64_t memory;

@@ -12,12 +12,13 @@ static bool divergence_differs(const struct sh_raft *raft, uint64_t index, uint6
 
 static void divergence_note_rival(struct sh_divergence *divergence, uint64_t rival)
 {
-	divergence->heard = 0; /* It may be a commit of the other history. */
+	divergence->heard = 0; /* That commit index may belong to the other history. */
 	atomic_store_explicit(&divergence->rival, rival, memory_order_relaxed);
 }
 
-/* A log that ends before a commit can win an election only if a voter has lost what it had acknowledged.
- * This replica may be that voter, on a copy that is too recent to be recognised. */
+/* Returns true if the message could elect a log that ends before a known commit. Such a log can win
+ * only if a voter has lost entries that it had acknowledged. This replica may be that voter, if it
+ * runs on a copy that is too recent to be detected. */
 static bool divergence_elects_short_log(const struct sh_divergence *divergence,
 	const struct sh_raft *raft, const struct sh_raft_message *head)
 {
@@ -26,7 +27,8 @@ static bool divergence_elects_short_log(const struct sh_divergence *divergence,
 					  : (head->flags & SH_FLAG_GRANTED) != 0);
 }
 
-/* Every leader of this term or a later one has all committed entries [D 3.6.3]. */
+/* Returns true if a leader's message contradicts the committed log. Every leader of this term or a
+ * later term must have all committed entries [D 3.6.3]. */
 static bool divergence_is_shown(
 	const struct sh_raft *raft, uint64_t committed, const struct sh_message *message)
 {
@@ -62,8 +64,9 @@ bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft
 	if (divergence_elects_short_log(divergence, raft, head)) {
 		return false;
 	}
-	/* An install or a removal would discard the log. Elections with the rival would never end, since
-	 * the winner could commit nothing. */
+	/* A diverged replica ignores INSTALL and REMOVED, which would discard its log. It also
+	 * ignores the rival's elections, which would never end, since the winner could commit
+	 * nothing. */
 	const uint64_t rival = atomic_load_explicit(&divergence->rival, memory_order_relaxed);
 	return rival == 0 || head->type == SH_MSG_APPEND ||
 	       (head->from != rival && head->type != SH_MSG_INSTALL &&
@@ -78,7 +81,8 @@ uint64_t sh_divergence_doubts(const struct sh_divergence *divergence, const stru
 			? notice->index > divergence->committed &&
 				  sh_raft_term_at(raft, notice->index) != notice->log_term
 			: notice->type == SH_MSG_REMOVED && raft->role == SH_PRE_CANDIDATE;
-	/* A log that ends with an entry of this leader is a part of the leader's log [D 3.5]. */
+	/* If the log ends with an entry of this leader's term, it is a prefix of the leader's log
+	 * [D 3.5], and needs no comparison. */
 	if (!discards || raft->last == 0 || notice->term < raft->term ||
 		notice->term == divergence->agreed ||
 		notice->term == sh_raft_term_at(raft, raft->last)) {
@@ -96,7 +100,7 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 	const uint64_t index = sh_divergence_doubts(divergence, raft, notice);
 	struct ps_record record;
 	if (index == 0) {
-		return; /* The campaign has ended, for example. The next notice is compared. */
+		return; /* The campaign may have ended meanwhile. The next notice is compared. */
 	}
 	if (head->index == index && head->count > 0 &&
 		ps_record_peek(chunk->records[0], &record) == RT_OK) {
@@ -105,7 +109,7 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 		} else {
 			divergence->agreed = notice->term;
 		}
-	} else if (head->hint > index) { /* The leader's log has lost its front. */
+	} else if (head->hint > index) { /* The leader's log begins after that index. */
 		divergence->agreed = notice->term;
 	}
 }

@@ -1,13 +1,15 @@
 /*
- * divergence.h - keeps a replica from giving up committed records to a leader that has others.
+ * divergence.h - keeps a replica from discarding committed records for a leader whose log has
+ * different records at those indexes.
  *
- * Raft rules that out unless a majority has lost data, as when an old copy of a node has elected a leader
- * with a node that lagged. Nothing can merge the two histories, so each replica keeps its own.
+ * Raft rules that out unless a majority has lost data, as when an old copy of a node and a lagging
+ * node have elected a leader. The two histories cannot be merged, so each replica keeps its own.
  *
- * An install or a removal discards the log without comparing it. So the replica holds such a notice back,
- * and first fetches the leader's record at the end of its own committed log. Every release serves that.
+ * An INSTALL or REMOVED message (a *notice*) makes the core discard the log without comparing it.
+ * So the replica holds the notice back, and first fetches the leader's record at the replica's last
+ * committed index. Every release of Troupe serves that FETCH.
  *
- * Threads: the replica's. Any thread may read `rival`.
+ * Threads: the replica's thread. Any thread may read `rival`.
  */
 #ifndef SHARDING_REPLICA_DIVERGENCE_H
 #define SHARDING_REPLICA_DIVERGENCE_H
@@ -17,23 +19,25 @@
 #include "sharding/replica/message.h"
 
 struct sh_divergence {
-	/* The log is committed at least up to this index. After a start the store knows more than the core. */
+	/* The log is committed at least up to this index. After a start the value comes from the
+	 * store, and may exceed the Raft core's commit index. */
 	uint64_t committed;
-	uint64_t heard;  /* the highest commit that a leader has announced since the start */
+	uint64_t heard;  /* the highest commit index that a leader has sent since the start */
 	uint64_t agreed; /* the term of a leader whose record has matched the committed log */
 	_Atomic uint64_t rival; /* the leader that has contradicted the committed log, or 0 */
 };
 
-/* Returns false if the replica must ignore the message. Sets `rival`, and clears it once the replica has
- * committed more, which shows that a leader agrees with it. */
+/* Returns false if the replica must ignore the message. Sets `rival` if the message contradicts the
+ * committed log. Clears `rival` once the replica has committed more, which shows that a leader
+ * agrees with the replica. */
 bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_message *message);
 
 /* Returns the index at which the logs must be compared before the core gets this notice, or 0. */
 uint64_t sh_divergence_doubts(const struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_raft_message *notice);
-/* Compares the log with a chunk from the sender of the notice. Sets `agreed` or `rival`, unless the chunk
- * lacks the record in doubt. */
+/* Compares the log with a CHUNK from the notice's sender. Sets `agreed` or `rival`, unless the
+ * chunk lacks the record at the index that sh_divergence_doubts returns. */
 void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_raft_message *notice, const struct sh_message *chunk);
 

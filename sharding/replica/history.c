@@ -12,13 +12,13 @@
 #include "runtime/base/hash.h"
 
 struct known {
-	uint64_t first, upto; /* upto 0: free */
+	uint64_t first, upto; /* upto is 0 in an unused entry */
 	uint32_t mark;
 };
 
 struct sh_history {
 	struct sh_history_options options;
-	struct known known[][SH_HISTORY_KNOWN]; /* of each shard, the newest first */
+	struct known known[][SH_HISTORY_KNOWN]; /* by shard, newest entry first */
 };
 
 struct sh_history *sh_history_new(const struct sh_history_options *options)
@@ -29,13 +29,14 @@ struct sh_history *sh_history_new(const struct sh_history_options *options)
 	return history;
 }
 
-/* All places of a term have the same mark, so one stands for them all: where the newest term
- * begins, as far as is known. 0: the offset is not committed here. */
+/* Returns the offset under which the mark of `offset` is cached, or 0 if `offset` is not committed
+ * on this node. All offsets of a term have the same mark, so the newest term is represented by its
+ * first known offset. */
 static uint64_t history_representative(
 	const struct sh_history_options *options, uint32_t shard, uint64_t offset)
 {
 	uint64_t since, upto, again;
-	do { /* An install may replace the log meanwhile: both are of one moment. */
+	do { /* Reread until both values are consistent: an install may replace the log. */
 		since = atomic_load_explicit(&options->since[shard], memory_order_acquire);
 		upto = atomic_load_explicit(&options->committed[shard], memory_order_acquire);
 		again = atomic_load_explicit(&options->since[shard], memory_order_acquire);
@@ -99,7 +100,7 @@ static rt_err history_find(
 	uint64_t high = place->upto, wanted, term;
 	uint32_t mark;
 	RT_TRY(term_at(store, place->shard, high, &wanted, &place->mark, info));
-	/* The first look is at the place before: nearly always the term begins at `high` itself. */
+	/* Probe high - 1 first, because the term nearly always begins at `high`. */
 	for (uint64_t look = high - 1; low < high; look = low + (high - low) / 2) {
 		RT_TRY(term_at(store, place->shard, look, &term, &mark, info));
 		if (term == wanted) {

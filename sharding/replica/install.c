@@ -4,19 +4,19 @@
  *
  * The receiver sends FETCH, and the source responds to each with one CHUNK. So the receiver's disk
  * sets the pace, and a retry is harmless. Before the receiver touches its log, it writes a restart
- * mark that declares the log invalid. The last chunk and the mark that declares the log complete
- * become durable together.
+ * marker that declares the log invalid. The last chunk and the marker that declares the log
+ * complete become durable together.
  *
  *   MARKING --row durable--> FETCHING --chunk--> WRITING --durable--> FETCHING ...
- *                                     --last chunk--> FINISHING --durable--> the core goes on
+ *                                     --last chunk--> FINISHING --durable--> the core resumes
  */
 #include <stdlib.h>
 
 #include "persistence/record.h"
 #include "sharding/replica/replica_core.h"
 
-#define SERVES_MAX     16u /* more than a group has members */
-#define HOLD_ELECTIONS 16u /* a peer that is silent for so many election timeouts is gone */
+#define SERVES_MAX     16u /* maximum peers served at once; more than a group has members */
+#define HOLD_ELECTIONS 16u /* a peer counts as gone after this many silent election timeouts */
 
 enum install_state {
 	MARKING,
@@ -27,23 +27,23 @@ enum install_state {
 
 struct sh_install {
 	enum install_state state;
-	uint64_t source;     /* node */
-	uint64_t target;     /* known to be committed up to here: less is not enough */
-	uint64_t first;      /* of the log that comes */
-	uint64_t next;       /* index to ask for, 0: from the source's first */
-	uint64_t term;       /* of the newest record that came */
-	uint64_t request_id; /* a chunk gives it back; late answers are known by it */
+	uint64_t source;     /* id of the node that sends the records */
+	uint64_t target;     /* committed index that the install must at least reach */
+	uint64_t first;      /* first index of the incoming log */
+	uint64_t next;       /* next index to request; 0 means the source's first index */
+	uint64_t term;       /* term of the newest record received */
+	uint64_t request_id; /* echoed by the chunk, so that late responses are recognised */
 	uint64_t retry_at;
-	uint64_t written; /* goes on when this write is durable */
+	uint64_t written; /* the install continues once this write is durable */
 	uint64_t end_term;
-	struct sh_raft_set set; /* FINISHING: in force at the end */
+	struct sh_raft_set set; /* in FINISHING: the membership at the end of the log */
 };
 
-struct sh_install_peer { /* One peer that fetches from here. */
+struct sh_install_peer { /* A peer that is fetching the shard from this node. */
 	struct sh_install_peer *next;
 	uint64_t node, request_id, asked_at;
 	uint64_t from, upto;
-	void *ticket; /* of the read under way */
+	void *ticket; /* identifies the log read in flight */
 };
 
 /* ---- receiver ---- */
@@ -66,8 +66,7 @@ static void ask_next(struct sh_replica *replica)
 {
 	struct sh_install *in = replica->install;
 	in->state = FETCHING;
-	/* Differs from all questions of this install, by the number of writes, and of earlier ones,
-	 * by the time. */
+	/* The write count makes the id unique within this install, and the time across installs. */
 	in->request_id = replica->now << 20 | (replica->disk.written & 0xfffff);
 	install_ask(replica);
 }
@@ -104,7 +103,8 @@ static rt_err install_finish(struct sh_replica *replica)
 	uint64_t end = in->next - 1;
 	rt_err err = sh_raft_installed(&replica->raft, end, in->end_term, &in->set);
 	if (err != RT_OK) {
-		/* The row on disk says that the install is whole, and the core refused it. */
+		/* The stored marker already declares the install complete, but the core has refused
+		 * it, so the replica must end. */
 		return sh_replica_end(replica);
 	}
 	if (in->set.index == 0) {
@@ -201,7 +201,7 @@ static rt_err take_chunk(struct sh_replica *replica, const struct sh_message *me
 		err = write_end(replica, message);
 	} else if (from_start || head->count > 0) {
 		in->state = WRITING;
-	} /* else: the source has no more yet, and is asked again after a while */
+	} /* Otherwise the source has no more records yet, and the FETCH is retried later. */
 	in->written = replica->disk.written;
 	return err == RT_OK ? RT_OK : sh_replica_end(replica);
 }
@@ -214,8 +214,8 @@ rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *mes
 		head->round != in->request_id) {
 		return RT_OK;
 	}
-	/* The chunk starts the log anew: it is the first one, or the source's log lost its front
-	 * and begins behind what is here. */
+	/* The chunk restarts the log if it is the first chunk, or if the source's log was trimmed
+	 * and now begins after the records received so far. */
 	bool from_start = in->next == 0 || (head->index > in->next && head->index == head->hint);
 	if (head->index == 0 || head->index > UINT64_MAX / 2 ||
 		(!from_start && head->index != in->next)) {
@@ -245,8 +245,8 @@ static void send_chunk(struct sh_replica *replica, const struct sh_install_peer 
 			.index = serve->from,
 			.hint = replica->port->first(replica->arg),
 			.round = serve->request_id}};
-	/* Only a chunk that reaches the floor can be the last: the terms below are not known any
-	 * more. */
+	/* A chunk can be the last only if it reaches the floor, because the core has forgotten the
+	 * terms below the floor. */
 	if (end >= serve->upto && end >= raft->floor &&
 		sh_raft_members_at(raft, end)->members.voters != 0) {
 		chunk.head.flags = SH_FLAG_LAST;
@@ -274,9 +274,9 @@ static struct sh_install_peer *serve_of(struct sh_replica *replica, uint64_t nod
 	return serve;
 }
 
-/* Only committed records are sent. A new leader may know of fewer commits than the peer that asks,
- * and may need that peer to commit more. But all that is committed is in a leader's log, so it
- * sends up to what the peer knows [D 3.6.3]. */
+/* Returns the highest index that may be sent; only committed records are. A new leader may know of
+ * fewer commits than the requesting peer, and may need that peer to commit more. But a leader's log
+ * has all committed records, so a leader sends up to the peer's commit index [D 3.6.3]. */
 static uint64_t may_send(const struct sh_replica *replica, const struct sh_raft_message *fetch)
 {
 	const struct sh_raft *raft = &replica->raft;
@@ -294,7 +294,7 @@ void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *
 	}
 	struct sh_install_peer *serve = serve_of(replica, fetch->from);
 	if (serve == NULL || serve->ticket != NULL) {
-		return; /* the peer asks again */
+		return; /* the peer will retry */
 	}
 	uint64_t first = replica->port->first(replica->arg);
 	serve->asked_at = replica->now;
@@ -320,7 +320,8 @@ rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_e
 	}
 	serve->ticket = NULL;
 	if (err == RT_OK && count > 0 && replica->install == NULL && !sh_replica_inert(replica)) {
-		/* A read ends with the record that crosses its limit, and a message before it. */
+		/* A read includes the record that crosses its size limit, but a message must
+		 * not. */
 		uint32_t fitting = 1;
 		for (size_t bytes = records[0].size;
 			fitting < count && (bytes += records[fitting].size) <= SH_MESSAGE_BYTES;) {

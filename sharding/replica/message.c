@@ -22,14 +22,14 @@ enum {
 	F_MEMBERS_INDEX,
 	F_MEMBERS,
 	F_RECORDS,
-	NUMBERS = F_MEMBERS /* numbers stand before it */
+	NUMBERS = F_MEMBERS /* all lower fields are varints */
 };
 
-/* Far from where adding to an index, a term or a time wraps. */
+/* Limit of an index, a term or a time, far below where adding to it would overflow. */
 #define NUMBER_MAX (UINT64_C(1) << 62)
 
 struct parts {
-	uint64_t number[NUMBERS]; /* by field number; 0 is not used */
+	uint64_t number[NUMBERS]; /* indexed by field number; entry 0 is unused */
 	struct rt_bytes members;
 	struct rt_bytes *records;
 	uint32_t count;
@@ -75,7 +75,7 @@ static void numbers_of(const struct sh_message *message, uint64_t number[NUMBERS
 	number[F_MEMBERS_INDEX] = has_members(message) ? message->set.index : 0;
 }
 
-/* A zero is not written, as proto3 says. */
+/* Returns the size of the encoded body. As in proto3, fields that are zero are omitted. */
 static size_t body_size(const struct sh_message *message, const uint64_t number[NUMBERS])
 {
 	size_t size = 0;
@@ -83,7 +83,8 @@ static size_t body_size(const struct sh_message *message, const uint64_t number[
 		size += pr_number_size(number[i]);
 	}
 	if (has_members(message)) {
-		size += 2 + 2u + 8u * message->set.members.count; /* at most 58: a byte of length */
+		/* The set takes at most 58 bytes, so its length takes one byte. */
+		size += 2 + 2u + 8u * message->set.members.count;
 	}
 	for (uint32_t i = 0; i < message->head.count; i++) {
 		size += pr_bytes_size(message->records[i]);
@@ -99,7 +100,7 @@ size_t sh_message_size(const struct sh_message *message)
 	return pr_varint_size(body) + body;
 }
 
-/* Nothing is sent that sh_message_decode refuses. A failure here is a fault in this program. */
+/* Asserts that sh_message_decode would accept the message; a failure is a bug in the sender. */
 static void message_check(const struct sh_message *message)
 {
 	const struct sh_raft_message *head = &message->head;
@@ -166,7 +167,7 @@ static bool message_take_field(const struct pr_field *field, struct parts *parts
 	return true;
 }
 
-/* Ascending numbers, equal ones only for records: nothing is said twice. */
+/* Parses all fields. Field numbers must ascend, and only F_RECORDS may repeat. */
 static bool message_take_fields(struct rt_bytes body, struct parts *parts)
 {
 	struct pr_field field;

@@ -9,7 +9,7 @@
 
 static void add_confirmed(struct sh_reads *reads, struct sh_read read)
 {
-	/* Each of the two groups behind makes room: its first read goes to its end. */
+	/* Each of the two later ranges makes space by moving its first read to its end. */
 	reads->items[reads->count++] = reads->items[reads->asked];
 	reads->items[reads->asked++] = reads->items[reads->confirmed];
 	reads->items[reads->confirmed++] = read;
@@ -38,7 +38,7 @@ rt_err sh_reads_add(struct sh_replica *replica, void *ticket)
 	return RT_OK;
 }
 
-/* True: something changed. */
+/* Completes the heartbeat round in flight, or begins the next. Sets *out_changed if it did. */
 static rt_err step_round(struct sh_replica *replica, bool *out_changed)
 {
 	struct sh_reads *reads = &replica->reads;
@@ -52,12 +52,12 @@ static rt_err step_round(struct sh_replica *replica, bool *out_changed)
 			reads->confirmed = reads->asked;
 			*out_changed = true;
 		}
-		/* RT_E_FENCED: this node leads no more, and the change of role ends all reads. */
+		/* After RT_E_FENCED this node no longer leads, and on_role fails all reads. */
 	} else if (reads->count > reads->asked) {
 		struct sh_raft_read round;
 		rt_err err = sh_raft_read_begin(&replica->raft, replica->now, &round);
 		if (err != RT_OK) {
-			return RT_OK; /* no memory: tried again with the next input */
+			return RT_OK; /* out of memory; retried with the next input */
 		}
 		reads->round = round;
 		reads->asked = reads->count;

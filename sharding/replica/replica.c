@@ -8,9 +8,9 @@
 #include "runtime/base/assert.h"
 #include "sharding/replica/replica_core.h"
 
-#define SETS_MAX 16u   /* above the floor; SETS_MAX / 2 stay */
-#define QUIET_MS 2000u /* without entries for so long, and nothing outstanding: idle */
-#define MARK_MS  500u  /* without entries for so long: the commit is stored */
+#define SETS_MAX 16u   /* membership changes kept above the floor; compaction keeps half */
+#define QUIET_MS 2000u /* a fully applied log is idle after this long, and its cache is freed */
+#define MARK_MS  500u  /* after this long without appends, the commit index is stored */
 
 /* ---- writing ---- */
 rt_err sh_replica_end(struct sh_replica *replica)
@@ -20,8 +20,8 @@ rt_err sh_replica_end(struct sh_replica *replica)
 		replica->state = SH_REPLICA_ENDED;
 		replica->led = false;
 		while (sh_out_next(replica->queue, &out)) {
-			/* Replicas of a thread share the queue: nothing of this one may stay in
-			 * it. */
+			/* Discard this replica's outputs, since the thread's replicas share the
+			 * queue. */
 		}
 		sh_replica_forget(replica);
 		sh_reads_end(replica, RT_E_UNKNOWN);
@@ -34,7 +34,8 @@ static void on_role(struct sh_replica *replica, const struct sh_out *out)
 {
 	if (out->role.role == SH_LEADER) {
 		replica->known_leader = out->role.leader;
-		return; /* port->lead: when the first entry of the term is committed and durable */
+		/* maybe_lead reports it once the term's first entry is committed and durable */
+		return;
 	}
 	bool changed = replica->led || out->role.leader != replica->known_leader;
 	replica->led = false;
@@ -51,7 +52,8 @@ static rt_err on_removed(struct sh_replica *replica)
 	struct sh_mark mark = {.state = SH_MARK_REMOVED};
 	rt_err err = sh_replica_write_mark(replica, &mark);
 	replica->disk.tombstone = replica->disk.written;
-	replica->state = SH_REPLICA_REMOVED; /* The core said before that it follows nobody. */
+	/* The core has already reported that it has no leader. */
+	replica->state = SH_REPLICA_REMOVED;
 	return err;
 }
 
@@ -68,7 +70,7 @@ static rt_err on_output(struct sh_replica *replica, const struct sh_out *out)
 	case SH_OUT_SEND:
 		return sh_sender_send(replica, &out->send);
 	case SH_OUT_COMMIT:
-		return RT_OK; /* settle */
+		return RT_OK; /* replica_advance handles commits */
 	case SH_OUT_MEMBERS:
 		if (out->members.committed) {
 			set = (struct sh_raft_set){
@@ -85,7 +87,7 @@ static rt_err on_output(struct sh_replica *replica, const struct sh_out *out)
 	return RT_OK;
 }
 
-/* Even an input that the core refused may have outputs: a newer term. */
+/* The queue is drained even if the core refused the input, which may still have raised the term. */
 rt_err sh_replica_pump(struct sh_replica *replica, rt_err err)
 {
 	struct sh_out out;
@@ -97,7 +99,7 @@ rt_err sh_replica_pump(struct sh_replica *replica, rt_err err)
 	return err;
 }
 
-/* ---- what follows from an input ---- */
+/* ---- work after each input ---- */
 static rt_err maybe_lead(struct sh_replica *replica)
 {
 	const struct sh_raft *raft = &replica->raft;
@@ -106,17 +108,18 @@ static rt_err maybe_lead(struct sh_replica *replica)
 	}
 	replica->led = true;
 	replica->port->lead(replica->arg, raft->term, raft->last);
-	/* A start reads all records behind the mark. If there are many, the mark is written now, in
-	 * a batch of its own. */
+	/* A restart reads all records after the restart marker. If there are many, write a new
+	 * marker now, in a batch of its own. */
 	if (replica->applied - replica->marked < replica->mark_every / 4) {
 		return RT_OK;
 	}
 	return sh_replica_mark(replica) == RT_OK ? RT_OK : sh_replica_end(replica);
 }
 
-/* A peer that lacks more than a piece is sent it from the log (sender.c), so no more need be kept,
- * unless such a peer is about to need it, or the owner itself has not taken it yet. Many records go
- * at once: they lie together. */
+/* Evicts records from the cache. A peer that lags by more than a piece (SH_PIECE_RECORDS) is served
+ * from the log (sender.c), so one piece is enough. More is kept if a lagging peer is about to need
+ * it, or if the owner has not consumed it yet. Records are evicted in batches, because they are
+ * adjacent in memory. */
 static void trim_cache(struct sh_replica *replica)
 {
 	struct sh_cache *cache = &replica->cache;
@@ -132,7 +135,8 @@ static void trim_cache(struct sh_replica *replica)
 	}
 }
 
-/* Terms and sets of members below the floor are forgotten; the log below it stays. */
+/* Raises the core's floor when it holds too many terms or memberships. The core forgets those below
+ * the floor, but the log keeps its records. */
 static void trim_terms(struct sh_replica *replica)
 {
 	struct sh_raft *raft = &replica->raft;
@@ -172,7 +176,7 @@ static rt_err replica_advance(struct sh_replica *replica, rt_err err)
 	return err;
 }
 
-/* RT_E_CLOSED: no input is taken any more. */
+/* Advances the replica's clock before an input. Returns RT_E_CLOSED if the replica has ended. */
 static rt_err replica_enter(struct sh_replica *replica, uint64_t now_ms)
 {
 	replica->now = now_ms > replica->now ? now_ms : replica->now;
@@ -207,8 +211,9 @@ static uint64_t quiet_due(const struct sh_replica *replica)
 	return settled ? replica->appended_at + QUIET_MS : UINT64_MAX;
 }
 
-/* The store notes a commit with the next record. If none comes, the mark has to, or a start could not
- * defend the last records against a diverged leader. */
+/* Returns when the next restart marker is due. The store saves the commit index with the next
+ * record. If no record follows, a marker must save it, or after a restart the replica could not
+ * defend its last records against a diverged leader. */
 static uint64_t mark_due(const struct sh_replica *replica)
 {
 	const bool is_needed = replica->divergence != NULL && replica->install == NULL &&
@@ -230,7 +235,7 @@ rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
 		return sh_replica_end(replica);
 	}
 	sh_install_tick(replica);
-	RT_TRY(sh_replica_stored(replica)); /* again, if there was no memory the last time */
+	RT_TRY(sh_replica_stored(replica)); /* a retry, if the last attempt ran out of memory */
 	RT_TRY(sh_replica_pump(replica, sh_raft_tick(&replica->raft, replica->now)));
 	return replica_advance(replica, sh_sender_resume(replica));
 }
@@ -249,7 +254,8 @@ uint64_t sh_replica_next_timeout(const struct sh_replica *replica)
 	return quiet < next ? quiet : next;
 }
 
-/* What the core must know of the records. *sets: malloc'd, for those that change the members. */
+/* Validates the message's records, and fills `entries` for the core. *sets is set to a malloc'd
+ * array of the memberships in those records, if there are any. */
 static rt_err replica_describe(const struct sh_message *message, struct sh_raft_entry *entries,
 	struct sh_members **sets, size_t *out_bytes)
 {
@@ -266,7 +272,7 @@ static rt_err replica_describe(const struct sh_message *message, struct sh_raft_
 		if (record.kind != PS_KIND_MEMBERS) {
 			continue;
 		}
-		if (*sets == NULL) { /* at most one for each record that is left */
+		if (*sets == NULL) { /* allocate one set for each remaining record */
 			*sets = set = calloc(message->head.count - i, sizeof(*set));
 		}
 		if (set == NULL) {
@@ -304,8 +310,9 @@ static rt_err recv_append(struct sh_replica *replica, const struct sh_message *m
 	return err;
 }
 
-/* Passes a message without records to the core, or holds it back (divergence.h). The leader repeats its
- * notice, and so the request is repeated too. */
+/* Passes a message without records to the core. An INSTALL or REMOVED notice may instead be held
+ * back while the logs are compared (divergence.h). The FETCH needs no retry timer, because the
+ * leader repeats its notice. */
 static rt_err recv_plain(struct sh_replica *replica, const struct sh_raft_message *head)
 {
 	const uint64_t index =
@@ -525,7 +532,7 @@ void sh_replica_fail(struct sh_replica *replica)
 	(void)sh_replica_end(replica);
 }
 
-/* ---- rarely ---- */
+/* ---- reset and accessors ---- */
 rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms)
 {
 	RT_TRY(replica_enter(replica, now_ms));
@@ -534,7 +541,8 @@ rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms)
 	}
 	struct sh_raft old = replica->raft;
 	sh_raft_done(&replica->raft);
-	/* The sets that added and removed this node are entries of the log. */
+	/* No initial members are needed: the log has the entries that added and removed this
+	 * node. */
 	replica->first = (struct sh_members){0};
 	rt_err err = sh_replica_blank(replica, &old);
 	if (err == RT_OK) {

@@ -102,7 +102,7 @@ struct sh_replica_options {
 	/* Initial members of a new shard; empty if this node waits to be added. */
 	struct sh_members first;
 	uint32_t cache_bytes; /* limit of the record cache for peers; 0 means 1 MiB */
-	/* Commits between two restart marks (restart_mark.h); 0 means 4,096. */
+	/* Commits between two restart markers (restart_mark.h); 0 means 4,096. */
 	uint32_t mark_every;
 	/* Term changes that the core keeps before it compacts; 0 means 128. */
 	uint32_t runs_max;
@@ -113,7 +113,7 @@ struct sh_replica_options {
 	struct sh_divergence *divergence; /* borrowed; may be NULL */
 };
 
-/* Opens the replica: reads term and vote, the restart mark, and the log after the mark. Returns
+/* Opens the replica: reads term and vote, the restart marker, and the log after the marker. Returns
  * RT_E_CORRUPT, with the contradiction in info, if these disagree. If a crash interrupted an
  * install, the replica opens empty but keeps term and vote. A removed replica stays removed and
  * inactive. */

@@ -25,7 +25,7 @@ struct sh_install_peer;
 struct sh_install;
 
 enum sh_replica_state {
-	SH_REPLICA_NEW, /* opened without a restart mark; sh_replica_start writes one */
+	SH_REPLICA_NEW, /* opened without a restart marker; sh_replica_start writes one */
 	/* Opened after a crash during an install; sh_replica_start deletes the log. */
 	SH_REPLICA_INTERRUPTED,
 	SH_REPLICA_OPENED, /* opened normally, and not started yet */
@@ -41,8 +41,8 @@ struct sh_replica_disk {
 	uint64_t hard; /* number of the newest write of term and vote */
 	/* Number of the write that records the removal; 0 if it is durable or there is none. */
 	uint64_t tombstone;
-	/* A ring of the log writes that are not durable yet. Each covers the entries up to index,
-	 * in this generation. */
+	/* A ring of the log writes that are not durable yet. Each covers the entries up to `index`;
+	 * `generation` is the core's count of truncations at that write. */
 	struct sh_stored {
 		uint64_t written, index, generation;
 	} stores[SH_STORES];
@@ -90,7 +90,7 @@ struct sh_replica {
 	struct sh_replica_disk disk;
 	/* Committed and durable up to this index, as reported to the owner. */
 	uint64_t applied;
-	uint64_t marked;       /* index of the newest mark */
+	uint64_t marked;       /* index of the newest restart marker */
 	uint64_t appended_at;  /* when the newest entry was written */
 	uint64_t known_leader; /* the leader that the owner knows */
 	uintptr_t ticket;      /* ticket of the newest read from the log */
@@ -101,7 +101,8 @@ struct sh_replica {
 	struct sh_lag *lags;
 	struct sh_install_peer *serves;
 	struct sh_install *install;
-	struct sh_raft_message *notice; /* malloc'd while it is held back (divergence.h) */
+	/* a held-back INSTALL or REMOVED (divergence.h); malloc'd */
+	struct sh_raft_message *notice;
 	struct sh_reads reads;
 	uint64_t refused, installs; /* see sh_replica_stats */
 };
@@ -126,7 +127,7 @@ void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t up
 /* Passes a write to the port, and counts it. */
 RT_NODISCARD rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write);
 RT_NODISCARD rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *mark);
-/* Writes a restart mark for the core's current state. */
+/* Writes a restart marker for the core's current state. */
 RT_NODISCARD rt_err sh_replica_mark(struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t vote);
 /* Writes the entries that the core has appended to its log. */
@@ -140,7 +141,7 @@ RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old);
 /* Frees the replica's transient memory: parked messages, installs and the cache. */
 void sh_replica_forget(struct sh_replica *replica);
-/* Deletes the log, and writes a mark that says so. */
+/* Deletes the log, and writes a restart marker for an empty log. */
 RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);
 
 /* ---- sender.c ---- */
@@ -148,15 +149,14 @@ RT_NODISCARD rt_err sh_sender_send(struct sh_replica *replica, const struct sh_r
 /* Sends a FETCH or CHUNK, which bypass the core. While term and vote are not durable the message is
  * dropped, as if the network had lost it. */
 void sh_sender_send_now(struct sh_replica *replica, const struct sh_message *message);
-/* After writes became durable: sends the messages that waited for that. */
+/* Sends the parked messages whose term and vote have become durable. */
 void sh_sender_unpark(struct sh_replica *replica);
 /* Resumes sending to the peers that were paused because their records were not in memory. */
 RT_NODISCARD rt_err sh_sender_resume(struct sh_replica *replica);
-/* Completes a read for a lagging peer. Returns RT_E_NOTFOUND if the ticket is not of such a
- * read. */
+/* Completes a read for a lagging peer. Returns RT_E_NOTFOUND if no such read has this ticket. */
 RT_NODISCARD rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
-/* This node does not lead any more: frees records that were read for peers. */
+/* Frees the records that were read for lagging peers, after this node has stopped leading. */
 void sh_sender_follow(struct sh_replica *replica);
 void sh_sender_free(struct sh_replica *replica);
 uint64_t sh_sender_memory(const struct sh_replica *replica);
@@ -170,8 +170,7 @@ void sh_install_tick(struct sh_replica *replica);
 uint64_t sh_install_next_timeout(const struct sh_replica *replica);
 RT_NODISCARD rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *message);
 void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *fetch);
-/* Completes a read for a peer's install. Returns RT_E_NOTFOUND if the ticket is not of such a
- * read. */
+/* Completes a read for an install. Returns RT_E_NOTFOUND if no such read has this ticket. */
 RT_NODISCARD rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
 /* Returns true if a peer is fetching the shard from this node, or was told to. The log must not be

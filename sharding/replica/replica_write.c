@@ -1,5 +1,5 @@
 /* replica_write.c - writes a replica's log entries and its two metadata rows (term and vote; the
- * restart mark), and tracks which writes are durable. */
+ * restart marker), and tracks which writes are durable. */
 #include "runtime/base/hash.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica_core.h"
@@ -50,8 +50,8 @@ rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t
 	return err;
 }
 
-/* When all places are taken, the newest one waits for this write too: the core learns a little
- * later that it is durable, never too early. */
+/* Adds a log write to the ring. If the ring is full, this write replaces the newest entry, so the
+ * core learns of that entry's durability a little late, but never too early. */
 static void remember_store(struct sh_replica *replica, uint64_t index, uint64_t generation)
 {
 	if (replica->disk.store_count == SH_STORES) {
@@ -94,7 +94,7 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 		sh_cache_cut(&replica->cache, from);
 	}
 	switch (out->append.source) {
-	case SH_FROM_PROPOSAL: /* the owner wrote them */
+	case SH_FROM_PROPOSAL: /* the owner has already put the records into the batch */
 		for (uint32_t i = 0; i < out->append.count; i++) {
 			sh_cache_push(&replica->cache, from + i, replica->records[i]);
 		}
@@ -118,14 +118,15 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 	}
 	remember_store(replica, from + out->append.count - 1, out->append.generation);
 	replica->appended_at = replica->now;
-	/* The batch is written anyway, so a mark costs little now. */
+	/* The batch is written anyway, so a restart marker costs little now. */
 	if (err == RT_OK && replica->applied >= replica->marked + replica->mark_every) {
 		err = sh_replica_mark(replica);
 	}
 	return err;
 }
 
-/* The newest durable write covers those before it. It stays here until the core has taken it. */
+/* Only the newest durable write is reported, since it covers the earlier writes. It stays in the
+ * ring until the core has accepted the report. */
 rt_err sh_replica_stored(struct sh_replica *replica)
 {
 	uint32_t done = 0;

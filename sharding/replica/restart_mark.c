@@ -1,4 +1,4 @@
-/* restart_mark.c - encodes and decodes a replica's metadata rows: the restart mark, and term and
+/* restart_mark.c - encodes and decodes a replica's metadata rows: the restart marker, and term and
  * vote. */
 #include "sharding/replica/restart_mark.h"
 
@@ -9,7 +9,7 @@
 #include "runtime/base/hash.h"
 
 #define VERSION    1u
-#define HEAD_BYTES 46u /* up to the base set */
+#define HEAD_BYTES 46u /* size of the fields before the base set */
 #define HASH_BYTES 8u
 #define RUN_BYTES  16u
 #define COUNT_MAX  65535u
@@ -162,7 +162,7 @@ static bool take_runs(struct rt_bytes *rest, const struct sh_mark *mark, struct 
 		}
 		last = runs[i];
 	}
-	/* Term 0 is of the place before the first entry, never of one. */
+	/* No entry has term 0, so a log that begins at index 1 needs a term change there. */
 	return mark->floor > 0 || mark->mark == 0 || (mark->run_count > 0 && runs[0].first == 1);
 }
 

@@ -2,14 +2,15 @@
  * restart_mark.h - the metadata row ("raft" + shard) that holds the Raft state which is not in a
  * replica's log.
  *
- * The *mark* saves reading the whole log at a restart: it lists the terms and membership sets from
- * the floor up to an index that was committed and durable. The layout is little endian:
+ * The *restart marker* saves reading the whole log at a restart: it lists the terms and membership
+ * sets from the floor up to an index (`mark`) that was committed and durable. The layout is little
+ * endian:
  *
  *   version u8 (1), state u8
  *   floor u64, its term u64, mark u64, vote floor: index u64, term u64
  *   number of sets u16, number of runs u16
  *   sets: the one in force at the floor, then those above it: index u64, members (members.h)
- *   runs above the floor: first u64, term u64
+ *   runs (term changes) above the floor: first u64, term u64
  *   hash of all that, u64
  *
  * Limits: bytes from a disk are never trusted: decoding returns RT_E_CORRUPT for anything that
@@ -30,7 +31,7 @@ enum sh_mark_state {
 struct sh_mark {
 	enum sh_mark_state state;
 	uint64_t floor, floor_term;
-	/* Index up to which the mark describes the log; at least the floor. */
+	/* Index up to which the marker describes the log; at least the floor. */
 	uint64_t mark;
 	/* End of a discarded log that still restricts votes (struct sh_raft). */
 	struct sh_raft_entry_id vote_floor;
@@ -40,12 +41,12 @@ struct sh_mark {
 	/* Term changes with floor < first <= mark; indexes and terms ascend. */
 	const struct sh_raft_run *runs;
 	uint32_t set_count, run_count;
-	void *memory; /* the allocation behind sets and runs, if the mark was decoded */
+	void *memory; /* the allocation behind sets and runs, if the marker was decoded */
 };
 
 #define SH_HARD_BYTES 16u
 #define SH_KEY_BYTES  6u
-/* Builds the key of a shard's row: "hard" for term and vote, or "raft" for the mark, followed by
+/* Builds the key of a shard's row: "hard" for term and vote, or "raft" for the marker, followed by
  * the shard as a big-endian u16. Returns a view of out. */
 struct rt_bytes sh_mark_hard_key(uint32_t shard, uint8_t out[SH_KEY_BYTES]);
 struct rt_bytes sh_mark_key(uint32_t shard, uint8_t out[SH_KEY_BYTES]);
@@ -53,22 +54,22 @@ void sh_mark_hard_encode(uint64_t term, uint64_t vote, uint8_t out[SH_HARD_BYTES
 RT_NODISCARD rt_err sh_mark_hard_decode(
 	struct rt_bytes bytes, uint64_t *out_term, uint64_t *out_vote);
 
-/* Fills *out with a mark in state NORMAL that describes the core's log up to index `mark`. *out
+/* Fills *out with a marker in state NORMAL that describes the core's log up to index `mark`. *out
  * borrows the core's runs and sets. */
 void sh_mark_of(const struct sh_raft *raft, uint64_t mark, struct sh_mark *out);
-/* Encodes the mark into a malloc'd buffer, which the caller frees. */
+/* Encodes the marker into a malloc'd buffer, which the caller frees. */
 RT_NODISCARD rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
 RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
-/* Encodes a copy of a stored mark that gives its replica amnesia (raft.h). `row` is empty if the
- * replica has no mark. */
+/* Encodes a copy of the stored marker `row` that gives its replica amnesia, so that it does not
+ * vote until it has caught up (raft.h). `row` is empty if the replica has no marker. */
 RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
-/* Does that durably for all replicas of a store whose writer does not run yet. */
+/* Durably gives all replicas of the store amnesia. The store's writer must not be running yet. */
 struct ps_store;
 RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
-/* Returns the term at an index, or the nearest one that the mark describes. */
+/* Returns the term at an index, or at the nearest index that the marker describes. */
 uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);
-/* Returns true if the stored rows of a replica show that its log has another term at this index. */
+/* Returns true if a replica's stored rows show that the term at this index cannot be `term`. */
 bool sh_mark_contradicts(struct ps_store *store, uint32_t shard, uint64_t index, uint64_t term);
-void sh_mark_clear(struct sh_mark *mark); /* frees the memory of a mark from sh_mark_decode */
+void sh_mark_clear(struct sh_mark *mark); /* frees the memory from sh_mark_decode */
 
 #endif

@@ -1,4 +1,4 @@
-/* restore.c - opens a replica from its stored term and vote, restart mark and log. Also wipes and
+/* restore.c - opens a replica from its stored term and vote, restart marker and log. Also wipes and
  * closes a replica. */
 #include <stdlib.h>
 
@@ -11,10 +11,10 @@
 
 struct scan {
 	struct sh_replica *replica;
-	uint64_t next;  /* index expected */
-	uint64_t check; /* the mark describes this one already; only its term is compared */
-	uint64_t term;  /* of the records gathered */
-	uint32_t count; /* of them */
+	uint64_t next;  /* index of the next expected record */
+	uint64_t check; /* index that the marker already covers; only its term is checked */
+	uint64_t term;  /* term of the records that are not passed to the core yet */
+	uint32_t count; /* number of those records */
 	rt_err err;
 };
 
@@ -47,7 +47,8 @@ static rt_err read_hard(
 				      "the stored Raft term and vote are damaged: not 16 bytes");
 }
 
-/* *out_found false: a new shard, or one of before there were marks. */
+/* Reads the restart marker. Sets *out_found to false for a new shard, or for a shard that was
+ * written before markers existed. */
 static rt_err read_mark(
 	struct sh_replica *replica, struct sh_mark *out, bool *out_found, struct rt_errinfo *info)
 {
@@ -73,7 +74,7 @@ static rt_err read_mark(
 				      replica->shard);
 }
 
-/* ---- the entries that a mark describes ---- */
+/* ---- the entries that a restart marker describes ---- */
 static rt_err restore_give(
 	struct sh_replica *replica, uint64_t count, uint64_t term, const struct sh_members *members)
 {
@@ -85,7 +86,8 @@ static rt_err restore_give(
 	return RT_OK;
 }
 
-/* Gives the core the entries between two changes, of term or of members, as one run. */
+/* Passes the entries that the marker describes to the core, with one call for each range between
+ * two changes of term or membership. */
 static rt_err give_marked(struct sh_replica *replica, const struct sh_mark *mark)
 {
 	uint64_t at = mark->floor + 1;
@@ -113,7 +115,7 @@ static rt_err give_marked(struct sh_replica *replica, const struct sh_mark *mark
 	return RT_OK;
 }
 
-/* ---- the log above it ---- */
+/* ---- the log after the marker ---- */
 static rt_err give_gathered(struct scan *scan)
 {
 	uint32_t count = scan->count;
@@ -277,7 +279,8 @@ rt_err sh_replica_open(
 		sh_replica_close(replica);
 		return err;
 	}
-	/* Otherwise the commit of the mark would count as a new one, and end a divergence. */
+	/* Otherwise the marker's commit index would count as a new commit, and clear a
+	 * divergence. */
 	if (replica->divergence != NULL && replica->raft.commit > replica->divergence->committed) {
 		replica->divergence->committed = replica->raft.commit;
 	}
@@ -285,7 +288,7 @@ rt_err sh_replica_open(
 	return RT_OK;
 }
 
-/* ---- back to nothing ---- */
+/* ---- wipe and close ---- */
 rt_err sh_replica_wipe(struct sh_replica *replica)
 {
 	struct sh_write wipe = {.kind = SH_WRITE_WIPE, .index = 1};

@@ -6,9 +6,9 @@
 #include "runtime/base/array.h"
 #include "sharding/replica/replica_core.h"
 
-#define PARKED_MAX 256u /* more than one election needs; the rest is dropped */
+#define PARKED_MAX 256u /* more than one election needs; further messages are dropped */
 
-/* One peer whose next records are not in the cache, and a piece of the log for it. */
+/* A lagging peer, whose next records are not in the cache, and the log records read for it. */
 struct sh_lag {
 	struct sh_lag *next;
 	uint64_t node;
@@ -16,9 +16,10 @@ struct sh_lag {
 	struct rt_bytes *records;
 	uint32_t count;
 	void *ticket;     /* identifies the read in flight */
-	uint64_t applied; /* when that began */
-	/* It lacks less than a piece of that. What came meanwhile it gets from memory, however much
-	 * it is: under load more than a piece comes during every read. */
+	uint64_t applied; /* replica->applied when that read began */
+	/* The peer is less than a piece behind `applied`. It gets all later records from the cache,
+	 * however many there are, because under load more than a piece arrives during every
+	 * read. */
 	bool near;
 };
 
@@ -51,7 +52,7 @@ static void forget_older(struct sh_parked *parked, const struct sh_raft_message 
 	}
 }
 
-/* Without memory, or over the limit, the message is dropped, as if it was lost on the way. */
+/* Parks the message. If memory is short or the limit is reached, drops it as the network might. */
 static void sender_park(struct sh_replica *replica, const struct sh_raft_message *head)
 {
 	struct sh_parked *parked = &replica->parked;
@@ -102,8 +103,7 @@ static void empty_lag(struct sh_lag *lag)
 	lag->count = 0;
 }
 
-/* Frees lags that hold nothing and wait for nothing, and those of nodes that are no members any
- * more. */
+/* Frees the entries of lagging peers that are idle, or that are no longer members. */
 static void sender_sweep(struct sh_replica *replica)
 {
 	const struct sh_members *members = &sh_raft_members(&replica->raft)->members;
@@ -120,9 +120,9 @@ static void sender_sweep(struct sh_replica *replica)
 	}
 }
 
-/* The peer lacks more than a piece of what is committed. Its records are read from the log even if
- * they are in memory: reading takes time, and a peer that got everything at once would keep its
- * disk busy with it while new commands wait there. */
+/* Returns true if a peer at `from` lacks more than a piece of the committed log. Its records are
+ * then read from the log even if they are cached. That throttles the peer: if it got everything at
+ * once, its disk would be busy while new commands wait for that disk. */
 static bool is_far_behind(const struct sh_replica *replica, uint64_t from)
 {
 	return replica->applied >= from + SH_PIECE_RECORDS;
@@ -157,8 +157,8 @@ static void read_for(struct sh_replica *replica, uint64_t node, uint64_t from, u
 	sender_sweep(replica);
 }
 
-/* How many of the records the log still has there, by their terms: they may have been cut off since
- * they were read. */
+/* Returns how many of the records, from the first on, are still in the log, by comparing terms. The
+ * log may have been truncated since the records were read. */
 static uint32_t count_unchanged(const struct sh_replica *replica, uint64_t first,
 	const struct rt_bytes *records, uint32_t count)
 {
@@ -171,7 +171,7 @@ static uint32_t count_unchanged(const struct sh_replica *replica, uint64_t first
 	return i;
 }
 
-/* One block: the views, then the bytes. */
+/* Copies the records into one allocation: the array of views, followed by their bytes. */
 static struct rt_bytes *copy_records(const struct rt_bytes *records, uint32_t count)
 {
 	size_t size = count * sizeof(*records);
@@ -212,11 +212,11 @@ rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_er
 	}
 	bool some = lag->count > 0;
 	sender_sweep(replica);
-	/* Without a result the next tick tries again. */
+	/* If the read gave no records, the next tick retries. */
 	return some ? sh_replica_pump(replica, sh_raft_resume(&replica->raft, node)) : RT_OK;
 }
 
-/* ---- offers ---- */
+/* ---- offers: appends that must be filled with records ---- */
 static bool record_for(const struct sh_replica *replica, const struct sh_lag *lag, uint64_t index,
 	struct rt_bytes *out)
 {
@@ -258,8 +258,8 @@ static void sender_used(struct sh_replica *replica, uint64_t node, uint64_t last
 	}
 }
 
-/* Records wait for a durable term and vote too: this refuses the offer, and the core makes it again
- * then. */
+/* Fills an APPEND with records, and sends it. While term and vote are not durable, it reports 0
+ * records as sent, and the core repeats the offer once they are durable. */
 static rt_err send_offer(struct sh_replica *replica, const struct sh_raft_message *offer)
 {
 	struct rt_bytes records[SH_MESSAGE_RECORDS];
@@ -326,7 +326,7 @@ void sh_sender_follow(struct sh_replica *replica)
 	sender_sweep(replica);
 }
 
-/* ---- life ---- */
+/* ---- memory ---- */
 void sh_sender_free(struct sh_replica *replica)
 {
 	parked_free(&replica->parked);

@@ -24,40 +24,41 @@
 #include "sharding/services/catalog_rows.h"
 #include "sharding/services/release_check.h"
 
-#define READ_MS     500u   /* clients consider a node gone after a second of silence */
-#define DECLARE_MS  1500u  /* per call; shorter than a shutdown waits */
+#define READ_MS     500u   /* read timeout; clients give up on a node after 1 s of silence */
+#define DECLARE_MS  1500u  /* timeout of each call; shorter than a shutdown waits */
 #define HELLO_MS    5000u  /* how long workers wait for a hello's response */
 #define SLOW_MS     3000u  /* after this, the worker may miss the response */
 #define REMEMBER_MS 15000u /* how long the result of a slow check is kept */
 #define TICK_MS     1000u
-#define QUIET_TICKS 30u    /* between reads while the meta group's log stays as it is */
-#define CHECK_MS    60000u /* by then a check has ended, or its job failed */
-#define GONE_TICKS  5u     /* until a program without a worker is no longer the one that is shown */
+#define QUIET_TICKS 30u    /* ticks between reads while the meta group's log is unchanged */
+#define CHECK_MS    60000u /* by this time a check has ended, or its job has failed */
+#define GONE_TICKS  5u     /* ticks without a worker until another release is shown instead */
 
 struct catalog_job {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first: cast to the job */
 	struct sh_node *node;
 	struct ac_catalog_read read;
-	struct rt_bytes payload; /* of the last write; malloc'd */
+	struct rt_bytes payload; /* payload of the last write; malloc'd */
 	bool stale;
-	const struct ac_type *const *types; /* that are left to declare */
+	const struct ac_type *const *types; /* the types that are left to declare */
 	size_t count;
-	struct rt_bytes by; /* the hello's token */
+	struct rt_bytes by; /* name of the token that sent the hello */
 	uint64_t since_ms;  /* when the hello came */
 	bool writing;       /* all types have passed their checks */
-	/* For each type of the hello: it has passed, and the current release of its name then. */
+	/* For each type of the hello: whether it passed its check, and which release was current
+	 * then. */
 	struct catalog_verdict {
 		bool passed;
 		const struct ac_release *against;
 	} * verdicts;
-	struct sh_check_ticket ticket; /* runs from the job's first check to its end */
+	struct sh_check_ticket ticket; /* held from the job's first check to its end */
 	uint64_t entries;              /* the catalog's length when the decision was made */
-	const struct ac_type *show;    /* a release to record again as the one that is shown */
-	const struct ac_type *drop;    /* is to be dropped */
-	const struct ac_type *retire;  /* a release whose number of retirements is to rise */
+	const struct ac_type *show;    /* a release to record again, so that it is shown */
+	const struct ac_type *drop;    /* a release to drop */
+	const struct ac_type *retire;  /* a release whose snapshots are to be retired */
 	uint32_t retirements;
 	const Troupe__Work__Hello *hello;
-	struct sh_check check; /* the last one */
+	struct sh_check check; /* the most recent check */
 	const struct ac_release *checked_against;
 	enum sh_check_result result;
 	char why[SH_REJECTION_TEXT]; /* the reason, unless `result` is clean */
@@ -81,7 +82,7 @@ static struct rt_bytes catalog_name_of(const struct ac_type *type)
 /* ---- the workers of a type that are connected here ---- */
 struct present {
 	const struct ac_type *type;
-	const struct ac_type *other; /* another declaration of its name */
+	const struct ac_type *other; /* a different declaration with the same name */
 	bool same, recoded;
 };
 
@@ -210,8 +211,9 @@ static bool catalog_job_defines(const struct catalog_job *job, const char *name)
 	return found;
 }
 
-/* A type that the program no longer defines, from the same file and with no other events than the
- * new one: its class was probably renamed. NULL: there is none. */
+/* Looks for the type's former name, in case its class was renamed. Returns a type that the program
+ * no longer defines, that came from the same source file, and whose events the new type all has.
+ * Returns NULL if there is none. */
 static const struct ac_type *catalog_job_former_name(
 	const struct catalog_job *job, const struct ac_type *type)
 {
@@ -234,7 +236,7 @@ static const struct ac_type *catalog_job_former_name(
 	return NULL;
 }
 
-/* Any thread. */
+/* Receives the result of a release check, on any thread. */
 static void catalog_job_checked(void *arg, enum sh_check_result result, const char *text)
 {
 	struct catalog_job *job = arg;
@@ -265,7 +267,8 @@ static void catalog_job_retry(struct sh_check_ticket *ticket)
 	catalog_job_read(RT_CONTAINER(ticket, struct catalog_job, ticket));
 }
 
-/* False: the job waits for other checks and begins again after one of them, or it has ended. */
+/* Returns true if the check queue lets the job run a check now. Otherwise the job has failed, or is
+ * queued and restarts when another check ends. */
 static bool catalog_job_may_check(struct catalog_job *job)
 {
 	if (job->ticket.running) {
@@ -322,7 +325,8 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 	return true;
 }
 
-/* Updates the memory of a slow check. Called on the catalog's thread after each read. */
+/* Remembers a slow check's rejection for the worker's next hello, and expires an old result. Called
+ * on the catalog's thread after each read. */
 static void catalog_job_remember(struct catalog_job *job)
 {
 	struct sh_slow_check *slow = &job->node->catalog.check;
@@ -358,7 +362,7 @@ static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_rel
 	return catalog_job_check(job, shown);
 }
 
-/* False: nothing has to be checked. */
+/* Starts the check against the current release. Returns false if no check is needed. */
 static bool catalog_job_check_current(
 	struct catalog_job *job, const struct ac_release *current, enum ac_catalog_state standing)
 {
@@ -413,7 +417,7 @@ static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 	return AC_CATALOG_SHOWN;
 }
 
-/* Returns false if the job has ended: a limit of the catalog is reached. */
+/* Returns false, and ends the job, if the types would exceed a limit of the catalog. */
 static bool catalog_job_fits(struct catalog_job *job)
 {
 	struct rt_errinfo info = {0};
@@ -425,8 +429,8 @@ static bool catalog_job_fits(struct catalog_job *job)
 	return true;
 }
 
-/* Returns true if a slow check has rejected any type of the hello. The worker must learn that before
- * its other types are searched again, which may take longer than it waits. */
+/* Returns true if a slow check has rejected any type of the hello. The worker must learn that
+ * before its other types are checked again, which may take longer than the worker waits. */
 static bool catalog_job_was_rejected(const struct catalog_job *job)
 {
 	const struct sh_slow_check *slow = &job->node->catalog.check;
@@ -488,7 +492,8 @@ static bool catalog_job_is_entered(
 	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 
-/* The entry repeats the shown release, which is all that it means to an older node. */
+/* Returns true if the job should write an entry that retires snapshots. That entry repeats the
+ * shown release, so an older node reads it as a plain repetition. */
 static bool catalog_job_may_retire(struct catalog_job *job)
 {
 	const struct ac_registry *registry = job->node->registry;
@@ -521,7 +526,7 @@ static void catalog_job_has_read(struct ac_call *call)
 	}
 	struct rt_thread *thread = node_catalog_thread(node);
 	bool again = ac_catalog_read_end(node->registry, &job->read, call->out.payload, job->stale);
-	RT_ASSERT(rt_thread_self() == thread); /* that of the call's shard */
+	RT_ASSERT(rt_thread_self() == thread); /* the thread of the call's shard */
 	sh_catalog_rows_save(rt_thread_data(thread), node->registry);
 	catalog_job_remember(job);
 	if (again) {
@@ -586,8 +591,8 @@ void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *ar
 
 /* ---- once a second ---- */
 
-/* After a rollback, shows the release that actually runs. Only the coordinator does so, since nodes
- * with workers of different releases would otherwise alternate. */
+/* After a rollback, makes the catalog show the release that actually runs. Only the coordinator
+ * does so, since nodes with workers of different releases would otherwise overwrite each other. */
 static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 {
 	for (uint32_t i = 0; i < ac_registry_published_count(node->registry); i++) {
@@ -615,7 +620,8 @@ static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 	}
 }
 
-/* A replica of the meta group reads its own log, when that has grown; other nodes ask the leader. */
+/* Refreshes the catalog. A node with a replica of the meta group reads its own log when that log
+ * has grown; other nodes ask the leader. */
 static void node_catalog_tick(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_node *node = RT_CONTAINER(timer, struct sh_node, catalog.timer);

@@ -62,7 +62,7 @@ void sh_check_queue_leave(struct sh_check_queue *queue, struct sh_check_ticket *
 	}
 	*at = ticket->next;
 	ticket->running = false;
-	/* The list has the newest ticket first, and the oldest is to be first. */
+	/* Reverse the waiting list, so that the oldest ticket is retried first. */
 	struct sh_check_ticket *oldest = NULL, *each;
 	while ((each = queue->waiting) != NULL) {
 		queue->waiting = each->next;

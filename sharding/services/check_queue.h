@@ -39,13 +39,13 @@ struct sh_check_queue {
 void sh_check_queue_init(struct sh_check_queue *queue);
 void sh_check_queue_done(struct sh_check_queue *queue);
 
-/* Asks for a slot to run a check. Returns RT_OK if the check may run now; the caller must then call
- * sh_check_queue_leave. Returns RT_E_AGAIN if the ticket was queued; its `retry` may run at once on
- * another thread. Returns RT_E_FULL if too many tickets wait. */
+/* Asks for permission to run a check. Returns RT_OK if the check may run now; the caller must then
+ * call sh_check_queue_leave. Returns RT_E_AGAIN if the ticket was queued; its `retry` may run at
+ * once on another thread. Returns RT_E_FULL if too many tickets wait. */
 RT_NODISCARD rt_err sh_check_queue_enter(
 	struct sh_check_queue *queue, struct sh_check_ticket *ticket);
-/* Frees the slot of a running ticket, and calls `retry` of every waiting ticket. Does nothing if
- * the ticket is not running. */
+/* Removes a running ticket from the queue, and calls `retry` of every waiting ticket. Does nothing
+ * if the ticket is not running. */
 void sh_check_queue_leave(struct sh_check_queue *queue, struct sh_check_ticket *ticket);
 
 #endif

@@ -17,11 +17,11 @@
 #define RETRY_MS    200u
 
 struct entities_part {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first: cast to the part */
 	struct entities_page *page;
 	char id[12];
 	Troupe__Find__Found *found;
-	size_t taken; /* hits that are in the page */
+	size_t taken; /* number of hits already added to the page */
 };
 
 struct entities_page {
@@ -104,7 +104,7 @@ static bool entities_part_read(struct entities_part *part)
 	if (part->found != NULL && (part->found->n_hits == 0 || part->found->hits[0]->seq > 0)) {
 		return true;
 	}
-	/* An older release knows no searches, has a lower limit, or gives no sequence numbers. */
+	/* An older release has no searches, has a lower limit, or returns no sequence numbers. */
 	bool older = out->code == TROUPE__CODE__CODE_OK ||
 		     out->code == TROUPE__CODE__CODE_NOT_FOUND ||
 		     out->code == TROUPE__CODE__CODE_BAD_REQUEST;
@@ -132,8 +132,8 @@ static struct entities_part *entities_first(const struct entities_page *page)
 	return first;
 }
 
-/* A shard that has more than its share sends one further hit. The page ends before that hit,
- * because the ids that follow it in its shard are unknown. */
+/* Merges the shards' hits into one page. A shard with more than page->share hits sends one extra
+ * hit. The page ends before that hit, because the ids that follow it in its shard are unknown. */
 static void entities_merge(struct entities_page *page)
 {
 	struct pr_buffer json = {0};

@@ -13,22 +13,22 @@
 #include "sharding/find/find.h"
 #include "sharding/node/node_core.h"
 
-#define STEP_LOOKS  262144u /* records of all shards */
-#define LEAST_LOOKS 64u     /* of one */
-#define READS_MAX   4u      /* local text searches at a time; feeds share the queue */
+#define STEP_LOOKS  262144u /* records to scan per step, over all shards */
+#define LEAST_LOOKS 64u     /* minimum records to scan per shard */
+#define READS_MAX   4u      /* concurrent local text searches; feeds share the read queue */
 #define PATIENCE_MS 3000u   /* timeout of a search at another node */
 #define FROM_END    UINT64_MAX
 
 struct part {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first: cast to the part */
 	struct rt_post back;
 	struct step *step;
-	uint64_t committed; /* on this node; 0 if another node is asked */
+	uint64_t committed; /* this node's committed offset; 0 if another node is asked */
 	char id[12];
-	struct rt_bytes payload; /* its data is NULL if nothing is left of the shard */
+	struct rt_bytes payload; /* data is NULL if the shard has nothing left to search */
 	Troupe__Find__Found *found;
 	Troupe__Find__Missed missed;
-	size_t taken; /* of its hits */
+	size_t taken; /* number of hits already added to the page */
 };
 
 struct step {
@@ -47,7 +47,7 @@ bool sh_node_is_find(const struct ac_call *call)
 	return sh_find_is_call(&call->in) && rt_bytes_is(call->in.id, SH_FIND_ALL);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 static Troupe__Find__Hit *part_head(const struct part *part)
 {
 	return part->found != NULL && part->taken < part->found->n_hits
@@ -55,7 +55,7 @@ static Troupe__Find__Hit *part_head(const struct part *part)
 		       : NULL;
 }
 
-/* NULL: no hit is left. */
+/* Returns the part whose next hit sorts first, or NULL if no hit is left. */
 static struct part *step_first(const struct step *step)
 {
 	struct part *first = NULL;
@@ -71,8 +71,8 @@ static struct part *step_first(const struct step *step)
 	return first;
 }
 
-/* The time back to which all shards have been read. Older hits wait for a later step, since a newer
- * one may still be found. */
+/* Returns the time back to which all shards have been searched. Older hits wait for a later step,
+ * since a newer hit may still be found. */
 static uint64_t step_horizon(const struct step *step)
 {
 	uint64_t horizon_ms = 0;
@@ -173,7 +173,7 @@ static void part_take_answer(struct rt_thread *thread, struct rt_post *post)
 	step_go_on(part->step);
 }
 
-/* Any thread. */
+/* Runs on any thread, and passes the shard's response to shard thread 0. */
 static void part_answered(struct ac_call *call)
 {
 	struct part *part = (struct part *)call;
@@ -251,7 +251,7 @@ static void step_divide(struct step *step, uint64_t now_ms)
 	}
 }
 
-/* False: the call has failed. */
+/* Parses the search and its cursor. Returns false, and fails the call, if they are invalid. */
 static bool step_read(struct step *step)
 {
 	uint32_t shards = step->node->shard_count;

@@ -9,11 +9,11 @@
 #include "sharding/node/node_core.h"
 
 struct hash_walk {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be first: cast to the walk */
 	struct rt_post begin;
 	struct sh_node *node;
 	struct ac_call *call;
-	uint64_t *upto; /* of each group; 0: not asked for */
+	uint64_t *upto; /* for each group, the last offset to hash; 0 skips the group */
 	uint32_t group, group_count;
 	struct ps_log_hash got;
 	rt_err err;

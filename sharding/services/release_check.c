@@ -15,11 +15,11 @@
 #include "sharding/node/node_core.h"
 
 #define SEARCH_MS     20000u
-#define CALL_MS       1500u /* less than a node that stops waits for it */
-#define MESSAGES_MAX  256u  /* of one kind in a declaration */
+#define CALL_MS       1500u /* timeout of each call; shorter than a shutdown waits */
+#define MESSAGES_MAX  256u  /* maximum events, or commands, in a declaration */
 #define LISTING_ITEMS 1000u
 
-/* The queries of timers.proto, in the order in which they are asked. */
+/* The listing queries of timers.proto, in the order in which the check sends them. */
 static const struct {
 	const char *query, *noun, *cure;
 } listings[] = {{"Timers", "timer", "until such timers have fired or are cleared (troupe timers)"},
@@ -29,14 +29,15 @@ static const struct {
 #define LISTINGS (sizeof(listings) / sizeof(listings[0]))
 
 struct search {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first: cast to the search */
 	struct sh_node *node;
 	struct sh_check check;
-	const Troupe__Work__Type *declared; /* of the type that is searched */
+	const Troupe__Work__Type *declared; /* declaration of the type that is searched */
 	uint64_t end_ms;
-	struct rt_bytes payload; /* of the current call; malloc'd */
+	struct rt_bytes payload; /* payload of the current call; malloc'd */
 	size_t listing;
-	/* What the reader may misread, by the indexes of `before`. */
+	/* Messages that the new release may misread; `events` is indexed like the events of
+	 * `before`. */
 	bool events[MESSAGES_MAX];
 	char *commands[MESSAGES_MAX];
 	size_t event_count, command_count;
@@ -59,7 +60,7 @@ static void search_fail(struct search *search, struct rt_bytes why)
 	search_end(search, SH_CHECK_FAILED);
 }
 
-/* The request may point into the answer of the call before. */
+/* `request` may point into the previous response, so it is packed before the call is cleared. */
 static void search_call(struct search *search, struct pr_call in, const ProtobufCMessage *request,
 	void (*done)(struct ac_call *call))
 {
@@ -122,7 +123,7 @@ static bool search_item(struct search *search, const Troupe__Timers__Item *item)
 		.json = true,
 		.partial = item->url[0] != '\0'};
 	struct ac_misread why;
-	/* A node that does not know the filter lists all. */
+	/* Check the item's type, because a node that does not know the filter lists all items. */
 	if (strncmp(item->entity, search->declared->name, size) != 0 || item->entity[size] != '/' ||
 		!ac_schema_breaks(search->check.reader, search->check.before, &message, &why)) {
 		return false;
@@ -202,7 +203,7 @@ static bool search_event(struct search *search, const struct pr_event *event)
 	return true;
 }
 
-/* The time is up, and some events are unread. */
+/* Ends a search that has timed out with events unread, and reports a possible incompatibility. */
 static void search_give_up(struct search *search)
 {
 	const struct sh_check *check = &search->check;

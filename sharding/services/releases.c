@@ -9,12 +9,12 @@
 #include "sharding/node/node_core.h"
 #include "sharding/services/release_check.h"
 
-/* Releases are dropped one after the other, the oldest first. */
+/* The state of one call. A Drop removes the releases one at a time, oldest first. */
 struct request {
 	struct sh_node *node;
 	struct ac_call *call;
 	char type[PR_TYPE_MAX + 1];
-	json_int_t first, last; /* 0: all, and with them the type */
+	json_int_t first, last; /* release numbers; 0 drops all releases, and so the type */
 	int force;
 	const struct ac_release *next;
 	uint32_t dropped;
@@ -94,7 +94,8 @@ static void request_checked(void *arg, enum sh_check_result result, const char *
 	request_end(request);
 }
 
-/* Checks the next release against the newest one that stays. */
+/* Checks the next release to drop against the newest release that stays, or responds if none is
+ * left. */
 static void request_go_on(struct request *request)
 {
 	const struct ac_release *stays = NULL;
@@ -124,7 +125,8 @@ static void request_go_on(struct request *request)
 		check.goal = SH_CHECK_MISREAD;
 		check.reader = stays->type;
 	}
-	/* A type changes its encoding only while it has no events. */
+	/* Releases with different encodings need no check, because a type changes its encoding only
+	 * while it has no events. */
 	if (request->force ||
 		(stays == NULL ? request->dropped > 0
 			       : ac_type_declaration(stays->type)->protobuf !=
@@ -135,7 +137,7 @@ static void request_go_on(struct request *request)
 	}
 }
 
-/* False: the call has failed. */
+/* Parses a Drop. Returns false, and fails the call, if it is invalid or names no release. */
 static bool request_read(struct request *request)
 {
 	struct rt_errinfo info = {0};

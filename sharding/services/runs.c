@@ -3,8 +3,8 @@
  *
  * The listing goes through the process managers by name, and through the shards of each by number.
  * A page is filled in rounds. A round asks all remaining shards of one process manager at once, and
- * takes their pages in order while they fit. The cursor is "PROCESS/SHARD/AFTER", where AFTER is that
- * shard's own cursor. The runs within a page are sorted by age.
+ * takes their pages in order while they fit. The cursor is "PROCESS/SHARD/AFTER", where AFTER is
+ * that shard's own cursor. The runs within a page are sorted by age.
  *
  * Threads: the thread that receives the last response of a round continues the listing.
  */
@@ -24,28 +24,28 @@
 #include "runtime/base/text.h"
 #include "sharding/node/node_core.h"
 
-#define PATIENCE_MS 3000u /* for a round; no further round begins after this time either */
+#define PATIENCE_MS 3000u /* timeout of a round, and the time limit for starting new rounds */
 #define ROUNDS_MAX  64u
 #define LIMIT_USUAL 100u
 #define LIMIT_MAX   1000u
 #define PAGE_BYTES  (128u * 1024u) /* as JSON, a page is several times as large */
 
 struct part {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first: cast to the part */
 	struct listing *listing;
 	char id[12];
 };
 
 struct listing {
-	struct ac_call registry; /* first */
+	struct ac_call registry; /* must be first: cast to the listing */
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Runs__Ask *ask;
-	struct rt_arena arena; /* has the names, the cursor and the runs */
+	struct rt_arena arena; /* holds the names, the cursor and the runs */
 	uint64_t end_ms;
 	uint32_t rounds;
 
-	char **names; /* of the process managers, sorted; one "" for all runs of an entity */
+	char **names; /* sorted process manager names; a single "" lists all runs of an entity */
 	size_t name_count;
 	uint32_t first_shard, end_shard;
 	/* The cursor. `name` is an index of `names`, and equals name_count at the end. */
@@ -83,7 +83,7 @@ static void *listing_unpack(struct listing *listing, const ProtobufCMessageDescr
 	return pr_validate_unpack_large(descriptor, &allocator, bytes);
 }
 
-/* Completes the call, which has its response. */
+/* Completes the call, whose response is already set, and frees the listing. */
 static void listing_end(struct listing *listing)
 {
 	troupe__runs__ask__free_unpacked(listing->ask, NULL);
@@ -148,8 +148,9 @@ static void listing_miss(struct listing *listing, const struct pr_answer *out)
 		listing_keep_text(listing, text, strlen(text));
 }
 
-/* Adds the page of the cursor's shard, if it fits. Returns true if the cursor has left that shard.
- * The first part of a round was asked for no more runs than fit, so only its size can be too much. */
+/* Adds the runs of the cursor's shard to the page, if they fit. Returns true if the cursor has left
+ * that shard. The first shard of a round was asked for no more runs than fit, so only its bytes can
+ * exceed the page. */
 static bool listing_take(struct listing *listing, const struct part *part)
 {
 	const struct pr_answer *out = &part->call.out;
@@ -181,7 +182,7 @@ static bool listing_take(struct listing *listing, const struct part *part)
 	return true;
 }
 
-/* Fails the call if a shard has rejected the question itself, or if no shard responds at all. */
+/* Fails the call, and returns true, if a shard has rejected the request or no shard responds. */
 static bool listing_has_failed(struct listing *listing)
 {
 	const struct pr_answer *first = &listing->parts[0].call.out;
@@ -199,7 +200,7 @@ static bool listing_has_failed(struct listing *listing)
 static void listing_part_answered(struct ac_call *call)
 {
 	struct listing *listing = ((struct part *)call)->listing;
-	/* The last one sees the responses of all others. */
+	/* Only the thread with the last response continues, and it sees all other responses. */
 	if (atomic_fetch_sub_explicit(&listing->left, 1, memory_order_acq_rel) > 1) {
 		return;
 	}
@@ -219,7 +220,7 @@ static void listing_part_answered(struct ac_call *call)
 	}
 }
 
-/* Begins the next round, or responds. A shard that has filled a page before is asked alone. */
+/* Begins the next round, or responds. If the cursor is inside a shard, only that shard is asked. */
 static void listing_continue(struct listing *listing)
 {
 	const uint64_t now_ms = rt_clock_now_ms();
@@ -260,8 +261,8 @@ static void listing_continue(struct listing *listing)
 
 /* ---- the beginning ---- */
 
-/* Sets the cursor from `after`, once the names are known, and begins the first round. If the cursor's
- * process manager has been removed meanwhile, the listing continues with the next one. */
+/* Sets the cursor from `after`, once the names are known, and begins the first round. If the
+ * cursor's process manager has been removed meanwhile, the listing continues with the next one. */
 static void listing_begin(struct listing *listing)
 {
 	char *text = listing->ask->after, *slash = strchr(text, '/'), *end = NULL;
@@ -365,7 +366,8 @@ static void listing_read_registry(struct listing *listing)
 	sh_node_submit(listing->node, &listing->registry);
 }
 
-/* Returns what is wrong with the fields that this file uses, or NULL. The shards check the others. */
+/* Returns an error text if a field that this file uses is invalid, or else NULL. The shards check
+ * the other fields. */
 static const char *listing_check_ask(const Troupe__Runs__Ask *ask)
 {
 	if (ask->limit > LIMIT_MAX) {
@@ -382,7 +384,7 @@ static const char *listing_check_ask(const Troupe__Runs__Ask *ask)
 	return NULL;
 }
 
-/* Returns NULL if the call has failed. */
+/* Parses and validates the query. Returns NULL, and fails the call, if it cannot be served. */
 static Troupe__Runs__Ask *listing_read_ask(const struct sh_node *node, struct ac_call *call)
 {
 	if (call->in.kind != TROUPE__KIND__KIND_QUERY || !rt_bytes_is(call->in.name, "Runs")) {

@@ -1,5 +1,5 @@
-/* sweep_answers.c - asks all shards at once, in one round for their offsets, and in one for each
- * process manager. */
+/* sweep_answers.c - queries all shards in parallel: one round for their committed offsets, then one
+ * round for each process manager. */
 #include "sharding/services/sweep_answers.h"
 
 #include <stdio.h>
@@ -17,14 +17,14 @@ struct sh_sweep_answers {
 	Troupe__Sweeps__Start *start;
 	void (*done)(void *arg);
 	void *arg;
-	Troupe__Sweeps__Process *process; /* of this round; NULL in the first */
-	size_t next;                      /* the index after that process manager */
+	Troupe__Sweeps__Process *process; /* this round's process manager; NULL in round one */
+	size_t next;                      /* index after `process` in start->processes */
 	uint64_t *committed;
 	uint32_t shard_count, left;
 	struct answers_shard {
 		struct sh_sweep_answers *answers;
 		struct ac_request *request;
-		bool is_silent; /* it has not responded in the first round */
+		bool is_silent; /* the shard did not respond in the first round */
 	} shards[];
 };
 

@@ -1,5 +1,5 @@
-/* sweep_erasures.c - prepares an erasure or a redaction. It reads the catalog, so that the leaders know the
- * newest marks, and logs the erasure before anything changes. */
+/* sweep_erasures.c - prepares an erasure or a redaction. It reads the catalog, so that the leaders
+ * know the newest markers of personal fields, and logs the erasure before anything changes. */
 #include "actors/call/owners.h"
 #include "actors/catalog/module_declaration.h"
 #include "actors/catalog/personal.h"
@@ -8,9 +8,10 @@
 #include "actors/system/removal_log.h"
 #include "sharding/services/sweep_job.h"
 
-/* ---- the log ---- */
+/* ---- the log of erasures ---- */
 
-/* The id of the sweep is the command's, so a repeated call is logged once. */
+/* Sends a command to the log of erasures. The command id contains the sweep's id, so a repeated
+ * call is logged once. */
 static void erasure_send(struct sh_sweep_job *job, const ProtobufCMessage *message, uint64_t id,
 	ac_request_done *done)
 {
@@ -28,7 +29,8 @@ static void erasure_send(struct sh_sweep_job *job, const ProtobufCMessage *messa
 	rt_bytes_free(in.payload);
 }
 
-/* A caller that uses an id for a second erasure gets BAD_REQUEST, and the leaders ignore that id too. */
+/* BAD_REQUEST means that the caller has reused an id for a second erasure. The job continues,
+ * because the leaders ignore that id too. */
 static void erasure_logged(void *job, const struct ac_call *call)
 {
 	if (call->out.code == TROUPE__CODE__CODE_OK ||
@@ -123,7 +125,7 @@ static void erasure_check(struct sh_sweep_job *job)
 		job);
 }
 
-/* ---- the marks of modules ---- */
+/* ---- the personal-field markers of C modules ---- */
 
 static ProtobufCBinaryData marks_pack(struct sh_sweep_job *job, const Troupe__Work__Type *type)
 {
@@ -131,8 +133,9 @@ static ProtobufCBinaryData marks_pack(struct sh_sweep_job *job, const Troupe__Wo
 	return (ProtobufCBinaryData){troupe__work__type__pack(type, packed), packed};
 }
 
-/* Tells the leaders of the marks that the type has lost. Returns the row that is to be stored, or an
- * empty value. The row has the whole declaration, from which a restore reads the events. */
+/* Merges the type's personal-field markers with the stored markers, and passes any that this build
+ * has lost on to the leaders. Returns the row to store, or an empty value. The row holds the whole
+ * declaration, which a restore needs to read the events. */
 static ProtobufCBinaryData marks_merge_stored(struct sh_sweep_job *job, const struct ac_type *type)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);

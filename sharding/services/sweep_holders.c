@@ -1,5 +1,6 @@
-/* sweep_holders.c - tells the leaders what holds records back: the schedules, and the consumers with their
- * positions. A position only advances, so an old one does no harm. */
+/* sweep_holders.c - collects, for the leaders, what keeps a sweep from removing records: the
+ * schedules, and the consumers with their positions. A position only advances, so a stale position
+ * does no harm. */
 #include <stdio.h>
 
 #include "actors/call/owners.h"
@@ -15,9 +16,10 @@
 #include "runtime/base/hash.h"
 #include "sharding/services/sweep_job.h"
 
-#define UNNAMED        "-" /* the database of a projection whose package names none */
+#define UNNAMED        "-" /* database name for a projection whose package names none */
 #define SCHEDULES_PAGE 1000u
-#define SCHEDULED_MAX  4000u /* that fit into a call beside the subjects of an erasure */
+/* scheduled entities that fit into a call with an erasure's subjects */
+#define SCHEDULED_MAX  4000u
 
 static Troupe__Sweeps__Process *sweep_job_add_process(struct sh_sweep_job *job, const char *name,
 	char *const *types, size_t type_count, const char *tag)
@@ -101,13 +103,14 @@ static void sweep_job_read_checkpoint(struct sh_sweep_job *job)
 	}
 }
 
-/* A rollback may bring back an older release, so a process manager follows what any of its releases
- * follows. */
+/* Adds a registered consumer to the sweep. A rollback may bring back an older release, so a process
+ * manager counts as following every event that any of its releases follows. */
 static void sweep_job_add_registered(
 	struct sh_sweep_job *job, const Troupe__Consumer__Registration *entry)
 {
 	const Troupe__Consumer__Release *first = entry->releases[0];
-	/* The log of removals knows no tags, so these would stop for an event that they do not want. */
+	/* Projections and subscriptions are listed without their tag. The log of removals has no
+	 * tags, so they would stop even for the removal of an event that their tag excludes. */
 	const bool has_tag =
 		!entry->projection || ac_registration_is_outlet(entry) || !sh_sweep_job_logs(job);
 	bool same = true;
@@ -141,8 +144,9 @@ static void sweep_job_add_registered(
 	}
 }
 
-/* Returns the consumer's position if the listed consumer is that one, and otherwise "".
- * A subscription has what it was given, even if a crash takes its position back. */
+/* Returns the position of `listed` if it is the same consumer as `process`, and otherwise "". For a
+ * subscription this is the current position, since what it has received stays delivered even if a
+ * crash resets the position. */
 static const char *sweep_position_in(
 	const Troupe__Sweeps__Process *process, const Troupe__Consumers__Consumer *listed)
 {
@@ -167,7 +171,8 @@ static const char *sweep_position_in(
 		       : "";
 }
 
-/* A projection can be rebuilt, so it holds records back only while it is catching up. */
+/* Returns true if the sweep need not wait for this consumer. A projection can be rebuilt, so it
+ * holds records back only while it is catching up. */
 static bool sweep_passes_over(
 	const struct sh_sweep_job *job, const Troupe__Sweeps__Process *process, const char *state)
 {
@@ -177,7 +182,8 @@ static bool sweep_passes_over(
 	return job->start.now && process->subscription != 0 && strcmp(state, "no worker") == 0;
 }
 
-/* A consumer whose home has not responded keeps the older position that its entry has. */
+/* Updates the consumers' positions from the listing. A consumer whose home shard has not responded
+ * keeps the older position from its registry entry. */
 static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;

@@ -98,7 +98,7 @@ void sh_sweep_job_reply(struct sh_sweep_job *job, const ProtobufCMessage *messag
 	struct rt_errinfo info = {0};
 	ac_call_reply(call, message);
 	if (!call->in.json) {
-		/* It is complete. */
+		/* The protobuf response needs no conversion. */
 	} else if (pr_json_print(message->descriptor, call->out.payload, &text, &info) == RT_OK) {
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else {
@@ -146,8 +146,8 @@ static void sweep_part_answered(void *owner, const struct ac_call *call)
 	}
 }
 
-/* The table of stored state says which of its entities are compacted. The audit log has the operator's
- * rule, if there is one. */
+/* Starts the sweep of the meta group. ac_stored_kinds says which of its entities are compacted. The
+ * audit log gets the operator's retention rule, if there is one. */
 static void sweep_job_ask_meta_group(
 	struct sh_sweep_job *job, struct sh_sweep_part *part, struct pr_call in)
 {

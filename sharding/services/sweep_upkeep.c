@@ -1,5 +1,5 @@
-/* sweep_upkeep.c - what the coordinator starts by itself: the daily sweep, the erasure of the fields that
- * belong to deleted owners, and the note of its modules' marks. */
+/* sweep_upkeep.c - the jobs that the coordinator starts by itself: the daily sweep, erasing the
+ * fields that belong to deleted owners, and storing the personal-field markers of its C modules. */
 #include "actors/catalog/declared.h"
 #include "actors/catalog/personal.h"
 #include "runtime/base/backoff.h"
@@ -9,9 +9,9 @@
 
 #define TICK_MS      1000u
 #define HOUR_MS      (60u * 60u * 1000u)
-#define FIRST_MS     HOUR_MS /* from a node's start to its first daily sweep */
+#define FIRST_MS     HOUR_MS /* delay from a node's start to its first daily sweep */
 #define RETRY_MS     10000u
-#define OWNERS_BYTES (200u * 1024u) /* that one call takes */
+#define OWNERS_BYTES (200u * 1024u) /* maximum bytes of owner rows in one call */
 
 static struct sh_sweep_job *upkeep_begin(struct sh_sweeps *sweeps, struct sh_sweep_job **slot,
 	void (*reported)(struct sh_sweep_job *job, bool has_ended))
@@ -30,7 +30,8 @@ static void daily_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* Its id is the number of the day, so a shard runs it once however many coordinators ask. */
+/* Starts the daily sweep when it is due. The sweep's id is the number of the day, so a shard runs
+ * it once, however many coordinators ask. */
 static void daily_tick(struct sh_sweeps *sweeps, uint64_t now_ms, uint64_t wall_ms)
 {
 	const uint64_t day = wall_ms / AC_DAY_MS;
@@ -48,7 +49,8 @@ static void daily_tick(struct sh_sweeps *sweeps, uint64_t now_ms, uint64_t wall_
 
 /* ---- deleted owners ---- */
 
-/* Removes the rows that the sweep had, the last one first. `call` is the removal before, or NULL. */
+/* Removes the rows that the sweep has handled, last row first. `call` is the previous removal, or
+ * NULL. */
 static void owners_remove_row(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
@@ -62,7 +64,8 @@ static void owners_remove_row(void *owner, const struct ac_call *call)
 		&job->sweeps->port, &job->request, AC_OWNERS_ID, &row.base, owners_remove_row, job);
 }
 
-/* Each attempt reads the whole store, so they become rarer. An alert names what was left. */
+/* An incomplete sweep is retried with backoff, because each attempt reads the whole store. An alert
+ * names what was left. */
 static void owners_reported(struct sh_sweep_job *job, bool has_ended)
 {
 	struct sh_sweeps *sweeps = job->sweeps;
@@ -81,7 +84,8 @@ static void owners_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* The same rows give the same id, by which the next tick finds the sweep that this one starts. */
+/* Starts a sweep for the deleted owners in the table. The sweep's id is a hash of the rows' keys,
+ * so the next tick finds the same sweep again. */
 static void owners_take_table(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
@@ -132,7 +136,8 @@ static bool owners_are_declared(const struct ac_registry *registry)
 	return are;
 }
 
-/* The mark may be an older release's, so the table is also read after each daily sweep. */
+/* Reads the table of deleted owners when it may have changed. The table is also read after each
+ * daily sweep, because only an older release may declare a field `with_entity`. */
 static void owners_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 {
 	const struct sh_node *node = sweeps->node;
@@ -148,7 +153,7 @@ static void owners_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 	}
 }
 
-/* ---- the marks of modules ---- */
+/* ---- the personal-field markers of C modules ---- */
 
 static void marks_reported(struct sh_sweep_job *job, bool has_ended)
 {
@@ -157,7 +162,7 @@ static void marks_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* The marks are noted once after each start, because the next build may have lost some. */
+/* Stores the markers once after each start, because the next build may no longer declare some. */
 static void marks_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 {
 	const struct ac_registry *registry = sweeps->node->registry;

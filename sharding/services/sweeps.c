@@ -1,4 +1,4 @@
-/* sweeps.c - takes the calls to "$sweeps/all" (sweep_job.h), and keeps the retention rules. */
+/* sweeps.c - receives the calls to "$sweeps/all" (sweep_job.h), and stores the retention rules. */
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
 #include "runtime/base/container.h"

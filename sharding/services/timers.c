@@ -13,11 +13,11 @@
 #define PATIENCE_MS 6000u
 
 struct part {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first: cast to the part */
 	struct fanout *fanout;
 	Troupe__Timers__Listing *listing; /* NULL if the shard's call failed */
 	Troupe__Timers__Missed missed;
-	size_t taken; /* of its items */
+	size_t taken; /* number of items already added to the page */
 	char id[12];
 };
 
@@ -50,7 +50,7 @@ static void fanout_part_read(struct part *part)
 		   rt_bytes_has_prefix(out->error, "field state: expected") ||
 		   rt_bytes_has_prefix(out->error, "field entity: expected") ||
 		   rt_bytes_has_prefix(out->error, "field name: expected")) {
-		/* This node has checked the fields, so only an older leader refuses one. */
+		/* This node has validated the fields, so only an older leader rejects a field. */
 		ac_call_fail(&part->call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the leader of shard %u runs an older release of Troupe",
 			part->missed.shard);
@@ -122,7 +122,7 @@ static void fanout_answer(const struct fanout *fanout)
 static void fanout_part_answered(struct ac_call *call)
 {
 	struct fanout *fanout = ((struct part *)call)->fanout;
-	/* The last one sees the answers of all others. */
+	/* Only the thread with the last response continues, and it sees all other responses. */
 	if (atomic_fetch_sub_explicit(&fanout->left, 1, memory_order_acq_rel) > 1) {
 		return;
 	}
@@ -151,7 +151,8 @@ static uint32_t fanout_shard_of(const struct sh_node *node, const char *entity)
 	return call.shard % node->shard_count; /* The cluster's own entities have no timers. */
 }
 
-/* Would a leader older than 0.8.0 accept this, and ignore or misread a filter? */
+/* Returns true if a leader older than 0.8.0 would accept the call but ignore or misread a
+ * filter. */
 static bool fanout_has_new_filters(const struct pr_call *in, const Troupe__Timers__Ask *ask)
 {
 	if (rt_bytes_is(in->name, "Clear")) {

@@ -1,8 +1,8 @@
 /*
- * usage.c - serves the CLUSTER call "usage": what takes this node's disk.
+ * usage.c - serves the CLUSTER call "usage", which reports what uses this node's disk space.
  *
- * Each call advances the count of the records (persistence/index/usage.h) by one slice, and gets the
- * counts so far. So a call is short however large the store is, and the count stops when nobody
+ * Each call counts one more slice of the records (persistence/index/usage.h), and returns the
+ * counts so far. So a call is short however large the store is, and counting stops when nobody
  * asks. Calls that wait at the same time share a slice.
  *
  * Threads: shard thread 0. While a slice runs, only its reader thread uses `counts`, `begins`,
@@ -19,16 +19,16 @@
 #include "sharding/node/node_core.h"
 
 #define SLICE_BYTES  (16u << 20)
-#define PAUSE_FACTOR 4u /* times the duration of a slice, while the node serves commands */
+#define PAUSE_FACTOR 4u /* pause as a multiple of a slice's duration, while serving commands */
 #define PAUSE_MAX_MS 1000u
-#define ABANDONED_MS 2000u /* without a call; the next call then begins a new pass */
+#define ABANDONED_MS 2000u /* after this long without a call, the next call begins a new pass */
 
 struct sh_usage {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be first: cast to the struct */
 	struct rt_timer timer;
 	struct sh_node *node;
-	struct ac_calls calls;       /* not empty exactly while the timer or the job runs */
-	uint64_t began_ms, ended_ms; /* of the last slice */
+	struct ac_calls calls;       /* nonempty exactly while the timer or the job runs */
+	uint64_t began_ms, ended_ms; /* start and end of the last slice */
 	bool reading, stopped;
 
 	struct ps_usage *counts;

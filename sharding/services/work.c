@@ -69,8 +69,8 @@ static void greeting_end(void *arg, uint32_t code, const char *why)
 	if (code == TROUPE__CODE__CODE_OK) {
 		greeting_welcome(greeting);
 	} else {
-		ac_call_refuse(
-			greeting->call, code, why, (struct rt_bytes){0}); /* It may be long. */
+		/* Unlike ac_call_fail, this keeps a long reason whole. */
+		ac_call_refuse(greeting->call, code, why, (struct rt_bytes){0});
 	}
 	greeting_free(greeting);
 }
@@ -93,8 +93,8 @@ static rt_err greeting_unpack(struct greeting *greeting, struct rt_errinfo *info
 		       : err;
 }
 
-/* GET /v1/views/VIEW/QUERY hides the queries and events of a type of that name. A cluster that already
- * has such a type keeps it. */
+/* Rejects a new type named "views", because the route GET /v1/views/VIEW/QUERY would hide its
+ * queries and events. A cluster that already has such a type keeps it. */
 static rt_err greeting_check_name(
 	const struct ac_registry *registry, const char *name, struct rt_errinfo *info)
 {

@@ -6,10 +6,10 @@
 
 #include "sharding/transport/transport.h"
 
-/* A shard thread compresses. The negative levels skip entropy coding, and so pass over data that
- * has no repetitions at gigabytes a second. */
+/* Compression runs on a shard thread, so it must be fast. Negative levels skip entropy coding, and
+ * process data without repetitions at gigabytes a second. */
 #define LEVEL       (-1)
-#define SAVED_SHARE 8u /* compression must save at least this part of a frame */
+#define SAVED_SHARE 8u /* compression must save at least 1/SAVED_SHARE of a frame */
 
 struct rt_bytes sh_compress(struct rt_bytes frame)
 {
@@ -26,7 +26,8 @@ struct rt_bytes sh_compress(struct rt_bytes frame)
 
 size_t sh_decompressed_size(struct rt_bytes compressed)
 {
-	/* An unknown size and an error are reported as huge sizes. */
+	/* Zstandard reports an unknown size or an error as a huge size, which fails the test
+	 * below. */
 	const unsigned long long size = ZSTD_getFrameContentSize(compressed.data, compressed.size);
 	return size <= SH_FRAME_MAX && size <= compressed.size * SH_COMPRESS_RATIO_MAX
 		       ? (size_t)size

@@ -23,7 +23,7 @@ enum {
 	F_IDENTITY,
 	F_PROOF,
 	F_FEATURE_LEVEL,
-	F_STAMP, /* the first whose tag takes two bytes */
+	F_STAMP, /* the first field whose tag takes two bytes */
 	FIELDS
 };
 
@@ -41,7 +41,7 @@ static const bool is_text[FIELDS] = {[F_CLUSTER] = true,
 
 static const uint8_t magic[4] = {'T', 'R', 'P', 'N'};
 
-/* ---- what may be said ---- */
+/* ---- validation ---- */
 
 static bool handshake_is_name(const char *text, size_t size)
 {
@@ -125,7 +125,7 @@ struct parts {
 	struct rt_bytes text[FIELDS];
 };
 
-/* Ascending numbers: nothing is said twice. */
+/* Parses all fields. Field numbers must strictly ascend, so no field can repeat. */
 static bool handshake_take_fields(struct rt_bytes body, struct parts *parts)
 {
 	struct pr_field field;
@@ -148,7 +148,8 @@ static bool handshake_take_fields(struct rt_bytes body, struct parts *parts)
 	return got == 0;
 }
 
-/* false: it is too long, or holds what does not belong; out is empty then. */
+/* Copies a name into `out`. Returns false, with `out` empty, if the name is empty, too long, or not
+ * printable ASCII without spaces. */
 static bool handshake_text_of(struct rt_bytes bytes, char *out, size_t capacity)
 {
 	out[0] = '\0';
@@ -181,7 +182,7 @@ static bool who_of(const struct parts *parts, struct sh_handshake *out)
 	       sh_identity_valid(who);
 }
 
-/* Text for people. Whoever shows it escapes control characters, as rt_log does. */
+/* Copies the refusal's text. Code that shows it must escape control characters, as rt_log does. */
 static bool refusal_of(struct rt_bytes text, struct sh_handshake *out)
 {
 	if (text.size == 0 || text.size > SH_REFUSAL_MAX || memchr(text.data, '\0', text.size)) {

@@ -23,8 +23,8 @@
 #define SH_VERSION_MIN         1u
 #define SH_VERSION_MAX         3u
 #define SH_VERSION_COMPRESSION 2u /* the first version with compressed frames */
-#define SH_VERSION_CHECKSUMS   3u /* the first one whose frames have checksums */
-#define SH_VERSION_STAMPS      3u /* the first one whose nodes notice that they are old copies */
+#define SH_VERSION_CHECKSUMS   3u /* the first version whose frames have checksums */
+#define SH_VERSION_STAMPS      3u /* the first version whose nodes detect old copies (copies.h) */
 
 #define SH_HANDSHAKE_HEAD 8u
 #define SH_HANDSHAKE_MAX  4096u /* maximum bytes of a handshake, header included */
@@ -36,7 +36,7 @@
 #define SH_REFUSAL_OTHER   "this is cluster "
 #define SH_REFUSAL_NODE    "the caller wanted node "
 #define SH_REFUSAL_NEW     "this node has no data"
-/* Part of the refusal of a second process with a node's id. */
+/* Part of the refusal text for a second process that uses a running node's id. */
 #define SH_REFUSAL_RUNNING " is already running as another process"
 
 enum sh_handshake_kind {
@@ -55,10 +55,9 @@ struct sh_handshake {
 	uint64_t target;
 	struct sh_identity who;        /* describes the sender; not set in a refusal */
 	char text[SH_REFUSAL_MAX + 1]; /* in a refusal: the reason */
-	char proof[RT_SIGNATURE_CHARS +
-		   /* Signature that proves who.identity, in a refusal too; identity and proof are
-		    * both present or both empty. */
-		   1];
+	/* Signature that proves who.identity, in a refusal too; identity and proof are both present
+	 * or both empty. */
+	char proof[RT_SIGNATURE_CHARS + 1];
 	char rpc[SH_URL_MAX + 1], peer[SH_URL_MAX + 1];
 };
 

@@ -15,9 +15,9 @@ struct sh_outgoing_peer {
 	struct gathered {
 		uint8_t *bytes;
 		size_t size, cap;
-		bool due; /* leaves with the next flush */
+		bool due; /* the next flush sends this frame */
 		bool compress;
-		uint64_t since_ms; /* of its first message, while it is not due */
+		uint64_t since_ms; /* when the first message was added, if the frame is not due */
 	} frame[SH_OUTGOING_KINDS];
 };
 
@@ -48,8 +48,8 @@ static struct sh_outgoing_peer *outgoing_find(struct sh_outgoing *out, uint64_t 
 	return &out->peers[out->count++];
 }
 
-/* Answers wait for a connection: the node that asked may be connected to this one before this one
- * is to it. */
+/* Returns true if an unsent frame is kept for a retry. Only responses are: the caller's node may
+ * have connected to this node before the connection in the other direction is open. */
 static bool outgoing_may_wait(enum sh_outgoing_kind kind, const struct gathered *frame)
 {
 	return kind == SH_OUTGOING_ANSWERS && frame->size <= SH_ANSWERS_KEPT;
@@ -73,13 +73,14 @@ static void outgoing_send(
 	}
 	frame->size = 0;
 	frame->due = frame->compress = false;
-	if (frame->cap > ROOM_KEPT) { /* After a burst it need not stay large. */
+	if (frame->cap > ROOM_KEPT) { /* Free a buffer that a burst has made large. */
 		free(frame->bytes);
 		*frame = (struct gathered){0};
 	}
 }
 
-/* The frame with room for size bytes more. NULL: no memory, or too large for one. */
+/* Returns the pending frame, with capacity for `size` more bytes. Returns NULL if memory is short
+ * or `size` exceeds a frame. */
 static struct gathered *outgoing_reserve(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size)
 {

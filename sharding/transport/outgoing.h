@@ -40,7 +40,7 @@ enum sh_frame_kind {
 	/* A troupe.cluster.ClusterTable of which only the members are used (member_gossip.c). */
 	SH_FRAME_MEMBERS,
 	SH_FRAME_SCRUB,      /* a request for a hash, or its response (scrub_compare.c) */
-	SH_FRAME_STAMP,      /* how far the sender's store has come (copies.h) */
+	SH_FRAME_STAMP,      /* the sender's stamp: its store's progress (copies.h) */
 	SH_FRAME_REPAIR = 20 /* a request for records of a log, or its response (repair.c) */
 };
 
@@ -61,7 +61,7 @@ struct sh_outgoing {
  * to fill. Returns NULL if memory is short or size exceeds a frame. */
 uint8_t *sh_outgoing_alloc(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
-/* Like sh_outgoing_alloc, for old records that a lagging replica needs. Their frame is compressed. */
+/* Like sh_outgoing_alloc, but compresses the frame; for the old records of a lagging replica. */
 uint8_t *sh_outgoing_alloc_compressed(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
 /* Like sh_outgoing_alloc, for a Raft message that does not justify a frame of its own. The message

@@ -1,5 +1,5 @@
-/* relay.c - finds a way around a broken link by probing, and wraps the frames that take it. Time is
- * counted in ticks, because a paused process must not blame its ways. */
+/* relay.c - finds a route around a broken link by probing, and wraps the frames that take it. Time
+ * is counted in ticks, so that a process which was paused does not time out its routes. */
 #include "sharding/transport/relay.h"
 
 #include <inttypes.h>
@@ -11,11 +11,12 @@
 #include "runtime/base/log.h"
 
 #define WAYS_MAX       2048u /* as many nodes as a transport can know */
-#define ANSWERED_TICKS 3u    /* a node that has just started is connected directly by then */
+#define ANSWERED_TICKS 3u    /* delay before relaying, so a starting node connects directly first */
 #define SILENT_TICKS   8u
 
-/* The head of a wrapped frame: MARK, the kind, then `from`, `to` and `instance` as u64, little endian.
- * No other frame begins with MARK, which is neither an sh_frame_kind nor the size of a Raft message. */
+/* The header of a wrapped frame is MARK, the kind, then `from`, `to` and `instance` as u64, little
+ * endian. No other frame begins with MARK, which is neither an sh_frame_kind nor the size of a Raft
+ * message. */
 #define MARK 0u
 enum kind {
 	DATA,
@@ -23,14 +24,14 @@ enum kind {
 	ANSWER
 };
 
-/* The way to a member that has been unreachable at some time. */
+/* The route to a member that has been unreachable at some time. */
 struct way {
 	uint64_t node;
 	_Atomic uint64_t via; /* the node that frames go through; 0 if they are not relayed */
-	uint64_t candidate;   /* the node that answers come through; 0 if none does */
-	uint64_t instance;    /* the process that answers */
+	uint64_t candidate;   /* the node that probe responses come through, or 0 */
+	uint64_t instance;    /* id of the process that responds */
 	uint32_t turn;        /* selects the node to probe through while there is no candidate */
-	uint32_t answered, silent; /* ticks with an answer, and ticks since the last answer */
+	uint32_t answered, silent; /* ticks with a response, and ticks since the last one */
 };
 
 struct sh_relay {
@@ -109,7 +110,7 @@ static bool relay_relays(void *arg)
 	return ((const struct sh_relay *)arg)->relays_for > 0;
 }
 
-/* ---- ways ---- */
+/* ---- routes ---- */
 
 static void relay_forget(const struct sh_relay *relay, struct way *way)
 {
@@ -227,7 +228,7 @@ bool sh_relay_receive(
 	return kind == DATA && frame->size > 0;
 }
 
-/* ---- life ---- */
+/* ---- new and free ---- */
 
 struct sh_relay *sh_relay_new(const struct sh_relay_options *options)
 {

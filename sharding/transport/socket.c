@@ -24,9 +24,9 @@ const char *sh_socket_error(int code)
 	return text == NULL ? "unknown error" : text;
 }
 
-/* ---- places ---- */
+/* ---- addresses ---- */
 
-/* What follows the scheme, NULL: another one. */
+/* Returns the part of the URL after `scheme`, or NULL if the URL has another scheme. */
 static const char *socket_after(const char *url, const char *scheme)
 {
 	size_t size = strlen(scheme);
@@ -57,7 +57,7 @@ static const char *tcp_rest(const char *url, int *family)
 	return rest;
 }
 
-/* HOST:PORT or [HOST]:PORT; the port may be missing where one listens. */
+/* Splits HOST:PORT or [HOST]:PORT. A URL to listen at may omit the port, which then is 0. */
 static bool socket_split(const char *rest, char host[HOST_ROOM], char port[8])
 {
 	const char *colon = strrchr(rest, ':');
@@ -80,7 +80,7 @@ static bool socket_split(const char *rest, char host[HOST_ROOM], char port[8])
 	return true;
 }
 
-/* Takes the address of this turn; after the last comes the first again. */
+/* Picks the address number `turn` from the list, wrapping around at its end. */
 static void socket_pick(const struct addrinfo *list, uint32_t turn, struct sh_address *out)
 {
 	const struct addrinfo *at = list;
@@ -91,7 +91,7 @@ static void socket_pick(const struct addrinfo *list, uint32_t turn, struct sh_ad
 	out->size = at->ai_addrlen;
 }
 
-/* false: the name was not looked up, as the flags say. */
+/* Resolves the URL. Returns false if it has a host name and AI_NUMERICHOST forbids the lookup. */
 static bool socket_find(const char *url, int flags, uint32_t turn, struct sh_address *out)
 {
 	char host[HOST_ROOM];
@@ -191,7 +191,7 @@ int sh_socket_dial(const struct sh_address *place)
 		return -1;
 	}
 	int on = 1;
-	/* Local ones have no such option. */
+	/* Errors are ignored, because Unix sockets have no such option. */
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	if (connect(fd, (const struct sockaddr *)&place->address, place->size) != 0 &&
 		errno != EINPROGRESS) {
@@ -255,7 +255,7 @@ static int socket_listen_at(const struct sh_address *place)
 	return bound && listen(fd, SOMAXCONN) == 0 ? fd : socket_give_up(fd);
 }
 
-/* The same URL, with the port that was taken. */
+/* Writes the URL to `out`, with the port to which the socket is actually bound. */
 static void say_bound(int fd, const char *url, char *out, size_t capacity)
 {
 	struct sockaddr_storage address = {0};
@@ -265,7 +265,7 @@ static void say_bound(int fd, const char *url, char *out, size_t capacity)
 		address.ss_family == AF_UNIX) {
 		return;
 	}
-	struct sockaddr_in inet; /* Of IPv6 the port is at the same place. */
+	struct sockaddr_in inet; /* An IPv6 address has its port at the same offset. */
 	memcpy(&inet, &address, sizeof(inet));
 	uint16_t port = ntohs(inet.sin_port);
 	const char *colon = strrchr(url, ':');

@@ -26,16 +26,16 @@
 #include "sharding/transport/transport_core.h"
 
 #define SILENCE_MS       2000u
-#define QUEUE_BYTES      (rt_budget(RT_BUDGET_PEERS) / 6) /* two peers, three lanes */
+#define QUEUE_BYTES      (rt_budget(RT_BUDGET_PEERS) / 6) /* shared by two peers with three lanes */
 #define UNRELEASED_BYTES (32u * 1024u * 1024u)
-#define ACCEPT_AGAIN_MS  100u /* after a failure, most likely of descriptors */
+#define ACCEPT_AGAIN_MS  100u /* delay after a failed accept, most likely for lack of descriptors */
 #define NEVER            UINT64_MAX
 #define EVENTS           64
 
 void sh_transport_wake(struct sh_transport *transport)
 {
 	uint64_t one = 1;
-	/* It fails when it was woken 2^64 times already. */
+	/* The write fails only if the eventfd's counter is full, after 2^64 wakeups. */
 	(void)!write(transport->waker.fd, &one, sizeof(one));
 }
 
@@ -56,7 +56,8 @@ bool sh_watch_want(struct sh_transport *transport, struct sh_watch *watch, uint3
 	int epoll = watch->in_intake ? transport->intake.watch.fd : transport->epoll;
 	bool done = epoll_ctl(epoll, how, watch->fd, &event) == 0;
 	RT_ASSERT(done || how == EPOLL_CTL_ADD);
-	if (how != EPOLL_CTL_MOD) { /* Senders change what is watched, and only that. */
+	if (how != EPOLL_CTL_MOD) {
+		/* Sender threads use only EPOLL_CTL_MOD, and must not write `on`. */
 		watch->on = done && events != 0;
 	}
 	return done;
@@ -82,7 +83,8 @@ void sh_watch_close(struct sh_watch *watch)
 
 /* ---- log ---- */
 
-/* Two texts may share a place; then both are said more often. */
+/* Rate-limits log lines by a hash of node and text. Two lines that collide in the table are both
+ * logged more often. */
 static bool logged_recently(
 	struct sh_transport *transport, uint64_t node, const char *text, uint64_t period_ms)
 {
@@ -121,8 +123,8 @@ static uint32_t transport_slot_of(uint64_t node)
 	return (uint32_t)(node * UINT64_C(0x9e3779b97f4a7c15) >> 52) % SH_SLOTS;
 }
 
-/* Any thread: a slot that is filled stays so, and what it points to is complete, since it was
- * stored (seq_cst) after. Places are never all taken. */
+/* Looks up a remote without a lock, on any thread. A table entry is never cleared, and is stored
+ * (seq_cst) only after its remote is initialised. The table is never full, so the loop ends. */
 static struct sh_remote *transport_find(const struct sh_transport *transport, uint64_t node)
 {
 	for (uint32_t at = transport_slot_of(node);; at = (at + 1) % SH_SLOTS) {
@@ -141,7 +143,7 @@ static void remote_free(struct sh_remote *remote)
 	free(remote);
 }
 
-/* Under the lock. */
+/* The caller holds transport->lock. */
 static struct sh_remote *find_or_make(struct sh_transport *transport, uint64_t node)
 {
 	struct sh_remote *remote = transport_find(transport, node);
@@ -203,7 +205,7 @@ void sh_remote_update(struct sh_remote *remote, const char *why)
 	options->port->changed(options->arg, remote->node, up);
 }
 
-/* Hangs up if the node has another URL than before, or none. */
+/* Closes the connections to the node if its URL has changed or was removed. */
 static void transport_redirect(struct sh_remote *remote)
 {
 	struct sh_transport *transport = remote->transport;
@@ -341,7 +343,7 @@ static void transport_run(void *arg)
 	uv_mutex_lock(&transport->io_lock);
 	transport->changed = true;
 	while (!atomic_load(&transport->stopping)) {
-		/* After frames alone there is nothing else to look at. */
+		/* If only frames have arrived, the connections need no check. */
 		if (transport->changed || now >= transport->due) {
 			transport->changed = false;
 			transport_step(transport, now);
@@ -415,7 +417,7 @@ static rt_err take_options(struct sh_transport *transport,
 	return RT_OK;
 }
 
-/* Frees what was built, however little. */
+/* Frees the transport, which may be only partly built. */
 static void transport_dismantle(struct sh_transport *transport)
 {
 	for (uint32_t i = 0; i < atomic_load(&transport->count); i++) {
@@ -483,7 +485,7 @@ void sh_transport_close(struct sh_transport *transport)
 	transport_dismantle(transport);
 }
 
-/* ---- what others call ---- */
+/* ---- functions for other threads ---- */
 
 const char *sh_transport_url(const struct sh_transport *transport)
 {

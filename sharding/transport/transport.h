@@ -51,9 +51,10 @@ struct sh_identity {
 	const char *rpc, *peer;
 	/* Public key that the remote node has proven to own; empty if it proved none. */
 	char identity[RT_IDENTITY_CHARS + 1];
-	/* What the node remembers of the receiver (port->recall): printable text, or empty. */
+	/* The sender's stored stamp of the receiver (port->recall, copies.h): printable text, or
+	 * empty. */
 	char stamp[SH_STAMP_MAX + 1];
-	bool was_dialled; /* this came in a welcome, and not in a hello */
+	bool was_dialled; /* this node dialled, so the identity came in a welcome */
 };
 
 /* The TLS settings of a transport; all zero for plain connections. The pointers are borrowed until
@@ -97,7 +98,7 @@ struct sh_transport_port {
 	void (*foreign)(void *arg, const struct sh_identity *who, uint64_t target);
 	/* Runs every SH_RELAY_TICK_MS, once the transport knows another node. May be NULL. */
 	void (*tick)(void *arg);
-	/* Writes the stamp for a hello or welcome to this node. May be NULL. */
+	/* Writes the stamp (copies.h) to send to `node` in a hello or welcome. May be NULL. */
 	void (*recall)(void *arg, uint64_t node, char out[SH_STAMP_MAX + 1]);
 };
 
@@ -158,9 +159,9 @@ bool sh_transport_rejects(const struct sh_transport *transport, uint64_t node, u
 
 struct sh_damaged_frames {
 	uint64_t count;
-	uint64_t from, at_ms; /* the sender of the last one, and when it came by rt_clock_now_ms */
+	uint64_t from, at_ms; /* sender and arrival (rt_clock_now_ms) of the last such frame */
 };
-/* Counts the frames whose checksum was wrong. Each has closed its connection. */
+/* Returns the count of frames with a wrong checksum. Each such frame has closed its connection. */
 struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *transport);
 
 /* Lets the caller poll for frames of the RAFT and CALL lanes instead of the transport's thread,

@@ -20,7 +20,7 @@
  * Callers from the addresses of known nodes have a separate share. */
 #define CALLERS_SHARE    8u
 #define STEP_NS_MAX      (5u * RT_NS_PER_MS)
-#define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS) /* of the time that makes up for what they cost */
+#define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS) /* burst allowance: the limit of tls_debt_ns */
 
 void sh_inbound_release(struct sh_inbound *inbound)
 {
@@ -30,7 +30,7 @@ void sh_inbound_release(struct sh_inbound *inbound)
 	}
 }
 
-/* What only an open connection needs. */
+/* Closes the socket and frees the buffers, which only an open connection needs. */
 static void inbound_strip(struct sh_inbound *inbound)
 {
 	sh_watch_close(&inbound->watch);
@@ -112,7 +112,8 @@ void sh_inbound_accept(struct sh_transport *transport, int fd, uint64_t now)
 	inbound->deadline = now + SH_HANDSHAKE_MS;
 }
 
-/* Only the RAFT lane shows whether the node lives, so the others close with it. */
+/* Detaches the connection from its remote. Only the RAFT lane shows whether the node is alive, so
+ * the other lanes close with it. */
 static void inbound_detach(struct sh_inbound *inbound)
 {
 	struct sh_remote *remote = inbound->remote;
@@ -188,8 +189,8 @@ static void inbound_welcome(struct sh_inbound *inbound, struct sh_remote *remote
 	remote->inbound[hello->lane] = inbound;
 	remote->incarnation = hello->who.incarnation;
 	if (hello->lane == SH_LANE_RAFT) {
-		/* The node is there, and this one's answers go over the connection that this one
-		 * dials. */
+		/* The peer is up, so dial it at once: this node's responses travel over the
+		 * outbound connection. */
 		sh_outbound_retry_now(&remote->outbound[SH_LANE_RAFT]);
 	}
 	if (sh_auth_send(transport, &inbound->watch, &words)) {
@@ -199,9 +200,9 @@ static void inbound_welcome(struct sh_inbound *inbound, struct sh_remote *remote
 	}
 }
 
-/* Another process was connected as the same node when this one said hello. If that process is heard
- * after the hello, it lives, and this one is refused. If it closes, or is silent for long enough,
- * it is gone. */
+/* Welcomes the caller, unless another process is connected with the same node id. If that process
+ * sends anything after the caller's hello, it is alive, and the caller is refused. If it
+ * disconnects, or is silent for long enough, the caller replaces it. */
 static void accept_check_duplicate(
 	struct sh_inbound *inbound, struct sh_remote *remote, uint64_t now)
 {
@@ -287,8 +288,8 @@ static void accept_read_hello(struct sh_inbound *inbound, uint64_t now)
 	}
 }
 
-/* A node that requires TLS still reads a plain caller's hello, so that it can say why it
- * refuses. */
+/* Peeks at the first byte to see whether the caller uses TLS. A node that requires TLS still reads
+ * a plain caller's hello, so that it can say why it refuses. */
 static void accept_first_byte(struct sh_inbound *inbound)
 {
 	uint8_t first = 0;
@@ -343,7 +344,7 @@ static void inbound_greet(struct sh_inbound *inbound, uint64_t now)
 	if (costs) {
 		uint64_t *tls_debt_ns = &inbound->transport->tls_debt_ns[inbound->known_address];
 		uint64_t cost_ns = rt_clock_now_ns() - began_ns;
-		/* More is a wait for a core, or a process that was stopped. */
+		/* Cap the cost: any more time was a wait for a CPU, or a stopped process. */
 		cost_ns = cost_ns < STEP_NS_MAX ? cost_ns : STEP_NS_MAX;
 		*tls_debt_ns = (*tls_debt_ns > began_ns ? *tls_debt_ns : began_ns) +
 			       CALLERS_SHARE * cost_ns;
@@ -366,8 +367,8 @@ static void inbound_on_ready(struct sh_watch *watch, uint32_t events, uint64_t n
 void sh_inbound_step(struct sh_inbound *inbound, uint64_t now)
 {
 	if (inbound->state == SH_INBOUND_HELD) {
-		inbound_authorize(
-			inbound, now); /* all of it: the node may have been removed meanwhile */
+		/* Repeat all checks: the node may have been removed meanwhile. */
+		inbound_authorize(inbound, now);
 	}
 	if (inbound->state == SH_INBOUND_OPEN) {
 		sh_inbound_tick(inbound, now);

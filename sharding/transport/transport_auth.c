@@ -87,7 +87,7 @@ static const char *auth_place_of(const struct sh_identity *who)
 	return who->peer != NULL && who->peer[0] != '\0' ? who->peer : "an unknown URL";
 }
 
-/* Says the reason, then which node refuses which. Always false. */
+/* Writes the reason to `why`, followed by which node refuses which. Always returns false. */
 RT_PRINTF(4, 5)
 static bool auth_refuse(struct sh_transport *transport, const struct sh_identity *whom, char *why,
 	const char *format, ...)
@@ -153,7 +153,8 @@ bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *he
 	const struct sh_identity *self = &transport->options.self;
 	const struct sh_identity *who = &hello->who;
 	if (strcmp(self->cluster, who->cluster) != 0) {
-		/* Nothing proves what it says of another cluster. */
+		/* A strict node ignores the claim, since it cannot verify another cluster's
+		 * node. */
 		if (port->foreign != NULL && !sh_auth_is_strict(transport)) {
 			port->foreign(transport->options.arg, who, hello->target);
 		}

@@ -41,9 +41,10 @@
 #define SH_NOTE_DOWN_MS      60000u /* the same interval for "cannot reach" */
 /* Bytes of the little-endian length before each frame; length 0 is a ping or pong. */
 #define SH_LENGTH            4u
-#define SH_LENGTH_COMPRESSED (UINT32_C(1) << 31) /* marks a compressed frame (compress.h) */
-/* From SH_VERSION_CHECKSUMS on, the length is followed by a checksum of itself and one of the frame.
- * Without the first, the receiver would wait for the rest of a frame whose length has changed. */
+#define SH_LENGTH_COMPRESSED (UINT32_C(1) << 31) /* flags a compressed frame (compress.h) */
+/* From SH_VERSION_CHECKSUMS on, a checksum of the length and a checksum of the frame follow the
+ * length. Without the first, a corrupted length would make the receiver wait for the rest of the
+ * frame. */
 #define SH_CHECKSUM          4u
 #define SH_HEAD_MAX          (SH_LENGTH + 2 * SH_CHECKSUM)
 
@@ -70,10 +71,10 @@ struct sh_chunk {
 
 enum sh_dial_state {
 	SH_DIAL_IDLE,
-	SH_DIAL_RESOLVING, /* its name is looked up */
+	SH_DIAL_RESOLVING, /* the host name is being looked up */
 	SH_DIAL_CONNECTING,
 	SH_DIAL_TLS,
-	SH_DIAL_HELLO_SENT, /* said hello, waits for the answer */
+	SH_DIAL_HELLO_SENT, /* the hello was sent, and the response is awaited */
 	SH_DIAL_OPEN
 };
 
@@ -86,14 +87,14 @@ struct sh_outbound {
 	bool plain;    /* TLS failed on a lenient node, so the next attempt is plain */
 	uint64_t next_at, backoff;
 	uint64_t began, deadline;       /* start and deadline of the current attempt */
-	uint64_t heard, pinged, opened; /* ms */
+	uint64_t heard, pinged, opened; /* times in ms */
 	size_t have;                    /* bytes of the handshake response received so far */
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 
 	/* Protects watch.tls while open: senders write, the I/O thread reads. */
 	uv_mutex_t tls_lock;
 
-	_Atomic uint32_t version; /* of the protocol on this connection; written under `lock` */
+	_Atomic uint32_t version; /* the connection's protocol version; written under `lock` */
 
 	uv_mutex_t lock;               /* protects the fields below */
 	bool is_open;                  /* the connection accepts frames */
@@ -111,11 +112,11 @@ struct sh_outbound {
 };
 
 enum sh_inbound_state {
-	SH_INBOUND_FIRST, /* its first byte says whether TLS follows */
+	SH_INBOUND_FIRST, /* waits for the first byte, which shows whether TLS follows */
 	SH_INBOUND_TLS,
 	SH_INBOUND_HELLO,
-	SH_INBOUND_HELD,     /* waits: another process that runs as that node may be alive */
-	SH_INBOUND_REFUSING, /* the other side was told, and is to hang up */
+	SH_INBOUND_HELD,     /* waits while another process with that node id may be alive */
+	SH_INBOUND_REFUSING, /* a refusal was sent; waits for the caller to close */
 	SH_INBOUND_OPEN,
 	SH_INBOUND_DEAD
 };
@@ -128,11 +129,11 @@ struct sh_inbound {
 	struct sh_transport *transport;
 	struct sh_remote *remote; /* set while the connection is open */
 	enum sh_inbound_state state;
-	uint64_t deadline, greeted; /* ms */
-	uint64_t heard, ponged;     /* ms */
+	uint64_t deadline, greeted; /* times in ms */
+	uint64_t heard, ponged;     /* times in ms */
 	struct sh_handshake *hello;
 	char address[64];
-	bool known_address; /* this node has dialled a member at that IP address */
+	bool known_address; /* the caller's IP address is that of a member that this node dials */
 	uint8_t *buffer;
 	size_t have;        /* bytes in the buffer */
 	struct sh_box *big; /* a large frame that is being read directly into its own memory */
@@ -150,16 +151,16 @@ struct sh_inbound {
 struct sh_remote {
 	struct sh_transport *transport;
 	uint64_t node;
-	/* Under transport->lock; empty if the node is not to be dialled. */
+	/* Protected by transport->lock; empty if the node is not to be dialled. */
 	char url[SH_URL_MAX + 1];
-	/* Under transport->lock; the I/O thread has not seen the new URL. */
+	/* Protected by transport->lock; the I/O thread has not seen the new URL yet. */
 	bool url_changed;
 	char dialled[SH_URL_MAX + 1]; /* the URL in use; empty if the node is not dialled */
-	char address[64];             /* the IP address to which that URL last led */
+	char address[64];             /* the IP address to which that URL last resolved */
 	struct sh_outbound outbound[SH_LANES];
 	struct sh_inbound *inbound[SH_LANES];
 	uint64_t instance;    /* id of the process to which the outbound RAFT lane is connected */
-	uint64_t incarnation; /* of the node's newest connection */
+	uint64_t incarnation; /* the incarnation in the node's newest handshake */
 	bool is_refused;      /* see sh_transport_rejects */
 	_Atomic bool up;
 };
@@ -175,7 +176,7 @@ struct sh_intake {
 };
 
 struct sh_transport {
-	struct sh_transport_options options; /* its strings are owned */
+	struct sh_transport_options options; /* the transport owns the strings */
 	char url[SH_URL_MAX + 1];
 	uint64_t silence;
 	int epoll;
@@ -221,7 +222,7 @@ void sh_transport_note_due(struct sh_transport *transport, uint64_t at);
 struct sh_remote *sh_transport_remote(struct sh_transport *transport, uint64_t node);
 /* Recomputes whether the node is reachable, and calls port->changed if that has changed. */
 void sh_remote_update(struct sh_remote *remote, const char *why);
-/* Logs, unless the same was said about the same node in the last period_ms. */
+/* Logs a warning, unless the same text was logged about the same node in the last period_ms. */
 void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t period_ms,
 	const char *fmt, ...) RT_PRINTF(4, 5);
 
@@ -254,7 +255,7 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now);
  * returns the result of sh_handshake_decode, and clears an identity that is not proven. */
 RT_NODISCARD rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
 	struct sh_handshake *out, const char **why);
-/* Returns what this node says in a hello or welcome to the remote node. */
+/* Returns the identity that this node sends to the remote node in a hello or welcome. */
 struct sh_identity sh_auth_self(const struct sh_remote *remote);
 /* Signs and sends a handshake. Returns false unless it was written whole, which a new connection
  * normally allows for 4 KiB. */
@@ -264,7 +265,7 @@ bool sh_auth_is_strict(const struct sh_transport *transport);
 /* The next functions return true if the peer is accepted. Otherwise they write the reason, naming
  * both nodes, to `why`. sh_auth_version always refuses. */
 bool sh_auth_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
-/* Calls port->known. */
+/* Checks a caller's hello, which includes calling port->known. */
 bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
 bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why);
 void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why);

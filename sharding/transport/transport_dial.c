@@ -85,7 +85,8 @@ static void dial_failed(struct sh_outbound *outbound, const char *why, uint64_t 
 	outbound_fail(outbound, why, now);
 }
 
-/* The other node may not speak TLS yet, or have no certificate. */
+/* Handles a TLS failure. A lenient node retries without TLS, because the other node may not speak
+ * TLS yet, or may have no certificate. */
 static void dial_tls_failed(struct sh_outbound *outbound, const char *why, uint64_t now)
 {
 	struct sh_remote *remote = outbound->remote;
@@ -119,7 +120,7 @@ static void dial_refused(
 	outbound_fail(outbound, refusal->text, now);
 }
 
-/* Replaces the socket by that of the attempt's next step. */
+/* Replaces the watched socket with `fd`, and enters the attempt's next state. */
 static bool outbound_wait_for(struct sh_outbound *outbound, int fd, enum sh_dial_state state,
 	uint32_t events, uint64_t deadline)
 {
@@ -195,7 +196,8 @@ static void outbound_secure(struct sh_outbound *outbound, uint64_t now)
 	}
 }
 
-/* The host is not compared with the certificate: the identity says more. */
+/* Continues once the socket has connected. The host name is not checked against the certificate,
+ * because the identity in the node handshake proves more. */
 static void outbound_connected(struct sh_outbound *outbound, uint64_t now)
 {
 	struct sh_transport *transport = outbound->remote->transport;
@@ -235,7 +237,7 @@ static void outbound_establish(
 	remote->incarnation = who->incarnation;
 	remote->is_refused = false;
 	outbound->state = SH_DIAL_OPEN;
-	remote->transport->changed = true; /* for the other lanes */
+	remote->transport->changed = true; /* so that the other lanes are dialled */
 	outbound->opened = outbound->pinged = outbound->heard = now;
 	uv_mutex_lock(&outbound->lock);
 	RT_ASSERT(!outbound->is_open && outbound->queue == NULL && !outbound->sending);
@@ -274,7 +276,7 @@ static void outbound_answered(struct sh_outbound *outbound, uint64_t now)
 	}
 	if (err == RT_E_IO && outbound->watch.tls != NULL &&
 		rt_tls_end(outbound->watch.tls) == RT_TLS_REFUSED) {
-		dial_tls_failed(outbound, why, now); /* In TLS 1.3 that is heard only now. */
+		dial_tls_failed(outbound, why, now); /* TLS 1.3 reports a refusal only now. */
 	} else if (err != RT_OK || answer.kind == SH_HELLO) {
 		dial_failed(outbound, why, now);
 	} else if (answer.kind == SH_REFUSAL) {

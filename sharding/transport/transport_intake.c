@@ -7,11 +7,11 @@
 #include "runtime/base/container.h"
 #include "sharding/transport/transport_core.h"
 
-#define EVENTS 128 /* two lanes of 64 nodes */
-#define PASSES 64u /* 8 MiB per connection, more than a socket buffers */
-#define HELPS  8u  /* in a silence: a ping is answered long before its sender gives up */
+#define EVENTS 128 /* enough for two lanes of 64 nodes */
+#define PASSES 64u /* reads up to 8 MiB per connection, more than a socket buffers */
+#define HELPS  8u  /* reads per silence_ms while lent, so that pings get a pong in time */
 
-/* All that has come, so that a heartbeat behind many records is seen too. */
+/* Reads everything that has arrived, so that a heartbeat behind many records is seen too. */
 static void intake_read(struct sh_transport *transport, uint64_t now)
 {
 	struct sh_intake *intake = &transport->intake;
@@ -54,7 +54,7 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now)
 	struct sh_intake *intake = &transport->intake;
 	bool lent = atomic_load(&intake->lent);
 	if (lent == intake->watch.on) {
-		/* Short of memory it stays as if it was lent, and is tried again. */
+		/* If memory is short, the intake is treated as lent, and the next step retries. */
 		(void)sh_watch_want(transport, &intake->watch, lent ? 0 : EPOLLIN);
 	}
 	if (!intake->watch.on && transport->inlets != NULL) {

@@ -50,7 +50,7 @@ size_t sh_watch_write(struct sh_watch *watch, const struct iovec *parts, size_t 
 			? rt_tls_write(watch->tls, rt_bytes_of(parts->iov_base, parts->iov_len))
 			: sendmsg(watch->fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
 	if (size < 0 && watch->tls != NULL) {
-		(void)shutdown(watch->fd, SHUT_RDWR); /* so that epoll tells of it */
+		(void)shutdown(watch->fd, SHUT_RDWR); /* so that epoll reports the failure */
 	}
 	return size < 0 ? 0 : (size_t)size;
 }

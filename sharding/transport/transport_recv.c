@@ -14,13 +14,13 @@
 #include "sharding/transport/transport_core.h"
 
 #define READ_BYTES  (128u * 1024u)
-#define LARGE_BYTES 4096u /* the rest of such a frame is read into its own memory */
+#define LARGE_BYTES 4096u /* a partial frame of this size or more is read into its own memory */
 
 struct sh_box {
 	struct sh_inbound *inbound;
-	size_t size; /* of the whole box */
+	size_t size; /* size of the whole allocation */
 	bool compressed;
-	uint32_t checksum; /* if the connection has them */
+	uint32_t checksum; /* valid if the connection's version has checksums */
 	struct sh_frame frame;
 	uint8_t data[];
 };
@@ -44,7 +44,7 @@ static struct sh_box *box_new(struct sh_inbound *inbound, size_t size, bool comp
 	return box;
 }
 
-/* Frees the box, and returns one with the original frame. Returns NULL on failure. */
+/* Frees the box, and returns a new box with the decompressed frame. Returns NULL on failure. */
 static struct sh_box *box_decompress(struct sh_box *compressed)
 {
 	const size_t size = sh_decompressed_size(compressed->frame.bytes);
@@ -62,7 +62,8 @@ static bool inbound_has_checksums(const struct sh_inbound *inbound)
 	return inbound->hello->version_max >= SH_VERSION_CHECKSUMS;
 }
 
-/* Returns why the connection must be closed. Like any broken connection, that loses only messages. */
+/* Counts a damaged frame, and returns the reason for closing the connection. As with any broken
+ * connection, only messages are lost. */
 static const char *inbound_note_damage(const struct sh_inbound *inbound)
 {
 	struct sh_transport *transport = inbound->transport;
@@ -74,7 +75,7 @@ static const char *inbound_note_damage(const struct sh_inbound *inbound)
 
 struct sh_damaged_frames sh_transport_damaged_frames(const struct sh_transport *transport)
 {
-	const uint64_t count = transport->damaged_frames; /* It is written last. */
+	const uint64_t count = transport->damaged_frames; /* Read first, as it is written last. */
 	return (struct sh_damaged_frames){count, transport->damaged_from, transport->damaged_ms};
 }
 
@@ -104,7 +105,8 @@ void sh_frame_hold(struct sh_frame *frame, uint32_t count)
 	RT_ASSERT(before > 0 && before + count > before);
 }
 
-/* Reading goes on when half of the limit is free, so that it does not stutter. */
+/* Accounts for a released frame. A paused connection resumes only when half of the limit is free,
+ * so that it does not keep pausing and resuming. */
 static void recv_uncharge(struct sh_inbound *inbound, size_t size)
 {
 	uint64_t before = atomic_fetch_sub(&inbound->unreleased, size);
@@ -146,7 +148,7 @@ static void inbound_broken(struct sh_inbound *inbound, const char *why)
 	sh_inbound_close(inbound);
 }
 
-/* A peer that does not read its pongs gets no more of them: the socket is full. */
+/* Sends a pong. If the peer does not read its pongs, the socket fills, and the pong is dropped. */
 static void inbound_pong(struct sh_inbound *inbound, uint64_t now)
 {
 	uint8_t word[SH_LENGTH] = {0};
@@ -170,7 +172,8 @@ static size_t big_fill(struct sh_inbound *inbound, size_t size, const char **why
 	return size - taken;
 }
 
-/* Takes one frame, or a ping, off the front. 0: what is there is not enough for one. */
+/* Parses one frame or ping at the start of `rest`, and returns the bytes consumed. Returns 0 if
+ * more bytes are needed, or after setting *why on an error. */
 static size_t inbound_take(
 	struct sh_inbound *inbound, struct rt_bytes rest, bool *pinged, const char **why)
 {
@@ -218,7 +221,7 @@ static size_t inbound_take(
 	return head_size + size;
 }
 
-/* NULL: all is well. */
+/* Delivers all complete frames in the buffer. Returns NULL, or why the connection must close. */
 static const char *take_all(struct sh_inbound *inbound, bool *pinged)
 {
 	const char *why = NULL;
@@ -261,7 +264,7 @@ static ssize_t read_some(struct sh_inbound *inbound, bool *more, const char **wh
 	ssize_t got = sh_watch_read(&inbound->watch, iov, count, why);
 	*more = got == (ssize_t)(left + capacity);
 	if (got >= 0 && sh_watch_has_input(&inbound->watch)) {
-		*more = inbound->transport->changed = true; /* sh_inbound_tick reads it */
+		*more = inbound->transport->changed = true; /* sh_inbound_tick reads the rest */
 	}
 	return got;
 }
@@ -301,7 +304,8 @@ void sh_inbound_receive(struct sh_inbound *inbound, uint64_t now)
 		inbound->transport->intake.more |= more;
 		return;
 	}
-	/* The CALL lane closes with the RAFT lane: what the node answered before is read first. */
+	/* The CALL lane closes with the RAFT lane, so first read the responses that have
+	 * arrived. */
 	struct sh_inbound *calls = inbound->remote->inbound[SH_LANE_CALL];
 	more = inbound->hello->lane == SH_LANE_RAFT && calls != NULL;
 	while (more && calls->watch.on) {
@@ -374,7 +378,7 @@ void sh_inbound_tick(struct sh_inbound *inbound, uint64_t now)
 	}
 	if (inbound->watch.on && sh_watch_has_input(&inbound->watch)) {
 		sh_inbound_receive(inbound, now);
-		sh_transport_note_due(inbound->transport, now); /* There may be more. */
+		sh_transport_note_due(inbound->transport, now); /* More input may be buffered. */
 	}
 	if (inbound->state == SH_INBOUND_OPEN) {
 		inbound_watch(inbound, now);

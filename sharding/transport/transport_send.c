@@ -10,9 +10,9 @@
 #include "sharding/transport/transport_core.h"
 
 #define CHUNK_BYTES (64u * 1024u)
-#define PIECES      8u /* written at once */
+#define PIECES      8u /* maximum chunks in one write */
 
-/* ---- frames that wait ---- */
+/* ---- the send queue ---- */
 
 static struct sh_chunk *chunk_new(size_t capacity)
 {
@@ -38,7 +38,7 @@ static void queue_link(struct sh_outbound *outbound, struct sh_chunk *chunk)
 	outbound->last = chunk;
 }
 
-/* own: a chunk that the frame is in already, because it is large. */
+/* Appends a frame to the queue. `own` is NULL, or a chunk that already holds this large frame. */
 static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes head, struct rt_bytes frame,
 	struct sh_chunk *own)
 {
@@ -67,7 +67,7 @@ static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes head, stru
 	return RT_OK;
 }
 
-/* Frames end where chunks end, so that a ping may stand between two. */
+/* Inserts a ping at the next chunk boundary, which is always a frame boundary too. */
 static void flight_ping(struct sh_outbound *outbound)
 {
 	struct sh_chunk *ping = chunk_new(SH_LENGTH);
@@ -83,7 +83,8 @@ static void flight_ping(struct sh_outbound *outbound)
 	outbound->ping = false;
 }
 
-/* Called by the thread that sends, under the lock. False: nothing is left to send. */
+/* Moves the queue into `flight` if that is empty, and adds a pending ping. Returns false if nothing
+ * is left to send. The sending thread calls it with the lock held. */
 static bool flight_load(struct sh_outbound *outbound)
 {
 	if (outbound->flight == NULL) {
@@ -99,9 +100,10 @@ static bool flight_load(struct sh_outbound *outbound)
 	return outbound->sending;
 }
 
-/* Called by the thread that sends, without the lock. 0: the socket takes no more, or is broken.
- * TLS gets one chunk at a time: it may have sealed what it has not taken, and no ping must get in
- * front of that. */
+/* Writes the chunks in flight, on the sending thread and without the lock. Returns the bytes
+ * written, or 0 if the socket is full or broken. TLS gets one chunk at a time, because it may
+ * already have encrypted bytes that it has not accepted, and no ping may be inserted before
+ * those. */
 static size_t flight_write(struct sh_outbound *outbound)
 {
 	struct iovec iov[PIECES];
@@ -119,7 +121,7 @@ static size_t flight_write(struct sh_outbound *outbound)
 	return size;
 }
 
-/* Returns chunks that left whole; the caller frees them. */
+/* Advances by `size` written bytes. Returns the fully written chunks, which the caller frees. */
 static struct sh_chunk *flight_advance(struct sh_outbound *outbound, size_t size)
 {
 	struct sh_chunk *landed = NULL;
@@ -149,7 +151,8 @@ static void chunks_free(struct sh_chunk *chunk)
 	}
 }
 
-/* Under the lock: one of the usual size stays for the next frame. */
+/* Keeps one written chunk of the standard size for reuse, and returns the other chunks. The caller
+ * holds the lock. */
 static struct sh_chunk *spare_keep(struct sh_outbound *outbound, struct sh_chunk *landed)
 {
 	if (landed == NULL || outbound->spare != NULL || landed->capacity != CHUNK_BYTES) {
@@ -161,7 +164,8 @@ static struct sh_chunk *spare_keep(struct sh_outbound *outbound, struct sh_chunk
 	return rest;
 }
 
-/* Called by the thread that set `sending`, until nothing waits. False: the socket takes no more. */
+/* Writes until the queue is empty, on the thread that set `sending`. Returns false if the socket
+ * accepts no more. */
 static bool outbound_flush(struct sh_outbound *outbound)
 {
 	bool more = true;

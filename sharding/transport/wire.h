@@ -29,8 +29,9 @@ struct sh_wire {
 		void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 	/* Returns true if the node is connected, so that a frame could reach it. */
 	bool (*up)(void *arg, uint64_t node);
-	/* Return the node through which that one is reached, or 0 if the link is not broken; and
-	 * whether other nodes reach each other through this one (relay.h). Both may be NULL. */
+	/* `via` returns the node through which `node` is reached, or 0 if the link is not broken.
+	 * `relays` returns true if other nodes reach each other through this node (relay.h). Both
+	 * may be NULL. */
 	uint64_t (*via)(void *arg, uint64_t node);
 	bool (*relays)(void *arg);
 	void *arg;
