@@ -111,7 +111,7 @@ int64_t troupe_parameter_integer(
 	if (json_is_integer(value)) {
 		return json_integer_value(value);
 	}
-	if (text != NULL && text[0] != '\0' && strlen(text) < 19 &&
+	if (text != NULL && text[text[0] == '-'] != '\0' && strlen(text) < 19 &&
 		strspn(text + (text[0] == '-'), "0123456789") == strlen(text) - (text[0] == '-')) {
 		return strtoll(text, NULL, 10);
 	}

@@ -191,6 +191,8 @@ static void names_what_is_wrong(void **state)
 	assert_string_equal(bed.text.data, "times must be above 0");
 	assert_err(readbed_ask(&bed, "bank", "repeat", "{\"times\":\"two\"}", ""), RT_E_INVAL);
 	assert_string_equal(bed.text.data, "parameter times: expected a whole number");
+	assert_err(readbed_ask(&bed, "bank", "repeat", "{\"times\":\"-\"}", ""), RT_E_INVAL);
+	assert_string_equal(bed.text.data, "parameter times: expected a whole number");
 	assert_err(readbed_ask(&bed, "bank", "repeat", "{\"word\":5}", ""), RT_E_INVAL);
 	assert_err(readbed_ask(&bed, "bank", "repeat", "[]", ""), RT_E_INVAL);
 	static const char *const verbs[] = {"pause", "resume", "reset", "rebuild"};
