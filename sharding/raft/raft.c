@@ -13,7 +13,6 @@
 #define ELECTION_MS  1000u
 #define HEARTBEAT_MS 100u
 #define WINDOW       1000u
-#define NUMBER_MAX   (UINT64_MAX / 4) /* limit on terms and indexes, so that sums fit */
 
 /* ---- the output queue ---- */
 void sh_out_queue_done(struct sh_out_queue *queue)
