@@ -58,6 +58,8 @@ struct ac_call {
 		void (*done)(struct ac_call *call);
 		/* Tells the server that a BUSY response was caused by the token's limits. */
 		bool limited;
+		/* True from admission until the call is submitted: `operation` is already set. */
+		bool has_operation;
 	} auth;
 
 	void *span; /* the daemon's trace span, while the call is traced */
@@ -73,6 +75,7 @@ struct ac_call {
 	/* Number of times that a node to which the call was forwarded named another leader. */
 	uint8_t moves;
 	bool id_is_new; /* true if a disk lookup has just shown that the command is not a retry */
+	uint8_t operation; /* the call's row in the table of operations (operations.h) */
 	uint32_t shard;
 	/* For a feed read: the number of feed reads in the same message, which share one limit. */
 	uint32_t feed_reads;
