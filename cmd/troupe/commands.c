@@ -6,39 +6,39 @@ const struct tr_command tr_commands[] = {
 		"JSON holds the command's fields (default: {}); - reads it from standard input.\n"
 		"Prints {\"ok\":true,\"seq\":...}. With exit code 1 it prints\n"
 		"{\"refused\":\"why\"} or {\"conflict\":true,\"seq\":CURRENT}.\n"
-		"  troupe send account/alice Deposit '{\"amount\": 1000000}'\n"
 		"Up to 8 commands that are joined by + take effect all or none. Each may end\n"
-		"with expect=SEQ.\n"
-		"  troupe send account/alice Withdraw '{\"amount\": 5}' + \\\n"
-		"    account/bob Deposit '{\"amount\": 5}'\n",
+		"with expect=SEQ.\n",
+		"troupe send account/alice Deposit '{\"amount\": 1000000}'\n"
+		"troupe send account/alice Withdraw '{\"amount\": 5}' + \\\n"
+		"  account/bob Deposit '{\"amount\": 5}'\n",
 		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_SEND, tr_send},
 	{"query", "TYPE/ID QUERY [JSON]", "send a read-only query to an entity",
-		"A query sees only committed events, and writes nothing.\n"
-		"  troupe query account/alice Balance\n",
-		2, 3, TR_FLAG_CLIENT | TR_FLAG_READ, tr_query},
+		"A query sees only committed events, and writes nothing.\n",
+		"troupe query account/alice Balance\n", 2, 3, TR_FLAG_CLIENT | TR_FLAG_READ,
+		tr_query},
 	{"events", "TYPE/ID", "read an entity's events",
-		"Prints one line per event, oldest first.\n"
-		"  troupe events account/alice --from 3 --follow\n"
-		"  troupe events account/alice --backwards --limit 10\n",
+		"Prints one line per event, oldest first.\n",
+		"troupe events account/alice --from 3 --follow\n"
+		"troupe events account/alice --backwards --limit 10\n",
 		1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_READ |
 			TR_FLAG_BACKWARDS,
 		tr_events},
 	{"state", "TYPE/ID", "show an entity's state",
-		"Shows the current state, or with --at the state after an event or at a time.\n"
-		"  troupe state account/alice --at 2\n"
-		"  troupe state account/alice --at 2026-11-29T12:00:00Z\n",
+		"Shows the current state, or with --at the state after an event or at a time.\n",
+		"troupe state account/alice --at 2\n"
+		"troupe state account/alice --at 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_AT | TR_FLAG_READ, tr_state},
 	{"entities", "TYPE", "list the entities of a type",
 		"Prints one line per entity, with its id and sequence number, in byte order of\n"
-		"ids.\n"
-		"  troupe entities account --prefix ali\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_ENTITIES, tr_entities},
+		"ids.\n",
+		"troupe entities account --prefix ali\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_ENTITIES,
+		tr_entities},
 	{"feed", "", "read the events of all entities",
 		"Prints the events of each shard in commit order. Some lines carry a position:\n"
-		"pass the newest one to --from to resume without a gap.\n"
-		"  troupe feed --type account --from end --follow\n"
-		"  troupe feed --tag refund --part 0/4\n",
+		"pass the newest one to --from to resume without a gap.\n",
+		"troupe feed --type account --from end --follow\n"
+		"troupe feed --tag refund --part 0/4\n",
 		0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_FILTER |
 			TR_FLAG_NARROW,
@@ -48,214 +48,209 @@ const struct tr_command tr_commands[] = {
 		"parameters.\n"
 		"To read your own write, pass the SHARD:OFFSET that send printed to --position.\n"
 		"The node waits until the view has applied it. If --timeout expires first, the\n"
-		"node reports the view's position.\n"
-		"  troupe view account_list richest limit=3\n"
-		"  troupe view account_list account id=alice --position 12:345\n",
+		"node reports the view's position.\n",
+		"troupe view account_list richest limit=3\n"
+		"troupe view account_list account id=alice --position 12:345\n",
 		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_POSITION | TR_FLAG_JSON, tr_view},
 	{"queue", "", "push events to receivers, until interrupted",
 		"Each receiver (<troupe/queue.h>, or any nng PULL socket: docs/queue.md) gets\n"
 		"the whole feed. The sender never waits for a receiver, which reads dropped\n"
 		"events from the node.\n"
 		"--from takes begin, end (new events only) or a position. A position in the\n"
-		"--state file overrides it.\n"
-		"  troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
+		"--state file overrides it.\n",
+		"troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
 	{"outlet add", "NAME", "publish events to Kafka or to a webhook",
 		"Each entity's events arrive in order, and none is skipped. The nodes with the\n"
 		"role effects do the sending, so their --effects-allow must list the webhook's\n"
-		"host, or all brokers. Deleted entities pass --event and --tag too.\n"
-		"  troupe outlet add orders --to kafka://broker:9092/orders --type order\n"
-		"  troupe outlet add crm --to https://crm.example/events --event Placed,Paid\n",
+		"host, or all brokers. Deleted entities pass --event and --tag too.\n",
+		"troupe outlet add orders --to kafka://broker:9092/orders --type order\n"
+		"troupe outlet add crm --to https://crm.example/events --event Placed,Paid\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_OUTLET | TR_FLAG_JSON, tr_outlet_add},
 	{"outlet list", "", "list the outlets with their state and lag",
 		"DONE counts the events since the coordinator last moved. WAITING counts only\n"
 		"the events that have been read ahead.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
-	{"outlet status", "NAME", "show an outlet's settings, nodes and position", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
-	{"outlet pause", "NAME", "stop publishing until the outlet is resumed", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
-	{"outlet resume", "NAME", "resume a paused outlet", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
-		tr_outlet},
+		"troupe outlet list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet status", "NAME", "show an outlet's settings, nodes and position", "",
+		"troupe outlet status orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet pause", "NAME", "stop publishing until the outlet is resumed", "",
+		"troupe outlet pause orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet resume", "NAME", "resume a paused outlet", "", "troupe outlet resume orders\n", 1,
+		1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
 	{"outlet skip", "NAME", "leave out the event at which an outlet has stopped",
-		"The event is never published. It stays in the event log.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+		"The event is never published. It stays in the event log.\n",
+		"troupe outlet skip crm\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
 	{"outlet take-over", "NAME", "continue an outlet after a restore that lost no events",
 		"If the receiver has events that this cluster lacks, remove the outlet and add it\n"
 		"again instead.\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
-	{"outlet remove", "NAME", "stop an outlet and forget its position", "", 1, 1,
-		TR_FLAG_CLIENT, tr_outlet},
+		"troupe outlet take-over orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet remove", "NAME", "stop an outlet and forget its position", "",
+		"troupe outlet remove orders\n", 1, 1, TR_FLAG_CLIENT, tr_outlet},
 	{"init", "python|typescript", "write a small project with tests",
 		"Writes into the current directory. It overwrites no file, and only adds to an\n"
-		"existing package.json.\n"
-		"  troupe init python\n",
-		1, 1, 0, tr_init},
+		"existing package.json.\n",
+		"troupe init python\n", 1, 1, 0, tr_init},
 	{"dev", "FILE", "run a worker on a throw-away node, and reload it",
 		"Runs the Python, TypeScript or JavaScript program, and restarts it whenever a\n"
 		"source file below the current directory changes. The node's data is removed at\n"
-		"the end. Options after -- go to the node.\n"
-		"  troupe dev app.py\n"
-		"  troupe dev app.ts -- --effects-allow 127.0.0.1:8000\n",
+		"the end. Options after -- go to the node.\n",
+		"troupe dev app.py\n"
+		"troupe dev app.ts -- --effects-allow 127.0.0.1:8000\n",
 		1, 1, TR_FLAG_DEV, tr_dev},
 	{"work", "", "run C modules as a worker, outside of the nodes",
 		"Serves the modules' aggregates and process managers for all nodes, until\n"
 		"interrupted. The nodes need not load the modules, and a crash in a module fails\n"
 		"only the command that caused it.\n"
-		"Projections, read models and routes are served by trouped --roles view instead.\n"
-		"  troupe work --module ./shop.so\n",
-		0, 0, TR_FLAG_WORK, tr_work},
+		"Projections, read models and routes are served by trouped --roles view instead.\n",
+		"troupe work --module ./shop.so\n", 0, 0, TR_FLAG_WORK, tr_work},
 	{"rehearse", "", "replay stored history through new code, as a dry run",
 		"Starts the worker program given after --. Lists the entities whose history it\n"
 		"cannot read, or whose state would differ from that of the running release, and\n"
 		"exits with 1 if there are any. Nothing is written. --timeout also applies to\n"
-		"the program.\n"
-		"  troupe rehearse -- python app.py\n"
-		"  troupe rehearse --sample 5% --type order -- node worker.js\n"
-		"  troupe rehearse --backup /backup/shop --against 'python old/app.py' -- python "
+		"the program.\n",
+		"troupe rehearse -- python app.py\n"
+		"troupe rehearse --sample 5% --type order -- node worker.js\n"
+		"troupe rehearse --backup /backup/shop --against 'python old/app.py' -- python "
 		"app.py\n"
-		"  troupe rehearse --module ./shop.so\n",
+		"troupe rehearse --module ./shop.so\n",
 		0, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_REHEARSE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
 		tr_rehearse},
-	{"types", "", "list the aggregate types", "Prints one line per type.\n", 0, 0,
-		TR_FLAG_CLIENT, tr_types},
-	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
-		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_types},
+	{"types", "", "list the aggregate types", "Prints one line per type.\n",
+		"troupe type list\n", 0, 0, TR_FLAG_CLIENT, tr_types},
+	{"describe", "TYPE", "show a type's commands, queries, events and their fields", "",
+		"troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_types},
 	{"generate", "LANGUAGE [TYPE]...", "write a typed client module for python or typescript",
 		"The module has the commands, queries, replies and events of the types (default:\n"
-		"all types that workers run), whatever language they are written in.\n"
-		"  troupe generate typescript order stock --out src/shop.ts\n"
-		"  troupe generate python --out shop.py --check\n",
+		"all types that workers run), whatever language they are written in.\n",
+		"troupe generate typescript order stock --out src/shop.ts\n"
+		"troupe generate python --out shop.py --check\n",
 		1, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_GENERATE, tr_generate},
 	{"release list", "", "list the releases of the types that workers run",
 		"A release is one version of the program that implements a type. The newest is\n"
 		"listed first. WORKERS are the workers connected to the node that you call, and\n"
 		"LABEL is their TROUPE_RELEASE.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_release_list},
+		"troupe release list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_release_list},
 	{"release drop", "TYPE [RELEASE]", "remove unused releases, or a whole type",
 		"RELEASE is a number or a range. A release cannot be dropped while a worker runs\n"
 		"it, or while no other release can read the stored events or timers. Without\n"
-		"RELEASE the whole type is removed, if it has no events.\n"
-		"  troupe release drop order 1-17\n"
-		"  troupe release drop odrer\n",
+		"RELEASE the whole type is removed, if it has no events.\n",
+		"troupe release drop order 1-17\n"
+		"troupe release drop odrer\n",
 		1, 2, TR_FLAG_CLIENT | TR_FLAG_FORCE, tr_release_drop},
 	{"status", "", "show a node's alerts and counters",
 		"Prints one JSON object. If alerts are active and the output is a terminal,\n"
 		"prints the alerts and the commands that fix them instead; --json always prints\n"
 		"the object.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_status},
+		"troupe status\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_status},
 	{"usage", "", "show what takes a node's disk, by type and by view",
 		"Covers the replicas and views of the node that you call. The first run after a\n"
 		"start of the node reads all its records, and later runs only the new ones. An\n"
-		"interrupted run continues where it stopped.\n"
-		"  troupe usage --url tcp://10.0.0.2:7470\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_usage},
+		"interrupted run continues where it stopped.\n",
+		"troupe usage --url tcp://10.0.0.2:7470\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_usage},
 	{"delete", "TYPE/ID", "delete an entity and its history",
 		"From then on the entity responds with NOT_FOUND. A daily sweep removes its\n"
-		"history from all nodes within two days. After 35 days its id can be used again.\n"
-		"  troupe delete customer/42 --why 'ticket 4711' --now\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_DELETE, tr_delete},
+		"history from all nodes within two days. After 35 days its id can be used again.\n",
+		"troupe delete customer/42 --why 'ticket 4711' --now\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_DELETE, tr_delete},
 	{"erase", "KIND/ID...", "erase a person's data from all events",
 		"Replaces the fields that are marked as this person's, in all entities, and waits\n"
 		"until no node has them. \"-\" reads one person from each line of standard input.\n"
 		"Exits with 1 if something was not reached, and with 3 if a node still has the\n"
-		"data. Run it again once the cause is gone.\n"
-		"  troupe erase customer/42 --find\n"
-		"  troupe erase customer/42 --why 'ticket 4711'\n",
+		"data. Run it again once the cause is gone.\n",
+		"troupe erase customer/42 --find\n"
+		"troupe erase customer/42 --why 'ticket 4711'\n",
 		1, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_ERASE | TR_FLAG_FIND,
 		tr_erase},
 	{"redact", "TYPE/ID SEQ", "replace values in one stored event",
 		"The event is changed only if the entity's history still replays. Exits like\n"
-		"`troupe erase`.\n"
-		"  troupe redact account/ann 17 --set ref=removed --why 'a password'\n",
-		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_ERASE | TR_FLAG_REDACT, tr_redact},
+		"`troupe erase`.\n",
+		"troupe redact account/ann 17 --set ref=removed --why 'a password'\n", 2, 2,
+		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_ERASE | TR_FLAG_REDACT, tr_redact},
 	{"keep", "[TYPE DURATION]", "set how long a type's events are kept",
 		"Without arguments it lists the rules. DURATION may be \"forever\". A rule "
 		"replaces\n"
 		"the type's earlier one.\n"
 		"The command of --carry has no parameters, and emits events that alone give the\n"
 		"entity's state. Sweeps send it to entities with old events. They remove those\n"
-		"events only if the state is the same without them.\n"
-		"  troupe keep meter 90d --carry CarryOver --dry-run\n"
-		"  troupe keep cart forever --idle 30d\n",
+		"events only if the state is the same without them.\n",
+		"troupe keep meter 90d --carry CarryOver --dry-run\n"
+		"troupe keep cart forever --idle 30d\n",
 		0, 2, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_KEEP, tr_keep},
 	{"sweep", "", "remove what is due to go, and wait until it is gone",
 		"Removes the history of deleted entities, events beyond their retention rule, and\n"
 		"timers and effects that have ended. The cluster does this daily by itself.\n"
 		"Exits with 1 if entities were left alone, and with 3 if a node still has the\n"
-		"data.\n"
-		"  troupe sweep --now --dry-run\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_SWEEP, tr_sweep},
-	{"sweep status", "", "show which nodes and projections still have removed data", "", 0, 0,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_sweep_status},
+		"data.\n",
+		"troupe sweep --now --dry-run\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_SWEEP, tr_sweep},
+	{"sweep status", "", "show which nodes and projections still have removed data", "",
+		"troupe sweep status\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_sweep_status},
 	{"cluster status", "", "show the nodes of a cluster and the placement of shards",
 		"--shards adds each shard's leader, current and target replicas, and pending\n"
-		"changes.\n"
-		"  troupe cluster status --watch\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_STATUS | TR_FLAG_WATCH | TR_FLAG_JSON,
-		tr_cluster_status},
+		"changes.\n",
+		"troupe cluster status --watch\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_STATUS | TR_FLAG_WATCH | TR_FLAG_JSON, tr_cluster_status},
 	{"cluster can-stop", "[NODE]", "check whether a node can be stopped without losing quorum",
 		"Exits with 0 if every shard keeps a majority of caught-up replicas without NODE\n"
 		"(default: without any one node). Exits with 1 and the reasons if not, and with\n"
-		"3 if the cluster does not respond.\n"
-		"  troupe cluster can-stop n2 --wait 10m && ssh n2 systemctl restart trouped\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_CAN_STOP, tr_cluster_can_stop},
+		"3 if the cluster does not respond.\n",
+		"troupe cluster can-stop n2 --wait 10m && ssh n2 systemctl restart trouped\n", 0, 1,
+		TR_FLAG_CLIENT | TR_FLAG_CAN_STOP, tr_cluster_can_stop},
 	{"cluster drain", "NODE", "move all shards off a node, which then leaves the cluster",
 		"NODE is a node's number or name. The node keeps serving until other nodes have\n"
-		"its shards. Interrupting --wait does not stop the drain.\n"
-		"  troupe cluster drain n3 --wait\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_DRAIN | TR_FLAG_WAIT, tr_cluster_drain},
+		"its shards. Interrupting --wait does not stop the drain.\n",
+		"troupe cluster drain n3 --wait\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DRAIN | TR_FLAG_WAIT, tr_cluster_drain},
 	{"cluster move", "SHARD NODE",
 		"make a node the leader of a shard, with a replica if needed",
-		"SHARD is a number, or meta.\n"
-		"  troupe cluster move 12 n2\n",
-		2, 2, TR_FLAG_CLIENT, tr_cluster_move},
+		"SHARD is a number, or meta.\n", "troupe cluster move 12 n2\n", 2, 2,
+		TR_FLAG_CLIENT, tr_cluster_move},
 	{"cluster remove", "NODE", "remove a dead or drained node permanently",
-		"The node's number is never used again, and it cannot rejoin with its old data.\n"
-		"  troupe cluster remove n3\n",
-		1, 1, TR_FLAG_CLIENT, tr_cluster_remove},
+		"The node's number is never used again, and it cannot rejoin with its old data.\n",
+		"troupe cluster remove n3\n", 1, 1, TR_FLAG_CLIENT, tr_cluster_remove},
 	{"cluster configure", "", "change a cluster's settings",
-		"Settings that are not given keep their values.\n"
-		"  troupe cluster configure --replication 5\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_CONFIGURE, tr_cluster_configure},
+		"Settings that are not given keep their values.\n",
+		"troupe cluster configure --replication 5\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_CONFIGURE, tr_cluster_configure},
 	{"cluster upgrade", "", "enable the features of the version that all nodes run",
 		"This is the last step of an upgrade, also for a single node. It cannot be\n"
 		"undone: nodes of older versions are rejected from then on. Exits with 1 if a\n"
 		"node is older or unreachable.\n",
-		0, 0, TR_FLAG_CLIENT, tr_cluster_upgrade},
+		"troupe cluster upgrade\n", 0, 0, TR_FLAG_CLIENT, tr_cluster_upgrade},
 	{"cluster check", "", "compare the replicas of all shards",
 		"Asks every node for a hash of each replica, up to the end of the shortest one.\n"
 		"Exits with 1 if replicas differ or one is damaged, and with 3 if a node could\n"
 		"not be asked.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_check},
+		"troupe cluster check\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_check},
 	{"cluster scrub", "[NODE]", "verify all stored data now, and wait for the result",
 		"Begins a new pass of the background scrub on NODE (default: on all nodes).\n"
 		"Exits with 1 if it finds damage, and with 3 if something could not be checked.\n"
 		"Interrupting the command does not stop the pass.\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_scrub},
+		"troupe cluster scrub n1\n", 0, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_scrub},
 	{"cluster invite", "", "let a new node join a cluster that uses TLS",
 		"Prints the command to run on the new machine. By default the invitation is\n"
 		"valid for one node and one hour; troupe token revoke ends it earlier.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_INVITE, tr_cluster_invite},
+		"troupe cluster invite --nodes 2 --expires 30m\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_INVITE, tr_cluster_invite},
 	{"cluster authority", "", "print the cluster's CA certificate",
 		"Prints the certificate as PEM, and its fingerprint on standard error. TROUPE_CA\n"
-		"accepts either.\n"
-		"  troupe cluster authority > ca.pem\n",
-		0, 0, TR_FLAG_CLIENT, tr_cluster_authority},
+		"accepts either.\n",
+		"troupe cluster authority > ca.pem\n", 0, 0, TR_FLAG_CLIENT, tr_cluster_authority},
 	{"cluster recover", "DIR", "make a new cluster from one node after losing the majority",
 		"A shard is unavailable while most of its nodes are down. If they are lost\n"
 		"permanently, this command turns the data of the stopped node in DIR into a new\n"
 		"cluster. Other nodes join it with empty directories; nodes of the old cluster\n"
 		"are rejected.\n"
 		"Records that only the lost nodes had are gone, so use the node with the most\n"
-		"records. Views that contain lost records are rebuilt automatically.\n"
-		"  troupe cluster recover ./troupe-data\n",
-		1, 1, TR_FLAG_RECOVER, tr_cluster_recover},
+		"records. Views that contain lost records are rebuilt automatically.\n",
+		"troupe cluster recover ./troupe-data\n", 1, 1, TR_FLAG_RECOVER,
+		tr_cluster_recover},
 	{"cluster up", "N", "run a cluster of N nodes on this machine",
 		"Runs until Ctrl-C, which stops all nodes. Use the same --dir again to restart\n"
-		"the same cluster. Options after -- are passed to each trouped.\n"
-		"  troupe cluster up 3\n"
-		"  troupe cluster up 5 --dir /tmp/five -- --replication 5 --shards 16\n",
+		"the same cluster. Options after -- are passed to each trouped.\n",
+		"troupe cluster up 3\n"
+		"troupe cluster up 5 --dir /tmp/five -- --replication 5 --shards 16\n",
 		1, 1, TR_FLAG_UP, tr_cluster_up},
 	{"token add", "NAME", "create a token, and show it once",
 		"Only the token is printed on standard output. Create the first token on a\n"
@@ -263,145 +258,153 @@ const struct tr_command tr_commands[] = {
 		"Permissions: command TYPE/ID [NAME], query TYPE/ID [NAME], events TYPE/ID,\n"
 		"feed TYPE/ID, view PROJECTION/QUERY, work TYPE, status, projection NAME,\n"
 		"process NAME, cluster, timers, audit, tokens, backup. A * at the end of a part\n"
-		"matches any suffix.\n"
-		"  troupe token add admin --role admin --data ./troupe-data\n"
-		"  troupe token add shop --allow 'command order/*' --allow 'feed order' --expires "
+		"matches any suffix.\n",
+		"troupe token add admin --role admin --data ./troupe-data\n"
+		"troupe token add shop --allow 'command order/*' --allow 'feed order' --expires "
 		"90d\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_TOKEN, tr_token_add},
 	{"token list", "", "list the tokens, their permissions and their last use",
-		"The list includes invitations. The last use is accurate to a minute.\n", 0, 0,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_token_list},
+		"The list includes invitations. The last use is accurate to a minute.\n",
+		"troupe token list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_token_list},
 	{"token revoke", "NAME", "revoke a token on all nodes",
-		"Reads that are waiting with the token end too.\n", 1, 1, TR_FLAG_CLIENT,
-		tr_token_revoke},
+		"Reads that are waiting with the token end too.\n", "troupe token remove shop\n", 1,
+		1, TR_FLAG_CLIENT, tr_token_revoke},
 	{"whoami", "", "show the name and permissions of your token",
 		"The token comes from --token-file, TROUPE_TOKEN or TROUPE_TOKEN_FILE.\n"
 		"A node at tls+tcp:// is verified with the CA of --ca or TROUPE_CA. Without\n"
 		"them, troupe uses the CA that you accepted earlier for the address, then the\n"
 		"system's CAs, and otherwise asks you.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_whoami},
+		"troupe whoami\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_whoami},
 	{"audit", "", "show the audit log: denied calls and operators' actions",
 		"Prints one line per entry, oldest first: number, time, outcome, token, address,\n"
-		"node and call.\n"
-		"  troupe audit --from 2h --follow\n",
-		0, 0,
+		"node and call.\n",
+		"troupe audit --from 2h --follow\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON,
 		tr_audit},
 	{"projection list", "", "list the projections with their state and lag",
 		"Shows the lag in events and in milliseconds, events per second, parked events\n"
 		"and errors. Lists the projections of all workers, and those inside the node\n"
-		"that you call.\n"
-		"  troupe projection list --watch\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection},
-	{"projection status", "NAME", "show the details of a projection", "", 1, 1,
+		"that you call.\n",
+		"troupe projection list --watch\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection},
+	{"projection status", "NAME", "show the details of a projection", "",
+		"troupe projection status account_list\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection},
 	{"projection pause", "NAME", "stop applying events until the projection is resumed",
-		"The view still answers queries. The projection stays paused across restarts.\n", 1,
-		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
-	{"projection resume", "NAME", "resume a paused or stopped projection", "", 1, 1,
+		"The view still answers queries. The projection stays paused across restarts.\n",
+		"troupe projection pause account_list\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
+	{"projection resume", "NAME", "resume a paused or stopped projection", "",
+		"troupe projection resume account_list\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection reset", "NAME", "move a projection to another position in the feed",
 		"A reset to the beginning empties the tables first, unless --keep is given.\n"
 		"Queries then see the tables fill again; projection rebuild avoids that by\n"
-		"filling new tables beside the old ones.\n"
-		"  troupe projection reset account_list --to beginning\n"
-		"  troupe projection reset account_list --to 2026-11-29T12:00:00Z\n",
+		"filling new tables beside the old ones.\n",
+		"troupe projection reset account_list --to beginning\n"
+		"troupe projection reset account_list --to 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESET | TR_FLAG_JSON, tr_projection},
-	{"projection skip", "NAME", "park the event that stopped a projection, and continue", "", 1,
-		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
+	{"projection skip", "NAME", "park the event that stopped a projection, and continue", "",
+		"troupe projection skip account_list\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection parked", "NAME", "list the events that could not be applied (dead letters)",
-		"Shows each event with its position, its attempts and the error.\n", 1, 1,
+		"Shows each event with its position, its attempts and the error.\n",
+		"troupe projection parked account_list\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON, tr_projection},
 	{"projection redrive", "NAME [EVENT]", "retry parked events now, one or all",
 		"EVENT is SHARD:OFFSET or SHARD:OFFSET:INDEX. Events that fail again stay\n"
-		"parked.\n"
-		"  troupe projection redrive account_list 12:345\n",
-		1, 2, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON,
-		tr_projection},
+		"parked.\n",
+		"troupe projection redrive account_list 12:345\n", 1, 2,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection drop", "NAME [EVENT]", "discard parked events, one or --all",
-		"The projection never applies them. They stay in the event log.\n", 1, 2,
+		"The projection never applies them. They stay in the event log.\n",
+		"troupe projection drop account_list --all\n", 1, 2,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection rebuild", "NAME", "build a new view from all events, then switch to it",
 		"The old view answers queries until the new one has caught up, and is kept for\n"
-		"swap-back. Interrupting --wait does not stop the rebuild.\n"
-		"  troupe projection rebuild account_list --wait\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
+		"swap-back. Interrupting --wait does not stop the rebuild.\n",
+		"troupe projection rebuild account_list --wait\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
-	{"projection abort", "NAME", "cancel a rebuild and keep the current view", "", 1, 1,
+	{"projection abort", "NAME", "cancel a rebuild and keep the current view", "",
+		"troupe projection abort account_list\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection swap-back", "NAME", "switch back to the view from before the last rebuild", "",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection},
+		"troupe projection swap-back account_list\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_projection},
 	{"projection drop-old", "NAME", "delete the view from before the last rebuild",
 		"Also deletes what an aborted rebuild left. swap-back is no longer possible\n"
 		"afterwards.\n"
 		"--all also deletes the views that other clusters, such as trial restores, have\n"
 		"built in the same database, if those clusters are not running.\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
+		"troupe projection drop-old account_list\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection take-over", "NAME", "replace the view of a cluster that is permanently lost",
 		"After a restore, the database still holds the lost cluster's view. This command\n"
 		"replaces it with this cluster's view. It is refused while the other cluster\n"
-		"runs.\n"
-		"  troupe projection take-over account_list --wait\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
+		"runs.\n",
+		"troupe projection take-over account_list --wait\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
 	{"projection remove", "NAME", "unregister a projection that no worker runs any more",
 		"Its tables stay in their database. A worker that has the projection registers\n"
 		"it again.\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
+		"troupe projection remove sales\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"process list", "", "list the process managers with their state",
 		"Lists the process managers of all workers, and those inside the node that you\n"
 		"call, for the shards that it leads.\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_list},
+		"troupe process list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
+		tr_process_list},
 	{"process runs", "[NAME [EVENT]]", "show runs, and what each of them waits for",
 		"A run is one process manager handling one event. Each is shown with its\n"
 		"commands, steps, sleeps and waits, and their attempts and errors. EVENT is\n"
-		"SHARD:OFFSET. A pipe gets one line of JSON for each run. Times are UTC.\n"
-		"  troupe process runs --entity order/17\n"
-		"  troupe process runs checkout --state stuck\n",
+		"SHARD:OFFSET. A pipe gets one line of JSON for each run. Times are UTC.\n",
+		"troupe process runs --entity order/17\n"
+		"troupe process runs checkout --state stuck\n",
 		0, 2, TR_FLAG_CLIENT | TR_FLAG_RUNS | TR_FLAG_JSON, tr_process_runs},
 	{"process result", "NAME EVENT", "wait for the end of a run, and show its result",
 		"EVENT is SHARD:OFFSET, as send printed it. Exits with 1 if the run has failed,\n"
-		"or was cancelled or skipped, and with 3 if it has not ended within --timeout.\n"
-		"  troupe process result checkout 12:345\n",
-		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_process_result},
+		"or was cancelled or skipped, and with 3 if it has not ended within --timeout.\n",
+		"troupe process result checkout 12:345\n", 2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_process_result},
 	{"process cancel", "NAME EVENT", "cancel a run, which may then compensate",
 		"The function gets the cancellation at its steps, sleeps and waits. Commands\n"
-		"that it has sent still take effect. To end a run without its code, skip it.\n"
-		"  troupe process cancel checkout 12:345\n",
-		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_process_cancel},
+		"that it has sent still take effect. To end a run without its code, skip it.\n",
+		"troupe process cancel checkout 12:345\n", 2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_process_cancel},
 	{"process start", "NAME [now|beginning]", "tell a renamed process manager where to start",
 		"A new name with the code of a process manager that has handled events is in the\n"
 		"state \"needs start\", and gets no events. With now it handles only new events,\n"
-		"and with beginning all old ones too. After a rename, use --after.\n"
-		"  troupe process start checkout --after chekout\n",
-		1, 2, TR_FLAG_CLIENT | TR_FLAG_START, tr_process_start},
+		"and with beginning all old ones too. After a rename, use --after.\n",
+		"troupe process start checkout --after chekout\n", 1, 2,
+		TR_FLAG_CLIENT | TR_FLAG_START, tr_process_start},
 	{"process pause", "NAME", "pause a process manager that runs in workers",
-		"It stays paused across restarts of workers and nodes.\n", 1, 1, TR_FLAG_CLIENT,
-		tr_process_control},
-	{"process resume", "NAME", "resume a paused process manager", "", 1, 1, TR_FLAG_CLIENT,
-		tr_process_control},
+		"It stays paused across restarts of workers and nodes.\n",
+		"troupe process pause checkout\n", 1, 1, TR_FLAG_CLIENT, tr_process_control},
+	{"process resume", "NAME", "resume a paused process manager", "",
+		"troupe process resume checkout\n", 1, 1, TR_FLAG_CLIENT, tr_process_control},
 	{"process skip", "NAME EVENT", "skip the event at which a process manager has stalled",
 		"EVENT is SHARD:OFFSET, as shown by process list and in the log. The commands\n"
 		"for that event are not sent, and other events continue. An event that can be\n"
-		"handled is not skipped.\n"
-		"  troupe process skip transfers 12:345\n",
-		2, 2, TR_FLAG_CLIENT, tr_process_control},
+		"handled is not skipped.\n",
+		"troupe process skip transfers 12:345\n", 2, 2, TR_FLAG_CLIENT, tr_process_control},
 	{"process continue", "NAME EVENT",
 		"continue an event whose run differs from an earlier run",
 		"The commands already sent for EVENT stay, and the new ones are sent as well.\n"
 		"Check first that no new command repeats an earlier one. If EVENT is all, every\n"
-		"event that has stalled for this reason continues.\n"
-		"  troupe process continue fulfil 12:345\n",
-		2, 2, TR_FLAG_CLIENT, tr_process_control},
+		"event that has stalled for this reason continues.\n",
+		"troupe process continue fulfil 12:345\n", 2, 2, TR_FLAG_CLIENT,
+		tr_process_control},
 	{"process remove", "NAME", "unregister a process manager that no worker runs any more",
-		"Its progress is kept, so a worker that runs it again resumes from there.\n", 1, 1,
-		TR_FLAG_CLIENT, tr_process_control},
+		"Its progress is kept, so a worker that runs it again resumes from there.\n",
+		"troupe process remove checkout\n", 1, 1, TR_FLAG_CLIENT, tr_process_control},
 	{"timers", "[TYPE/ID]", "list or clear the timers of one entity, or of all",
-		"Without TYPE/ID the timer that is due first is listed first. Times are UTC.\n"
-		"  troupe timers order/17\n"
-		"  troupe timers --due 1h\n"
-		"  troupe timers order/17 --clear remind\n"
-		"  troupe timers --type order --failing --clear-all\n",
+		"Without TYPE/ID the timer that is due first is listed first. Times are UTC.\n",
+		"troupe timers order/17\n"
+		"troupe timers --due 1h\n"
+		"troupe timers order/17 --clear remind\n"
+		"troupe timers --type order --failing --clear-all\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON, tr_timers},
 	{"schedule add", "NAME RULE TYPE/ID COMMAND [JSON]",
 		"send a command on a recurring schedule",
@@ -410,40 +413,44 @@ const struct tr_command tr_commands[] = {
 		"'cron 30 2 * * 1-5 ZONE'. Without ZONE, times are UTC. JSON is given as for\n"
 		"send.\n"
 		"An existing schedule of that name is replaced. It stays paused if it was\n"
-		"paused, and keeps a run that is already due.\n"
-		"  troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n",
-		4, 5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_timers},
-	{"schedule list", "", "list the schedules, and when each fires next", "Times are UTC.\n", 0,
-		0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
+		"paused, and keeps a run that is already due.\n",
+		"troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n", 4,
+		5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_timers},
+	{"schedule list", "", "list the schedules, and when each fires next", "Times are UTC.\n",
+		"troupe schedule list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
 	{"schedule next", "NAME", "show the next times at which a schedule fires",
-		"Shows each time in UTC and in the rule's time zone.\n", 1, 1,
+		"Shows each time in UTC and in the rule's time zone.\n",
+		"troupe schedule next close-day --limit 3\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_timers},
-	{"schedule pause", "NAME", "pause a schedule until it is resumed", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
-	{"schedule resume", "NAME", "resume a schedule at its next time from now", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
-	{"schedule run", "NAME", "send the command of a schedule now",
-		"This also works for a paused schedule, and does not change its next time.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
-	{"schedule remove", "NAME", "remove a schedule", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+	{"schedule pause", "NAME", "pause a schedule until it is resumed", "",
+		"troupe schedule pause close-day\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
 		tr_timers},
+	{"schedule resume", "NAME", "resume a schedule at its next time from now", "",
+		"troupe schedule resume close-day\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_timers},
+	{"schedule run", "NAME", "send the command of a schedule now",
+		"This also works for a paused schedule, and does not change its next time.\n",
+		"troupe schedule run close-day\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
+	{"schedule remove", "NAME", "remove a schedule", "", "troupe schedule remove close-day\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
 	{"effects list", "[TYPE/ID]", "list the outgoing HTTP requests that are pending or parked",
-		"Lists the oldest first, each with the error of its last attempt. Times are UTC.\n"
-		"  troupe effects list --parked --to api.mail.example:443\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_timers},
+		"Lists the oldest first, each with the error of its last attempt. Times are UTC.\n",
+		"troupe effects list --parked --to api.mail.example:443\n", 0, 1,
+		TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_timers},
 	{"effects retry", "[KEY]", "retry parked effects: one, --to or --all",
 		"Each effect keeps its idempotency key. Its limits on attempts and time start\n"
 		"again.\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_timers},
+		"troupe effect retry --to api.mail.example:443\n", 0, 1,
+		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_timers},
 	{"effects drop", "[KEY]", "discard parked effects: one, --to or --all",
-		"With KEY, a pending effect can be discarded too.\n", 0, 1,
+		"With KEY, a pending effect can be discarded too.\n",
+		"troupe effect remove --to api.mail.example:443\n", 0, 1,
 		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_timers},
 	{"load ssim", "FILE", "load an airline's schedule into the flight example",
 		"FILE is a schedule in IATA's SSIM format, chapter 7. All files may be\n"
 		"compressed with gzip. Errors are reported line by line, and then nothing is\n"
-		"loaded.\n"
-		"  troupe load ssim summer.ssim.gz --assign rotations.csv --airports "
-		"airports.csv\n",
+		"loaded.\n",
+		"troupe load ssim summer.ssim.gz --assign rotations.csv --airports airports.csv\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_LOAD | TR_FLAG_JSON, tr_load_ssim},
 	{"backup", "DIR|FILE", "take an incremental backup of a running cluster",
 		"Adds the records that are new since the last backup at that path. A new path\n"
@@ -451,58 +458,81 @@ const struct tr_command tr_commands[] = {
 		"throttled while the node is busy.\n"
 		"The path must be local: copy it to an object store with rclone. A generation is\n"
 		"a full backup and the incremental ones after it. See also backup list, backup\n"
-		"verify, backup expired and restore.\n"
-		"  troupe backup /backup/shop\n"
-		"  troupe backup /backup/shop --keep 35d --keys /etc/troupe/backup-keys\n",
+		"verify, backup expired and restore.\n",
+		"troupe backup /backup/shop\n"
+		"troupe backup /backup/shop --keep 35d --keys /etc/troupe/backup-keys\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},
 	{"backup list", "BACKUP", "list the backups in a directory or file",
-		"Prints one line per backup: its number, its time, and what it added.\n", 1, 1,
-		TR_FLAG_JSON, tr_backup_list},
+		"Prints one line per backup: its number, its time, and what it added.\n",
+		"troupe backup list /backup/shop\n", 1, 1, TR_FLAG_JSON, tr_backup_list},
 	{"backup verify", "BACKUP", "read a whole backup and verify its checksums",
-		"Exits with 1 if the backup is damaged, and says where on standard error.\n", 1, 1,
-		TR_FLAG_DECRYPT | TR_FLAG_JSON, tr_backup_verify},
+		"Exits with 1 if the backup is damaged, and says where on standard error.\n",
+		"troupe backup verify /backup/shop\n", 1, 1, TR_FLAG_DECRYPT | TR_FLAG_JSON,
+		tr_backup_verify},
 	{"backup expired", "DIR", "select the expired files of a backup's remote copy",
 		"Reads file names from standard input, one on each line, and prints those of the\n"
 		"generations that backup --keep has removed from DIR. It needs only the newest\n"
-		"file of DIR, and removes nothing itself.\n"
-		"  rclone lsf remote:shop | troupe backup expired /backup/shop |\n"
-		"    rclone delete --files-from - remote:shop\n",
+		"file of DIR, and removes nothing itself.\n",
+		"rclone lsf remote:shop | troupe backup expired /backup/shop |\n"
+		"  rclone delete --files-from - remote:shop\n",
 		1, 1, 0, tr_backup_expired},
 	{"restore", "BACKUP", "restore a cluster or one entity to a point in time",
 		"Writes the data directory of a new one-node cluster, which other nodes can\n"
-		"join. With --only, copies one entity into a running cluster instead.\n"
-		"  troupe restore /backup/shop --data ./restored\n"
-		"  troupe restore /backup/shop --data ./restored --at 2026-11-29T12:00:00Z\n"
-		"  troupe restore /backup/shop --only order/17 --as order/17-copy\n",
+		"join. With --only, copies one entity into a running cluster instead.\n",
+		"troupe restore /backup/shop --data ./restored\n"
+		"troupe restore /backup/shop --data ./restored --at 2026-11-29T12:00:00Z\n"
+		"troupe restore /backup/shop --only order/17 --as order/17-copy\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
 		tr_restore},
 	{"import", "[FILE]", "import a history of events from JSON lines or CSV",
 		"Reads what `troupe feed` prints, or the same columns as CSV: type, id, seq,\n"
 		"event, version, data, timeMs or time, tags, metadata, traceparent. Without\n"
 		"FILE, reads standard input. Writes nothing unless every line is valid, and\n"
-		"skips the events that the cluster already has, so you can run it again.\n"
-		"  troupe import events.csv --dry-run\n"
-		"  troupe feed --url tcp://old:7470 | troupe import\n",
+		"skips the events that the cluster already has, so you can run it again.\n",
+		"troupe import events.csv --dry-run\n"
+		"troupe feed --url tcp://old:7470 | troupe import\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_IMPORT | TR_FLAG_JSON, tr_import},
 	{"verify", "DIR", "check the store and the views of a stopped node",
 		"Verifies all checksums, and checks the index against the log. Exits with 1 if\n"
 		"the store or a view is damaged, and gives the details on standard error. DIR may\n"
-		"also be the directory of --view.\n"
-		"  troupe verify ./troupe-data\n",
-		1, 1, TR_FLAG_KINDS, tr_verify},
+		"also be the directory of --view.\n",
+		"troupe verify ./troupe-data\n", 1, 1, TR_FLAG_KINDS, tr_verify},
 	{"bench", "[compare A B]", "run a load test, or compare the results of two",
 		"Without --command or --query it opens accounts named bench-N and deposits to\n"
 		"them. JSON may contain the placeholders {{id}}, {{key}}, {{other}}, {{n}},\n"
 		"{{uuid}}, {{1..100}}, {{text 20}} and {{a|b}}.\n"
 		"With --rate, latency is measured from the time at which a call was due. See\n"
-		"docs/load-testing.md.\n"
-		"  troupe bench --rate 5000 --seconds 1m --keys zipf >> before.json\n"
-		"  troupe bench --setup Open --command '9 Deposit {\"amount\": {{1..100}}}' "
-		"--query Balance\n"
-		"  troupe bench --stages 10s:20k/s,30s:20k/s --table\n"
-		"  troupe bench compare before.json after.json\n",
+		"docs/load-testing.md.\n",
+		"troupe bench --rate 5000 --seconds 1m --keys zipf >> before.json\n"
+		"troupe bench --setup Open --command '9 Deposit {\"amount\": {{1..100}}}' --query "
+		"Balance\n"
+		"troupe bench --stages 10s:20k/s,30s:20k/s --table\n"
+		"troupe bench compare before.json after.json\n",
 		0, 3, TR_FLAG_CLIENT | TR_FLAG_BENCH | TR_FLAG_JSON, tr_bench},
-	{"version", "", "print the version", "", 0, 0, 0, NULL},
-	{"help", "[COMMAND]", "explain a command", "", 0, 2, 0, NULL},
-	{NULL, NULL, NULL, NULL, 0, 0, 0, NULL},
+	{"version", "", "print the version", "", "troupe version\n", 0, 0, 0, NULL},
+	{"help", "[COMMAND]", "explain a command", "", "troupe help cluster drain\n", 0, 2, 0,
+		NULL},
+	{0},
+};
+
+const struct tr_alias tr_aliases[] = {
+	{"entity list", "entities"},
+	{"entity status", "state"},
+	{"entity remove", "delete"},
+	{"event list", "events"},
+	{"type list", "types"},
+	{"type status", "describe"},
+	{"release remove", "release drop"},
+	{"node list", "cluster status"},
+	{"node status", "status"},
+	{"node add", "cluster invite"},
+	{"node drain", "cluster drain"},
+	{"node remove", "cluster remove"},
+	{"token remove", "token revoke"},
+	{"audit list", "audit"},
+	{"timer list", "timers"},
+	{"schedule status", "schedule next"},
+	{"effects remove", "effects drop"},
+	{"backup add", "backup"},
+	{0},
 };

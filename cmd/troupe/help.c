@@ -27,10 +27,10 @@ static const struct help_section {
 	{"Other commands", {"bench", "load", "version", "help"}},
 };
 
-static void help_print_summary(const struct tr_command *command, FILE *to)
+static void help_print_summary(const char *name, const struct tr_command *command, FILE *to)
 {
 	char left[64];
-	snprintf(left, sizeof(left), "%s %s", command->name, command->words);
+	snprintf(left, sizeof(left), "%s %s", name, command->words);
 	if (strlen(left) > 36) {
 		fprintf(to, "  %s\n", left);
 		left[0] = '\0';
@@ -41,8 +41,8 @@ static void help_print_summary(const struct tr_command *command, FILE *to)
 static void help_print_commands(const char *first_word, FILE *to)
 {
 	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
-		if (strcmp(c->name, first_word) == 0 || tr_command_is_of(c, first_word)) {
-			help_print_summary(c, to);
+		if (strcmp(c->name, first_word) == 0 || tr_name_verb(c->name, first_word) != NULL) {
+			help_print_summary(c->name, c, to);
 		}
 	}
 }
@@ -60,6 +60,10 @@ void tr_help(FILE *to)
 	}
 	fputs("\n"
 	      "Run troupe COMMAND --help for a command's options and examples.\n"
+	      "Nouns, singular or plural, share the verbs list, status, add, remove, pause and "
+	      "resume:\n"
+	      "troupe timer list, troupe nodes list. Run troupe NOUN --help for the verbs of a "
+	      "noun.\n"
 	      "Commands that call a node take --url URL and --timeout DURATION.\n"
 	      "Results go to standard output, most as JSON lines; messages go to standard error.\n"
 	      "\n"
@@ -76,6 +80,11 @@ void tr_group_help(const char *group, FILE *to)
 {
 	fprintf(to, "Usage: troupe %s COMMAND [ARGUMENT]... [OPTION]...\n\n", group);
 	help_print_commands(group, to);
+	for (const struct tr_alias *a = tr_aliases; a->name != NULL; a++) {
+		if (tr_name_verb(a->name, group) != NULL) {
+			help_print_summary(a->name, tr_command_find(a->command), to);
+		}
+	}
 	fprintf(to, "\nRun troupe %s COMMAND --help for a command's options and examples.\n",
 		group);
 }
@@ -84,8 +93,17 @@ void tr_command_help(const struct tr_command *command, FILE *to)
 {
 	fprintf(to, "Usage: troupe %s %s%s[OPTION]...\n", command->name, command->words,
 		command->words[0] != '\0' ? " " : "");
+	for (const struct tr_alias *a = tr_aliases; a->name != NULL; a++) {
+		if (strcmp(a->command, command->name) == 0) {
+			fprintf(to, "Alias: troupe %s\n", a->name);
+		}
+	}
 	fprintf(to, "%c%s.\n\n", toupper((unsigned char)command->summary[0]), command->summary + 1);
-	fprintf(to, "%s%sOptions:\n", command->about, command->about[0] != '\0' ? "\n" : "");
+	fprintf(to, "%s%sExamples:\n", command->about, command->about[0] != '\0' ? "\n" : "");
+	for (const char *line = command->examples; *line != '\0'; line = strchr(line, '\n') + 1) {
+		fprintf(to, "  %.*s\n", (int)strcspn(line, "\n"), line);
+	}
+	fputs("\nOptions:\n", to);
 	bool durations = false;
 	for (size_t i = 0; i < tr_flag_count; i++) {
 		if (tr_flag_find(tr_flags[i].name, strlen(tr_flags[i].name), command) ==

@@ -11,16 +11,16 @@
 static enum tr_exit cli_explain(const char *name)
 {
 	const struct tr_command *command = tr_command_find(name);
-	if (command != NULL && command->run != NULL) {
+	if (command != NULL) {
 		tr_command_help(command, stdout);
 		return TR_DONE;
 	}
-	if (command == NULL && tr_command_is_group(name)) {
+	if (tr_command_is_group(name)) {
 		tr_group_help(name, stdout);
 		return TR_DONE;
 	}
-	tr_help(command != NULL ? stdout : stderr);
-	return command != NULL ? TR_DONE : TR_USAGE;
+	tr_help(stderr);
+	return TR_USAGE;
 }
 
 /* Runs `troupe help [WORD [WORD]]`. */

@@ -10,33 +10,83 @@
 #include "proto/token.h"
 
 #define DEFAULT_TIMEOUT_MS 10000u
-#define NAMES_MAX          48u
+#define NAMES_MAX          64u
 #define NAME_ROOM          32u
 
-const struct tr_command *tr_command_find(const char *name)
+/* Writes the singular of the first word of `text`. */
+static const char *options_singular(const char *text, char out[NAME_ROOM])
+{
+	static const char *const endings[][2] = {
+		{"ies", "y"}, {"sses", "ss"}, {"ss", "ss"}, {"s", ""}, {"", ""}};
+	const size_t size = strcspn(text, " ");
+	for (size_t i = 0;; i++) {
+		const size_t cut = strlen(endings[i][0]);
+		if (size >= cut && memcmp(text + size - cut, endings[i][0], cut) == 0) {
+			snprintf(out, NAME_ROOM, "%.*s%s", (int)(size - cut), text, endings[i][1]);
+			return out;
+		}
+	}
+}
+
+const char *tr_name_verb(const char *name, const char *noun)
+{
+	char ours[NAME_ROOM], theirs[NAME_ROOM];
+	const char *blank = strchr(name, ' ');
+	const bool same = strcmp(options_singular(name, ours), options_singular(noun, theirs)) == 0;
+	return same && blank != NULL && strchr(noun, ' ') == NULL ? blank + 1 : NULL;
+}
+
+/* Returns the verb number `index` among those of the noun, or NULL, and sets *out_name to the name
+ * of its command. Commands come before aliases. */
+static const char *options_verb_at(const char *noun, size_t index, const char **out_name)
 {
 	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
-		if (strcmp(c->name, name) == 0) {
-			return c;
+		if (tr_name_verb(c->name, noun) != NULL && index-- == 0) {
+			*out_name = c->name;
+			return tr_name_verb(c->name, noun);
+		}
+	}
+	for (const struct tr_alias *a = tr_aliases; a->name != NULL; a++) {
+		if (tr_name_verb(a->name, noun) != NULL && index-- == 0) {
+			*out_name = a->command;
+			return tr_name_verb(a->name, noun);
 		}
 	}
 	return NULL;
 }
 
-bool tr_command_is_of(const struct tr_command *command, const char *group)
+static const struct tr_command *options_find_exactly(const char *name)
 {
-	size_t size = strlen(group);
-	return strncmp(command->name, group, size) == 0 && command->name[size] == ' ';
+	const struct tr_command *c = tr_commands;
+	while (c->name != NULL && strcmp(c->name, name) != 0) {
+		c++;
+	}
+	return c->name != NULL ? c : NULL;
+}
+
+static const struct tr_command *options_find_verb(const char *noun, const char *verb)
+{
+	const char *known, *name;
+	for (size_t i = 0; (known = options_verb_at(noun, i, &name)) != NULL; i++) {
+		if (strcmp(known, verb) == 0) {
+			return options_find_exactly(name);
+		}
+	}
+	return NULL;
+}
+
+const struct tr_command *tr_command_find(const char *name)
+{
+	char noun[NAME_ROOM];
+	const char *blank = strchr(name, ' ');
+	return blank != NULL ? options_find_verb(options_singular(name, noun), blank + 1)
+			     : options_find_exactly(name);
 }
 
 bool tr_command_is_group(const char *word)
 {
-	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
-		if (tr_command_is_of(c, word)) {
-			return true;
-		}
-	}
-	return false;
+	const char *name;
+	return options_verb_at(word, 0, &name) != NULL;
 }
 
 static rt_err unknown_flag(
@@ -57,33 +107,24 @@ static rt_err unknown_flag(
 		cmd_suggest_hint(name, names, "--").text);
 }
 
-/* Lists the words that may follow `group`, or the first words of all commands if it is NULL,
- * without duplicates. */
-static void list_words(const char *group, char (*words)[NAME_ROOM], const char **names)
+/* Reports a word that is no verb of `group`, or no first word of a command if `group` is NULL. */
+static rt_err unknown_command(const char *group, const char *word, struct rt_errinfo *info)
 {
+	char words[NAMES_MAX][NAME_ROOM], prefix[NAME_ROOM] = "";
+	const char *names[NAMES_MAX + 1] = {0}, *name;
 	size_t count = 0;
-	for (const struct tr_command *c = tr_commands; c->name != NULL && count < NAMES_MAX; c++) {
-		if (group != NULL && !tr_command_is_of(c, group)) {
-			continue;
+	if (group != NULL) {
+		snprintf(prefix, sizeof(prefix), "%s ", group);
+		for (; count < NAMES_MAX; count++) {
+			names[count] = options_verb_at(group, count, &name);
 		}
-		const char *word = group != NULL ? c->name + strlen(group) + 1 : c->name;
-		snprintf(words[count], NAME_ROOM, "%.*s", (int)strcspn(word, " "), word);
+	}
+	for (const struct tr_command *c = tr_commands; c->name != NULL && count < NAMES_MAX; c++) {
+		snprintf(words[count], NAME_ROOM, "%.*s", (int)strcspn(c->name, " "), c->name);
 		if (count == 0 || strcmp(words[count], words[count - 1]) != 0) {
 			names[count] = words[count];
 			count++;
 		}
-	}
-	names[count] = NULL;
-}
-
-static rt_err unknown_command(const char *group, const char *word, struct rt_errinfo *info)
-{
-	char words[NAMES_MAX][NAME_ROOM];
-	const char *names[NAMES_MAX + 1];
-	list_words(group, words, names);
-	char prefix[NAME_ROOM] = "";
-	if (group != NULL) {
-		snprintf(prefix, sizeof(prefix), "%s ", group);
 	}
 	return rt_errinfo_set(info, RT_E_INVAL, "unknown command \"%s%.60s\"%s", prefix, word,
 		cmd_suggest_hint(word, names, prefix).text);
@@ -121,19 +162,29 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "--%s", flag->name);
 }
 
-/* Parses the first or the second word of the command's name. */
-static rt_err take_command(struct tr_options *options, const char *word, struct rt_errinfo *info)
+/* Parses the first word of the command's name, with the second if that follows at once. Returns
+ * the number of words that it has used, or 0 for an unknown word. */
+static int take_noun(struct tr_options *options, int count, const char *const *words)
 {
-	char name[2 * NAME_ROOM];
-	if (options->group == NULL && tr_command_is_group(word)) {
-		options->group = word;
-		return RT_OK;
+	const struct tr_command *alone = options_find_exactly(words[0]);
+	const struct tr_command *both = count > 1 ? options_find_verb(words[0], words[1]) : NULL;
+	const char *first = NULL;
+	const bool is_noun = options_verb_at(words[0], 0, &first) != NULL;
+	/* An alias must not change what a command line meant without it: `entities list` lists the
+	 * type "list", and `backup add` writes to ./add. */
+	const bool is_argument = alone != NULL && alone->words_min > 0 &&
+				 (count < 3 || strncmp(words[2], "--", 2) == 0);
+	if (both != NULL && !is_argument) {
+		options->group = words[0];
+		options->command = both;
+		return 2;
 	}
-	int size =
-		snprintf(name, sizeof(name), "%s%s%s", options->group != NULL ? options->group : "",
-			options->group != NULL ? " " : "", word);
-	options->command = size < (int)sizeof(name) ? tr_command_find(name) : NULL;
-	return options->command != NULL ? RT_OK : unknown_command(options->group, word, info);
+	if (is_noun && (alone == NULL || tr_name_verb(first, words[0]) != NULL)) {
+		options->group = words[0];
+	} else {
+		options->command = alone;
+	}
+	return is_noun || alone != NULL;
 }
 
 /* Selects the command that has the group's name, such as "backup". Returns false if none has. */
@@ -157,9 +208,13 @@ static void options_take_expired_as_path(struct tr_options *options)
 static rt_err take_word(struct tr_options *options, const char *word, struct rt_errinfo *info)
 {
 	if (options->command == NULL) {
-		rt_err err = take_command(options, word, info);
-		if (err == RT_OK || !options_fall_back(options)) {
-			return err;
+		const struct tr_command *both = options_find_verb(options->group, word);
+		if (both != NULL && both != options_find_exactly(options->group)) {
+			options->command = both;
+			return RT_OK;
+		}
+		if (!options_fall_back(options)) {
+			return unknown_command(options->group, word, info);
 		}
 	}
 	if (options->word_count == TR_WORDS_MAX && strcmp(options->command->name, "erase") == 0) {
@@ -256,12 +311,18 @@ rt_err tr_options_read(
 				options_take_expired_as_path(out);
 			}
 			RT_TRY(take_flag(argc, argv, &at, out, info));
+		} else if (out->command == NULL && out->group == NULL) {
+			const int used = take_noun(out, argc - at, argv + at);
+			RT_TRY(used > 0 ? RT_OK : unknown_command(NULL, argv[at], info));
+			at += used;
 		} else {
 			RT_TRY(take_word(out, argv[at++], info));
 		}
 	}
-	if (out->command == NULL) {
-		(void)options_fall_back(out);
+	char noun[NAME_ROOM];
+	if (out->command == NULL && !options_fall_back(out) && out->group != NULL && !out->help &&
+		strcmp(options_singular(out->group, noun), out->group) != 0) {
+		out->command = options_find_verb(noun, "list"); /* A plural alone means its list. */
 	}
 	options_take_expired_as_path(out);
 	return options_check(out, info);

@@ -181,7 +181,10 @@ struct tr_options {
 struct tr_command {
 	const char *name; /* one word, or two separated by a space */
 	const char *words, *summary;
-	const char *about; /* the description and examples for --help */
+	const char *about; /* the description for --help: whole lines, or "" */
+	/* At least one shell command, each with a newline. An indented line continues the command
+	 * above it. tests/integration/grammar.py runs them. */
+	const char *examples;
 	uint64_t words_min, words_max;
 	uint64_t flags; /* TR_FLAG_ bits: the options that the command accepts */
 	enum tr_exit (*run)(const struct tr_options *options);
@@ -244,11 +247,19 @@ struct tr_command {
 
 /* The table of subcommands. The last entry has a NULL name. */
 extern const struct tr_command tr_commands[];
+
+/* A second name of a command, in the form NOUN VERB. The last entry has a NULL name. */
+struct tr_alias {
+	const char *name, *command;
+};
+extern const struct tr_alias tr_aliases[];
+
+/* Returns the command with this name or alias, or NULL. The noun of a name of two words may be
+ * singular or plural. */
 const struct tr_command *tr_command_find(const char *name);
-/* Returns true if the command has two words and the first is `group`, as "cluster status" has for
- * "cluster". */
-bool tr_command_is_of(const struct tr_command *command, const char *group);
-/* Returns true if the word is the first word of a two-word subcommand. */
+/* Returns the second word of a name if its first is `noun`, singular or plural, and else NULL. */
+const char *tr_name_verb(const char *name, const char *noun);
+/* Returns true if the word is the noun of a command or alias of two words. */
 bool tr_command_is_group(const char *word);
 
 /* Parses the command line. Returns RT_E_INVAL if it is invalid; info->text then says what is wrong

@@ -314,7 +314,7 @@ static enum tr_exit timers_dispatch(struct tr_timer_rpc *rpc, const char *comman
 	if (strcmp(command, "timers") == 0) {
 		return timers_run(rpc);
 	}
-	if (tr_command_is_of(rpc->options->command, "effects")) {
+	if (tr_name_verb(command, "effects") != NULL) {
 		return strcmp(command, "effects list") == 0 ? effects_list(rpc)
 							    : effects_order(rpc);
 	}
