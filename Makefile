@@ -267,7 +267,7 @@ fmt:
 fmt-check:
 	$(Q)echo $(filter $(if $(SINCE),$(call to_format,$(changed)),%),$(C_FILES)) | xargs -r clang-format --dry-run -Werror
 layers:
-	$(Q)awk -v order="$(MODULES)" -f tests/lint/layers.awk $(C_FILES)
+	$(Q)awk -f tests/lint/layers.awk $(C_FILES)
 names:
 	$(Q)awk -f tests/lint/names.awk $(filter-out tests/% bench/%,$(C_FILES))
 versions:

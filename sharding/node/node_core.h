@@ -31,8 +31,8 @@
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
 #include "sharding/node/routes.h"
-#include "sharding/node/self.h"
 #include "sharding/region/region.h"
+#include "sharding/region/self.h"
 #include "sharding/repair/refill.h"
 #include "sharding/services/check_queue.h"
 

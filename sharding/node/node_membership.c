@@ -17,11 +17,11 @@
 #include "sharding/cluster/version.h"
 #include "sharding/node/bootstrap.h"
 #include "sharding/node/node_core.h"
+#include "sharding/recover/catalog_rows.h"
 #include "sharding/recover/recover_settings.h"
 #include "sharding/repair/copy_mark.h"
 #include "sharding/repair/repair.h"
 #include "sharding/repair/scrub.h"
-#include "sharding/services/catalog_rows.h"
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 

@@ -12,7 +12,7 @@
 #include "runtime/sched/thread.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/health_gossip.h"
-#include "sharding/node/self.h"
+#include "sharding/region/self.h"
 #include "sharding/repair/copies.h"
 #include "sharding/transport/transport.h"
 

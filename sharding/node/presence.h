@@ -12,7 +12,7 @@
 
 #include "runtime/base/err.h"
 #include "sharding/cluster/cluster.pb-c.h"
-#include "sharding/node/self.h"
+#include "sharding/region/self.h"
 
 #define SH_PRESENCE_URLS 16u /* maximum number of URLs; the same limit as the client's */
 #define SH_PRESENCE_URL  256u

@@ -15,6 +15,7 @@
 #include "runtime/base/version.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
+#include "sharding/recover/catalog_rows.h"
 #include "sharding/recover/recover_access.h"
 #include "sharding/recover/recover_positions.h"
 #include "sharding/recover/recover_settings.h"
@@ -22,7 +23,6 @@
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"
-#include "sharding/services/catalog_rows.h"
 
 /* One group's log, and the rows that make this node its only member. */
 struct group {

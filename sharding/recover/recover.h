@@ -19,10 +19,10 @@
 #ifndef SHARDING_RECOVER_RECOVER_H
 #define SHARDING_RECOVER_RECOVER_H
 
-#include "sharding/node/self.h"
 #include "sharding/recover/recover_access.h"
 #include "sharding/recover/recover_runs.h"
 #include "sharding/recover/recover_together.h"
+#include "sharding/region/self.h"
 
 struct sh_recovered {
 	char cluster[SH_ID_CHARS + 1]; /* id of the new cluster; empty if nothing was changed */

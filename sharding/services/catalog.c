@@ -21,7 +21,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
-#include "sharding/services/catalog_rows.h"
+#include "sharding/recover/catalog_rows.h"
 #include "sharding/services/release_check.h"
 
 #define READ_MS     500u   /* read timeout; clients give up on a node after 1 s of silence */

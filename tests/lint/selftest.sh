@@ -7,7 +7,6 @@ copy=$(mktemp -d) || exit 2
 trap 'rm -rf "$copy"' EXIT
 passed=0
 failed=0
-modules='runtime proto persistence actors sharding'
 
 result() { # name, wanted status, found status
 	if [ "$2" = "$3" ]; then
@@ -22,7 +21,7 @@ result() { # name, wanted status, found status
 layers() { # name, wanted status, file, line to plant
 	mkdir -p "$copy/$(dirname "$3")"
 	printf '%s\n' "$4" > "$copy/$3"
-	(cd "$copy" && awk -v order="$modules" -f "$root/tests/lint/layers.awk" "$3") > "$copy/out" 2>&1
+	(cd "$copy" && awk -f "$root/tests/lint/layers.awk" "$3") > "$copy/out" 2>&1
 	status=$?
 	result "layers: $1" "$2" "$status"
 	if [ "$status" = 1 ] && ! grep -q "$3:1: layering:" "$copy/out"; then
@@ -51,24 +50,40 @@ layers 'application reads the clock' 1 cmd/examples/account/a.c '#include <time.
 layers 'application prints' 1 cmd/examples/account/a.c '#include <stdio.h>'
 layers 'runtime knows an application' 1 actors/entity/a.c '#include "cmd/examples/account/account.h"'
 
-# Between rooms: down is open, but for what a room keeps to itself; up is not.
-border() { # lower room, its public header, a private one, upper room, its public header
+# A directory may include the public headers of a lower one, and nothing of a higher one.
+border() { # lower directory, its public header, a private one, upper directory, its public header
 	layers "$4 reads $1" 0 "$4/a.c" "#include \"$1/$2\""
 	layers "$1 reads $4" 1 "$1/a.c" "#include \"$4/$5\""
 	[ -z "$3" ] || layers "$4 reads a private header of $1" 1 "$4/a.c" "#include \"$1/$3\""
 }
-border actors/catalog out.h '' actors/entity entity.h
-border actors/entity entity.h '' actors/consumer/projection runner.h
-border actors/consumer/projection runner.h '' actors/consumer/process processes.h
+border persistence store.h db.h persistence/view view.h
+border persistence/journal writer.h journal.h actors/call call.h
+border actors/call call.h '' actors/catalog registry.h
+border actors/catalog registry.h catalog_core.h actors/module out.h
+border actors/module out.h '' actors/system progress.h
+border actors/system progress.h '' actors/entity entity.h
+border actors/entity entity.h dedupe.h actors/consumer/feed event.h
+border actors/consumer/feed event.h '' actors/consumer/projection projections.h
+border actors/consumer/projection projections.h runner.h actors/consumer/process processes.h
+border actors/consumer/runs runs.h runs_core.h actors/consumer consumers.h
 border sharding/raft raft.h raft_core.h sharding/replica replica.h
 border sharding/replica replica.h replica_core.h sharding/transport transport.h
 border sharding/transport transport.h transport_core.h sharding/cluster cluster.h
 border sharding/cluster coordinator.h coordinator_core.h sharding/region region.h
 border sharding/region region.h region_core.h sharding/feed feed.h
-border sharding/feed feed.h feed_core.h sharding/node node.h
+border sharding/feed feed.h feed_core.h sharding/recover recover.h
+border sharding/recover recover.h meta_log.h sharding/node node.h
+border sharding/node node.h node_core.h sdk/c/testkit test.h
+border cmd/trouped/effects effects.h http_attempt.h cmd/trouped/config config.h
 border cmd/trouped/net net.h net_core.h cmd/trouped/rpc rpc_server.h
 border cmd/trouped/net net.h net_core.h cmd/trouped/http http_server.h
 border cmd/trouped/rpc rpc_server.h peers.h cmd/trouped/http http_server.h
+layers 'parts of one whole share private headers' 0 sharding/services/a.c '#include "sharding/node/node_core.h"'
+layers 'a directory without a layer' 1 actors/new/a.c '#include "runtime/base/err.h"'
+layers 'the receiver reads the store' 1 sdk/c/queue/a.c '#include "persistence/store.h"'
+layers 'the event browser reads the clock' 1 cmd/event_browser/a.c '#include <time.h>'
+layers 'the flight loader is no application' 0 cmd/examples/flight_loader/a.c '#include <time.h>'
+layers 'an application reads the loader' 1 cmd/examples/flight/a.c '#include "cmd/examples/flight_loader/csv.h"'
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/examples/flight_loader/job.h"'
 layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/examples/flight_loader/loads.h"'
 layers 'nobody else does' 1 cmd/trouped/config/config.c '#include "cmd/examples/flight_loader/loads.h"'

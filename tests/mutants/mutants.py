@@ -140,7 +140,7 @@ class Lane:
 
 
 # What stands above groups of replicas, and tests that know nothing of its replicas.
-CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
+CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame|self))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
 # Rules that only one kind of world exercises.

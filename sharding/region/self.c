@@ -1,6 +1,6 @@
 /* self.c - reads and writes the row "self" and the file with the join key, and reads the stored
  * feature level. */
-#include "sharding/node/self.h"
+#include "sharding/region/self.h"
 
 #include <string.h>
 #include <uv.h>

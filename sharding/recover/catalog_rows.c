@@ -1,6 +1,6 @@
 /* catalog_rows.c - loads and saves the node's copy of the catalog, and turns it into log records
  * for a recovery. */
-#include "sharding/services/catalog_rows.h"
+#include "sharding/recover/catalog_rows.h"
 
 #include "persistence/key.h"
 #include "runtime/base/array.h"

@@ -8,8 +8,8 @@
  *
  * Threads: call these functions before the store's writer runs.
  */
-#ifndef SHARDING_NODE_SELF_H
-#define SHARDING_NODE_SELF_H
+#ifndef SHARDING_REGION_SELF_H
+#define SHARDING_REGION_SELF_H
 
 #include "persistence/store.h"
 

@@ -6,8 +6,8 @@
  * Blocking: sh_catalog_rows_load and sh_catalog_rows_records read the store. Call them while no
  *           shard thread runs.
  */
-#ifndef SHARDING_SERVICES_CATALOG_ROWS_H
-#define SHARDING_SERVICES_CATALOG_ROWS_H
+#ifndef SHARDING_RECOVER_CATALOG_ROWS_H
+#define SHARDING_RECOVER_CATALOG_ROWS_H
 
 #include "actors/catalog/catalog.h"
 #include "sharding/recover/meta_log.h"
