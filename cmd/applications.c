@@ -6,6 +6,7 @@
 
 #include "actors/catalog/personal.h"
 #include "cmd/event_browser/application.h"
+#include "cmd/examples/account/account.pb-c.h"
 #include "cmd/examples/account/application.h"
 #include "cmd/examples/calculator/application.h"
 #include "cmd/examples/flight/application.h"
@@ -49,4 +50,12 @@ rt_err cmd_applications_load(
 			" (--examples no disables the built-in examples)");
 	}
 	return err;
+}
+
+size_t cmd_applications_pack_deposit(char *ref, uint8_t *out)
+{
+	Account__Deposit deposit = ACCOUNT__DEPOSIT__INIT;
+	deposit.amount = 1;
+	deposit.ref = ref;
+	return account__deposit__pack(&deposit, out);
 }

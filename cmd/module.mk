@@ -20,10 +20,10 @@ cmd/troupe/troupe_LDFLAGS := $(cmd/trouped/trouped_LDFLAGS)
 cmd/trouped/trouped_LDFLAGS += -Wl,--undefined=__assert_fail
 
 # Files served as they are, compiled in: pages.c.
-cmd_PAGES := $(sort $(wildcard cmd/trouped/http/web/*.*))
-$(B)/gen/cmd/trouped/http/pages.inc: $(cmd_PAGES) cmd/trouped/http/web cmd/module.mk
+cmd_PAGES := $(sort $(wildcard cmd/trouped/http/web/*.* cmd/examples/web/*.*))
+$(B)/gen/cmd/trouped/http/pages.inc: $(cmd_PAGES) cmd/trouped/http/web cmd/examples/web cmd/module.mk
 	@mkdir -p $(@D)
-	@i=0; for page in $(notdir $(cmd_PAGES)); do \
+	@i=0; for page in $(cmd_PAGES); do \
 	  echo "PAGE($$i, \"$$page\")"; i=$$((i + 1)); done > $@
 $(B)/cmd/trouped/http/pages.o: $(B)/gen/cmd/trouped/http/pages.inc
 

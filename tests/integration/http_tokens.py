@@ -24,7 +24,7 @@ from safe import TRAIL, SafeNode, new_token  # noqa: E402
 from streams import Stream  # noqa: E402
 from web import Web, connection_to  # noqa: E402
 
-PAGES = os.path.join(ROOT, "cmd", "trouped", "http", "web")
+PAGES = os.path.join(ROOT, "cmd", "examples", "web")
 SESSION = "/.troupe/session"
 METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
 UUID = "00000000-0000-4000-8000-000000000001"

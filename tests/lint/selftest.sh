@@ -85,7 +85,7 @@ layers 'the event browser reads the clock' 1 cmd/event_browser/a.c '#include <ti
 layers 'the flight loader is no application' 0 cmd/examples/flight_loader/a.c '#include <time.h>'
 layers 'an application reads the loader' 1 cmd/examples/flight/a.c '#include "cmd/examples/flight_loader/csv.h"'
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/examples/flight_loader/job.h"'
-layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/examples/flight_loader/loads.h"'
+layers 'applications.h wires flights in' 0 cmd/applications.h '#include "cmd/examples/flight_loader/loads.h"'
 layers 'nobody else does' 1 cmd/trouped/config/config.c '#include "cmd/examples/flight_loader/loads.h"'
 layers 'the daemon reads a private header of consumers' 1 cmd/trouped/main.c '#include "cmd/trouped/consumers/consumers_core.h"'
 

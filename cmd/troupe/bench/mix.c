@@ -3,7 +3,7 @@
 
 #include <ctype.h>
 
-#include "cmd/examples/account/account.pb-c.h"
+#include "cmd/applications.h"
 #include "cmd/troupe/bench/number.h"
 
 /* ---- operations ---- */
@@ -95,10 +95,7 @@ void tr_mix_deposits(struct tr_mix *mix, size_t size)
 	size_t length = space - 1 - pr_varint_size(space);
 	memset(ref, 'r', length);
 	ref[length] = '\0';
-	Account__Deposit deposit = ACCOUNT__DEPOSIT__INIT;
-	deposit.amount = 1;
-	deposit.ref = ref;
-	size = account__deposit__pack(&deposit, mix->deposit);
+	size = cmd_applications_pack_deposit(ref, mix->deposit);
 	mix->load.at[mix->load.count++] = (struct tr_operation){.kind = TROUPE_COMMAND,
 		.name = "Deposit",
 		.weight = 1,

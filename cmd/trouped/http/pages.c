@@ -10,7 +10,7 @@
 #include "cmd/trouped/http/route_groups.h"
 #include "runtime/base/hash.h"
 
-#define PAGES "cmd/trouped/http/web/"
+#define OWN_PAGES "cmd/trouped/http/web/" /* all other files belong to the examples */
 
 /* Pages show untrusted data, so the Content-Security-Policy lets them load only this node's
  * files. */
@@ -18,19 +18,19 @@
 	"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " \
 	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-/* The build generates pages.inc, which has a line PAGE(number, "name") for each file. */
-#define PAGE(number, name)                                                                  \
-	__asm__(".section .rodata\n.balign 16\ntd_page_" #number ":\n.incbin \"" PAGES name \
-		"\"\ntd_page_end_" #number ":\n.byte 0\n.previous\n");                      \
+/* The build generates pages.inc, which has a line PAGE(number, "path") for each file. */
+#define PAGE(number, path)                                                            \
+	__asm__(".section .rodata\n.balign 16\ntd_page_" #number ":\n.incbin \"" path \
+		"\"\ntd_page_end_" #number ":\n.byte 0\n.previous\n");                \
 	extern const char td_page_##number[], td_page_end_##number[];
 #include "cmd/trouped/http/pages.inc"
 #undef PAGE
 
 struct page {
-	const char *name, *begin, *end;
+	const char *path, *begin, *end;
 };
 static const struct page pages[] = {
-#define PAGE(number, name) {name, td_page_##number, td_page_end_##number},
+#define PAGE(number, path) {path, td_page_##number, td_page_end_##number},
 #include "cmd/trouped/http/pages.inc"
 #undef PAGE
 	{NULL, NULL, NULL},
@@ -63,25 +63,15 @@ bool td_pages_have_examples(const struct td_http_server *server)
 	return have;
 }
 
-static bool pages_is_of_example(const struct page *page)
-{
-	static const char *const beginnings[] = {
-		"bank.", "calculator.", "example", "gantt.", "notes.", "schedule."};
-	bool is = false;
-	for (size_t i = 0; !is && i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
-		is = strncmp(page->name, beginnings[i], strlen(beginnings[i])) == 0;
-	}
-	return is;
-}
-
 static const struct page *pages_find(const char *path)
 {
 	const char *name = path + 1; /* skips the leading slash */
 	name = name[0] == '\0' ? "index" : name;
 	size_t size = strlen(name);
-	for (const struct page *page = pages; page->name != NULL; page++) {
-		if (strncmp(page->name, name, size) == 0 &&
-			(page->name[size] == '\0' || strcmp(page->name + size, ".html") == 0)) {
+	for (const struct page *page = pages; page->path != NULL; page++) {
+		const char *file = strrchr(page->path, '/') + 1;
+		if (strncmp(file, name, size) == 0 &&
+			(file[size] == '\0' || strcmp(file + size, ".html") == 0)) {
 			return page;
 		}
 	}
@@ -93,8 +83,8 @@ bool td_pages_show(struct td_request *request, const char *path)
 	struct troupe_http *http = &request->http;
 	const struct page *page =
 		(request->server->groups & TD_GROUP_PAGES) != 0 ? pages_find(path) : NULL;
-	if (page == NULL ||
-		(pages_is_of_example(page) && !td_pages_have_examples(request->server))) {
+	if (page == NULL || (!rt_bytes_has_prefix(rt_bytes_str(page->path), OWN_PAGES) &&
+				    !td_pages_have_examples(request->server))) {
 		return false;
 	}
 	char tag[24];
@@ -109,7 +99,7 @@ bool td_pages_show(struct td_request *request, const char *path)
 	if (has != NULL && strstr(has, tag) != NULL) {
 		troupe_http_respond(http, 304, NULL);
 	} else {
-		troupe_http_respond_text(http, 200, pages_type_of(page->name), page->begin, size);
+		troupe_http_respond_text(http, 200, pages_type_of(page->path), page->begin, size);
 	}
 	return true;
 }

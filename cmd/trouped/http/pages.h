@@ -2,7 +2,8 @@
  * pages.h - serves the static files of the web UI, which are compiled into the program from web/.
  *
  * web/x.html is served at /x.html and at /x, and web/index.html at /. To add a file, put it into
- * web/. Responses have an ETag, so that a browser with a current copy gets 304.
+ * web/, or into cmd/examples/web/ if it belongs to an example. Responses have an ETag, so that a
+ * browser with a current copy gets 304.
  */
 #ifndef CMD_TROUPED_HTTP_PAGES_H
 #define CMD_TROUPED_HTTP_PAGES_H

@@ -1,0 +1,56 @@
+/*
+ * daemon.h - the parts of one trouped process, and the order in which they start and stop.
+ *
+ * Threads: the main thread.
+ */
+#ifndef CMD_TROUPED_DAEMON_H
+#define CMD_TROUPED_DAEMON_H
+
+#include "cmd/applications.h"
+#include "cmd/trouped/certs/certs.h"
+#include "cmd/trouped/config/config.h"
+#include "cmd/trouped/config/listen_addresses.h"
+#include "cmd/trouped/config/memory_budget.h"
+#include "cmd/trouped/http/http_server.h"
+#include "cmd/trouped/local_socket.h"
+#include "cmd/trouped/node_status_hooks.h"
+#include "cmd/trouped/rpc/rpc_server.h"
+#include "cmd/trouped/views/projection_runner.h"
+
+#define TD_URLS_BYTES    2048u
+#define TD_CERTS_STEP_MS 20u   /* interval of the checks whether the certificate has arrived */
+#define TD_SEEK_MS       1000u /* interval at which a node looks for its cluster */
+
+struct td_daemon {
+	struct td_config config;
+	struct td_memory_budget budget;
+	struct td_node_hooks hooks;
+	struct ac_registry *registry;
+	struct sh_node *node;       /* NULL without the write role */
+	struct td_views *views;     /* NULL without the view role */
+	struct td_effects *effects; /* NULL without the effects role */
+	struct td_certs *certs;     /* NULL if TLS is off */
+	struct td_traces *traces;   /* NULL if tracing is off */
+	struct td_consumers *consumers;
+	struct td_auth *auth;
+	struct td_alerts *alerts;
+	struct rt_hostnames own_names; /* the host names in the node's addresses */
+	struct td_rpc_server *rpc_server;
+	struct td_local_socket *local;  /* NULL if the node has neither TLS nor tokens */
+	struct td_http_server *gateway; /* NULL if HTTP is off */
+	struct td_loads *loads;         /* NULL if HTTP or the examples are off */
+	char join[TD_URLS_BYTES], feed[TD_URLS_BYTES]; /* comma-separated URLs */
+	char instance[160];
+	const char *projections[CMD_LIST_MAX + 1], *routes[CMD_LIST_MAX + 1];
+};
+
+/* Creates and starts the parts that `config` asks for. Returns RT_E_CLOSED if a shutdown was
+ * requested meanwhile. Call td_daemon_stop after a failure too. */
+RT_NODISCARD rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info);
+/* Stops and frees all parts. The node completes the calls in flight, and their responses are sent
+ * before the servers close. */
+void td_daemon_stop(struct td_daemon *server);
+/* Writes the URL at which other parts of this process call this node. */
+void td_daemon_own_url(const struct td_daemon *server, char out[TD_URLS_BYTES]);
+
+#endif
