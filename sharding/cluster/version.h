@@ -4,7 +4,8 @@
  * The entity "cluster" records the Build of each member, and the cluster's feature level
  * (actors/catalog/features.h). It raises the level only if every member that has not left supports
  * the new one. A node that supports less is then refused in three places: when it joins
- * (cluster.c), when it connects (node/peers.c) and when it opens a store (node/node_features.c).
+ * (cluster.c), when it connects (node/peers_auth.c) and when it opens a store
+ * (services/features.c).
  *
  * Threads: any.
  */

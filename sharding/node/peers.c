@@ -1,7 +1,5 @@
-/* peers.c - connects the transport to the node: keeps the table of known members, authorises their
- * connections, and passes their frames on to the inboxes (inboxes.h). */
-#include "sharding/node/peers.h"
-
+/* peers.c - connects the transport to the node: keeps the table of known members, dials them,
+ * and passes their frames on to the inboxes (inboxes.h). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,54 +14,12 @@
 #include "sharding/cluster/version.h"
 #include "sharding/node/crash_log.h"
 #include "sharding/node/inboxes.h"
-#include "sharding/transport/handshake.h"
+#include "sharding/node/peers_core.h"
 #include "sharding/transport/outgoing.h"
 #include "sharding/transport/relay.h"
 #include "sharding/transport/transport.h"
 
-#define REFUSED_FOR_MS 10000u /* report it when all peers have refused this node this long */
-#define CLONE_FOR_MS   1000u  /* report a clone when this node's id stays in use this long */
-#define TEXT_MAX       256u
-#define LEFT_WORDS     "has left the cluster"
-
-/* A known member. A node's own claim of its address is newer than the cluster table, which only
- * changes after the nodes have found each other. So the table's address is used only when it
- * differs from that of the previous table. */
-struct known {
-	uint64_t node;
-	char key[SH_ID_CHARS + 1];
-	char identity[RT_IDENTITY_CHARS + 1]; /* TLS identity; empty if none is recorded */
-	char url[TEXT_MAX];                   /* the URL that this node dials */
-	char told[TEXT_MAX];                  /* the URL in the newest cluster table */
-	char version[SH_BUILD_TEXT_MAX + 1];  /* from the newest table; may be empty */
-	uint32_t feature_level;               /* from the last handshake, if `greeted` */
-	bool greeted, hung_up, left, up;
-	struct sh_health health; /* health.text is owned by this struct */
-};
-
-struct sh_peers {
-	struct sh_peers_options options;
-	struct sh_inboxes *inboxes;
-	struct sh_transport *transport;
-	uv_poll_t intake; /* used if there is only one shard thread; closed with its loop */
-	bool lent;
-	struct sh_relay *relay;
-	uint64_t instance;
-	char url[TEXT_MAX];
-	_Atomic bool closed, is_muted;
-
-	uv_mutex_t lock;
-	struct known *known;
-	uint32_t known_count, known_cap;
-	uint32_t up_count;         /* number of connected nodes */
-	uint64_t refused_since_ms; /* when refusals began; 0 if none, or a peer has connected */
-	uint64_t clone_since_ms;   /* when a peer first said that this node is already running */
-	bool refused_said, was_connected;
-	uint32_t feature_level; /* the cluster's feature level; it never decreases */
-	char needed_version[SH_BUILD_TEXT_MAX + 1];
-};
-
-static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
+struct sh_known_peer *sh_peers_find(const struct sh_peers *peers, uint64_t node)
 {
 	for (uint32_t i = 0; i < peers->known_count; i++) {
 		if (peers->known[i].node == node) {
@@ -134,7 +90,7 @@ static void on_receive(void *arg, struct sh_frame *frame)
 			rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
 		uv_mutex_lock(&peers->lock);
-		struct known *known = peers_find(peers, frame->from);
+		struct sh_known_peer *known = sh_peers_find(peers, frame->from);
 		if (known != NULL) {
 			sh_health_keep(&known->health, frame->bytes);
 		}
@@ -156,7 +112,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	rt_log(RT_LOG_INFO, "peers", "node %llu %s", (unsigned long long)node,
 		up ? "is connected" : "cannot be reached");
 	uv_mutex_lock(&peers->lock);
-	struct known *known = peers_find(peers, node);
+	struct sh_known_peer *known = sh_peers_find(peers, node);
 	if (known != NULL) {
 		known->up = up;
 	}
@@ -177,7 +133,7 @@ static void on_reachable(void *arg, uint64_t node, bool up)
 	sh_inboxes_put_link(peers->inboxes, node, up);
 }
 
-/* ---- authenticating and dialling peers ---- */
+/* ---- dialling peers ---- */
 
 /* Dials the node at the URL, or disconnects it if the URL is empty. */
 static void peers_connect(struct sh_peers *peers, uint64_t node, const char *url)
@@ -195,7 +151,7 @@ struct dial {
 	struct rt_post post; /* must be the first member */
 	struct sh_peers *peers;
 	uint64_t node;
-	char url[TEXT_MAX];
+	char url[SH_PEERS_TEXT_MAX];
 };
 
 static void peers_dial(struct rt_thread *thread, struct rt_post *post)
@@ -204,7 +160,7 @@ static void peers_dial(struct rt_thread *thread, struct rt_post *post)
 	(void)thread;
 	/* Dialling a node that has left would undo its disconnection. */
 	uv_mutex_lock(&dial->peers->lock);
-	bool left = peers_find(dial->peers, dial->node)->left;
+	bool left = sh_peers_find(dial->peers, dial->node)->left;
 	uv_mutex_unlock(&dial->peers->lock);
 	if (!left && !atomic_load_explicit(&dial->peers->closed, memory_order_acquire)) {
 		peers_connect(dial->peers, dial->node, dial->url);
@@ -212,7 +168,7 @@ static void peers_dial(struct rt_thread *thread, struct rt_post *post)
 	free(dial);
 }
 
-static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
+void sh_peers_dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 {
 	struct dial *later = RT_MUST(malloc(sizeof(*later)));
 	*later = (struct dial){.post.run = peers_dial, .peers = peers, .node = node};
@@ -220,136 +176,14 @@ static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	rt_thread_post(rt_system_thread(peers->options.system, 0), &later->post);
 }
 
-/* Returns true if the TLS identity that a peer proved matches the member's. A lenient node accepts
- * a peer without an identity, but never a peer with a different identity. */
-static bool peers_is_it(
-	const struct sh_peers *peers, const struct known *known, const char *identity)
-{
-	const struct sh_security *security = &peers->options.security;
-	bool strict = security->tls != NULL && !security->lenient;
-	return identity[0] == '\0' || known->identity[0] == '\0'
-		       ? !strict
-		       : strcmp(known->identity, identity) == 0;
-}
-
-static bool on_believed(void *arg, uint64_t node, const char *identity)
-{
-	struct sh_peers *peers = arg;
-	uv_mutex_lock(&peers->lock);
-	const struct known *known = peers_find(peers, node);
-	bool believed = known != NULL && peers_is_it(peers, known, identity);
-	uv_mutex_unlock(&peers->lock);
-	return believed;
-}
-
-static bool peers_admit_level(const struct sh_peers *peers, struct known *known, uint32_t level)
-{
-	known->greeted = true;
-	known->feature_level = level;
-	return level >= peers->feature_level;
-}
-
 /* Returns the member's version. The handshake takes precedence over the cluster table, because an
  * old coordinator records no versions there, or stale ones. */
-static const char *peers_version_of(const struct known *known)
+static const char *peers_version_of(const struct sh_known_peer *known)
 {
 	if (known->greeted && known->feature_level == 0) {
 		return sh_build_version(NULL);
 	}
 	return known->version;
-}
-
-static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t capacity)
-{
-	struct sh_peers *peers = arg;
-	bool good = false;
-	bool moved = false;
-	uv_mutex_lock(&peers->lock);
-	struct known *known = peers_find(peers, who->node);
-	if (known == NULL) {
-		snprintf(why, capacity, "node %llu is not known as a member here (yet)",
-			(unsigned long long)who->node);
-		/* This node may run on an old copy of its directory, made before the caller joined.
-		 * Check for that, although no identity is recorded for the caller. */
-		if (peers_is_it(peers, &(struct known){0}, who->identity)) {
-			(void)sh_copies_check(peers->options.copies, who, peers->url);
-		}
-	} else if (known->left) {
-		snprintf(why, capacity, "node %llu " LEFT_WORDS, (unsigned long long)who->node);
-	} else if (strcmp(known->key, who->key) != 0) {
-		snprintf(why, capacity,
-			"node %llu does not have the data directory of the member with that id: "
-			"its key differs",
-			(unsigned long long)who->node);
-	} else if (!peers_is_it(peers, known, who->identity)) {
-		snprintf(why, capacity, "node %llu %s", (unsigned long long)who->node,
-			known->identity[0] != '\0'
-				? "has another identity (TLS key) than the member with that id"
-				: "has no identity in the cluster's table; identities are recorded "
-				  "while nodes run with TLS and --insecure-listen-anywhere");
-	} else if (!peers_admit_level(peers, known, who->feature_level)) {
-		char text[SH_MISMATCH_BYTES];
-		const char *last = ac_features_first_version(who->feature_level);
-		sh_version_explain(
-			peers->needed_version, last != NULL ? last : sh_build_version(NULL), text);
-		snprintf(why, capacity, "%s", text);
-	} else if (!sh_copies_check(peers->options.copies, who, peers->url)) {
-		snprintf(
-			why, capacity, SH_REFUSAL_NEW " as new as the peer has seen: it is a copy");
-	} else {
-		good = true;
-		/* A connected node's address is not changed, since the claim may come from a
-		 * clone. */
-		moved = !known->up && who->peer != NULL && who->peer[0] != '\0' &&
-			(known->hung_up || strcmp(known->url, who->peer) != 0);
-		if (moved) {
-			known->hung_up = false;
-			snprintf(known->url, sizeof(known->url), "%s", who->peer);
-		}
-	}
-	uv_mutex_unlock(&peers->lock);
-	if (moved) {
-		dial_later(peers, who->node, who->peer);
-	}
-	return good;
-}
-
-static void peers_on_refused(void *arg, uint64_t node, const char *why)
-{
-	struct sh_peers *peers = arg;
-	if (rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_OTHER) ||
-		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NODE) ||
-		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NEW)) {
-		return; /* Another node has that address now; the member may return. */
-	}
-	uint64_t now_ms = rt_clock_now_ms();
-	uv_mutex_lock(&peers->lock);
-	if (peers->refused_since_ms == 0) {
-		peers->refused_since_ms = now_ms;
-	}
-	bool say = peers->up_count == 0 && !peers->refused_said &&
-		   now_ms - peers->refused_since_ms >= REFUSED_FOR_MS;
-	/* A single "already running" refusal may be caused by the last frames of this node's
-	 * previous process, so only repeated refusals indicate a clone. */
-	const bool is_twin = strstr(why, SH_REFUSAL_RUNNING) != NULL && !peers->was_connected;
-	if (is_twin && peers->clone_since_ms == 0) {
-		peers->clone_since_ms = now_ms;
-	}
-	const bool is_clone = is_twin && now_ms - peers->clone_since_ms >= CLONE_FOR_MS;
-	peers->refused_said = peers->refused_said || say;
-	uv_mutex_unlock(&peers->lock);
-	(void)node;
-	/* The table that removes this node may never arrive, so a peer's refusal counts too. */
-	if (strstr(why, LEFT_WORDS) != NULL) {
-		peers->options.left(peers->options.arg);
-	} else if (is_clone) {
-		char text[SH_REFUSAL_MAX + TEXT_MAX];
-		snprintf(text, sizeof(text), "it is a clone. " SH_CLONE_REMEDY ". A peer says: %s",
-			why);
-		peers->options.refused(peers->options.arg, text);
-	} else if (say) {
-		peers->options.refused(peers->options.arg, why);
-	}
 }
 
 static void on_foreign(void *arg, const struct sh_identity *who, uint64_t target)
@@ -384,25 +218,13 @@ static void on_tick(void *arg)
 	sh_relay_tick(peers->relay, members, count);
 }
 
-/* Returns true if relayed frames from `node` are accepted. The relaying member has already done the
- * handshake with that node. */
-static bool on_relayed(void *arg, uint64_t node, uint64_t instance)
-{
-	struct sh_peers *peers = arg;
-	uv_mutex_lock(&peers->lock);
-	const struct known *known = peers_find(peers, node);
-	bool good = known != NULL && !known->hung_up && peers_is_it(peers, known, known->identity);
-	uv_mutex_unlock(&peers->lock);
-	return good && !sh_transport_rejects(peers->transport, node, instance);
-}
-
 static const struct sh_transport_port port = {
 	.tick = on_tick,
 	.receive = on_receive,
 	.changed = on_changed,
-	.known = on_known,
-	.refused = peers_on_refused,
-	.believed = on_believed,
+	.known = sh_peers_on_known,
+	.refused = sh_peers_on_refused,
+	.believed = sh_peers_on_believed,
 	.foreign = on_foreign,
 	.recall = on_recall,
 };
@@ -410,13 +232,13 @@ static const struct sh_transport_port port = {
 /* Records the member. Returns true if it must be dialled at `url`, or disconnected if `url` is
  * empty. */
 static bool peers_take_node(
-	struct sh_peers *peers, const Troupe__Cluster__Member *member, char url[TEXT_MAX])
+	struct sh_peers *peers, const Troupe__Cluster__Member *member, char url[SH_PEERS_TEXT_MAX])
 {
-	struct known *known = peers_find(peers, member->node);
+	struct sh_known_peer *known = sh_peers_find(peers, member->node);
 	if (known == NULL) {
 		RT_ARRAY_GROW(peers->known, peers->known_cap, peers->known_count + 1);
 		known = &peers->known[peers->known_count++];
-		*known = (struct known){.node = member->node, .health.node = member->node};
+		*known = (struct sh_known_peer){.node = member->node, .health.node = member->node};
 	}
 	snprintf(known->key, sizeof(known->key), "%s", member->key);
 	snprintf(known->health.name, sizeof(known->health.name), "%s", member->name);
@@ -437,7 +259,7 @@ static bool peers_take_node(
 	 * version. */
 	bool hang_up = known->left || (known->up && known->feature_level < peers->feature_level);
 	known->hung_up = hang_up;
-	snprintf(url, TEXT_MAX, "%s", hang_up ? "" : known->url);
+	snprintf(url, SH_PEERS_TEXT_MAX, "%s", hang_up ? "" : known->url);
 	return member->node != peers->options.self.node && (hang_up || url[0] != '\0');
 }
 
@@ -452,7 +274,7 @@ void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState 
 	}
 	uv_mutex_unlock(&peers->lock);
 	for (size_t i = 0; i < state->n_members; i++) {
-		char url[TEXT_MAX];
+		char url[SH_PEERS_TEXT_MAX];
 		uv_mutex_lock(&peers->lock);
 		bool connect = peers_take_node(peers, members[i], url);
 		uv_mutex_unlock(&peers->lock);
@@ -489,7 +311,7 @@ void sh_peers_add_damaged_frames(const struct sh_peers *peers, struct pr_buffer 
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url)
 {
 	uv_mutex_lock(&peers->lock);
-	struct known *known = peers_find(peers, node);
+	struct sh_known_peer *known = sh_peers_find(peers, node);
 	bool moved = node != peers->options.self.node && known != NULL && !known->left &&
 		     !known->up && strlen(url) < sizeof(known->url) && strcmp(known->url, url) != 0;
 	if (moved) {
@@ -499,7 +321,7 @@ void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url)
 	if (moved) {
 		rt_log(RT_LOG_INFO, "peers", "node %llu is at %s now", (unsigned long long)node,
 			url);
-		dial_later(peers, node, url);
+		sh_peers_dial_later(peers, node, url);
 	}
 }
 
@@ -510,7 +332,7 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text)
 	if (peers != NULL) {
 		uv_mutex_lock(&peers->lock);
 		for (uint32_t i = 0; i < peers->known_count; i++) {
-			const struct known *known = &peers->known[i];
+			const struct sh_known_peer *known = &peers->known[i];
 			const char *version = peers_version_of(known);
 			if (!known->left && known->node != peers->options.self.node &&
 				version[0] != '\0' && strcmp(version, rt_version()) != 0) {
@@ -572,7 +394,7 @@ uint32_t sh_peers_living(struct sh_peers *peers, uint64_t *out, uint32_t capacit
 	uint32_t count = 0;
 	uv_mutex_lock(&peers->lock);
 	for (uint32_t i = 0; i < peers->known_count && count < capacity; i++) {
-		const struct known *known = &peers->known[i];
+		const struct sh_known_peer *known = &peers->known[i];
 		if (!known->left && !known->health.dead &&
 			known->node != peers->options.self.node) {
 			out[count++] = known->node;
@@ -588,7 +410,7 @@ uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t
 	uint32_t count = 0;
 	uv_mutex_lock(&peers->lock);
 	for (uint32_t i = 0; i < peers->known_count && count < capacity; i++) {
-		struct known *known = &peers->known[i];
+		struct sh_known_peer *known = &peers->known[i];
 		if (!known->left) {
 			out[count] = known->health;
 			out[count].via = wire->via(wire->arg, known->node);
@@ -634,7 +456,7 @@ rt_err sh_peers_open(
 			.send_compressed = wire_send_compressed,
 			.up = wire_up,
 			.arg = peers},
-		.admits = on_relayed,
+		.admits = sh_peers_on_relayed,
 		.changed = on_reachable,
 		.arg = peers});
 	struct sh_transport_options transport = {.listen = options->listen,

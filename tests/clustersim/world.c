@@ -201,7 +201,7 @@ static bool is_refused_by_a_member(const struct cs *cs, uint32_t id)
 }
 
 /* In the product, every member hangs up on a node that has left, and that node stops when it is
- * refused (sharding/node/peers.c). Here it runs on, as one more source of stale messages. But a
+ * refused (sharding/node/peers_auth.c). Here it runs on, as one more source of stale messages. But a
  * member that has restarted or joined since refuses it, so it may never hear from a leader that its
  * replica was removed, while the other members still read feeds from it. Such a node is stopped. */
 static void stop_refused_nodes(struct cs *cs)

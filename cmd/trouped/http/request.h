@@ -145,6 +145,12 @@ struct td_request {
 void td_request_begin(struct td_http_conn *conn, const char *data, size_t size);
 /* Consumes bytes of the request's body, and returns how many were used. */
 size_t td_request_feed_body(struct td_request *request, const char *data, size_t size);
+/* Returns a blank request for the connection. */
+struct td_request *td_request_new(struct td_http_conn *conn);
+/* Authenticates a routed request and checks its token's limits, then reads its body. */
+void td_request_admit(struct td_request *request);
+/* Runs the handler, once the whole body has arrived. */
+void td_request_serve(struct td_request *request);
 /* Finishes the request, and returns its struct for reuse. */
 void td_request_end(struct td_request *request);
 /* Counts the request against the limit on streams from now on. Returns false, and sets a response,

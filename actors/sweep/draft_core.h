@@ -1,0 +1,81 @@
+/* draft_core.h - private declarations of the files that implement draft.h. */
+#ifndef ACTORS_SWEEP_DRAFT_CORE_H
+#define ACTORS_SWEEP_DRAFT_CORE_H
+
+#include "actors/sweep/draft.h"
+#include "actors/sweep/splices.h"
+#include "proto/metadata.h"
+
+struct draft_text {
+	struct rt_bytes key; /* a hash of the text */
+	uint64_t numbers[2]; /* the two numbers in its stand-in, "erased-N-M" */
+};
+
+struct draft_name {
+	struct rt_bytes key;
+	const struct ac_subject *subject; /* NULL for the name of a field */
+	bool is_shown;
+};
+
+struct ac_draft {
+	struct ac_plan *plan;
+	const struct ac_type *type;
+	struct ac_personal personal;
+	struct rt_bytes pid;
+	/* hashes of the entity's id and, for a copy, of the original's */
+	uint64_t id_hash, original_hash;
+	uint64_t number, seq;
+	uint64_t first_offset;       /* offset of the entity's first record with events */
+	bool has_expired;            /* the events before that record were removed */
+	struct pr_metadata metadata; /* metadata of the current record */
+	/* For each personal field: the first and the last owner that the entity's events name. */
+	struct draft_owner {
+		const struct ac_subject *first, *last;
+		bool known, missed; /* `missed`: a value came before any owner was named */
+	} * owners;
+	struct ps_pid_table texts, names;
+	struct ac_splices splices;
+	struct pr_buffer old, insert;
+	struct draft_record {
+		struct rt_bytes packed;
+		struct pr_buffer seqs; /* sequence numbers of the changed events, as ",1,2" */
+		uint32_t events;
+	} * records;
+	size_t first, count, cap, bytes; /* the patch omits the records before `first` */
+	bool redacted;
+};
+
+/* A visit to the values of one personal or redacted field in one event. */
+struct draft_visit {
+	struct ac_draft *draft;
+	const struct ps_event *event;
+	const char *field, *json; /* `json` is empty if a text gets a numbered stand-in */
+	const Troupe__Work__Personal *mark;
+	size_t mark_index;
+	bool found;
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+void ac_draft_forget_records(struct ac_draft *draft);
+
+/* ---- draft_values.c ---- */
+/* Replaces the event's personal values that belong to a subject. Returns RT_E_AGAIN if the draft
+ * must start over from the entity's first record. */
+rt_err ac_draft_erase(struct draft_visit visit, struct ac_fields message);
+void ac_draft_erase_metadata(struct ac_draft *draft, const struct ps_record *record);
+/* Replaces the fields that the redaction names. */
+rt_err ac_draft_redact(struct draft_visit visit, struct ac_fields message);
+/* Collects the metadata keys that stay. The operator is told, because they might be personal. */
+void ac_draft_note_kept_keys(struct ac_draft *draft);
+/* Loads the owners that the entity's removed events had named. They are stored in its first
+ * remaining record or, for a tombstone, in the log of removals. */
+void ac_draft_take_owners(struct ac_draft *draft, const struct ps_record *first);
+/* Projections may still hold values of expired events. So they get a notice of the erasure although
+ * no record changes, unless they have had one since the events expired. */
+void ac_draft_note_expired(struct ac_draft *draft);
+/* Learns the owners and stand-ins of an event that an earlier patch has changed. */
+void ac_draft_learn_event(struct ac_draft *draft, const struct ps_event *event,
+	struct ac_fields before, struct ac_fields after);
+
+#endif

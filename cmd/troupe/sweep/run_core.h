@@ -1,0 +1,61 @@
+/* run_core.h - the state of one sweep, which run.c and completion.c share. */
+#ifndef CMD_TROUPE_SWEEP_RUN_CORE_H
+#define CMD_TROUPE_SWEEP_RUN_CORE_H
+
+#include "cmd/troupe/sweep/sweep.h"
+
+/* The places that may still hold the old values after an erasure (Outcome.left). */
+enum left {
+	LEFT_ENTITIES,
+	LEFT_TIMERS,
+	LEFT_RUNS,
+	LEFT_PROJECTIONS,
+	LEFT_CONSUMERS,
+	LEFT_NODES,
+	LEFT_COPIES,
+	LEFT_KINDS
+};
+
+struct sweeping {
+	bool left[LEFT_KINDS];
+	uint64_t unnamed;          /* number of subjects that no event names */
+	struct pr_buffer entities; /* for --find: lines, or the items of a JSON array */
+	uint64_t listed;
+	bool has_named_keys;
+	const struct tr_options *options;
+	struct troupe_client *client;
+	struct tr_subjects *copies; /* the ids of copies of the subjects' entities */
+	Troupe__Sweeps__Counts counts;
+	uint64_t sweeps[TR_SHARDS_MAX]; /* the number of each shard's sweep */
+	bool open[TR_SHARDS_MAX];       /* true until the shard's result has arrived */
+	uint32_t shard_count, open_count;
+	uint32_t again[TR_SHARDS_MAX], again_count; /* shards that need another Start */
+	uint64_t heard_ms;                          /* when all leaders last responded */
+	bool partial;
+	struct tr_patched patched;
+	uint8_t named[AC_SUBJECTS_MAX / 8];
+	Troupe__Sweeps__Changed *changed[TR_SHARDS_MAX]; /* malloc'd */
+	size_t changed_count;
+	/* True during the second sweep of an erasure or redaction, which cleans up the stored
+	 * operations of runs. */
+	bool is_for_journals;
+	enum tr_exit code; /* the combined result of the finished shards */
+};
+
+/* Notes a place that may still hold the old values, which makes the command fail. */
+static inline void sweeping_fall_short(struct sweeping *sweeping, enum left left)
+{
+	sweeping->left[left] = true;
+	sweeping->code = sweeping->code == TR_DONE ? TR_REFUSED : sweeping->code;
+}
+
+/* Waits until the coordinator has erased the data that deleted entities own in other entities, such
+ * as their unique values. */
+void tr_sweeping_await_owners(struct sweeping *sweeping);
+/* Prints the result of --find. Timers and runs have already been listed on standard error. */
+enum tr_exit tr_sweeping_print_findings(
+	struct sweeping *sweeping, const Troupe__Sweeps__Start *start);
+/* Waits for the replicas and consumers, stores the receipt, and says whether all is complete. */
+enum tr_exit tr_sweeping_await(struct sweeping *sweeping, const Troupe__Sweeps__Start *start);
+
+#endif
