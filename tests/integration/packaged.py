@@ -89,6 +89,7 @@ class Files(unittest.TestCase):
     def test_the_build_of_the_image_gets_every_folder_that_make_reads(self) -> None:
         modules, = found(r"^MODULES := (.*)", "Makefile")
         needed = {*modules.split(), *found(r" (\w+)/module\.mk", "Makefile")}
+        needed |= set(" ".join(found(r"sources_in,([^)]*)", "cmd/module.mk")).split())
         self.assertLessEqual(needed, set(found(r"^!(.*)", "packaging/container/Containerfile.dockerignore")))
 
     def test_the_man_page_of_the_library_names_every_header(self) -> None:
