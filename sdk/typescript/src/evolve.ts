@@ -1,7 +1,7 @@
 // Runs the evolve function for one event. The function changes the state in place or returns a whole new state. Any
 // other return value is either the incidental result of an assignment or a call, or a mistake.
 import type { Context } from "./aggregate.js";
-import { type EvolveHabits, evolveHabits } from "./habits.js";
+import { type EvolveAnalysis, analyzeEvolve } from "./handler-analysis.js";
 import { type Form, UNION_TAG, show } from "./schema.js";
 import { changeIn, copyAny, unshare } from "./state-copy.js";
 
@@ -44,7 +44,7 @@ function layoutsOf(form: Form): (state: Struct) => StateLayout {
 export class Evolver {
   /** The objects outside of the state that the function may put into it. */
   shared: ReadonlySet<unknown> | undefined;
-  readonly #habits: EvolveHabits;
+  readonly #analysis: EvolveAnalysis;
   readonly #layoutOf: (state: Struct) => StateLayout;
   /** The text has nothing that could be a slip. */
   readonly #plain: boolean;
@@ -58,7 +58,7 @@ export class Evolver {
     form: Form,
     private readonly slip: (message: string) => void,
   ) {
-    const { writes, rebinds, discards, passesOn, returnsLiteral } = (this.#habits = evolveHabits(handler));
+    const { writes, rebinds, discards, passesOn, returnsLiteral } = (this.#analysis = analyzeEvolve(handler));
     this.#mayDoBoth = passesOn || (writes && returnsLiteral);
     this.#layoutOf = layoutsOf(form);
     this.#plain = writes && rebinds === undefined && !discards;
@@ -102,7 +102,7 @@ export class Evolver {
   /** Throws if the object is neither a state nor, as far as can be told, returned in passing. */
   #isState(result: Struct, state: unknown): boolean {
     synchronous(result, this.name);
-    const { writesState, assignsInPassing, returnsLiteral } = this.#habits;
+    const { writesState, assignsInPassing, returnsLiteral } = this.#analysis;
     if (assignsInPassing || has(state, result)) return false;
     // `state.lines.pop()` gives a line, which could pass for a state whose fields are all optional.
     const isPassing = writesState && !returnsLiteral;
@@ -121,7 +121,7 @@ export class Evolver {
   }
 
   #check(result: unknown, state: unknown, before: unknown): void {
-    const { writes, passesOn, rebinds, discards, onlyComputes } = this.#habits;
+    const { writes, passesOn, rebinds, discards, onlyComputes } = this.#analysis;
     if (before === undefined && !onlyComputes) return;
     // A helper that sets a field to the value it has already returns that value, or whether it did anything.
     const isEcho = passesOn && (typeof result === "boolean" || typeof result === "object" || has(state, result));

@@ -4,7 +4,7 @@ import { DIGESTED } from "./brand.js";
 import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { Evolver, type Handler, synchronous } from "./evolve.js";
-import { dropsRefusal, omissionOf } from "./habits.js";
+import { dropsRefusal, omissionOf } from "./handler-analysis.js";
 import { type Logger, about, textOf } from "./log.js";
 import { requestOf, resultOf, stateOf } from "./message.js";
 import { type Metadata, parseMetadata } from "./metadata.js";

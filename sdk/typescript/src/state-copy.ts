@@ -2,7 +2,7 @@
 //
 // A small state is copied whole. In a large state, long lists and records become proxies that copy items as they are
 // read, so the cost of a command depends on what it reads and not on the size of the state.
-import { onlyReads } from "./habits.js";
+import { onlyReads } from "./handler-analysis.js";
 import { type Form, UNION_TAG } from "./schema.js";
 
 type Struct = Record<string | symbol, unknown>;

@@ -5,7 +5,7 @@ import { ASSIGNMENT, closing, tokensOf } from "./source.js";
 const MUTATORS = /^(?:push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|assign|add|delete|clear|set\w*)$/;
 const PURE_METHODS = /^(?:filter|concat|map|slice|toSorted|toSpliced|toReversed|with|trim|replace)$/;
 
-export interface EvolveHabits {
+export interface EvolveAnalysis {
   /** It assigns to a member of something, or calls a method such as `push`. */
   writes: boolean;
   /** It does so with the state itself, as in `state.lines.pop()`. */
@@ -55,7 +55,7 @@ function isDiscarded(body: string[], at: number): boolean {
   return PURE_METHODS.test(body[at]) && /^[;}]$/.test(body[closing(body, at + 1) + 1]);
 }
 
-export function evolveHabits(handler: object): EvolveHabits {
+export function analyzeEvolve(handler: object): EvolveAnalysis {
   const { parameters, body } = split(handler);
   const [first = []] = parameters;
   const names = first.filter((token, at) => /^[\w$]/.test(token) && first[at + 1] !== ":");
