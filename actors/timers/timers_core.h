@@ -8,6 +8,7 @@
  *   schedule.c        turns due schedules into commands
  *   leases.c          leases effects to sending nodes, and records their reports
  *   admin_request.c   validates operators' requests
+ *   selection.c       filters the timers that a request concerns
  *   listing.c, edits.c, schedule_edits.c   carry out these requests
  */
 #ifndef ACTORS_TIMERS_TIMERS_CORE_H

@@ -64,18 +64,18 @@ bool ps_checkpoint_is_behind(const struct ps_store *store)
 }
 
 /* Tells the writer whether checkpoints are paused, and waits until the next step is due. */
-static void checkpointer_rest(struct ps_checkpointer *checkpointer, bool indexer_disk_full)
+static void checkpointer_rest(struct ps_checkpointer *checkpointer, bool is_paused)
 {
 	struct ps_store *store = checkpointer->store;
 	struct ps_checkpoint_state *checkpoint = &store->checkpoint;
 	uv_mutex_lock(&store->lock);
-	atomic_store(&checkpoint->waits, indexer_disk_full);
+	atomic_store(&checkpoint->waits, is_paused);
 	uv_cond_broadcast(&store->space);
 	for (uint64_t until = rt_clock_now_ms() + RETRY_MS;
-		indexer_disk_full && !checkpointer->stopping && rt_clock_now_ms() < until;) {
+		is_paused && !checkpointer->stopping && rt_clock_now_ms() < until;) {
 		uv_cond_timedwait(&checkpoint->wake, &store->lock, RETRY_MS * RT_NS_PER_MS);
 	}
-	while (!indexer_disk_full && !checkpointer->stopping && !checkpoint->asked &&
+	while (!is_paused && !checkpointer->stopping && !checkpoint->asked &&
 		checkpoint->requests == 0 &&
 		(checkpoint->fresh < checkpoint->bytes || store->failed)) {
 		uv_cond_wait(&checkpoint->wake, &store->lock);
@@ -98,16 +98,16 @@ static void checkpointer_run(void *arg)
 		if (store->checkpoint.saved != saved && checkpoints++ % MERGE_EVERY == 0) {
 			ps_merger_wake(checkpointer->merger);
 		}
-		bool indexer_disk_full = (err == RT_E_NOSPACE || err == RT_E_CORRUPT) &&
-					 ps_db_writable(store, NULL) == RT_OK;
-		if (indexer_disk_full && !store->checkpoint.waits) {
+		bool is_paused = (err == RT_E_NOSPACE || err == RT_E_CORRUPT) &&
+				 ps_db_writable(store, NULL) == RT_OK;
+		if (is_paused && !store->checkpoint.waits) {
 			rt_log(RT_LOG_WARN, "store",
 				"checkpoints of the journal are paused until %s: %s",
 				err == RT_E_NOSPACE ? "there is free disk space"
 						    : "a file is repaired",
 				info.text);
 		}
-		checkpointer_rest(checkpointer, indexer_disk_full);
+		checkpointer_rest(checkpointer, is_paused);
 	}
 }
 

@@ -1,9 +1,9 @@
 /*
  * find_core.h - private declarations shared by the files of the entity search (find.h).
  *
- *   find.c       parses the call and its scopes, and runs the reader job
- *   find_ids.c   lists entities by id
- *   find_text.c  searches the text of events
+ *   find.c          parses the call and its scopes, and runs the reader job
+ *   find_ids.c      lists entities by id
+ *   find_text.c     searches the text of events
  *   find_deleted.c  recognizes deleted entities
  */
 #ifndef SHARDING_FIND_FIND_CORE_H

@@ -1,22 +1,5 @@
-/*
- * node_core.h - private declarations shared by the files of the node (node.h).
- *
- *   node.c               opens and closes the node; callbacks of the regions
- *   node_calls.c         validates, admits and dispatches submitted calls
- *   node_admission.c     calls that arrive while the node is not serving; presence; readiness
- *   node_invitation.c    admits new nodes that have an invitation
- *   node_identity.c      registers the node's identity and CA with the cluster
- *   node_membership.c    opens the store as a cluster member, and finds the other nodes
- *   node_status.c        the node's status as JSON
- *   bootstrap.c          joins or founds a cluster when there is no data (bootstrap.h)
- *   services/catalog.c   records the workers' types in the cluster's catalog
- *   services/releases.c  calls about the catalog's types and releases
- *   services/features.c  the feature gate
- *   services/work.c      calls from workers, the programs that run aggregates
- *   services/hash.c      hashes the replicas' logs, to compare copies
- *   services/sweeps.c    calls about sweeps and retention rules (sweep_job.h)
- *   services/usage.c     reports the node's disk usage
- */
+/* node_core.h - struct sh_node, and the private declarations that sharding/node/, services/ and
+ * repair/ share. Those three directories are the parts of one node (node.h). */
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
 

@@ -21,6 +21,8 @@
 
 #include "sharding/raft/raft.h"
 
+struct ps_store;
+
 enum sh_mark_state {
 	SH_MARK_NORMAL,
 	SH_MARK_INSTALLING, /* a snapshot install is in progress, so the log is invalid */
@@ -64,7 +66,6 @@ RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
  * vote until it has caught up (raft.h). `row` is empty if the replica has no marker. */
 RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
 /* Durably gives all replicas of the store amnesia. The store's writer must not be running yet. */
-struct ps_store;
 RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
 /* Returns the term at an index, or at the nearest index that the marker describes. */
 uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);

@@ -47,6 +47,7 @@ static void close_files(struct td_job *job)
 static void free_job(struct td_job *job)
 {
 	close_files(job);
+	explicit_bzero(job->token, sizeof(job->token));
 	free(job);
 }
 

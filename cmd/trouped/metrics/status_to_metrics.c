@@ -184,7 +184,7 @@ static const struct family families[] = {
 	{FAMILY("outlet_lag_seconds", outlets, lagMs,
 		"Age of the oldest event that the outlet has not published.")},
 	{FAMILY("outlet_events_total", outlets, done,
-		"Events that the outlet has handled since the coordinator last moved.")},
+		"Events that the outlet has handled since its home shard last changed leader.")},
 
 	{FAMILY("process_manager_running", all_processes, state,
 		 "1 if the process manager is processing events."),

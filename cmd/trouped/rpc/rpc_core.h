@@ -4,6 +4,7 @@
  *   rpc_server.c       opens, stops and closes the server
  *   connection.c       TCP and IPC connections; frames.c is their framing
  *   websocket.c        ws:// connections, through nng
+ *   url.c              validates the URLs to listen on
  *   origins.c          the allowed host names and web origins
  *   admission.c        the limits of the node, of a connection and of a token
  *   dispatch.c         turns a message into calls, and their responses into a message
