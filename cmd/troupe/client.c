@@ -7,6 +7,7 @@
 
 #include "cmd/suggest.h"
 #include "cmd/troupe/access/endpoint.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -249,6 +250,28 @@ enum tr_exit tr_check_after(const struct tr_options *options, const struct troup
 	return TR_FAIL(TR_USAGE,
 		"--after names the wrong shard: %s is in shard %u, not in %" PRId64 "",
 		options->words[0], answer->shard, options->after.shard);
+}
+
+bool tr_is_for_people(const struct tr_options *options)
+{
+	return !options->json && tr_terminal_columns() > 0;
+}
+
+void tr_add_json_value(struct pr_buffer *out, const json_t *value)
+{
+	const size_t count = json_is_array(value) ? json_array_size(value) : 1;
+	for (size_t i = 0; value != NULL && i < count; i++) {
+		const json_t *item = json_is_array(value) ? json_array_get(value, i) : value;
+		char *json = json_is_string(item)
+				     ? NULL
+				     : RT_MUST(json_dumps(item, JSON_COMPACT | JSON_ENCODE_ANY |
+									JSON_REAL_PRECISION(15)));
+		pr_buffer_str(out, i > 0 ? ", " : "");
+		tr_escape_add(out, json != NULL ? rt_bytes_str(json)
+						: rt_bytes_of(json_string_value(item),
+							  json_string_length(item)));
+		free(json);
+	}
 }
 
 bool tr_print_text(struct pr_buffer *text)

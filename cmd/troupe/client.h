@@ -82,6 +82,11 @@ typedef void tr_event_fn(
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
 	uint64_t from_seq, tr_event_fn *add);
 
+/* Returns true if standard output is a terminal, and --json was not given. */
+bool tr_is_for_people(const struct tr_options *options);
+/* Appends a JSON value for people, escaped: a string without quotes, a list of strings with commas
+ * between them, and anything else as JSON. */
+void tr_add_json_value(struct pr_buffer *out, const json_t *value);
 /* Prints the text on standard output and frees it. Returns false if the write fails, for example
  * because the pipe is closed. */
 bool tr_print_text(struct pr_buffer *text);

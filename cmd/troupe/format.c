@@ -53,3 +53,32 @@ struct tr_formatted tr_format_time(double us)
 			      : "s");
 	return out;
 }
+
+struct tr_formatted tr_format_span(uint64_t ms)
+{
+	static const struct {
+		const char *name;
+		uint64_t ms;
+	} units[] = {{"d", 86400000}, {"h", 3600000}, {"min", 60000}, {"s", 1000}, {"ms", 1}};
+	struct tr_formatted out;
+	size_t i = ms < 1000 ? 4 : 0;
+	while (i < 3 && ms < 2 * units[i].ms - units[i + 1].ms / 2) {
+		i++;
+	}
+	snprintf(out.text, sizeof(out.text), "%" PRIu64 " %s",
+		ms / units[i].ms + (2 * (ms % units[i].ms) >= units[i].ms), units[i].name);
+	return out;
+}
+
+struct tr_formatted tr_format_distance(uint64_t ms, uint64_t now_ms)
+{
+	struct tr_formatted out;
+	const uint64_t apart_ms = ms > now_ms ? ms - now_ms : now_ms - ms;
+	if (ms == 0 || apart_ms < 500) {
+		snprintf(out.text, sizeof(out.text), "%s", ms == 0 ? "never" : "now");
+	} else {
+		snprintf(out.text, sizeof(out.text), ms > now_ms ? "in %.24s" : "%.24s ago",
+			tr_format_span(apart_ms < 1000 ? 1000 : apart_ms).text);
+	}
+	return out;
+}

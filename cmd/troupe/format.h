@@ -19,5 +19,10 @@ struct tr_formatted tr_format_count(double count);
 struct tr_formatted tr_format_bytes(uint64_t bytes);
 /* Formats microseconds in a suitable unit: "870 us" or "3.10 s". */
 struct tr_formatted tr_format_time(double us);
+/* Formats a duration, rounded, in the largest unit that gives at least 2: "90 s" or "3 d". Less
+ * than a second is "350 ms". */
+struct tr_formatted tr_format_span(uint64_t ms);
+/* Formats the distance of a time from now: "in 3 d", "5 min ago" or "now"; "never" if ms is 0. */
+struct tr_formatted tr_format_distance(uint64_t ms, uint64_t now_ms);
 
 #endif

@@ -1,12 +1,20 @@
 /* terminal.c - the stream filter that escapes control characters on stdout and stderr. */
 #include "cmd/troupe/terminal.h"
 
+#include <locale.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
+#include <wchar.h>
 
 #include "cmd/troupe/access/escape.h"
 #include "runtime/base/assert.h"
+
+#define STYLE_BYTE      0xf8u /* stands for TR_PLAIN; the next bytes stand for the other styles */
+#define DEFAULT_COLUMNS 100u
+#define LEAST_COLUMNS   20u
 
 struct filter {
 	FILE *to;
@@ -17,6 +25,8 @@ struct filter {
 };
 
 static FILE *raw_stdout, *raw_stderr; /* the original streams; NULL until tr_terminal_filter */
+static bool is_terminal, is_smart, has_colour; /* about standard output */
+static locale_t utf8;                          /* for wcwidth; 0 if the system lacks it */
 
 static void filter_end_character(struct filter *filter)
 {
@@ -71,7 +81,12 @@ static ssize_t filter_write(void *arg, const char *data, size_t size)
 	struct filter *filter = arg;
 	for (size_t at = 0; at < size;) {
 		const uint8_t byte = (uint8_t)data[at];
-		if (byte >= 0x80) {
+		if (byte >= STYLE_BYTE && byte <= STYLE_BYTE + TR_YELLOW && has_colour &&
+			filter->to != raw_stderr) {
+			static const unsigned codes[] = {0, 1, 2, 31, 32, 33};
+			filter_end_character(filter);
+			pr_buffer_printf(&filter->out, "\033[%um", codes[byte - STYLE_BYTE]);
+		} else if (byte >= 0x80) {
 			filter_add_high_byte(filter, byte);
 		} else {
 			filter_end_character(filter);
@@ -110,13 +125,65 @@ FILE *tr_terminal_open(FILE *to)
  * GNU C library documents that stdout and stderr may be assigned to. */
 void tr_terminal_filter(void)
 {
+	/* NOLINTNEXTLINE(concurrency-mt-unsafe): no thread has started */
+	const char *term = getenv("TERM"), *no_colour = getenv("NO_COLOR");
+	is_terminal = isatty(STDOUT_FILENO) == 1;
+	is_smart = is_terminal && (term == NULL || strcmp(term, "dumb") != 0);
+	has_colour = is_smart && (no_colour == NULL || no_colour[0] == '\0');
+	utf8 = is_terminal ? newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0) : (locale_t)0;
 	raw_stdout = stdout;
 	raw_stderr = stderr;
 	(void)setvbuf(raw_stdout, NULL, _IONBF, 0);
 	stdout = tr_terminal_open(raw_stdout);
 	stderr = tr_terminal_open(raw_stderr);
-	(void)setvbuf(stdout, NULL, isatty(STDOUT_FILENO) == 1 ? _IOLBF : _IOFBF, BUFSIZ);
+	(void)setvbuf(stdout, NULL, is_terminal ? _IOLBF : _IOFBF, BUFSIZ);
 	(void)setvbuf(stderr, NULL, _IONBF, 0);
+}
+
+size_t tr_terminal_columns(void)
+{
+	struct winsize size = {0};
+	if (!is_terminal) {
+		return 0;
+	}
+	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0) {
+		return DEFAULT_COLUMNS;
+	}
+	return size.ws_col > LEAST_COLUMNS ? size.ws_col : LEAST_COLUMNS;
+}
+
+size_t tr_terminal_fit(struct rt_bytes text, size_t columns, size_t *out_width)
+{
+	const locale_t before = uselocale(utf8);
+	size_t at = 0, width = 0;
+	while (at < text.size) {
+		uint32_t code = '?';
+		const size_t size =
+			tr_escape_decode(rt_bytes_of(text.data + at, text.size - at), &code);
+		const int known = utf8 != (locale_t)0 ? wcwidth((wchar_t)code) : 1;
+		const size_t own = text.data[at] >= STYLE_BYTE ? 0 : known < 0 ? 1 : (size_t)known;
+		if (width + own > columns) {
+			break;
+		}
+		width += own;
+		at += size > 0 ? size : 1;
+	}
+	(void)uselocale(before);
+	if (out_width != NULL) {
+		*out_width = width;
+	}
+	return at;
+}
+
+const char *tr_terminal_style(enum tr_style style)
+{
+	static const char *const bytes[] = {"\xf8", "\xf9", "\xfa", "\xfb", "\xfc", "\xfd"};
+	return has_colour ? bytes[style] : "";
+}
+
+bool tr_terminal_is_smart(void)
+{
+	return is_smart;
 }
 
 bool tr_terminal_control(FILE *stream, struct rt_bytes sequences)

@@ -25,6 +25,27 @@ void tr_terminal_filter(void);
  * open. */
 FILE *tr_terminal_open(FILE *to);
 
+/* Returns the width of the terminal on standard output. Returns 0 if standard output is not a
+ * terminal, or is not filtered. */
+size_t tr_terminal_columns(void);
+/* Returns the size of the longest beginning of a UTF-8 text that fits `columns`, and stores its
+ * width in *out_width unless that is NULL. In a pipe, every character has the width 1. */
+size_t tr_terminal_fit(struct rt_bytes text, size_t columns, size_t *out_width);
+
+enum tr_style {
+	TR_PLAIN,
+	TR_BOLD,
+	TR_DIM,
+	TR_RED,
+	TR_GREEN,
+	TR_YELLOW
+};
+/* Returns the text that switches standard output to the style: one byte that UTF-8 never contains,
+ * which the filter replaces. Returns "" in a pipe, with NO_COLOR, and with TERM=dumb. */
+const char *tr_terminal_style(enum tr_style style);
+/* Returns true if standard output is a terminal that understands escape sequences. */
+bool tr_terminal_is_smart(void);
+
 /* Writes troupe's own escape sequences to stdout or stderr, bypassing the filter. Returns false if
  * the write fails. */
 bool tr_terminal_control(FILE *stream, struct rt_bytes sequences);

@@ -9,8 +9,7 @@
 
 #define REPLACEMENT 0xfffdu
 
-/* Decodes the first character of the text and returns its size, or 0 if it is not valid UTF-8. */
-static size_t escape_first(struct rt_bytes text, uint32_t *out)
+size_t tr_escape_decode(struct rt_bytes text, uint32_t *out)
 {
 	const size_t size = pr_utf8_length(text);
 	if (size > 0) {
@@ -26,7 +25,7 @@ void tr_escape_add(struct pr_buffer *out, struct rt_bytes text)
 {
 	while (text.size > 0) {
 		uint32_t code = REPLACEMENT;
-		size_t size = escape_first(text, &code);
+		size_t size = tr_escape_decode(text, &code);
 		if (size > 0 && rt_is_printable(code)) {
 			pr_buffer_add(out, (const char *)text.data, size);
 		} else {

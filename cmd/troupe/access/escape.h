@@ -8,6 +8,8 @@
 
 #include "proto/json.h"
 
+/* Decodes the first character of the text and returns its size, or 0 if it is not valid UTF-8. */
+size_t tr_escape_decode(struct rt_bytes text, uint32_t *out);
 /* Appends the text, with control characters, line breaks and bidirectional text controls written as
  * \uXXXX, and invalid UTF-8 as \ufffd. A line of JSON keeps its value. */
 void tr_escape_add(struct pr_buffer *out, struct rt_bytes text);

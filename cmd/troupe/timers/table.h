@@ -8,8 +8,7 @@
 #define CMD_TROUPE_TIMERS_TABLE_H
 
 #include "cmd/timer_json.h"
-
-#define TR_COLUMNS_MAX 8u
+#include "cmd/troupe/table.h"
 
 struct tr_timetable {
 	enum cmd_timer_kind kind;
