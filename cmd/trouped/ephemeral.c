@@ -1,4 +1,4 @@
-/* ephemeral.c - the settings, the directory and the request loop of `trouped --ephemeral`. */
+/* ephemeral.c - the directory and the request loop of `trouped --ephemeral`. */
 #include "cmd/trouped/ephemeral.h"
 
 #include <ftw.h>
@@ -16,46 +16,6 @@
 #define POLL_MS        50
 #define REQUEST_MAX    512u
 #define ADVANCE_MAX_MS (INT64_C(365000) * 86400000)
-
-void td_ephemeral_defaults(struct td_config *config)
-{
-	config->examples = false;
-	config->check_states = false; /* The checks cause replays that a test would not expect. */
-	config->log_level = RT_LOG_WARN;
-	config->node.shards = 4;
-	config->node.threads = 1;
-	config->node.journal_bytes = 4u << 20;
-	config->node.reserve_bytes = 16u << 20;
-}
-
-rt_err td_ephemeral_derive(struct td_config *config, struct rt_errinfo *info)
-{
-	const char *other = config->data != NULL                   ? "data"
-			    : config->file != NULL                 ? "config"
-			    : config->join.count > 0               ? "join"
-			    : config->feed.count > 0               ? "feed"
-			    : config->cluster != NULL              ? "cluster"
-			    : config->view != NULL                 ? "view"
-			    : config->roles.count > 0              ? "roles"
-			    : config->security.tokens != NULL      ? "tokens"
-			    : config->security.tls != NULL         ? "tls"
-			    : config->security.certificate != NULL ? "tls-cert"
-								   : NULL;
-	if (other != NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"--%s cannot be used with --ephemeral, which runs a single open node on "
-			"temporary data",
-			other);
-	}
-	const char *temporary = rt_text_getenv("TMPDIR");
-	config->data = rt_text_format(
-		"%s/troupe-ephemeral-XXXXXX", temporary[0] != '\0' ? temporary : "/tmp");
-	cmd_value_text(&config->cluster, "tcp://127.0.0.1:0");
-	if (config->rpc.count == 0) {
-		return cmd_list_add(&config->rpc, "tcp://127.0.0.1:0", info);
-	}
-	return RT_OK;
-}
 
 rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info)
 {

@@ -12,12 +12,6 @@
 
 #include "cmd/trouped/config/config.h"
 
-/* Sets the defaults of --ephemeral, before the other flags are read. */
-void td_ephemeral_defaults(struct td_config *config);
-/* Rejects the settings that could connect the node to real data or to a cluster, and fills in the
- * remaining settings. Call it after the flags are read. */
-RT_NODISCARD rt_err td_ephemeral_derive(struct td_config *config, struct rt_errinfo *info);
-
 /* Creates the temporary directory from the template in config->data, which becomes its path. */
 RT_NODISCARD rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info);
 void td_ephemeral_remove(const struct td_config *config);

@@ -15,7 +15,6 @@
 #include "cmd/trouped/config/listen_addresses.h"
 #include "cmd/trouped/config/node_roles.h"
 #include "cmd/trouped/config/security_config.h"
-#include "cmd/trouped/ephemeral.h"
 #include "cmd/trouped/traces/traces.h"
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
@@ -322,6 +321,49 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 	return td_address_check(config, info);
 }
 
+/* Sets the defaults of --ephemeral, before the other flags are read. */
+static void config_ephemeral_defaults(struct td_config *config)
+{
+	config->examples = false;
+	config->check_states = false; /* The checks cause replays that a test would not expect. */
+	config->log_level = RT_LOG_WARN;
+	config->node.shards = 4;
+	config->node.threads = 1;
+	config->node.journal_bytes = 4u << 20;
+	config->node.reserve_bytes = 16u << 20;
+}
+
+/* With --ephemeral, rejects the settings that could connect the node to real data or to a cluster,
+ * and fills in the remaining settings. */
+static rt_err config_ephemeral_derive(struct td_config *config, struct rt_errinfo *info)
+{
+	const char *other = config->data != NULL                   ? "data"
+			    : config->file != NULL                 ? "config"
+			    : config->join.count > 0               ? "join"
+			    : config->feed.count > 0               ? "feed"
+			    : config->cluster != NULL              ? "cluster"
+			    : config->view != NULL                 ? "view"
+			    : config->roles.count > 0              ? "roles"
+			    : config->security.tokens != NULL      ? "tokens"
+			    : config->security.tls != NULL         ? "tls"
+			    : config->security.certificate != NULL ? "tls-cert"
+								   : NULL;
+	if (other != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--%s cannot be used with --ephemeral, which runs a single open node on "
+			"temporary data",
+			other);
+	}
+	const char *temporary = rt_text_getenv("TMPDIR");
+	config->data = rt_text_format(
+		"%s/troupe-ephemeral-XXXXXX", temporary[0] != '\0' ? temporary : "/tmp");
+	cmd_value_text(&config->cluster, "tcp://127.0.0.1:0");
+	if (config->rpc.count == 0) {
+		return cmd_list_add(&config->rpc, "tcp://127.0.0.1:0", info);
+	}
+	return RT_OK;
+}
+
 /* Applies --config and --ephemeral first, since the other flags override their settings. */
 static rt_err apply_first_flags(
 	int argc, const char *const *argv, struct td_config *config, struct rt_errinfo *info)
@@ -360,10 +402,10 @@ static rt_err config_read(
 		RT_TRY(apply_file(out, out->file, info));
 	}
 	if (out->ephemeral) {
-		td_ephemeral_defaults(out);
+		config_ephemeral_defaults(out);
 	}
 	RT_TRY(apply_flags(argc, argv, out, info));
-	RT_TRY(out->ephemeral ? td_ephemeral_derive(out, info) : RT_OK);
+	RT_TRY(out->ephemeral ? config_ephemeral_derive(out, info) : RT_OK);
 	RT_TRY(apply_defaults(out, info));
 	return config_check(out, info);
 }
