@@ -232,6 +232,11 @@ uint64_t sh_node_random(void)
 	return seed;
 }
 
+const struct ac_registry *sh_node_registry(const struct sh_node *node)
+{
+	return node->registry;
+}
+
 uint32_t sh_node_shard_count(const struct sh_node *node)
 {
 	return node->shard_count;

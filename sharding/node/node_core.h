@@ -10,7 +10,7 @@
 #include "persistence/index/indexer.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/feed/feed.h"
-#include "sharding/node/node.h"
+#include "sharding/node/node_calls.h"
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
 #include "sharding/node/routes.h"
@@ -129,8 +129,6 @@ struct sh_node {
 void sh_node_on_threads(
 	struct sh_node *node, void (*run)(struct sh_node *node, struct sh_region *region));
 void sh_node_step_done(void *node);
-/* Completes an admitted call: runs its `done`, and stops counting it as in flight. */
-void sh_node_answered(struct sh_node *node, struct ac_call *call);
 /* Requests a restart of the node. Returns false if the process cannot restart it. Any thread may
  * call it. */
 bool sh_node_restart(struct sh_node *node, const char *why);
@@ -140,10 +138,6 @@ uint64_t sh_node_random(void);
 /* ---- node_calls.c ---- */
 /* Completes a call that was not counted as in flight: runs its `done`. */
 void sh_node_return(struct ac_call *call);
-/* Returns the unpacked reply of a completed call, to be freed with protobuf-c, or NULL if the call
- * failed or its reply is malformed. */
-void *sh_node_unpack_reply(
-	const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 /* Resumes a process manager's command after its check against "$journal" (positional.h). */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
@@ -162,9 +156,6 @@ void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
 /* Implements ac_retire_snapshots (actors/checks/state_checks.h). Any thread may call it. */
 void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
-/* Reads the cluster's current catalog. `done` runs once, on any thread; sure is false if the
- * catalog could not be read. */
-void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
 /* Called on each shard thread. */
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 

@@ -10,7 +10,7 @@
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "sharding/find/find.h"
-#include "sharding/node/node_core.h"
+#include "sharding/node/node_calls.h"
 
 #define LIMIT_USUAL 100u
 #define SHARE_SLACK 20u
@@ -121,7 +121,7 @@ static bool entities_part_read(struct entities_part *part)
 static struct entities_part *entities_first(const struct entities_page *page)
 {
 	struct entities_part *first = NULL;
-	for (uint32_t i = 0; i < page->node->shard_count; i++) {
+	for (uint32_t i = 0; i < sh_node_shard_count(page->node); i++) {
 		struct entities_part *part = &page->parts[i];
 		if (part->taken < part->found->n_hits &&
 			(first == NULL || sh_find_compare(part->found->hits[part->taken],
@@ -160,7 +160,7 @@ static void entities_merge(struct entities_page *page)
 
 static void entities_end(struct entities_page *page)
 {
-	for (uint32_t i = 0; page->parts != NULL && i < page->node->shard_count; i++) {
+	for (uint32_t i = 0; page->parts != NULL && i < sh_node_shard_count(page->node); i++) {
 		troupe__find__found__free_unpacked(page->parts[i].found, NULL);
 		ac_call_clear(&page->parts[i].call);
 	}
@@ -178,7 +178,7 @@ static void entities_part_answered(struct ac_call *call)
 		return;
 	}
 	bool complete = true;
-	for (uint32_t i = 0; complete && i < page->node->shard_count; i++) {
+	for (uint32_t i = 0; complete && i < sh_node_shard_count(page->node); i++) {
 		complete = entities_part_read(&page->parts[i]);
 	}
 	if (complete) {
@@ -210,9 +210,9 @@ static void entities_begin(void *arg, bool sure)
 {
 	struct entities_page *page = arg;
 	const struct rt_bytes type = page->call->in.type;
-	const uint32_t shards = page->node->shard_count;
+	const uint32_t shards = sh_node_shard_count(page->node);
 	if (!ac_type_name_is_good(type) || sh_find_is_internal(type) ||
-		!ac_registry_has_events(page->node->registry, type)) {
+		!ac_registry_has_events(sh_node_registry(page->node), type)) {
 		ac_call_no_type(page->call, sure);
 		entities_end(page);
 		return;
@@ -248,7 +248,7 @@ void sh_node_answer_entities(struct sh_node *node, struct ac_call *call)
 	if (sh_entities_read(call->in.payload, &page->request, &info) != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 		entities_end(page);
-	} else if (ac_registry_has_events(node->registry, call->in.type)) {
+	} else if (ac_registry_has_events(sh_node_registry(node), call->in.type)) {
 		entities_begin(page, true);
 	} else {
 		sh_catalog_refresh(node, entities_begin, page);

@@ -12,7 +12,7 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-#include "sharding/node/node_core.h"
+#include "sharding/node/node_calls.h"
 
 #define SEARCH_MS     20000u
 #define CALL_MS       1500u /* timeout of each call; shorter than a shutdown waits */

@@ -10,7 +10,7 @@
 #include "proto/runs.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "sharding/node/node_core.h"
+#include "sharding/node/node_calls.h"
 
 struct sh_sweep_answers {
 	const struct ac_request_port *port;
