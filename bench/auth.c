@@ -118,7 +118,7 @@ int main(int argc, char **argv)
 {
 	const double seconds = argc > 1 ? strtod(argv[1], NULL) : 0.2;
 	const struct td_auth_options options = {
-		.required = true, .node = "bench", .ask = be_the_cluster};
+		.required = true, .node = "bench", .client.local = be_the_cluster};
 	struct td_auth *auth = NULL;
 	if (argc > 2 || !(seconds > 0)) {
 		fputs("usage: auth [SECONDS]\n", stderr);

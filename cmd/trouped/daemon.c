@@ -152,19 +152,23 @@ static uint64_t count_busy(void *arg)
 	       (server->gateway != NULL ? td_http_server_busy(server->gateway) : 0);
 }
 
-static void submit_to_node(void *node, struct ac_call *call)
+static void submit_to_node(void *arg, struct ac_call *call)
 {
 	call->in.trace.maker = PR_TRACE_NODE;
-	sh_node_submit(node, call);
+	sh_node_submit(((struct td_daemon *)arg)->node, call);
+}
+
+static struct td_client client_of(struct td_daemon *server)
+{
+	return (struct td_client){.local = server->config.writes ? submit_to_node : NULL,
+		.arg = server,
+		.urls = server->feed};
 }
 
 static rt_err open_consumers(struct td_daemon *server, struct rt_errinfo *info)
 {
-	const struct td_consumers_options options = {.registry = server->registry,
-		.views = server->views,
-		.submit = server->node != NULL ? submit_to_node : NULL,
-		.node = server->node,
-		.elsewhere = server->feed};
+	const struct td_consumers_options options = {
+		.registry = server->registry, .views = server->views, .client = client_of(server)};
 	return td_consumers_open(&options, &server->consumers, info);
 }
 
@@ -176,9 +180,7 @@ static rt_err open_auth(struct td_daemon *server, struct rt_errinfo *info)
 			: config->advertise_rpc != NULL ? config->advertise_rpc
 							: config->rpc.items[0],
 		.registry = server->registry,
-		.ask = server->node != NULL ? submit_to_node : NULL,
-		.arg = server->node,
-		.elsewhere = server->feed};
+		.client = client_of(server)};
 	return td_auth_open(&options, &server->auth, info);
 }
 
@@ -256,7 +258,7 @@ static rt_err open_gateway(struct td_daemon *server, struct rt_errinfo *info)
 		.routes = server->config.routes.count > 0 ? server->routes : NULL,
 		.caught_up = server->views != NULL ? have_views_settled : NULL,
 		.spool_dir = server->config.data,
-		.elsewhere = server->node == NULL ? server->feed : NULL,
+		.client = client_of(server),
 		.uploads = server->loads != NULL ? td_loads_routes(server->loads) : NULL,
 		.traces = server->traces,
 		.applications_only = !server->config.general_routes,
@@ -320,7 +322,7 @@ static rt_err make_views(struct td_daemon *server, struct rt_errinfo *info)
 					 : PS_RESERVE_BYTES,
 		.names = server->config.projections.count > 0 ? server->projections : NULL,
 		.instance = server->instance,
-		.elsewhere = server->config.writes ? NULL : server->feed};
+		.client = client_of(server)};
 	return td_views_new(&options, &server->views, info);
 }
 
@@ -330,11 +332,6 @@ static rt_err start_views(struct td_daemon *server, struct rt_errinfo *info)
 		td_daemon_own_url(server, server->feed);
 	}
 	return td_views_start(server->views, server->feed, info);
-}
-
-static void submit_for_effects(void *arg, struct ac_call *call)
-{
-	submit_to_node(((struct td_daemon *)arg)->node, call);
 }
 
 static rt_err make_effects(struct td_daemon *server, struct rt_errinfo *info)
@@ -347,9 +344,7 @@ static rt_err make_effects(struct td_daemon *server, struct rt_errinfo *info)
 		.authorities = config->authorities,
 		.limit = (uint32_t)config->limit,
 		.instance = server->instance,
-		.submit = server->config.writes ? submit_for_effects : NULL,
-		.arg = server,
-		.elsewhere = server->feed};
+		.client = client_of(server)};
 	return config->on ? td_effects_new(&options, &server->effects, info) : RT_OK;
 }
 

@@ -3,7 +3,6 @@
  * if nothing has changed, whereas a long poll would hang at a stalled leader. A node on which no
  * caller sends a token never polls. */
 #include <pthread.h>
-#include <troupe/client.h>
 
 #include "actors/catalog/registry.h"
 #include "cmd/trouped/auth/auth_core.h"
@@ -162,19 +161,12 @@ static struct td_principal *auth_local(struct td_auth *auth)
 rt_err td_auth_open(
 	const struct td_auth_options *options, struct td_auth **out, struct rt_errinfo *info)
 {
-	struct troupe_client *elsewhere = NULL;
-	char why[300] = "";
-	if (options->ask == NULL) {
-		const struct troupe_client_options nodes = {.url = options->elsewhere};
-		elsewhere = troupe_client_open(&nodes, why, sizeof(why));
-		if (elsewhere == NULL) {
-			return rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
-		}
-	}
+	struct td_client client = options->client;
+	RT_TRY(td_client_open(&client, info));
 	struct td_auth *auth = RT_MUST(calloc(1, sizeof(*auth)));
 	auth->options = *options;
 	auth->options.node = RT_MUST(strdup(options->node));
-	auth->elsewhere = elsewhere;
+	auth->options.client = client;
 	auth->local = auth_local(auth);
 	auth->active = options->required;
 	auth->version = 1;
@@ -208,7 +200,7 @@ void td_auth_free(struct td_auth *auth)
 		return;
 	}
 	td_auth_stop(auth);
-	troupe_client_close(auth->elsewhere);
+	td_client_close(&auth->options.client);
 	td_audit_free(auth);
 	td_internal_call_drop(&auth->token_read);
 	td_internal_call_drop(&auth->use_report);

@@ -16,6 +16,7 @@
 #define CMD_TROUPED_AUTH_AUTH_H
 
 #include "actors/call/call.h"
+#include "cmd/trouped/internal_client.h"
 #include "proto/json.h"
 #include "proto/token.h"
 
@@ -28,15 +29,10 @@ struct td_auth_options {
 	const char *node; /* this node's name in the audit log; copied */
 	/* Used to look up the names of process managers; may be NULL. */
 	const struct ac_registry *registry;
-	/* Submits a call to the cluster, as sh_node_submit does. NULL if this process has no
-	 * node. */
-	void (*ask)(void *arg, struct ac_call *call);
-	void *arg;
-	const char *elsewhere; /* comma-separated URLs of the nodes to call if `ask` is NULL */
+	struct td_client client; /* not open yet */
 };
 
-/* Creates the module and starts its thread. Returns RT_E_INVAL if options->elsewhere, or the token
- * for those nodes, is invalid. */
+/* Creates the module and starts its thread. Fails as td_client_open does. */
 RT_NODISCARD rt_err td_auth_open(
 	const struct td_auth_options *options, struct td_auth **out, struct rt_errinfo *info);
 /* Flushes the remaining audit entries and stops calling the cluster. Call it before the node

@@ -118,7 +118,6 @@ struct td_call_wrapper;
 
 struct td_auth {
 	struct td_auth_options options;
-	struct troupe_client *elsewhere; /* client for other nodes; NULL if options.ask is used */
 	struct td_principal *local;
 	uint64_t salt;
 	uv_thread_t thread;

@@ -1,7 +1,4 @@
-/* token_audit_client.c - sends and retries the auth thread's own calls, either to the node in this
- * process or through a client to other nodes. */
-#include <troupe/client.h>
-
+/* token_audit_client.c - sends and retries the auth thread's own calls. */
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/client/pending.h"
 #include "proto/pack.h"
@@ -21,15 +18,6 @@ static void internal_call_done(struct ac_call *call)
 	internal->state = TD_INTERNAL_DONE;
 	uv_cond_signal(&auth->wakeup);
 	uv_mutex_unlock(&auth->lock);
-}
-
-static void internal_call_on_response(void *arg, const struct troupe_answer *answer)
-{
-	uint32_t code = answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
-							 : (uint32_t)answer->code;
-	ac_call_refuse(
-		arg, code, answer->error, rt_bytes_of(answer->payload, answer->payload_size));
-	internal_call_done(arg);
 }
 
 void td_internal_call_drop(struct td_internal_call *internal)
@@ -64,26 +52,9 @@ void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, con
 							  command ? sizeof(internal->id) : 0)},
 		.deadline_ms = rt_clock_now_ms() + within_ms,
 		.done = internal_call_done};
-	const struct troupe_call passed = {.kind = (enum troupe_kind)kind,
-		.type = type,
-		.id = id,
-		.name = name,
-		.payload = internal->payload.data,
-		.payload_size = internal->payload.size,
-		.command_id = command ? internal->id : NULL,
-		.command_id_size = internal->call.in.command_id.size,
-		.expected = -1,
-		.timeout_ms = within_ms};
 	internal->state = TD_INTERNAL_IN_FLIGHT;
 	uv_mutex_unlock(&auth->lock);
-	if (auth->elsewhere == NULL) {
-		auth->options.ask(auth->options.arg, &internal->call);
-	} else if (troupe_client_submit(
-			   auth->elsewhere, &passed, internal_call_on_response, internal) != 0) {
-		ac_call_fail(&internal->call, TROUPE__CODE__CODE_BUSY,
-			"too many calls to other nodes are in flight");
-		internal_call_done(&internal->call);
-	}
+	td_client_submit(&auth->options.client, &internal->call);
 	uv_mutex_lock(&auth->lock);
 }
 

@@ -5,6 +5,7 @@
 
 #include "cmd/trouped/certs/certs_core.h"
 #include "cmd/trouped/config/listen_addresses.h"
+#include "cmd/trouped/internal_client.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -177,12 +178,8 @@ static rt_err cluster_ca_certified(struct td_certs *certs, const char *key,
 
 static rt_err cluster_ca_certify(struct td_certs *certs, struct rt_errinfo *info)
 {
-	char why[256] = "";
-	const struct troupe_client_options options = {.url = certs->feed, .timeout_ms = CERTIFY_MS};
-	struct troupe_client *client = troupe_client_open(&options, why, sizeof(why));
-	if (client == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
-	}
+	struct td_client client = {.urls = certs->feed};
+	RT_TRY(td_client_open(&client, info));
 	struct troupe_answer answer;
 	char *key = rt_key_generate();
 	char *request = cluster_ca_request(certs, key);
@@ -191,11 +188,12 @@ static rt_err cluster_ca_certify(struct td_certs *certs, struct rt_errinfo *info
 		.payload = request,
 		.payload_size = strlen(request),
 		.json = true,
-		.expected = -1};
-	(void)troupe_client_call(client, &call, &answer);
+		.expected = -1,
+		.timeout_ms = CERTIFY_MS};
+	(void)troupe_client_call(client.remote, &call, &answer);
 	rt_err err = cluster_ca_certified(certs, key, &answer, info);
 	troupe_answer_free(&answer);
-	troupe_client_close(client);
+	td_client_close(&client);
 	free(request);
 	rt_secret_free(key);
 	return err == RT_OK

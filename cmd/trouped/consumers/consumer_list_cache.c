@@ -1,8 +1,6 @@
-/* consumer_list_cache.c - sends calls to $consumers, through the local node or a client, and caches
- * its list of consumers. */
+/* consumer_list_cache.c - sends calls to $consumers, and caches its list of consumers. */
 #include <stdlib.h>
 #include <string.h>
-#include <troupe/client.h>
 
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
@@ -111,53 +109,6 @@ static struct request *consumers_request_new(struct td_consumers *consumers, con
 	return request;
 }
 
-static void request_returned(void *arg, const struct troupe_answer *answer)
-{
-	struct ac_call *call = arg;
-	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
-		/* The caller's token is valid: this process's own token lacks the permission. */
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"cannot forward the call with this node's own token (%s); use a node with "
-			"the write role",
-			answer->error);
-		call->out.lasting = true;
-	} else {
-		ac_call_refuse(call,
-			answer->code >= TROUPE_E_CONNECT ? TROUPE__CODE__CODE_UNAVAILABLE
-							 : (uint32_t)answer->code,
-			answer->error, rt_bytes_of(answer->payload, answer->payload_size));
-	}
-	call->out.node = answer->node;
-	consumers_request_done(call);
-}
-
-/* Returns false if the call failed immediately; its `done` callback then does not run. */
-static bool request_send(struct request *request)
-{
-	const struct td_consumers *consumers = request->consumers;
-	struct ac_call *call = &request->call;
-	if (consumers->client == NULL) {
-		consumers->options.submit(consumers->options.node, call);
-		return true;
-	}
-	const struct troupe_call passed = {.kind = (enum troupe_kind)call->in.kind,
-		.type = AC_CONSUMERS_TYPE,
-		.id = request->id,
-		.name = request->name,
-		.payload = request->json,
-		.payload_size = strlen(request->json),
-		.json = true,
-		.expected = -1,
-		.timeout_ms = call->deadline_ms > request->asked_ms
-				      ? (uint32_t)(call->deadline_ms - request->asked_ms)
-				      : 1};
-	int code = troupe_client_submit(consumers->client, &passed, request_returned, call);
-	if (code != 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", troupe_code_name(code));
-	}
-	return code == 0;
-}
-
 /* Waits for the response, and moves it into `out`. After a timeout, the request frees itself when
  * its response arrives. */
 static void request_await(struct request *request, uint64_t deadline_ms, struct ac_call *out)
@@ -191,9 +142,7 @@ void td_consumers_call(struct td_consumers *consumers, const char *id, const cha
 {
 	struct request *request = consumers_request_new(consumers, id, name, json, deadline_ms);
 	request->awaited = true;
-	if (!request_send(request)) {
-		request->answered = true;
-	}
+	td_client_forward(&consumers->options.client, &request->call);
 	request_await(request, deadline_ms, out);
 }
 
@@ -219,9 +168,7 @@ void td_consumers_refresh(struct td_consumers *consumers)
 		struct request *request = consumers_request_new(consumers, "all", "List",
 			"{\"verb\":\"recent\"}", rt_clock_now_ms() + REFRESH_MS);
 		request->refreshes = true;
-		if (!request_send(request)) {
-			consumers_request_done(&request->call);
-		}
+		td_client_forward(&consumers->options.client, &request->call);
 	}
 }
 
@@ -302,12 +249,8 @@ rt_err td_consumers_open(const struct td_consumers_options *options, struct td_c
 	const struct td_call_pool_options pool = {
 		.threads = VERB_THREADS, .serve = td_consumers_serve, .arg = consumers};
 	rt_err err = td_call_pool_open(&pool, &consumers->pool, info);
-	if (err == RT_OK && options->submit == NULL) {
-		const struct troupe_client_options client = {.url = options->elsewhere};
-		char why[200] = "";
-		consumers->client = troupe_client_open(&client, why, sizeof(why));
-		err = consumers->client != NULL ? RT_OK
-						: rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
+	if (err == RT_OK) {
+		err = td_client_open(&consumers->options.client, info);
 	}
 	if (err != RT_OK) {
 		td_consumers_free(consumers);
@@ -336,7 +279,7 @@ void td_consumers_free(struct td_consumers *consumers)
 	}
 	td_consumers_stop(consumers);
 	td_call_pool_close(consumers->pool);
-	troupe_client_close(consumers->client);
+	td_client_close(&consumers->options.client);
 	rt_bytes_free(consumers->listing);
 	rt_bytes_free(consumers->complete);
 	pthread_cond_destroy(&consumers->answered);

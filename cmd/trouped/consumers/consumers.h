@@ -14,6 +14,7 @@
 
 #include <jansson.h>
 
+#include "cmd/trouped/internal_client.h"
 #include "cmd/trouped/views/projection_runner.h"
 
 struct td_consumers;
@@ -22,12 +23,7 @@ struct td_consumers_options {
 	const struct ac_registry *registry; /* must outlive the consumers */
 	/* This node's projections; NULL if it lacks the view role. */
 	struct td_views *views;
-	/* Submits a call to this process's node. NULL if the process has no node; calls then go to
-	 * the URLs in `elsewhere`. */
-	void (*submit)(void *node, struct ac_call *call);
-	void *node;
-	/* The URLs of nodes with the write role, separated by commas. */
-	const char *elsewhere;
+	struct td_client client; /* not open yet */
 };
 
 RT_NODISCARD rt_err td_consumers_open(const struct td_consumers_options *options,

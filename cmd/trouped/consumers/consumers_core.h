@@ -15,8 +15,7 @@
 
 struct td_consumers {
 	struct td_consumers_options options;
-	struct troupe_client *client; /* NULL if this process has a node */
-	struct td_call_pool *pool;    /* serves the verbs */
+	struct td_call_pool *pool; /* serves the verbs */
 
 	pthread_mutex_t lock; /* guards the fields below */
 	pthread_cond_t answered;

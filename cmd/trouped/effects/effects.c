@@ -130,12 +130,12 @@ static rt_err effects_configure(struct td_effects *effects,
 		.limit = options->limit};
 	effects->outlets = (struct td_outlets){
 		.loop = &effects->loop, .attempts = &effects->tries, .instance = options->instance};
-	if (options->submit == NULL) {
+	if (options->client.local == NULL) {
 		return td_transport_remote(
-			&effects->loop, options->elsewhere, &effects->poller.transport, info);
+			&effects->loop, options->client.urls, &effects->poller.transport, info);
 	}
 	effects->poller.transport =
-		td_transport_local(&effects->loop, options->submit, options->arg);
+		td_transport_local(&effects->loop, options->client.local, options->client.arg);
 	return RT_OK;
 }
 

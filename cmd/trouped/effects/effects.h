@@ -16,6 +16,7 @@
 #define CMD_TROUPED_EFFECTS_EFFECTS_H
 
 #include "actors/call/call.h"
+#include "cmd/trouped/internal_client.h"
 #include "proto/json.h"
 
 #define TD_EFFECTS_BYTES (UINT64_C(64) << 20) /* memory limit for all leased effects */
@@ -31,11 +32,8 @@ struct td_effects_options {
 	const char *secrets, *authorities;
 	uint32_t limit;       /* maximum requests in flight to one destination */
 	const char *instance; /* this node's name in the status of outlets */
-	/* Submits a call to the node in this process; the call may complete on any thread. NULL if
-	 * this process has no node. */
-	void (*submit)(void *arg, struct ac_call *call);
-	void *arg;
-	const char *elsewhere; /* comma-separated URLs of the nodes to call if `submit` is NULL */
+	struct td_client
+		client; /* says where the nodes are; it is never opened (leader_transport.h) */
 };
 
 /* Validates one value of --effects-allow. Returns RT_E_INVAL if it is malformed. */

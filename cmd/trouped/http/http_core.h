@@ -50,8 +50,6 @@ struct td_http_server {
 	/* Set when the server is opened. */
 	_Alignas(RT_CACHELINE) struct td_http_server_options options;
 	struct td_router *router;
-	/* The client for forwarding reads; NULL if this node has the write role. */
-	struct troupe_client *elsewhere;
 	char url[300];
 	struct td_caller internal_caller;
 	uint32_t groups; /* the enum td_group bits that are served */

@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <troupe/client.h>
 
+#include "actors/system/consumer_table.h"
+#include "actors/system/run_rows.h"
 #include "cmd/applications.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
-#include "cmd/trouped/http/read_forwarding.h"
 #include "cmd/trouped/http/route_groups.h"
 #include "cmd/trouped/http/upload.h"
 #include "proto/call_kinds.h"
@@ -71,13 +71,37 @@ struct ac_call *td_http_deferred_call(struct td_request *request)
 	return call;
 }
 
+/* Forwards a read from a node without the write role to the nodes that store the events. Returns
+ * false for any other call: the error for a command names a node to send it to. */
+static bool http_server_forward(const struct td_client *client, struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	if (client->remote == NULL ||
+		(in->kind != TROUPE__KIND__KIND_QUERY && in->kind != TROUPE__KIND__KIND_EVENTS &&
+			in->kind != TROUPE__KIND__KIND_STATE &&
+			in->kind != TROUPE__KIND__KIND_FEED)) {
+		return false;
+	}
+	/* Not forwarded: a session would get this node's token, which may read more than the
+	 * caller's. */
+	if ((ac_consumers_is_call(in) && !rt_bytes_is(in->name, "List")) || ac_runs_is_call(in)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"this node only serves views; call %.*s at a node that has the events",
+			RT_BYTES_ARG(in->type));
+		call->done(call);
+	} else {
+		td_client_forward(client, call);
+	}
+	return true;
+}
+
 static void http_server_pass_on(struct td_http_server *server, struct ac_call *call)
 {
 	const struct td_http_server_options *options = &server->options;
 	if (options->node != NULL && pr_kind_of(call->in.kind)->by != PR_BY_VIEWS) {
 		call->next = NULL;
 		sh_node_submit(options->node, call);
-	} else if (!td_proxy_forward(server->elsewhere, call)) {
+	} else if (!http_server_forward(&options->client, call)) {
 		options->views.take(options->views.arg, call);
 	}
 }
@@ -292,8 +316,8 @@ static rt_err http_server_start(struct td_http_server *server, struct rt_errinfo
 {
 	http_server_init_caller(server);
 	RT_TRY(add_routes(server, info));
-	if (server->options.elsewhere != NULL) {
-		RT_TRY(td_proxy_open(server->options.elsewhere, &server->elsewhere, info));
+	if (server->options.client.urls != NULL) {
+		RT_TRY(td_client_open(&server->options.client, info));
 	}
 	td_http_metrics_init(server);
 	RT_TRY(http_server_listen(server, info));
@@ -352,7 +376,7 @@ void td_http_server_close(struct td_http_server *server)
 	}
 	td_http_server_stop(server);
 	/* Closing the client completes the calls that wait for events of other nodes. */
-	troupe_client_close(server->elsewhere);
+	td_client_close(&server->options.client);
 	td_net_stop_accepting(&server->net);
 	if (server->net.running) {
 		td_net_run(server->net.accept_loop, td_http_conn_begin_closing, NULL);

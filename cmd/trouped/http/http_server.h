@@ -12,6 +12,7 @@
 #define CMD_TROUPED_HTTP_HTTP_SERVER_H
 
 #include "actors/catalog/registry.h"
+#include "cmd/trouped/internal_client.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "runtime/base/err.h"
 #include "sharding/node/node.h"
@@ -29,7 +30,7 @@ struct td_http_server_options {
 	/* If true and the port is in use, the server logs a warning and listens on a free port. */
 	bool any_port;
 	const struct ac_registry *registry;
-	/* The node that executes the calls. If NULL, calls go to `elsewhere` or to `views`. */
+	/* The node that executes the calls. If NULL, calls go to `client` or to `views`. */
 	struct sh_node *node;
 	/* The RPC server, whose statistics /metrics includes. May be NULL. */
 	const struct td_rpc_server *rpc_server;
@@ -51,9 +52,7 @@ struct td_http_server_options {
 	/* Returns true if the views have caught up; /health/ready calls it with views.arg. NULL if
 	 * the node runs no views. */
 	bool (*caught_up)(void *arg);
-	/* If `node` is NULL: the URLs of the nodes that store the events, to which reads are
-	 * forwarded. */
-	const char *elsewhere;
+	struct td_client client; /* not open yet; forwards reads if `node` is NULL */
 	/* The routes that accept file uploads, as a NULL-terminated list. May be NULL. */
 	const struct td_upload_route *const *uploads;
 	/* If true, only the routes of applications, /health and /openapi.json are served, and no

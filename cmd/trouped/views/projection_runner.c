@@ -33,7 +33,6 @@
 struct td_views {
 	struct td_views_options options;
 	struct td_call_pool *queries, *actions;
-	struct troupe_client *cluster; /* fetches the catalog; NULL with the write role */
 	/* td_views_start sets this field before it wakes the pools. Only pool threads read it. */
 	_Atomic(struct ac_projections *) serving;
 
@@ -111,7 +110,8 @@ static struct word views_word_of(struct rt_bytes bytes)
 /* ---- the pool for actions ---- */
 static void views_describe(struct td_views *views, struct ac_call *call, bool late)
 {
-	bool sure = !late && ac_catalog_fetch(views->options.registry, views->cluster);
+	bool sure =
+		!late && ac_catalog_fetch(views->options.registry, views->options.client.remote);
 	ac_registry_describe(views->options.registry, call);
 	if (call->out.code == TROUPE__CODE__CODE_NOT_FOUND) {
 		ac_call_no_type(call, sure);
@@ -217,9 +217,10 @@ static void *views_poll_head(void *arg)
 		pthread_mutex_unlock(&views->lock);
 		/* td_views_stop joins this thread before it closes the projections. */
 		ac_projections_refresh_head(projections);
-		if (views->cluster != NULL &&
+		if (views->options.client.remote != NULL &&
 			ac_registry_published_count(views->options.registry) > 0) {
-			(void)ac_catalog_fetch(views->options.registry, views->cluster);
+			(void)ac_catalog_fetch(
+				views->options.registry, views->options.client.remote);
 		}
 		bool caught_up = ac_projections_caught_up(projections);
 		pthread_mutex_lock(&views->lock);
@@ -317,12 +318,8 @@ rt_err td_views_new(
 	if (err == RT_OK) {
 		err = td_call_pool_open(&actions, &views->actions, info);
 	}
-	if (err == RT_OK && options->elsewhere != NULL) {
-		const struct troupe_client_options client = {.url = options->elsewhere};
-		char why[200] = "";
-		views->cluster = troupe_client_open(&client, why, sizeof(why));
-		err = views->cluster != NULL ? RT_OK
-					     : rt_errinfo_set(info, RT_E_INVAL, "feed: %s", why);
+	if (err == RT_OK) {
+		err = td_client_open(&views->options.client, info);
 	}
 	if (err != RT_OK) {
 		td_views_free(views);
@@ -416,7 +413,7 @@ void td_views_free(struct td_views *views)
 	td_views_stop(views);
 	td_call_pool_close(views->queries);
 	td_call_pool_close(views->actions);
-	troupe_client_close(views->cluster);
+	td_client_close(&views->options.client);
 	pthread_cond_destroy(&views->ends);
 	pthread_mutex_destroy(&views->lock);
 	pthread_mutex_destroy(&views->scrubbing);

@@ -17,6 +17,7 @@
 
 #include "actors/call/call.h"
 #include "actors/catalog/registry.h"
+#include "cmd/trouped/internal_client.h"
 #include "proto/json.h"
 
 struct td_views;
@@ -31,12 +32,11 @@ struct td_views_options {
 	const char *const *names;
 	/* This process's name, which must be unique among the processes that share the views. */
 	const char *instance;
-	/* The URLs of nodes with the write role, if this node lacks that role. NULL otherwise. */
-	const char *elsewhere;
+	struct td_client client; /* not open yet; fetches the catalog if this process has no node */
 };
 
-/* Starts the thread pools, but no projection yet. Returns RT_E_INVAL if options->elsewhere is
- * malformed, or RT_E_NOMEM. */
+/* Starts the thread pools, but no projection yet. Fails as td_client_open does, or with
+ * RT_E_NOMEM. */
 RT_NODISCARD rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info);
 /* Opens the projections, which read their events from feed_url. Calls that arrive earlier wait, up

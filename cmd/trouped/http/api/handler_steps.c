@@ -29,7 +29,7 @@ bool td_v1_fetch_types(struct td_request *request, const char *type)
 
 bool td_v1_is_type(struct td_request *request, const char *type)
 {
-	return type == NULL || type[0] == '\0' || request->server->elsewhere != NULL ||
+	return type == NULL || type[0] == '\0' || request->server->options.client.remote != NULL ||
 	       ac_registry_has_events(request->server->options.registry, rt_bytes_str(type));
 }
 
