@@ -12,6 +12,7 @@
 # After a change:
 #   make t T=node   build and run the C or Python test of that name; C=word: only cases with that word
 #   make check      the unit tests that the change concerns
+#   make docs       rewrite the man pages and the reference from the tables of commands and settings
 #   make fmt        rewrite in the house format           make lint     format, layers, purity, tidy
 #
 # The long forms of what test-full does, and the rest:

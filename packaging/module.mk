@@ -1,5 +1,5 @@
 # What a newcomer types: deps, run, test. Installation is in install.mk.
-.PHONY: deps deps-build deps-check deps-test run demo test test-full
+.PHONY: deps deps-build deps-check deps-test run demo docs test test-full
 DEPS = CC='$(CC)' INCLUDES='$(INCLUDES) $(CPPFLAGS)' sh packaging/deps.sh
 deps:
 	$(Q)$(DEPS) full
@@ -19,6 +19,10 @@ run: deps-build
 demo: deps-build
 	$(Q)$(MAKE) --no-print-directory V=release all
 	@python3 packaging/demo.py "$(SCHEDULE)"
+
+# The man pages and the reference are committed, so that installing and cross builds run no program.
+docs: all
+	$(Q)$(PYTHON) packaging/reference.py $(B)/cmd/troupe/troupe $(B)/cmd/trouped/trouped
 
 # The two tiers. Each ends with the line "N passed, N failed"; that of test-full counts both tiers.
 # TEST_ARGS go to tests/run.py: "--only unit,lint" runs some stages, and "--list" lists them.

@@ -2,6 +2,7 @@
 """The files of packaging/ are in step with the programs and with each other. `make test-packages` runs them."""
 import os
 import re
+import runpy
 import subprocess
 import sys
 import tempfile
@@ -57,6 +58,27 @@ class Settings(unittest.TestCase):
         for without in ("tls-cert", "tls-key", "tls-ca"), ("tls", "tls-name"):
             kept = [line for line in lines if line.split()[0] not in without]
             self.assertEqual(settings("\n".join(kept).replace("INVITATION", INVITATION))["name"], "n1")
+
+
+class Reference(unittest.TestCase):
+    def test_the_generated_pages_are_up_to_date(self) -> None:
+        generate = runpy.run_path(os.path.join(ROOT, "packaging/reference.py"))["generate"]
+        for path, content in generate(helps()).items():
+            self.assertTrue(text(path) == content, f"{path} is out of date: run `make docs`")
+
+    def test_they_have_every_command_and_option(self) -> None:
+        pages = {"troupe": text("docs/commands.md"), "trouped": text("docs/settings.md")}
+        for name, help_text in helps().items():
+            page = pages[name.split()[0]]
+            self.assertTrue(f"`{name}" in page, name)
+            self.assertEqual(options(help_text.replace(" -- ", " "), page), [], name)
+
+    def test_groff_has_no_warning_for_the_man_pages(self) -> None:
+        for name in os.listdir(os.path.join(ROOT, "docs/man")):
+            if name[-1].isdigit():
+                done = subprocess.run(["groff", "-man", "-Tutf8", "-ww", "-z", name], capture_output=True, text=True,
+                                      cwd=os.path.join(ROOT, "docs/man"))
+                self.assertEqual((done.returncode, done.stderr), (0, ""))
 
 
 class Files(unittest.TestCase):
