@@ -27,5 +27,6 @@ $(B)/gen/cmd/trouped/http/pages.inc: $(cmd_PAGES) cmd/trouped/http/web cmd/examp
 	  echo "PAGE($$i, \"$$page\")"; i=$$((i + 1)); done > $@
 $(B)/cmd/trouped/http/pages.o: $(B)/gen/cmd/trouped/http/pages.inc
 
-# The files that `troupe init` writes are compiled in too.
+# The files that `troupe init` and `troupe completion` write are compiled in too.
+$(B)/cmd/troupe/completion/completion.o: $(wildcard cmd/troupe/completion/troupe.*)
 $(B)/cmd/troupe/dev/init.o: $(wildcard cmd/troupe/dev/templates/*/*.*)

@@ -65,6 +65,13 @@ DATA_DIR    := $(PREFIX)/share/troupe
 UNIT_DIR    := $(PREFIX)/lib/systemd/system
 MAN_PAGES   := $(wildcard docs/man/*.[1-8])
 man_path     = $(MAN_DIR)/man$(subst .,,$(suffix $(1)))/$(notdir $(1))
+# Where the shells look for completions, each as SHELL:FILE below share/. Bash and fish load them by the
+# command's name. Debian's zsh has another directory for /usr than for /usr/local.
+COMPLETIONS := $(foreach name,troupe trouped,bash:bash-completion/completions/$(name) \
+	fish:fish/vendor_completions.d/$(name).fish) \
+	zsh:zsh/$(if $(and $(filter /usr,$(PREFIX)),$(wildcard /etc/debian_version)),vendor-completions,site-functions)/_troupe
+completion_source = cmd/troupe/completion/troupe.$(firstword $(subst :, ,$(1)))
+completion_path   = $(PREFIX)/share/$(lastword $(subst :, ,$(1)))
 # Dashboard, alerts, the files for containers, and a file of settings to begin with.
 DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml trouped.conf))))
@@ -97,6 +104,8 @@ install: deps-build
 	$(Q)sed 's|"proto/work.proto"|"work.proto"|' proto/timers.proto > "$(DESTDIR)$(DATA_DIR)/timers.proto"
 	$(Q)$(foreach file,$(DATA_FILES),$(INSTALL) -D -m 644 packaging/$(file) "$(DESTDIR)$(DATA_DIR)/$(file)" &&) true
 	$(Q)$(foreach page,$(MAN_PAGES),$(INSTALL) -D -m 644 $(page) "$(DESTDIR)$(call man_path,$(page))" &&) true
+	$(Q)$(foreach one,$(COMPLETIONS),$(INSTALL) -D -m 644 $(call completion_source,$(one)) \
+	  "$(DESTDIR)$(call completion_path,$(one))" &&) true
 	$(Q)$(foreach page,$(DOC_PAGES),$(DOC_LINKS) $(page) > "$(DESTDIR)$(DOC_DIR)/$(notdir $(page))" &&) true
 	$(Q)$(INSTALL) -m 644 $(DOC_FILES) "$(DESTDIR)$(DOC_DIR)"
 	$(Q)$(foreach file,$(DOC_TREES),$(INSTALL) -D -m 644 $(firstword $(wildcard $(file) docs/$(file))) \
@@ -113,6 +122,6 @@ uninstall:
 	  $(LIB_DIR)/libtroupe.a $(LIB_DIR)/libtroupe.so $(LIB_DIR)/$(LIB_SO) \
 	  $(LIB_DIR)/libtroupe-given.a $(LIB_DIR)/pkgconfig/troupe-given.pc \
 	  $(LIB_DIR)/pkgconfig/troupe.pc $(UNIT_DIR)/trouped.service \
-	  $(foreach page,$(MAN_PAGES),$(call man_path,$(page))))
+	  $(foreach page,$(MAN_PAGES),$(call man_path,$(page))) $(foreach one,$(COMPLETIONS),$(call completion_path,$(one))))
 	$(Q)rm -rf $(addprefix "$(DESTDIR)",$(INCLUDE_DIR) $(DOC_DIR) $(DATA_DIR))
 	@echo "removed from $(DESTDIR)$(PREFIX)"

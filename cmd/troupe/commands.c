@@ -509,6 +509,11 @@ const struct tr_command tr_commands[] = {
 		"troupe bench --stages 10s:20k/s,30s:20k/s --table\n"
 		"troupe bench compare before.json after.json\n",
 		0, 3, TR_FLAG_CLIENT | TR_FLAG_BENCH | TR_FLAG_JSON, tr_bench},
+	{"completion", "bash|zsh|fish", "print the script that completes commands in a shell",
+		"The script completes troupe and trouped. Types, entities, commands, queries,\n"
+		"consumers and nodes come from the cluster that the options before the cursor or\n"
+		"the environment name, if it responds within 2 seconds.\n",
+		"troupe completion bash > troupe.bash\n", 1, 1, 0, tr_completion},
 	{"version", "", "print the version", "", "troupe version\n", 0, 0, 0, NULL},
 	{"help", "[COMMAND]", "explain a command", "", "troupe help cluster drain\n", 0, 2, 0,
 		NULL},

@@ -67,6 +67,11 @@ enum tr_exit tr_cluster_scrub(const struct tr_options *options);
 enum tr_exit tr_cluster_recover(const struct tr_options *options);
 enum tr_exit tr_cluster_up(const struct tr_options *options);
 
+/* ---- completion/ ---- */
+enum tr_exit tr_completion(const struct tr_options *options);
+/* Runs the hidden command `__complete` with the words after it, and returns the exit code. */
+int tr_complete(int argc, const char **argv);
+
 /* ---- dev/ ---- */
 enum tr_exit tr_init(const struct tr_options *options);
 enum tr_exit tr_dev(const struct tr_options *options);

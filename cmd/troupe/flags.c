@@ -346,40 +346,6 @@ const struct tr_flag tr_flags[] = {
 const size_t tr_flag_count = sizeof(tr_flags) / sizeof(tr_flags[0]);
 _Static_assert(sizeof(tr_flags) / sizeof(tr_flags[0]) <= TR_FLAGS_MAX, "room for their names");
 
-const struct tr_placeholder tr_placeholders[] = {
-	{"FILE", "", TR_COMPLETES_FILE, ""},
-	{"FILE.so", "", TR_COMPLETES_FILE, ""},
-	{"FILE|FINGERPRINT", "", TR_COMPLETES_FILE, ""},
-	{"DIR|FILE", "", TR_COMPLETES_FILE, ""},
-	{"BACKUP", "", TR_COMPLETES_FILE, ""},
-	{"PATH", "", TR_COMPLETES_FILE, ""},
-	{"DIR", "", TR_COMPLETES_DIRECTORY, ""},
-	{"TYPE", "", TR_COMPLETES_TYPE, ""},
-	{"TYPE/ID", "", TR_COMPLETES_ENTITY, ""},
-	{"COMMAND", "help", TR_COMPLETES_SUBCOMMAND, ""},
-	{"COMMAND", "--against", TR_COMPLETES_FILE, ""},
-	{"COMMAND", "", TR_COMPLETES_COMMAND, ""},
-	{"QUERY", "query", TR_COMPLETES_QUERY, ""},
-	{"PROJECTION", "", TR_COMPLETES_CONSUMER, ""},
-	{"NAME", "outlet add", TR_COMPLETES_NOTHING, ""},
-	{"NAME", "outlet", TR_COMPLETES_CONSUMER, ""},
-	{"NAME", "projection", TR_COMPLETES_CONSUMER, ""},
-	{"NAME", "process", TR_COMPLETES_CONSUMER, ""},
-	{"NAME", "consumer", TR_COMPLETES_CONSUMER, ""},
-	{"NAME", "context", TR_COMPLETES_CONTEXT, ""},
-	{"NAME", "--context", TR_COMPLETES_CONTEXT, ""},
-	{"NODE", "", TR_COMPLETES_NODE, ""},
-	{"LANGUAGE", "", TR_COMPLETES_NOTHING, "python|typescript"},
-	{"FROM", "", TR_COMPLETES_NOTHING, "beginning|end"},
-	{"WHERE", "", TR_COMPLETES_NOTHING, "beginning|end"},
-	{"PRESET", "", TR_COMPLETES_NOTHING, "read|write|operate|admin|view-node|effects"},
-	{"KIND", "--arrivals", TR_COMPLETES_NOTHING, "constant|poisson"},
-	{"KIND", "--keys", TR_COMPLETES_NOTHING, "uniform|sequential|zipf|hot"},
-	{"STATE", "", TR_COMPLETES_NOTHING,
-		"stuck|unfinished|all|queued|running|waiting|halted|done|failed|cancelled|skipped"},
-	{0},
-};
-
 bool tr_flag_belongs(const struct tr_flag *flag, const struct tr_command *command)
 {
 	return flag->of == 0 || command == NULL || (command->flags & flag->of) != 0;

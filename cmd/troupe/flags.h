@@ -41,34 +41,6 @@ struct tr_flag {
 extern const struct tr_flag tr_flags[];
 extern const size_t tr_flag_count;
 
-/* What an argument or an option's value completes to, besides fixed words. */
-enum tr_completes {
-	TR_COMPLETES_NOTHING,
-	TR_COMPLETES_FILE,
-	TR_COMPLETES_DIRECTORY,
-	TR_COMPLETES_TYPE,
-	TR_COMPLETES_ENTITY,  /* a type and a slash */
-	TR_COMPLETES_COMMAND, /* a command of the type that an earlier argument names */
-	TR_COMPLETES_QUERY,   /* a query of that type */
-	TR_COMPLETES_CONSUMER, /* of the kind that the command's noun names; for view, a projection */
-	TR_COMPLETES_NODE,
-	TR_COMPLETES_CONTEXT,
-	TR_COMPLETES_SUBCOMMAND
-};
-
-/* The meaning of a placeholder in tr_command.words or tr_flag.value, without [ ] and dots. The
- * first row that matches applies. Where none does, the placeholder's alternatives in lower case, as
- * in once|skip, are its fixed words. The last entry has a NULL name. */
-struct tr_placeholder {
-	const char *name;
-	/* The row applies only to commands whose name begins with this text, or, if the text begins
-	 * with --, to that option. "" matches all commands and options. */
-	const char *of;
-	enum tr_completes completes;
-	const char *words; /* fixed words, separated by | */
-};
-extern const struct tr_placeholder tr_placeholders[];
-
 bool tr_flag_belongs(const struct tr_flag *flag, const struct tr_command *command);
 /* Returns the first option with this name that the command has, or NULL. */
 const struct tr_flag *tr_flag_find(const char *name, size_t size, const struct tr_command *command);

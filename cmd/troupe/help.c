@@ -24,7 +24,7 @@ static const struct help_section {
 	{"Backup, restore and import", {"backup", "restore", "import"}},
 	{"Removing data", {"delete", "erase", "redact", "keep", "sweep"}},
 	{"Access control", {"token", "whoami", "audit"}},
-	{"Other commands", {"bench", "load", "version", "help"}},
+	{"Other commands", {"bench", "load", "completion", "version", "help"}},
 };
 
 static void help_print_summary(const char *name, const struct tr_command *command, FILE *to)

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cmd/troupe/access/endpoint.h"
-#include "cmd/troupe/options.h"
+#include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/version.h"
@@ -84,6 +84,9 @@ int main(int argc, char **argv)
 	if (argc == 2 && strcmp(argv[1], "--version") == 0) {
 		sh_version_print("troupe");
 		return TR_DONE;
+	}
+	if (argc > 1 && strcmp(argv[1], "__complete") == 0) {
+		return tr_complete(argc - 2, (const char **)argv + 2);
 	}
 	struct tr_options options;
 	struct rt_errinfo info = {0};

@@ -19,6 +19,9 @@ from build_backend import add_native  # noqa: E402
 DIST = Path("build/dist")
 SIZE_MAX = 25_000_000
 NPM_CPUS = {"amd64": "x64", "arm64": "arm64"}
+COMPLETIONS = {"bash-completion/completions/troupe": "bash", "bash-completion/completions/trouped": "bash",
+               "fish/vendor_completions.d/troupe.fish": "fish", "fish/vendor_completions.d/trouped.fish": "fish",
+               "zsh/site-functions/_troupe": "zsh"}
 
 
 def write_tarball(directory: Path, target: Path) -> None:
@@ -34,6 +37,9 @@ def write_archive(sysroot: Sysroot, bundle: Bundle, directory: Path, target: Pat
         section = directory / f"share/man/man{page.suffix[1]}"
         section.mkdir(parents=True, exist_ok=True)
         shutil.copy(page, section)
+    for path, shell in COMPLETIONS.items():
+        (directory / "share" / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(f"cmd/troupe/completion/troupe.{shell}", directory / "share" / path)
     write_tarball(directory, target)
 
 

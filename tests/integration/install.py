@@ -173,6 +173,8 @@ class Install(unittest.TestCase):
                      "share/troupe/troupe.proto", "share/troupe/queue.proto", "share/man/man1/trouped.1",
                      "share/man/man3/libtroupe.3", "share/troupe/grafana/troupe.json",
                      "share/troupe/prometheus/alerts.yml", "share/troupe/trouped.conf",
+                     "share/bash-completion/completions/troupe", "share/zsh/site-functions/_troupe",
+                     "share/fish/vendor_completions.d/trouped.fish", "share/doc/troupe/commands.md",
                      "share/man/man1/troupe.1", "lib/systemd/system/trouped.service"):
             self.assertTrue(os.path.exists(self.path(name)), name)
         self.assertRegex(run(self.path("bin/troupe"), "--version"), r"\d+\.\d+\.\d+")

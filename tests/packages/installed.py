@@ -99,6 +99,7 @@ class Debian(unittest.TestCase):
         self.assertEqual(self.sh("stat -c '%U %G %a' " + SETTINGS), "root troupe 640")
         self.assertIn(SETTINGS, self.sh("dpkg-query -W -f '${Conffiles}' troupe"))
         self.sh("cd /usr/share; ls man/man1/troupe.1.gz man/man1/trouped.1.gz man/man3/libtroupe.3.gz "
+                "bash-completion/completions/troupe zsh/vendor-completions/_troupe fish/*/troupe.fish "
                 "doc/troupe/install.md troupe/grafana/troupe.json troupe/prometheus/alerts.yml")
         self.start()
         self.assertEqual(self.sh("stat -c %%U /proc/%s /var/lib/troupe/data" % self.unit("MainPID")), "troupe\ntroupe")

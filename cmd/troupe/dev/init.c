@@ -5,19 +5,15 @@
 #include <sys/stat.h>
 
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/embed.h"
 #include "cmd/troupe/terminal.h"
 
-#define EMBED(symbol, path)                                                                \
-	__asm__(".section .rodata\n" #symbol ":\n.incbin \"cmd/troupe/dev/templates/" path \
-		"\"\n.byte 0\n.previous\n");                                               \
-	extern const char(symbol)[]
-
-EMBED(tr_init_app_py, "python/app.py");
-EMBED(tr_init_test_py, "python/test_app.py");
-EMBED(tr_init_app_ts, "typescript/app.ts");
-EMBED(tr_init_counter_ts, "typescript/counter.ts");
-EMBED(tr_init_test_ts, "typescript/counter.test.ts");
-EMBED(tr_init_tsconfig, "typescript/tsconfig.json");
+TR_EMBED(tr_init_app_py, "dev/templates/python/app.py");
+TR_EMBED(tr_init_test_py, "dev/templates/python/test_app.py");
+TR_EMBED(tr_init_app_ts, "dev/templates/typescript/app.ts");
+TR_EMBED(tr_init_counter_ts, "dev/templates/typescript/counter.ts");
+TR_EMBED(tr_init_test_ts, "dev/templates/typescript/counter.test.ts");
+TR_EMBED(tr_init_tsconfig, "dev/templates/typescript/tsconfig.json");
 
 struct template_file {
 	const char *name, *text;
