@@ -79,6 +79,8 @@ border cmd/trouped/net net.h net_core.h cmd/trouped/rpc rpc_server.h
 border cmd/trouped/net net.h net_core.h cmd/trouped/http http_server.h
 border cmd/trouped/rpc rpc_server.h peers.h cmd/trouped/http http_server.h
 layers 'parts of one whole share private headers' 0 sharding/services/a.c '#include "sharding/node/node_core.h"'
+layers 'the servers read the internal client' 0 cmd/trouped/http/a.c '#include "cmd/trouped/internal_client.h"'
+layers 'it does not read them' 1 cmd/trouped/internal_client.c '#include "cmd/trouped/rpc/rpc_server.h"'
 layers 'a directory without a layer' 1 actors/new/a.c '#include "runtime/base/err.h"'
 layers 'the receiver reads the store' 1 sdk/c/queue/a.c '#include "persistence/store.h"'
 layers 'the event browser reads the clock' 1 cmd/event_browser/a.c '#include <time.h>'
