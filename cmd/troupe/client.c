@@ -247,9 +247,9 @@ enum tr_exit tr_check_after(const struct tr_options *options, const struct troup
 	if (options->after.shard < 0 || options->after.shard == (int64_t)answer->shard) {
 		return TR_DONE;
 	}
-	return TR_FAIL(TR_USAGE,
-		"--after names the wrong shard: %s is in shard %u, not in %" PRId64 "",
-		options->words[0], answer->shard, options->after.shard);
+	return TR_FAIL(TR_USAGE, "%s names the wrong shard: %s is in shard %u, not in %" PRId64 "",
+		options->projection.position != NULL ? "--position" : "--after", options->words[0],
+		answer->shard, options->after.shard);
 }
 
 bool tr_is_for_people(const struct tr_options *options)

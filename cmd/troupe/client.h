@@ -75,6 +75,9 @@ struct rt_bytes tr_read_json(const char *word);
 enum tr_exit tr_send_command(const struct tr_options *options, const char *type, const char *id,
 	const char *name, struct rt_bytes json);
 
+/* Returns the feed position for the value of --from, which may be NULL. */
+const char *tr_feed_start(const char *from);
+
 /* tr_read_events prints an entity's events, one per line, and obeys --limit and --follow. `add`
  * formats each event, whose payload is JSON, into the line. */
 typedef void tr_event_fn(

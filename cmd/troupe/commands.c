@@ -1,6 +1,8 @@
 /* commands.c - the table of subcommands: the arguments, options, help text and function of each. */
 #include "cmd/troupe/commands.h"
 
+#include "cmd/troupe/projection/consumers.h"
+
 const struct tr_command tr_commands[] = {
 	{"send", "TYPE/ID COMMAND [JSON] [+ ...]", "send a command, or several together",
 		"JSON holds the command's fields (default: {}); - reads it from standard input.\n"
@@ -56,16 +58,16 @@ const struct tr_command tr_commands[] = {
 		"Each receiver (<troupe/queue.h>, or any nng PULL socket: docs/queue.md) gets\n"
 		"the whole feed. The sender never waits for a receiver, which reads dropped\n"
 		"events from the node.\n"
-		"--from takes begin, end (new events only) or a position. A position in the\n"
+		"--from takes beginning, end (new events only) or a position. A position in the\n"
 		"--state file overrides it.\n",
-		"troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n", 0, 0,
+		"troupe queue --push tcp://127.0.0.1:7490 --type account --from beginning\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
 	{"outlet add", "NAME", "publish events to Kafka or to a webhook",
 		"Each entity's events arrive in order, and none is skipped. The nodes with the\n"
 		"role effects do the sending, so their --effects-allow must list the webhook's\n"
 		"host, or all brokers. Deleted entities pass --event and --tag too.\n",
 		"troupe outlet add orders --to kafka://broker:9092/orders --type order\n"
-		"troupe outlet add crm --to https://crm.example/events --event Placed,Paid\n",
+		"troupe outlet add crm --to https://crm.example/events --event Placed,Closed\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_OUTLET | TR_FLAG_JSON, tr_outlet_add},
 	{"outlet list", "", "list the outlets with their state and lag",
 		"DONE counts the events since the coordinator last moved. WAITING counts only\n"
@@ -165,7 +167,7 @@ const struct tr_command tr_commands[] = {
 	{"redact", "TYPE/ID SEQ", "replace values in one stored event",
 		"The event is changed only if the entity's history still replays. Exits like\n"
 		"`troupe erase`.\n",
-		"troupe redact account/ann 17 --set ref=removed --why 'a password'\n", 2, 2,
+		"troupe redact account/ann 2 --set ref=removed --why 'a password'\n", 2, 2,
 		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_ERASE | TR_FLAG_REDACT, tr_redact},
 	{"keep", "[TYPE DURATION]", "set how long a type's events are kept",
 		"Without arguments it lists the rules. DURATION may be \"forever\". A rule "
@@ -259,7 +261,7 @@ const struct tr_command tr_commands[] = {
 		"feed TYPE/ID, view PROJECTION/QUERY, work TYPE, status, projection NAME,\n"
 		"process NAME, cluster, timers, audit, tokens, backup. A * at the end of a part\n"
 		"matches any suffix.\n",
-		"troupe token add admin --role admin --data ./troupe-data\n"
+		"troupe token add admin --preset admin --data ./troupe-data\n"
 		"troupe token add shop --allow 'command order/*' --allow 'feed order' --expires "
 		"90d\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_TOKEN, tr_token_add},
@@ -270,7 +272,8 @@ const struct tr_command tr_commands[] = {
 		"Reads that are waiting with the token end too.\n", "troupe token remove shop\n", 1,
 		1, TR_FLAG_CLIENT, tr_token_revoke},
 	{"whoami", "", "show the name and permissions of your token",
-		"The token comes from --token-file, TROUPE_TOKEN or TROUPE_TOKEN_FILE.\n"
+		"The token comes from --token-file, TROUPE_TOKEN, TROUPE_TOKEN_FILE or the "
+		"context.\n"
 		"A node at tls+tcp:// is verified with the CA of --ca or TROUPE_CA. Without\n"
 		"them, troupe uses the CA that you accepted earlier for the address, then the\n"
 		"system's CAs, and otherwise asks you.\n",
@@ -281,6 +284,46 @@ const struct tr_command tr_commands[] = {
 		"troupe audit --from 2h --follow\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON,
 		tr_audit},
+	{"context add", "NAME", "save a connection: URLs, CA and token",
+		"Without --url, saves TROUPE_URL with the token and the CA of the environment. A\n"
+		"context of that name is replaced. Its file, in ~/.config/troupe/contexts, is\n"
+		"readable only by you. The libraries do not read contexts.\n",
+		"troupe context add prod --url tls+tcp://n1:7470 --ca ca.pem --token-file token\n",
+		1, 1, TR_FLAG_CONTEXT, tr_context_change},
+	{"context list", "", "list the saved connections",
+		"CURRENT marks the one that commands use now. A token is never shown.\n",
+		"troupe context list\n", 0, 0, TR_FLAG_JSON, tr_context_list},
+	{"context status", "[NAME]", "show a saved connection, or the one that is in use", "",
+		"troupe context status\n", 0, 1, TR_FLAG_JSON, tr_context_status},
+	{"context select", "NAME", "use a saved connection from now on",
+		"The name none ends the selection. --url, --data, --context, TROUPE_URL and\n"
+		"TROUPE_CONTEXT override it. A saved token goes only to the URLs saved with it.\n",
+		"troupe context select prod\n", 1, 1, 0, tr_context_change},
+	{"context remove", "NAME", "forget a saved connection",
+		"Its token stays valid until it is revoked.\n", "troupe context remove prod\n", 1,
+		1, 0, tr_context_change},
+	{"consumer list", "", "list projections, subscriptions, process managers, outlets",
+		"Lists the consumers of all workers, and those inside the node that you call.\n",
+		"troupe consumer list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
+		tr_consumer_list},
+	{"consumer status", "NAME", "show the details of a consumer",
+		"If consumers of several kinds have the name, write KIND/NAME: outlet/orders.\n",
+		"troupe consumer status account_list\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_consumer_status},
+	{"consumer pause", "NAME", "pause a consumer until it is resumed",
+		"A consumer is a projection, a subscription, a process manager or an outlet.\n",
+		"troupe consumer pause account_list\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_consumer_control},
+	{"consumer resume", "NAME", "resume a paused or stopped consumer", "",
+		"troupe consumer resume account_list\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_consumer_control},
+	{"consumer skip", "NAME [EVENT]", "skip the event at which a consumer has stopped",
+		"A process manager needs EVENT, as SHARD:OFFSET. A projection parks the event.\n",
+		"troupe consumer skip checkout 12:345\n", 1, 2,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_consumer_control},
+	{"consumer remove", "NAME", "remove an outlet, or a consumer that no worker runs", "",
+		"troupe consumer remove crm\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_consumer_control},
 	{"projection list", "", "list the projections with their state and lag",
 		"Shows the lag in events and in milliseconds, events per second, parked events\n"
 		"and errors. Lists the projections of all workers, and those inside the node\n"
@@ -305,7 +348,7 @@ const struct tr_command tr_commands[] = {
 		"troupe projection reset account_list --to 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESET | TR_FLAG_JSON, tr_projection},
 	{"projection skip", "NAME", "park the event that stopped a projection, and continue", "",
-		"troupe projection skip account_list\n", 1, 1,
+		"troupe projection skip sales\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection parked", "NAME", "list the events that could not be applied (dead letters)",
 		"Shows each event with its position, its attempts and the error.\n",
@@ -314,11 +357,11 @@ const struct tr_command tr_commands[] = {
 	{"projection redrive", "NAME [EVENT]", "retry parked events now, one or all",
 		"EVENT is SHARD:OFFSET or SHARD:OFFSET:INDEX. Events that fail again stay\n"
 		"parked.\n",
-		"troupe projection redrive account_list 12:345\n", 1, 2,
+		"troupe projection redrive sales 12:345\n", 1, 2,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection drop", "NAME [EVENT]", "discard parked events, one or --all",
 		"The projection never applies them. They stay in the event log.\n",
-		"troupe projection drop account_list --all\n", 1, 2,
+		"troupe projection drop sales --all\n", 1, 2,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection rebuild", "NAME", "build a new view from all events, then switch to it",
 		"The old view answers queries until the new one has caught up, and is kept for\n"
@@ -356,6 +399,9 @@ const struct tr_command tr_commands[] = {
 		"call, for the shards that it leads.\n",
 		"troupe process list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
 		tr_process_list},
+	{"process status", "NAME", "show the details of a process manager", "",
+		"troupe process status checkout\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_status},
 	{"process runs", "[NAME [EVENT]]", "show runs, and what each of them waits for",
 		"A run is one process manager handling one event. Each is shown with its\n"
 		"commands, steps, sleeps and waits, and their attempts and errors. EVENT is\n"
@@ -373,9 +419,9 @@ const struct tr_command tr_commands[] = {
 		"that it has sent still take effect. To end a run without its code, skip it.\n",
 		"troupe process cancel checkout 12:345\n", 2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON,
 		tr_process_cancel},
-	{"process start", "NAME [now|beginning]", "tell a renamed process manager where to start",
+	{"process start", "NAME [beginning|end]", "tell a renamed process manager where to start",
 		"A new name with the code of a process manager that has handled events is in the\n"
-		"state \"needs start\", and gets no events. With now it handles only new events,\n"
+		"state \"needs start\", and gets no events. With end it handles only new events,\n"
 		"and with beginning all old ones too. After a rename, use --after.\n",
 		"troupe process start checkout --after chekout\n", 1, 2,
 		TR_FLAG_CLIENT | TR_FLAG_START, tr_process_start},
@@ -388,24 +434,26 @@ const struct tr_command tr_commands[] = {
 		"EVENT is SHARD:OFFSET, as shown by process list and in the log. The commands\n"
 		"for that event are not sent, and other events continue. An event that can be\n"
 		"handled is not skipped.\n",
-		"troupe process skip transfers 12:345\n", 2, 2, TR_FLAG_CLIENT, tr_process_control},
+		"troupe process skip checkout 12:345\n", 2, 2, TR_FLAG_CLIENT, tr_process_control},
 	{"process continue", "NAME EVENT",
 		"continue an event whose run differs from an earlier run",
 		"The commands already sent for EVENT stay, and the new ones are sent as well.\n"
 		"Check first that no new command repeats an earlier one. If EVENT is all, every\n"
 		"event that has stalled for this reason continues.\n",
-		"troupe process continue fulfil 12:345\n", 2, 2, TR_FLAG_CLIENT,
+		"troupe process continue checkout 12:345\n", 2, 2, TR_FLAG_CLIENT,
 		tr_process_control},
 	{"process remove", "NAME", "unregister a process manager that no worker runs any more",
 		"Its progress is kept, so a worker that runs it again resumes from there.\n",
 		"troupe process remove checkout\n", 1, 1, TR_FLAG_CLIENT, tr_process_control},
 	{"timers", "[TYPE/ID]", "list or clear the timers of one entity, or of all",
 		"Without TYPE/ID the timer that is due first is listed first. Times are UTC.\n",
-		"troupe timers order/17\n"
-		"troupe timers --due 1h\n"
-		"troupe timers order/17 --clear remind\n"
+		"troupe timer list order/17\n"
+		"troupe timer list --due 1h\n"
 		"troupe timers --type order --failing --clear-all\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON, tr_timers},
+	{"timer remove", "TYPE/ID NAME", "cancel a timer of an entity", "",
+		"troupe timer remove cart/17 remind\n", 2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_timer_remove},
 	{"schedule add", "NAME RULE TYPE/ID COMMAND [JSON]",
 		"send a command on a recurring schedule",
 		"Put RULE in quotes: 'every 15m', 'daily 02:30 ZONE',\n"
@@ -456,7 +504,7 @@ const struct tr_command tr_commands[] = {
 		"Adds the records that are new since the last backup at that path. A new path\n"
 		"becomes a file if it has an extension, and a directory otherwise. The backup is\n"
 		"throttled while the node is busy.\n"
-		"The path must be local: copy it to an object store with rclone. A generation is\n"
+		"The path must be local: copy it to an object store with rclone. A set is\n"
 		"a full backup and the incremental ones after it. See also backup list, backup\n"
 		"verify, backup expired and restore.\n",
 		"troupe backup /backup/shop\n"
@@ -471,7 +519,7 @@ const struct tr_command tr_commands[] = {
 		tr_backup_verify},
 	{"backup expired", "DIR", "select the expired files of a backup's remote copy",
 		"Reads file names from standard input, one on each line, and prints those of the\n"
-		"generations that backup --keep has removed from DIR. It needs only the newest\n"
+		"sets that backup --keep has removed from DIR. It needs only the newest\n"
 		"file of DIR, and removes nothing itself.\n",
 		"rclone lsf remote:shop | troupe backup expired /backup/shop |\n"
 		"  rclone delete --files-from - remote:shop\n",

@@ -27,6 +27,7 @@ enum tr_exit tr_work(const struct tr_options *options);
 enum tr_exit tr_rehearse(const struct tr_options *given);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
+enum tr_exit tr_process_status(const struct tr_options *given);
 /* Runs `process` pause, resume, skip, continue or remove, as the command's second word says. */
 enum tr_exit tr_process_control(const struct tr_options *options);
 enum tr_exit tr_process_start(const struct tr_options *options);
@@ -36,12 +37,18 @@ enum tr_exit tr_process_cancel(const struct tr_options *options);
 enum tr_exit tr_outlet_add(const struct tr_options *options);
 /* Runs any other subcommand of `outlet`. */
 enum tr_exit tr_outlet(const struct tr_options *options);
+/* Runs `consumer` pause, resume, skip or remove. */
+enum tr_exit tr_consumer_control(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);
 
 /* ---- access/ ---- */
 enum tr_exit tr_token_add(const struct tr_options *options);
 enum tr_exit tr_token_list(const struct tr_options *options);
 enum tr_exit tr_token_revoke(const struct tr_options *options);
+enum tr_exit tr_context_list(const struct tr_options *options);
+enum tr_exit tr_context_status(const struct tr_options *options);
+/* Runs `context` add, select or remove. */
+enum tr_exit tr_context_change(const struct tr_options *options);
 enum tr_exit tr_whoami(const struct tr_options *options);
 enum tr_exit tr_audit(const struct tr_options *options);
 enum tr_exit tr_cluster_authority(const struct tr_options *options);
@@ -90,6 +97,7 @@ enum tr_exit tr_sweep_status(const struct tr_options *options);
 /* ---- timers/ ---- */
 /* Runs `timers`, and all subcommands of `schedule` and `effects`. */
 enum tr_exit tr_timers(const struct tr_options *options);
+enum tr_exit tr_timer_remove(const struct tr_options *given);
 
 /* ---- projection/ ---- */
 /* Runs `projection` rebuild or take-over. */

@@ -7,9 +7,12 @@
 #define AT(field) offsetof(struct tr_options, field)
 const struct tr_flag tr_flags[] = {
 	{"url", TR_TEXT, AT(url), TR_FLAG_CLIENT | TR_FLAG_WORK, "URL,...",
-		"the node to call, or several nodes of a cluster (default: $TROUPE_URL, else "
+		"the node to call, or several nodes of a cluster (default: $TROUPE_URL, else the "
+		"context, else "
 		"the node of ./troupe-data if its local socket answers, else "
 		"tcp://127.0.0.1:7470)"},
+	{"context", TR_TEXT, AT(endpoint.context), TR_FLAG_CLIENT | TR_FLAG_WORK, "NAME",
+		"use this saved connection (default: $TROUPE_CONTEXT, else the selected one)"},
 	{"data", TR_TEXT, AT(endpoint.data), TR_FLAG_RESTORE, "DIR",
 		"data directory of the new node; with --only, that of a running node"},
 	{"data", TR_TEXT, AT(endpoint.data), TR_FLAG_CLIENT | TR_FLAG_WORK, "DIR",
@@ -21,6 +24,11 @@ const struct tr_flag tr_flags[] = {
 		"read the token from this file (default: $TROUPE_TOKEN, $TROUPE_TOKEN_FILE)"},
 	{"timeout", TR_SECONDS, AT(timeout_ms), TR_FLAG_CLIENT, "DURATION",
 		"give up after this long (default: 10s)"},
+	{"url", TR_TEXT, AT(url), TR_FLAG_CONTEXT, "URL,...", "the nodes to call"},
+	{"ca", TR_TEXT, AT(endpoint.ca), TR_FLAG_CONTEXT, "FILE|FINGERPRINT",
+		"the CA that signed their certificates"},
+	{"token-file", TR_TEXT, AT(endpoint.token_file), TR_FLAG_CONTEXT, "FILE",
+		"copy the token from this file, which may be /dev/stdin"},
 	{"command-id", TR_TEXT, AT(command_id), TR_FLAG_SEND, "ID",
 		"idempotency key of 1 to 64 bytes: a retry with the same id gets the first "
 		"response (default: random)"},
@@ -33,11 +41,12 @@ const struct tr_flag tr_flags[] = {
 	{"metadata", TR_TEXTS, AT(metadata), TR_FLAG_SEND, "KEY=VALUE",
 		"store this with the command's events, such as user=ann; may be repeated"},
 	{"from", TR_TEXT, AT(from), TR_FLAG_FROM, "FROM",
-		"where to start: a sequence number for events; a position, or \"end\" for new "
-		"events only, for feed and queue (default: the first event)"},
+		"where to start: beginning, end (new events only), or a sequence number for events "
+		"and a position for feed and queue (default: beginning)"},
 	{"from", TR_TEXT, AT(from), TR_FLAG_AUDIT, "FROM",
-		"where to start: an entry's number, a time, an age (2h, 7d), or \"end\" for new "
-		"entries only (default: the first entry)"},
+		"where to start: beginning, end (new entries only), an entry's number, a time, or "
+		"an "
+		"age such as 2h (default: beginning)"},
 	{"limit", TR_NUMBER, AT(limit), TR_FLAG_LIMIT, "N", "stop after N events"},
 	{"backwards", TR_SWITCH, AT(backwards), TR_FLAG_BACKWARDS, NULL,
 		"print the newest event first, or with --from that event, and then older ones"},
@@ -45,8 +54,10 @@ const struct tr_flag tr_flags[] = {
 		"keep printing new events until interrupted"},
 	{"stale", TR_SWITCH, AT(stale), TR_FLAG_READ, NULL,
 		"read from the node that you call, even if it is behind the leader"},
-	{"after", TR_POSITION, AT(after), TR_FLAG_READ, "[SHARD:]OFFSET",
+	{"position", TR_TEXT, AT(projection.position), TR_FLAG_READ, "[SHARD:]OFFSET",
 		"wait until the read includes this record, as send printed it"},
+	{"after", TR_POSITION, AT(after), TR_FLAG_READ, "[SHARD:]OFFSET",
+		"older name of --position"},
 	{"prefix", TR_TEXT, AT(entities.prefix), TR_FLAG_ENTITIES, "TEXT",
 		"only ids that begin with TEXT"},
 	{"after", TR_TEXT, AT(entities.after), TR_FLAG_ENTITIES, "ID", "start after this id"},
@@ -83,7 +94,7 @@ const struct tr_flag tr_flags[] = {
 		"only events with these names"},
 	{"tag", TR_TEXT, AT(tag), TR_FLAG_OUTLET, "TAG", "only events with this tag"},
 	{"start", TR_TEXT, AT(outlet.start), TR_FLAG_OUTLET, "WHERE",
-		"beginning, now, a time such as 2026-11-29T12:00:00Z, or a position (default: "
+		"beginning, end, a time such as 2026-11-29T12:00:00Z, or a position (default: "
 		"beginning)"},
 	{"cloudevents", TR_SWITCH, AT(outlet.cloudevents), TR_FLAG_OUTLET, NULL,
 		"send the events as CloudEvents 1.0"},
@@ -232,12 +243,12 @@ const struct tr_flag tr_flags[] = {
 	{"moved", TR_SWITCH, AT(backup.moved), TR_FLAG_BACKUP, NULL,
 		"accept that all files of DIR but the newest have been moved elsewhere"},
 	{"keep", TR_TEXT, AT(backup.keep), TR_FLAG_BACKUP, "DURATION|latest",
-		"keep the backups of this period, such as 35d, and remove older generations; a new "
-		"generation begins every fifth of it (default: remove nothing)"},
+		"keep the backups of this period, such as 35d, and remove older sets; a new "
+		"set begins every fifth of it (default: remove nothing)"},
 	{"full", TR_SWITCH, AT(backup.full), TR_FLAG_BACKUP, NULL,
-		"begin a new generation now, with a full backup"},
+		"begin a new set now, with a full backup"},
 	{"keys", TR_NEW_PATH, AT(backup.keys), TR_FLAG_BACKUP, "DIR",
-		"encrypt, with one key file for each generation in this directory"},
+		"encrypt, with one key file for each set in this directory"},
 	{"keys", TR_NEW_PATH, AT(backup.keys), TR_FLAG_DECRYPT, "DIR",
 		"the directory with the keys of an encrypted backup"},
 	{"dry-run", TR_SWITCH, AT(dry_run), TR_FLAG_BACKUP, NULL,

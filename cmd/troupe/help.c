@@ -15,7 +15,7 @@ static const struct help_section {
 } help_sections[] = {
 	{"Development", {"init", "dev", "generate"}},
 	{"Entities", {"send", "query", "events", "state", "entities", "types", "describe"}},
-	{"Event feeds", {"feed", "queue", "outlet"}},
+	{"Event feeds and their consumers", {"feed", "queue", "consumer", "outlet"}},
 	{"Projections and their views", {"view", "projection"}},
 	{"Process managers (sagas)", {"process"}},
 	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},
@@ -23,7 +23,7 @@ static const struct help_section {
 	{"Nodes and clusters", {"status", "usage", "cluster", "verify"}},
 	{"Backup, restore and import", {"backup", "restore", "import"}},
 	{"Removing data", {"delete", "erase", "redact", "keep", "sweep"}},
-	{"Access control", {"token", "whoami", "audit"}},
+	{"Connections and access control", {"context", "token", "whoami", "audit"}},
 	{"Other commands", {"bench", "load", "completion", "version", "help"}},
 };
 
@@ -64,7 +64,8 @@ void tr_help(FILE *to)
 	      "resume:\n"
 	      "troupe timer list, troupe nodes list. Run troupe NOUN --help for the verbs of a "
 	      "noun.\n"
-	      "Commands that call a node take --url URL and --timeout DURATION.\n"
+	      "Commands that call a node take --url URL or --context NAME, and --timeout "
+	      "DURATION.\n"
 	      "Results go to standard output, most as JSON lines; messages go to standard error.\n"
 	      "\n"
 	      "Exit codes:\n"

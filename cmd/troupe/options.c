@@ -89,6 +89,16 @@ bool tr_command_is_group(const char *word)
 	return options_verb_at(word, 0, &name) != NULL;
 }
 
+bool tr_is_beginning(const char *word)
+{
+	return word != NULL && (strcmp(word, "beginning") == 0 || strcmp(word, "begin") == 0);
+}
+
+bool tr_is_end(const char *word)
+{
+	return word != NULL && (strcmp(word, "end") == 0 || strcmp(word, "now") == 0);
+}
+
 static rt_err unknown_flag(
 	const char *word, size_t size, const struct tr_command *command, struct rt_errinfo *info)
 {
@@ -231,7 +241,7 @@ static rt_err take_word(struct tr_options *options, const char *word, struct rt_
 	return RT_OK;
 }
 
-static rt_err options_check(const struct tr_options *options, struct rt_errinfo *info)
+static rt_err options_check(struct tr_options *options, struct rt_errinfo *info)
 {
 	const struct tr_command *command = options->command;
 	if (options->help || (command == NULL && options->group == NULL)) {
@@ -247,6 +257,17 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 	if (options->url != NULL && options->endpoint.data != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"--url and --data both name a node; give only one of them");
+	}
+	if (options->endpoint.context != NULL &&
+		(options->url != NULL || options->endpoint.data != NULL)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--context and %s both name a node; give only one of them",
+			options->url != NULL ? "--url" : "--data");
+	}
+	if ((command->flags & TR_FLAG_READ) != 0 && options->projection.position != NULL &&
+		tr_flag_set(options, tr_flag_find("after", strlen("after"), command),
+			options->projection.position, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "--position");
 	}
 	if (options->command_id != NULL &&
 		(options->command_id[0] == '\0' || strlen(options->command_id) > 64)) {

@@ -79,7 +79,7 @@ struct tr_options {
 
 	const char *url; /* NULL if --url was not given, until tr_endpoint_resolve sets it */
 	struct {
-		const char *data, *ca, *token_file;
+		const char *data, *ca, *token_file, *context;
 	} endpoint;
 	uint64_t timeout_ms;
 	const char *command_id;   /* NULL to generate a random id */
@@ -190,7 +190,7 @@ struct tr_command {
 	enum tr_exit (*run)(const struct tr_options *options);
 };
 
-#define TR_FLAG_CLIENT    0x01u /* --url --data --ca --token-file --timeout */
+#define TR_FLAG_CLIENT    0x01u /* --url --context --data --ca --token-file --timeout */
 #define TR_FLAG_SEND      0x02u /* --command-id --expect --depends-on --metadata */
 #define TR_FLAG_FROM      0x04u
 #define TR_FLAG_LIMIT     0x08u
@@ -214,7 +214,7 @@ struct tr_command {
 #define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
 #define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
 #define TR_FLAG_WORK      0x800000u   /* --url --module --memory --turn-timeout --name */
-#define TR_FLAG_TOKEN     0x1000000u  /* --allow --role --expires --rate --calls --readers */
+#define TR_FLAG_TOKEN     0x1000000u  /* --allow --preset --expires --rate --calls --readers */
 #define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */
 #define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved --keep --full --keys --dry-run */
@@ -243,6 +243,7 @@ struct tr_command {
 #define TR_FLAG_REDACT    UINT64_C(0x800000000000)     /* --set */
 #define TR_FLAG_FIND      UINT64_C(0x4000000000000)    /* --find */
 #define TR_FLAG_KINDS     UINT64_C(0x8000000000000)    /* --kinds */
+#define TR_FLAG_CONTEXT   UINT64_C(0x2000000000000000) /* --url --ca --token-file, to be saved */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */
@@ -261,6 +262,11 @@ const struct tr_command *tr_command_find(const char *name);
 const char *tr_name_verb(const char *name, const char *noun);
 /* Returns true if the word is the noun of a command or alias of two words. */
 bool tr_command_is_group(const char *word);
+
+/* Return true for the words that mean the first event, and only new events. Every argument and
+ * option that says where to start accepts them. */
+bool tr_is_beginning(const char *word);
+bool tr_is_end(const char *word);
 
 /* Parses the command line. Returns RT_E_INVAL if it is invalid; info->text then says what is wrong
  * and what was probably meant. */

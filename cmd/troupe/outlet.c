@@ -257,7 +257,9 @@ enum tr_exit tr_outlet_add(const struct tr_options *options)
 	}
 	outlet.url = cmd_text_field(options->to);
 	outlet.tag = cmd_text_field(options->tag);
-	outlet.start = cmd_text_field(strcmp(start, "beginning") == 0 ? "" : start);
+	outlet.start = cmd_text_field(tr_is_beginning(start) ? ""
+				      : tr_is_end(start)     ? "now"
+							     : start);
 	outlet.cloudevents = options->outlet.cloudevents;
 	outlet.batch =
 		options->outlet.batch < UINT32_MAX ? (uint32_t)options->outlet.batch : UINT32_MAX;

@@ -458,12 +458,13 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 
 enum tr_exit tr_process_start(const struct tr_options *options)
 {
-	const char *where = options->word_count > 1 ? options->words[1] : "";
+	const char *where = tr_is_beginning(options->words[1]) ? "beginning"
+			    : tr_is_end(options->words[1])     ? "now"
+							       : "";
 	const char *after = cmd_text_field(options->runs.after);
-	const bool named = strcmp(where, "now") == 0 || strcmp(where, "beginning") == 0;
-	if (after[0] != '\0' ? options->word_count > 1 : !named) {
+	if (after[0] != '\0' ? options->word_count > 1 : where[0] == '\0') {
 		return TR_FAIL(TR_USAGE,
-			"expected one of now, beginning and --after NAME, to say where %s starts",
+			"expected one of beginning, end and --after NAME, to say where %s starts",
 			options->words[0]);
 	}
 	struct pr_buffer json = {0};

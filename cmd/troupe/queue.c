@@ -57,12 +57,11 @@ static bool open_one(
 		snprintf(state, sizeof(state), "%s.%u", path, senders->count + 1);
 		path = state;
 	}
-	bool begin = options->from == NULL || strcmp(options->from, "begin") == 0;
 	const struct pr_sender_options o = {.node = options->url,
 		.push = url,
 		.listen = listen,
 		.name = options->queue.name,
-		.from = begin ? "" : options->from,
+		.from = tr_feed_start(options->from),
 		.type = options->type,
 		.tag = options->tag,
 		.state = path,

@@ -296,6 +296,33 @@ static enum tr_exit read_all(struct reading *reading)
 	return code;
 }
 
+/* Moves reading->next_seq past the entity's newest event. */
+static enum tr_exit read_skip_history(struct reading *reading)
+{
+	Troupe__ReadHistory newest = TROUPE__READ_HISTORY__INIT;
+	struct troupe_call call = reading->call;
+	struct troupe_answer answer;
+	struct pr_page page;
+	struct pr_event event;
+	uint8_t packed[32];
+	newest.from_seq = PR_SEQ_NEWEST;
+	newest.limit = 1;
+	newest.backwards = true;
+	call.payload = packed;
+	call.payload_size = troupe__read_history__pack(&newest, packed);
+	call.expected = -1;
+	enum tr_exit code = tr_client_call_once(reading->options, &call, &answer);
+	struct rt_bytes body = tr_payload(&answer);
+	if (code == TR_DONE &&
+		!(pr_page_read(body, &page) && pr_page_is_backward(&page, PR_SEQ_NEWEST))) {
+		code = TR_FAIL(TR_USAGE, "--from end: " PR_NO_BACKWARDS);
+	} else if (code == TR_DONE && pr_page_next(&body, &event) == 1) {
+		reading->next_seq = event.seq + 1;
+	}
+	troupe_answer_free(&answer);
+	return code;
+}
+
 enum tr_exit tr_events(const struct tr_options *options)
 {
 	struct tr_entity entity;
@@ -304,8 +331,12 @@ enum tr_exit tr_events(const struct tr_options *options)
 	if (options->backwards && options->follow) {
 		return TR_FAIL(TR_USAGE, "--backwards cannot be combined with --follow");
 	}
-	if (options->from != NULL && !cmd_text_number(options->from, &reading.next_seq)) {
-		return TR_FAIL(TR_USAGE, "--from: expected a sequence number, found \"%s\"",
+	if (tr_is_beginning(options->from)) {
+		reading.next_seq = 1;
+	} else if (options->from != NULL && !tr_is_end(options->from) &&
+		   !cmd_text_number(options->from, &reading.next_seq)) {
+		return TR_FAIL(TR_USAGE,
+			"--from: expected a sequence number, beginning or end, found \"%s\"",
 			options->from);
 	}
 	if (!tr_entity_of(options->words[0], &entity)) {
@@ -316,7 +347,10 @@ enum tr_exit tr_events(const struct tr_options *options)
 		.id = entity.id,
 		.stale = options->stale,
 		.after = options->after.offset};
-	return read_all(&reading);
+	const enum tr_exit code = tr_is_end(options->from) && !options->backwards
+					  ? read_skip_history(&reading)
+					  : TR_DONE;
+	return code == TR_DONE ? read_all(&reading) : code;
 }
 
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
@@ -329,12 +363,17 @@ enum tr_exit tr_read_events(const struct tr_options *options, const char *type, 
 	return read_all(&reading);
 }
 
+const char *tr_feed_start(const char *from)
+{
+	return from == NULL || tr_is_beginning(from) ? "" : tr_is_end(from) ? "end" : from;
+}
+
 enum tr_exit tr_feed(const struct tr_options *options)
 {
 	struct reading reading = {.options = options,
 		.feed = true,
 		.hides_deletions = !options->deletions && !options->follow && options->tag == NULL};
-	reading.position = strdup(options->from != NULL ? options->from : "");
+	reading.position = strdup(tr_feed_start(options->from));
 	reading.call.kind = TROUPE_FEED;
 	enum tr_exit code = read_all(&reading);
 	if (reading.gone) {

@@ -115,11 +115,11 @@ rt_err ps_backup_unlock(struct ps_backup *backup, const char *keys, struct rt_er
 	char *path = ps_names_key_path(keys, part->key.set, part->generation.first);
 	rt_err err = keys_read(path, &buffers, info);
 	if (err == RT_E_NOTFOUND) {
-		(void)rt_errinfo_set(info, err, "%s is missing, which is the key of generation %u",
-			path, part->generation.first);
+		(void)rt_errinfo_set(info, err, "%s is missing, which is the key of set %u", path,
+			part->generation.first);
 	} else if (err == RT_OK && keys_fingerprint(&buffers) != part->key.fingerprint) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"%s is not the key that generation %u was encrypted with", path,
+			"%s is not the key that set %u was encrypted with", path,
 			part->generation.first);
 	} else if (err == RT_OK) {
 		backup->files->cipher = ps_cipher_new(buffers.key);

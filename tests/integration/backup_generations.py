@@ -187,10 +187,10 @@ class Retention(Days):
         events = all_events(self.client)
         os.remove(runs[0]["file"])
         self.run_it("backup", "verify", self.place, code=REFUSED,
-                    says="000001.backup is missing(?s:.*)the newest generation is intact")
+                    says="000001.backup is missing(?s:.*)the newest set is intact")
         os.remove(runs[1]["file"])
         self.run_it("backup", "verify", self.place,
-                    says=r"generation 1 \(backups 1 to 2\) has not expired, but is not in")
+                    says=r"set 1 \(backups 1 to 2\) has not expired, but is not in")
         self.assertEqual(self.restored_events(place=runs[4]["file"]), events)
         with open(runs[4]["file"], "r+b") as file:
             file.seek(HEADER_BYTES)
@@ -255,7 +255,7 @@ class Encryption(Days):
         for words in commands:
             self.run_it(*words, code=USAGE, says="is encrypted: pass the directory of its keys with --keys")
             self.run_it(*words, "--keys", self.folder + "/kyes", code=USAGE, says=f"kyes/{key.name} is missing")
-            for content, says in ("0" * 64, "is not the key that generation 1"), (right[1:], "expected 64 hex"):
+            for content, says in ("0" * 64, "is not the key that set 1"), (right[1:], "expected 64 hex"):
                 key.write_text(content)
                 self.run_it(*words, "--keys", self.keys, code=USAGE, says=f"{key.name}.* {says}")
             key.write_text(right)
@@ -264,7 +264,7 @@ class Encryption(Days):
         self.assertFalse(os.path.exists(self.folder + "/none") or os.path.exists(self.folder + "/kyes"))
 
         key.unlink()
-        self.run_it("backup", self.place, "--keys", self.keys, code=USAGE, says="begin a new generation with --full")
+        self.run_it("backup", self.place, "--keys", self.keys, code=USAGE, says="begin a new set with --full")
         self.take("--keys", self.keys, "--full")
         self.assertEqual(self.restored_events("--keys", self.keys), all_events(self.client))
 

@@ -26,6 +26,7 @@ import threading
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+os.environ["TROUPE_CONTEXT"] = "none"  # No test may call the cluster of a developer's selected context.
 
 
 def program(variable, path):

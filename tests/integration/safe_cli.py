@@ -93,7 +93,7 @@ class Tokens(Case):
 
     def test_mistakes_are_explained_and_show_no_token(self) -> None:
         token = self.node.token("careless", "admin")
-        for line, says in [("token add a", "needs --role"), ("token add a --role read --expires 90", "with its unit"),
+        for line, says in [("token add a", "needs --preset"), ("token add a --role read --expires 90", "with its unit"),
                            ("token add a --role read --expires 2001-01-01", "is in the past"),
                            ("token add a --role read --rate 0.5", "whole number"),
                            ("--rate 5 token add a --role read", "must come after"),

@@ -96,10 +96,10 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 {
 	struct rt_errinfo info = {0};
 	uint64_t ms = 0;
-	if (cmd_text_number(options->from, out_seq)) {
+	if (tr_is_beginning(options->from) || cmd_text_number(options->from, out_seq)) {
 		return TR_DONE;
 	}
-	if (strcmp(options->from, "end") == 0) {
+	if (tr_is_end(options->from)) {
 		return audit_find(options, UINT64_MAX, out_seq);
 	}
 	if (tr_date_parse(options->from, &ms)) {

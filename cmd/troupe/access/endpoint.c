@@ -1,5 +1,5 @@
-/* endpoint.c - resolves the node's URL, the token and the CA from options, environment and
- * defaults. */
+/* endpoint.c - resolves the node's URL, the token and the CA from options, environment,
+ * context and defaults. */
 #include "cmd/troupe/access/endpoint.h"
 
 #include <errno.h>
@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "cmd/settings/values.h"
+#include "cmd/troupe/access/context.h"
 #include "cmd/troupe/access/trust.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
@@ -29,6 +30,7 @@ static struct {
 	/* The URL of the node's local socket, or "" if that socket is not used. */
 	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)];
 	bool has_token;
+	struct tr_context context;
 } endpoint;
 
 void tr_endpoint_protect_secrets(void)
@@ -106,6 +108,34 @@ static const char *endpoint_default_url(void)
 	}
 	return strcmp(pr_url_loopback(), "[::1]") == 0 ? "tcp://[::1]:7470"
 						       : "tcp://127.0.0.1:7470";
+}
+
+/* Takes the URL from the context, if one applies, and its token and CA unless they are overridden.
+ * Options override the environment, so the environment does not override a context of --context. */
+static rt_err endpoint_use_context(struct tr_options *options, struct rt_errinfo *info)
+{
+	struct tr_context *context = &endpoint.context;
+	const bool by_option = options->endpoint.context != NULL;
+	RT_TRY(tr_context_current(options, context, info));
+	if (context->name[0] == '\0') {
+		return RT_OK;
+	}
+	options->url = context->url;
+	if (by_option && rt_text_getenv("TROUPE_URL")[0] != '\0') {
+		/* These are the credentials for another URL. */
+		unsetenv("TROUPE_TOKEN");
+		unsetenv("TROUPE_TOKEN_FILE");
+		unsetenv("TROUPE_CA");
+	}
+	const bool has_token = rt_text_getenv("TROUPE_TOKEN")[0] != '\0' ||
+			       rt_text_getenv("TROUPE_TOKEN_FILE")[0] != '\0';
+	if (context->token[0] != '\0' && (by_option || !has_token)) {
+		RT_ASSERT(setenv("TROUPE_TOKEN", context->token, 1) == 0);
+	}
+	if (context->ca[0] != '\0' && (by_option || rt_text_getenv("TROUPE_CA")[0] == '\0')) {
+		RT_ASSERT(setenv("TROUPE_CA", context->ca, 1) == 0);
+	}
+	return RT_OK;
 }
 
 /* ---- the token and the CA ---- */
@@ -216,7 +246,8 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options)
 		options->url = rehearsal;
 		return TR_DONE;
 	}
-	if (endpoint_read_token(options, &info) != RT_OK) {
+	if (endpoint_use_context(options, &info) != RT_OK ||
+		endpoint_read_token(options, &info) != RT_OK) {
 		return TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	if (options->endpoint.data == NULL && options->url == NULL) {
@@ -255,7 +286,7 @@ const char *tr_endpoint_advice(int code)
 		       ? "you need a new token: troupe token list shows whether this token expired "
 			 "or was revoked, and troupe token add creates another"
 		       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe token add "
-			 "NAME --role ROLE --data DIR creates a token";
+			 "NAME --preset PRESET --data DIR creates a token";
 }
 
 const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR_URL_MAX])

@@ -10,17 +10,35 @@
 
 #include "runtime/base/text.h"
 
-void tr_known_init(struct tr_known *known)
+void tr_config_path(const char *file, char out[PATH_MAX])
 {
 	const char *config = rt_text_getenv("XDG_CONFIG_HOME");
 	const char *home = rt_text_getenv("HOME");
-	*known = (struct tr_known){0};
+	out[0] = '\0';
 	if (config[0] == '/') { /* XDG says to ignore a relative path. */
-		snprintf(known->path, sizeof(known->path), "%s/troupe/known_clusters", config);
+		snprintf(out, PATH_MAX, "%s/troupe/%s", config, file);
 	} else if (home[0] != '\0') {
-		snprintf(
-			known->path, sizeof(known->path), "%s/.config/troupe/known_clusters", home);
+		snprintf(out, PATH_MAX, "%s/.config/troupe/%s", home, file);
 	}
+}
+
+rt_err tr_config_make_parents(char *path, struct rt_errinfo *info)
+{
+	if (path[0] == '\0') {
+		return rt_errinfo_set(info, RT_E_IO, "neither HOME nor XDG_CONFIG_HOME is set");
+	}
+	for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+		*slash = '\0';
+		(void)mkdir(path, 0700);
+		*slash = '/';
+	}
+	return RT_OK;
+}
+
+void tr_known_init(struct tr_known *known)
+{
+	*known = (struct tr_known){0};
+	tr_config_path("known_clusters", known->path);
 }
 
 static const char *known_address(const char *url)
@@ -78,14 +96,7 @@ rt_err tr_known_add(
 	struct tr_known *known, const char *url, const char *fingerprint, struct rt_errinfo *info)
 {
 	char *path = known->path, last = '\n';
-	if (path[0] == '\0') {
-		return rt_errinfo_set(info, RT_E_IO, "neither HOME nor XDG_CONFIG_HOME is set");
-	}
-	for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
-		*slash = '\0';
-		(void)mkdir(path, 0700);
-		*slash = '/';
-	}
+	RT_TRY(tr_config_make_parents(path, info));
 	int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 	off_t size = fd >= 0 ? lseek(fd, 0, SEEK_END) : -1;
 	bool good = size == 0 || (size > 0 && pread(fd, &last, 1, size - 1) == 1);

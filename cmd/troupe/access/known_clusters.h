@@ -17,6 +17,11 @@ struct tr_known {
 	char fingerprint[RT_TLS_FINGERPRINT];
 };
 
+/* Writes the path of a file in the user's directory of troupe, or "" if the user has no home. */
+void tr_config_path(const char *file, char out[PATH_MAX]);
+/* Creates the directories above such a path. Returns RT_E_IO if the path is "". */
+RT_NODISCARD rt_err tr_config_make_parents(char *path, struct rt_errinfo *info);
+
 void tr_known_init(struct tr_known *known);
 /* Looks up the address of a URL, which must be normalized by pr_url_read, and sets `line` and
  * `fingerprint` if it has an entry. Returns RT_E_INVAL if the file or that entry cannot be read. */

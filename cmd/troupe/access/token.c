@@ -191,7 +191,7 @@ static bool token_put_fields(const struct tr_options *options, struct pr_buffer 
 	}
 	if (options->token.roles.count + options->token.permissions.count == 0) {
 		return TR_FAIL(false,
-			"token add needs --role (read, write, operate, admin) or --allow "
+			"token add needs --preset (read, write, operate, admin) or --allow "
 			"PERMISSION; troupe help token add lists the permissions");
 	}
 	for (size_t i = 0; i < 3; i++) {

@@ -189,7 +189,7 @@ static rt_err copying_check(struct copying *copying, const struct ps_record *rec
 		       ? RT_OK
 		       : rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
 				 "a sweep had removed event %" PRIu64
-				 " of %s before it was backed up; name an earlier generation with "
+				 " of %s before it was backed up; name an earlier set with "
 				 "--backup",
 				 copying->events + 1, source);
 }

@@ -66,7 +66,7 @@ static rt_err keep_check_keys_path(const char *keys, const char *path, struct rt
 	struct stat file;
 	if (keys[0] == '\0' || (stat(keys, &file) == 0 && !S_ISDIR(file.st_mode))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"--keys: \"%s\" is not a directory; each generation gets a key file of its "
+			"--keys: \"%s\" is not a directory; each set gets a key file of its "
 			"own",
 			keys);
 	}
@@ -94,7 +94,7 @@ rt_err tr_keep_read(const struct tr_options *options, const char *path, struct p
 	}
 	if ((options->backup.keep != NULL || out->full) && !ps_backup_is_dir(path)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s needs a directory, because a single file has only one generation: %s",
+			"%s needs a directory, because a single file has only one set: %s",
 			out->full ? "--full" : "--keep", path);
 	}
 	return out->keys != NULL ? keep_check_keys_path(out->keys, path, info) : RT_OK;
@@ -118,8 +118,8 @@ rt_err tr_keep_check_keys(
 	rt_err err = ps_backup_unlock(backup, retention->keys, info);
 	if (err == RT_E_NOTFOUND && backup->is_dir) {
 		const struct rt_errinfo missing = *info;
-		return rt_errinfo_set(info, err,
-			"%s. If it is lost, begin a new generation with --full", missing.text);
+		return rt_errinfo_set(
+			info, err, "%s. If it is lost, begin a new set with --full", missing.text);
 	}
 	return err;
 }

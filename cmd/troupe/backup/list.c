@@ -104,9 +104,8 @@ static rt_err pass_visit_generation(struct generation_pass *pass, const struct p
 {
 	struct ps_backup *generation = NULL;
 	if (newest->is_dir && !ps_backup_has_files(newest, first, last)) {
-		tr_terminal_error(
-			"generation %u (backups %u to %u) has not expired, but is not in %s", first,
-			first, last, newest->path);
+		tr_terminal_error("set %u (backups %u to %u) has not expired, but is not in %s",
+			first, first, last, newest->path);
 		return RT_OK;
 	}
 	RT_TRY(ps_backup_open(newest->path, last, &generation, info));
@@ -209,7 +208,7 @@ enum tr_exit tr_backup_verify(const struct tr_options *options)
 			pass.sound == 1 ? "" : "s", pass.records);
 	}
 	if (newest == RT_OK && pass.code != TR_DONE) {
-		tr_terminal_error("the newest generation is intact, and a restore needs no other");
+		tr_terminal_error("the newest set is intact, and a restore needs no other");
 	} else if (newest == RT_E_CORRUPT && pass.sound > 0) {
 		tr_terminal_error(
 			"backup %u is the last intact one; to use it, restore with --backup %u",

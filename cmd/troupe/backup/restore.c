@@ -114,7 +114,7 @@ static void restore_print(
 		if (restoring->recovered.runs.held > 0) {
 			pr_buffer_printf(&line,
 				"\n%" PRIu64
-				" runs are halted, because their journals may hold the erased "
+				" runs are halted, because their operations may hold the erased "
 				"values; `troupe process runs NAME --state halted` lists them.",
 				restoring->recovered.runs.held);
 		}

@@ -36,7 +36,7 @@ static void cli_recover_print(const struct sh_recovered *done)
 	if (done->runs.reopened + done->runs.unjournaled > 0) {
 		tr_terminal_error("%" PRIu64
 				  " runs have lost commands or awaited events, and %" PRIu64
-				  " a part of their journals. They go on when their workers are "
+				  " some of their operations. They go on when their workers are "
 				  "back, and halt if "
 				  "anything turns out differently; see `troupe process list` then",
 			done->runs.reopened, done->runs.unjournaled);

@@ -18,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cmd/troupe/access/context.h"
 #include "cmd/troupe/cluster/child.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/dev/sources.h"
@@ -158,7 +159,11 @@ static bool dev_start_node(struct dev *dev)
 		printf("troupe dev: the console is at %s/console\n", dev->http);
 	}
 	const char *usual = rt_text_getenv("TROUPE_URL");
-	if (strcmp(dev->url, usual[0] != '\0' ? usual : DEFAULT_URL) != 0) {
+	struct tr_context context;
+	if (tr_context_current(&(struct tr_options){0}, &context, &(struct rt_errinfo){0}) !=
+			RT_OK ||
+		context.name[0] != '\0' ||
+		strcmp(dev->url, usual[0] != '\0' ? usual : DEFAULT_URL) != 0) {
 		printf("troupe dev: in other terminals, first run: export TROUPE_URL=%s\n",
 			dev->url);
 	}

@@ -65,6 +65,7 @@ static bool is_position(const char *word)
 bool tr_projection_parse_to(const char *word, json_t *args)
 {
 	uint64_t time_ms = 0;
+	word = tr_is_beginning(word) ? "beginning" : tr_is_end(word) ? "end" : word;
 	if (rt_instant_parse(word, &time_ms)) {
 		json_object_set_new(args, "time_ms", json_integer((json_int_t)time_ms));
 	} else if (strcmp(word, "beginning") == 0 || strcmp(word, "end") == 0 ||

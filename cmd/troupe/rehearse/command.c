@@ -48,10 +48,13 @@ static bool rehearse_check_options(struct tr_rehearsal *rehearsal, struct sample
 			"rehearse needs either a program after --, as in troupe rehearse -- python "
 			"app.py, or --module FILE.so");
 	} else if (options->rehearse.backup != NULL &&
-		   (options->url != NULL || options->endpoint.data != NULL)) {
+		   (options->url != NULL || options->endpoint.data != NULL ||
+			   options->endpoint.context != NULL)) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
 			"--backup and %s both name a source of events; give only one of them",
-			options->url != NULL ? "--url" : "--data");
+			options->url != NULL             ? "--url"
+			: options->endpoint.data != NULL ? "--data"
+							 : "--context");
 	} else if (options->backup.keys != NULL && options->rehearse.backup == NULL) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE, "--keys needs --backup");
 	}

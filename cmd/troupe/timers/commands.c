@@ -336,3 +336,11 @@ enum tr_exit tr_timers(const struct tr_options *options)
 	rt_arena_done(&rpc.words);
 	return code == TR_DONE && rpc.incomplete ? TR_UNAVAILABLE : code;
 }
+
+enum tr_exit tr_timer_remove(const struct tr_options *given)
+{
+	struct tr_options options = *given;
+	options.command = tr_command_find("timers");
+	options.timers.clear = options.words[--options.word_count];
+	return tr_timers(&options);
+}

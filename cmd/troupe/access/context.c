@@ -1,0 +1,314 @@
+/* context.c - reads and writes the files of contexts, and runs the subcommands of troupe context. */
+#include "cmd/troupe/access/context.h"
+
+#include <dirent.h>
+#include <unistd.h>
+
+#include "cmd/settings/config_file.h"
+#include "cmd/troupe/access/endpoint.h"
+#include "cmd/troupe/access/known_clusters.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/table.h"
+#include "proto/client/credentials.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/file.h"
+#include "runtime/base/text.h"
+
+#define NONE       "none" /* the name that stands for no context */
+#define ENDING     ".conf"
+#define NAME_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+
+/* ---- files ---- */
+
+/* Writes the path of a context's file, or of the file `selected` if `name` is NULL. */
+static rt_err context_path(const char *name, char out[PATH_MAX], struct rt_errinfo *info)
+{
+	char file[96];
+	if (name != NULL && (name[0] == '\0' || name[strspn(name, NAME_CHARS)] != '\0' ||
+				    strlen(name) > 48 || strcmp(name, NONE) == 0)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a context's name has 1 to 48 letters, digits, dots, dashes and "
+			"underscores, "
+			"and is not \"" NONE "\"");
+	}
+	snprintf(file, sizeof(file), name != NULL ? "contexts/%s" ENDING : "contexts/%s",
+		name != NULL ? name : "selected");
+	tr_config_path(file, out);
+	return RT_OK;
+}
+
+/* Stores the values of a file in *out. Returns RT_E_NOTFOUND if there is no such file. */
+static rt_err context_read(const char *path, struct tr_context *out, struct rt_errinfo *info)
+{
+	struct cmd_config_file file;
+	struct cmd_config_line line;
+	if (access(path, F_OK) != 0) {
+		return RT_E_NOTFOUND;
+	}
+	tr_endpoint_protect_secrets();
+	rt_err err = cmd_config_file_open(path, &file, info);
+	while (err == RT_OK && (err = cmd_config_file_next(&file, &line, info)) == RT_OK &&
+		line.name != NULL) {
+		char *field = strcmp(line.name, "token") == 0         ? out->token
+			      : pr_token_find(line.value, 16) != NULL ? NULL
+			      : strcmp(line.name, "url") == 0         ? out->url
+			      : strcmp(line.name, "ca") == 0          ? out->ca
+			      : strcmp(line.name, "name") == 0        ? out->name
+								      : NULL;
+		if (field == NULL || snprintf(field, PATH_MAX, "%s", line.value) >= PATH_MAX) {
+			err = RT_E_INVAL;
+		}
+	}
+	if (err == RT_E_INVAL) {
+		err = rt_errinfo_set(info, err,
+			"%.300s:%u: expected url = URL, ca = FILE|FINGERPRINT or token = TOKEN",
+			path, file.number);
+	}
+	cmd_config_file_done(&file);
+	return err;
+}
+
+static rt_err context_check_urls(const char *urls, struct rt_errinfo *info)
+{
+	char url[PR_URL_MAX];
+	struct rt_bytes item = {0};
+	(void)rt_text_next_item(&urls, &item);
+	do {
+		if (!pr_url_read(item, url, info->text, sizeof(info->text))) {
+			return RT_E_INVAL;
+		}
+	} while (rt_text_next_item(&urls, &item));
+	return RT_OK;
+}
+
+static rt_err context_load(const char *name, struct tr_context *out, struct rt_errinfo *info)
+{
+	char path[PATH_MAX], token[PR_SHOWN_TOKEN_MAX];
+	*out = (struct tr_context){0};
+	RT_TRY(context_path(name, path, info));
+	const rt_err err = context_read(path, out, info);
+	if (err == RT_E_NOTFOUND) {
+		return rt_errinfo_set(
+			info, err, "there is no context \"%s\"; see troupe context list", name);
+	}
+	RT_TRY(err);
+	snprintf(out->name, sizeof(out->name), "%s", name);
+	return context_check_urls(out->url, info) == RT_OK &&
+			       pr_credentials_token(out->token, token, info) == RT_OK
+		       ? RT_OK
+		       : rt_errinfo_wrap(info, RT_E_INVAL, "%.300s", path);
+}
+
+/* Sets out->name to the name of the selected context, or to "". */
+static rt_err context_read_selection(struct tr_context *out, struct rt_errinfo *info)
+{
+	char path[PATH_MAX];
+	*out = (struct tr_context){0};
+	RT_TRY(context_path(NULL, path, info));
+	const rt_err err = context_read(path, out, info);
+	return err == RT_E_NOTFOUND ? RT_OK : err;
+}
+
+/* Replaces a file atomically by one that only the user can read, and frees `text`. */
+static rt_err context_write(const char *name, char *text, struct rt_errinfo *info)
+{
+	char path[PATH_MAX], fresh[PATH_MAX + 16];
+	rt_err err = context_path(name, path, info);
+	err = err == RT_OK ? tr_config_make_parents(path, info) : err;
+	if (err == RT_OK) {
+		snprintf(fresh, sizeof(fresh), "%s.%d", path, (int)getpid());
+		if (rt_file_write_synced(fresh, rt_bytes_str(text), 0600) != 0 ||
+			rename(fresh, path) != 0) {
+			err = rt_errinfo_set(info, RT_E_IO, "cannot write %.400s: %m", path);
+			(void)unlink(fresh);
+		}
+	}
+	free(text);
+	return err;
+}
+
+rt_err tr_context_current(
+	const struct tr_options *options, struct tr_context *out, struct rt_errinfo *info)
+{
+	struct tr_context chosen = {0};
+	const char *given = options->endpoint.context;
+	const struct rt_bytes name = rt_text_unquote(
+		rt_bytes_str(given != NULL ? given : rt_text_getenv("TROUPE_CONTEXT")));
+	*out = (struct tr_context){0};
+	if (given == NULL && (options->url != NULL || options->endpoint.data != NULL ||
+				     rt_text_getenv("TROUPE_URL")[0] != '\0')) {
+		return RT_OK;
+	}
+	snprintf(chosen.name, sizeof(chosen.name), "%.*s", RT_BYTES_ARG(name));
+	if (given == NULL && name.size == 0) {
+		RT_TRY(context_read_selection(&chosen, info));
+	}
+	const bool none =
+		strcmp(chosen.name, NONE) == 0 || (given == NULL && chosen.name[0] == '\0');
+	return none ? RT_OK : context_load(chosen.name, out, info);
+}
+
+/* ---- subcommands ---- */
+
+/* Sets out->ca to a form of the CA that is valid in any directory. */
+static rt_err context_take_ca(const char *given, struct tr_context *out, struct rt_errinfo *info)
+{
+	struct pr_trust trust;
+	RT_TRY(pr_trust_init(&trust, given, "--ca", info));
+	const bool is_file =
+		trust.file.path[0] != '\0' && realpath(trust.file.path, out->ca) != NULL;
+	const bool is_lost = !is_file && trust.pem.size > 0;
+	if (!is_file) {
+		snprintf(out->ca, sizeof(out->ca), "%s",
+			strcasecmp(given, NONE) == 0 ? NONE : trust.fingerprint);
+	}
+	pr_trust_done(&trust);
+	return is_lost ? rt_errinfo_set(info, RT_E_INVAL,
+				 "--ca: a context needs a fingerprint, or a file that stays")
+		       : RT_OK;
+}
+
+static rt_err context_add(const struct tr_options *options, struct rt_errinfo *info)
+{
+	struct tr_context context = {0};
+	/* The environment's token and CA belong to the environment's URL, not to that of --url. */
+	const bool inherits = options->url == NULL;
+	const char *url = inherits ? rt_text_getenv("TROUPE_URL") : options->url;
+	const char *ca = options->endpoint.ca, *file = options->endpoint.token_file;
+	if (url[0] == '\0') {
+		return rt_errinfo_set(info, RT_E_INVAL, "context add needs --url, or TROUPE_URL");
+	}
+	RT_TRY(context_check_urls(url, info));
+	snprintf(context.url, PATH_MAX, "%.*s", RT_BYTES_ARG(rt_text_unquote(rt_bytes_str(url))));
+	tr_endpoint_protect_secrets();
+	RT_TRY(file != NULL ? pr_credentials_token_file(file, "--token-file", context.token, info)
+			    : pr_credentials_token(inherits ? NULL : "", context.token, info));
+	RT_TRY(context_take_ca(ca != NULL ? ca
+			       : inherits ? rt_text_getenv("TROUPE_CA")
+					  : "",
+		&context, info));
+	if (strpbrk(context.url, "\"\r\n") != NULL || strpbrk(context.ca, "\"\r\n") != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a context cannot hold a URL or a path with a double quote or a line "
+			"break");
+	}
+	return context_write(options->words[0],
+		RT_MUST(rt_text_format("url = \"%s\"\nca = \"%s\"\ntoken = \"%s\"\n", context.url,
+			context.ca, context.token)),
+		info);
+}
+
+static rt_err context_select(const char *name, struct rt_errinfo *info)
+{
+	struct tr_context context;
+	RT_TRY(strcmp(name, NONE) == 0 ? RT_OK : context_load(name, &context, info));
+	RT_TRY(context_write(NULL, RT_MUST(rt_text_format("name = %s\n", name)), info));
+	if (rt_text_getenv("TROUPE_URL")[0] != '\0' ||
+		rt_text_getenv("TROUPE_CONTEXT")[0] != '\0') {
+		tr_terminal_error(
+			"TROUPE_URL or TROUPE_CONTEXT is set, and overrides the selection");
+	}
+	return RT_OK;
+}
+
+static rt_err context_remove(const char *name, struct rt_errinfo *info)
+{
+	struct tr_context selected;
+	char path[PATH_MAX];
+	RT_TRY(context_path(name, path, info));
+	RT_TRY(context_read_selection(&selected, info));
+	RT_TRY(strcmp(selected.name, name) == 0 ? context_select(NONE, info) : RT_OK);
+	return unlink(path) == 0 ? RT_OK
+				 : rt_errinfo_set(info, RT_E_IO,
+					   "cannot remove the context \"%s\": %m", name);
+}
+
+enum tr_exit tr_context_change(const struct tr_options *options)
+{
+	struct rt_errinfo info = {0};
+	const char *verb = tr_name_verb(options->command->name, "context");
+	const rt_err err = strcmp(verb, "add") == 0      ? context_add(options, &info)
+			   : strcmp(verb, "select") == 0 ? context_select(options->words[0], &info)
+							 : context_remove(options->words[0], &info);
+	return err == RT_OK ? TR_DONE : TR_FAIL(TR_USAGE, "%s", info.text);
+}
+
+static const struct tr_column context_columns[] = {{"NAME", 0, 0}, {"CURRENT", 0, 0},
+	{"TOKEN", 0, 0}, {"URL", 0, 0}, {"CA", 0, TR_COLUMN_WRAP}, {NULL, 0, 0}};
+
+/* Adds a context to the table for people, or prints it as a line of JSON. */
+static enum tr_exit context_show(
+	const struct tr_options *options, const char *name, struct tr_table *table)
+{
+	struct tr_context context, current;
+	struct rt_errinfo info = {0};
+	struct pr_buffer line = {0};
+	const bool used = tr_context_current(options, &current, &info) == RT_OK &&
+			  strcmp(current.name, name) == 0;
+	if (context_load(name, &context, &info) != RT_OK) {
+		return TR_FAIL(TR_USAGE, "%s", info.text);
+	}
+	if (tr_is_for_people(options)) {
+		tr_table_text(table, name);
+		tr_table_text(table, used ? "yes" : "");
+		tr_table_text(table, context.token[0] != '\0' ? "saved" : "none");
+		tr_table_text(table, context.url);
+		tr_table_text(table, context.ca);
+		return TR_DONE;
+	}
+	tr_add_json_string(&line, "{\"name\":", name);
+	pr_json_bool(&line, "current", used);
+	pr_json_bool(&line, "hasToken", context.token[0] != '\0');
+	tr_add_json_string(&line, ",\"url\":", context.url);
+	tr_add_json_string(&line, ",\"ca\":", context.ca);
+	pr_buffer_str(&line, "}");
+	(void)tr_print_line(&line);
+	return TR_DONE;
+}
+
+enum tr_exit tr_context_list(const struct tr_options *options)
+{
+	struct tr_table table = {.columns = context_columns, .noun = "contexts"};
+	struct dirent **files = NULL;
+	char dir[PATH_MAX];
+	enum tr_exit code = TR_DONE;
+	tr_config_path("contexts", dir);
+	const int count = scandir(dir, &files, NULL, alphasort);
+	for (int i = 0; i < count; i++) {
+		char *ending = strrchr(files[i]->d_name, '.');
+		if (ending != NULL && strcmp(ending, ENDING) == 0) {
+			*ending = '\0';
+			code = context_show(options, files[i]->d_name, &table) == TR_DONE
+				       ? code
+				       : TR_USAGE;
+		}
+		free(files[i]);
+	}
+	free(files);
+	if (tr_is_for_people(options)) {
+		tr_table_print(&table);
+	}
+	return code;
+}
+
+enum tr_exit tr_context_status(const struct tr_options *options)
+{
+	struct tr_table table = {.columns = context_columns, .noun = "contexts"};
+	struct tr_context current;
+	struct rt_errinfo info = {0};
+	const char *name = options->word_count > 0 ? options->words[0] : current.name;
+	if (options->word_count == 0 && tr_context_current(options, &current, &info) != RT_OK) {
+		return TR_FAIL(TR_USAGE, "%s", info.text);
+	}
+	if (options->word_count == 0 && name[0] == '\0') {
+		return TR_FAIL(TR_DONE, "no context is in use: %s",
+			rt_text_getenv("TROUPE_URL")[0] != '\0' ? "TROUPE_URL names the node"
+								: "see troupe context select");
+	}
+	const enum tr_exit code = context_show(options, name, &table);
+	if (code == TR_DONE && tr_is_for_people(options)) {
+		tr_table_print(&table);
+	}
+	return code;
+}
