@@ -2,8 +2,10 @@
 #include "cmd/troupe/client.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cmd/suggest.h"
 #include "cmd/troupe/access/endpoint.h"
@@ -12,8 +14,34 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
 
 #define NAMES_MAX 256u
+#define NOTICE_MS 400u
+
+static _Atomic uint64_t failures;
+
+/* Tells a person, once, that no node answers: the client would retry silently until --timeout. */
+static void client_notice_absence(const struct tr_options *options, struct troupe_client *client)
+{
+	static atomic_flag checked = ATOMIC_FLAG_INIT;
+	if (options->command == NULL || (options->command->flags & TR_FLAG_CLIENT) == 0 ||
+		options->timeout_ms < 4 * (uint64_t)NOTICE_MS || isatty(STDERR_FILENO) != 1 ||
+		atomic_flag_test_and_set(&checked)) {
+		return;
+	}
+	const struct troupe_call ping = {
+		.kind = TROUPE_PING, .expected = -1, .timeout_ms = NOTICE_MS};
+	const uint64_t began_ms = rt_clock_now_ms();
+	struct troupe_answer answer;
+	/* A failure that comes at once, such as an untrusted certificate, is not retried. */
+	if (troupe_client_call(client, &ping, &answer) == TROUPE_E_CONNECT &&
+		rt_clock_now_ms() - began_ms >= NOTICE_MS / 2) {
+		tr_terminal_error("no node answers at %s yet; retrying for %g s", options->url,
+			(double)options->timeout_ms / 1000);
+	}
+	troupe_answer_free(&answer);
+}
 
 struct troupe_client *tr_client_open(const struct tr_options *options)
 {
@@ -28,6 +56,7 @@ struct troupe_client *tr_client_open(const struct tr_options *options)
 	} else {
 		/* NOLINTNEXTLINE(concurrency-mt-unsafe): read only */
 		(void)troupe_client_trace(client, getenv("TRACEPARENT"));
+		client_notice_absence(options, client);
 	}
 	return client;
 }
@@ -181,8 +210,14 @@ enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_cl
 	enum tr_exit code = tr_exit_of(answer->code);
 	if (code != TR_DONE && code != TR_REFUSED) {
 		cli_call_explain(options, client, call, answer);
+		failures++;
 	}
 	return code;
+}
+
+uint64_t tr_client_failures(void)
+{
+	return failures;
 }
 
 /* Makes the call with the values of --metadata, which only `troupe send` takes. */

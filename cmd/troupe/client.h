@@ -54,6 +54,8 @@ json_t *tr_client_try(const struct tr_options *options, const struct troupe_call
  * already arrived. */
 enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
+/* Returns how many failed calls have been reported so far. */
+uint64_t tr_client_failures(void);
 /* Reports a malformed response, and returns TR_UNAVAILABLE. */
 enum tr_exit tr_client_malformed(void);
 /* Prints why the node rejected the token, and what the user can do about it. */
@@ -78,18 +80,28 @@ enum tr_exit tr_send_command(const struct tr_options *options, const char *type,
 /* Returns the feed position for the value of --from, which may be NULL. */
 const char *tr_feed_start(const char *from);
 
-/* tr_read_events prints an entity's events, one per line, and obeys --limit and --follow. `add`
- * formats each event, whose payload is JSON, into the line. */
-typedef void tr_event_fn(
-	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line);
+struct tr_table;
+/* How to print events, whose payloads are JSON. */
+struct tr_event_form {
+	/* Appends an event's line for a pipe or --json. NULL for the JSON of `troupe events`. */
+	void (*add_line)(const struct tr_options *options, const struct pr_event *event,
+		struct pr_buffer *line);
+	/* Adds an event's row for a terminal. */
+	void (*add_row)(struct tr_table *table, const struct pr_event *event);
+	struct tr_table *table;
+};
+/* Prints an entity's events, and obeys --limit and --follow. */
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
-	uint64_t from_seq, tr_event_fn *add);
+	uint64_t from_seq, struct tr_event_form form);
 
 /* Returns true if standard output is a terminal, and --json was not given. */
 bool tr_is_for_people(const struct tr_options *options);
 /* Appends a JSON value for people, escaped: a string without quotes, a list of strings with commas
  * between them, and anything else as JSON. */
 void tr_add_json_value(struct pr_buffer *out, const json_t *value);
+/* Appends an alert. In a terminal, the command after its last colon gets a line of its own, which
+ * is never wrapped, so that it can be pasted. */
+void tr_status_add_alert(struct pr_buffer *out, const char *kind, const char *sentence);
 /* Prints the text on standard output and frees it. Returns false if the write fails, for example
  * because the pipe is closed. */
 bool tr_print_text(struct pr_buffer *text);

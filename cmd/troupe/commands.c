@@ -19,12 +19,12 @@ const struct tr_command tr_commands[] = {
 		"troupe query account/alice Balance\n", 2, 3, TR_FLAG_CLIENT | TR_FLAG_READ,
 		tr_query},
 	{"events", "TYPE/ID", "read an entity's events",
-		"Prints one line per event, oldest first.\n",
+		"Prints the oldest first. A pipe gets one line of JSON for each event.\n",
 		"troupe events account/alice --from 3 --follow\n"
 		"troupe events account/alice --backwards --limit 10\n",
 		1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_READ |
-			TR_FLAG_BACKWARDS,
+			TR_FLAG_BACKWARDS | TR_FLAG_WATCH | TR_FLAG_JSON,
 		tr_events},
 	{"state", "TYPE/ID", "show an entity's state",
 		"Shows the current state, or with --at the state after an event or at a time.\n",
@@ -34,8 +34,8 @@ const struct tr_command tr_commands[] = {
 	{"entities", "TYPE", "list the entities of a type",
 		"Prints one line per entity, with its id and sequence number, in byte order of\n"
 		"ids.\n",
-		"troupe entities account --prefix ali\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_ENTITIES,
-		tr_entities},
+		"troupe entities account --prefix ali\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_ENTITIES | TR_FLAG_WATCH | TR_FLAG_JSON, tr_entities},
 	{"feed", "", "read the events of all entities",
 		"Prints the events of each shard in commit order. Some lines carry a position:\n"
 		"pass the newest one to --from to resume without a gap.\n",
@@ -46,14 +46,15 @@ const struct tr_command tr_commands[] = {
 			TR_FLAG_NARROW,
 		tr_feed},
 	{"view", "PROJECTION QUERY [NAME=VALUE]...", "query the view of a projection",
-		"Prints the rows as JSON lines. One JSON object may replace the NAME=VALUE\n"
+		"A pipe gets the rows as JSON lines. One JSON object may replace the NAME=VALUE\n"
 		"parameters.\n"
 		"To read your own write, pass the SHARD:OFFSET that send printed to --position.\n"
 		"The node waits until the view has applied it. If --timeout expires first, the\n"
 		"node reports the view's position.\n",
 		"troupe view account_list richest limit=3\n"
 		"troupe view account_list account id=alice --position 12:345\n",
-		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_POSITION | TR_FLAG_JSON, tr_view},
+		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_POSITION | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_view},
 	{"queue", "", "push events to receivers, until interrupted",
 		"Each receiver (<troupe/queue.h>, or any nng PULL socket: docs/queue.md) gets\n"
 		"the whole feed. The sender never waits for a receiver, which reads dropped\n"
@@ -72,9 +73,11 @@ const struct tr_command tr_commands[] = {
 	{"outlet list", "", "list the outlets with their state and lag",
 		"DONE counts the events since the coordinator last moved. WAITING counts only\n"
 		"the events that have been read ahead.\n",
-		"troupe outlet list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+		"troupe outlet list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_outlet},
 	{"outlet status", "NAME", "show an outlet's settings, nodes and position", "",
-		"troupe outlet status orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+		"troupe outlet status orders\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH, tr_outlet},
 	{"outlet pause", "NAME", "stop publishing until the outlet is resumed", "",
 		"troupe outlet pause orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
 	{"outlet resume", "NAME", "resume a paused outlet", "", "troupe outlet resume orders\n", 1,
@@ -118,9 +121,11 @@ const struct tr_command tr_commands[] = {
 		0, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_REHEARSE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
 		tr_rehearse},
 	{"types", "", "list the aggregate types", "Prints one line per type.\n",
-		"troupe type list\n", 0, 0, TR_FLAG_CLIENT, tr_types},
+		"troupe type list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
+		tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields", "",
-		"troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_types},
+		"troupe describe account\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
+		tr_types},
 	{"generate", "LANGUAGE [TYPE]...", "write a typed client module for python or typescript",
 		"The module has the commands, queries, replies and events of the types (default:\n"
 		"all types that workers run), whatever language they are written in.\n",
@@ -131,7 +136,8 @@ const struct tr_command tr_commands[] = {
 		"A release is one version of the program that implements a type. The newest is\n"
 		"listed first. WORKERS are the workers connected to the node that you call, and\n"
 		"LABEL is their TROUPE_RELEASE.\n",
-		"troupe release list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_release_list},
+		"troupe release list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_release_list},
 	{"release drop", "TYPE [RELEASE]", "remove unused releases, or a whole type",
 		"RELEASE is a number or a range. A release cannot be dropped while a worker runs\n"
 		"it, or while no other release can read the stored events or timers. Without\n"
@@ -139,17 +145,16 @@ const struct tr_command tr_commands[] = {
 		"troupe release drop order 1-17\n"
 		"troupe release drop odrer\n",
 		1, 2, TR_FLAG_CLIENT | TR_FLAG_FORCE, tr_release_drop},
-	{"status", "", "show a node's alerts and counters",
-		"Prints one JSON object. If alerts are active and the output is a terminal,\n"
-		"prints the alerts and the commands that fix them instead; --json always prints\n"
-		"the object.\n",
-		"troupe status\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_status},
+	{"status", "", "show the cluster's alerts and a node's health",
+		"A terminal gets the alerts, the gravest first, and a summary. A pipe gets all\n"
+		"counters as one JSON object.\n",
+		"troupe status\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH, tr_status},
 	{"usage", "", "show what takes a node's disk, by type and by view",
 		"Covers the replicas and views of the node that you call. The first run after a\n"
 		"start of the node reads all its records, and later runs only the new ones. An\n"
 		"interrupted run continues where it stopped.\n",
-		"troupe usage --url tcp://10.0.0.2:7470\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON,
-		tr_usage},
+		"troupe usage --url tcp://10.0.0.2:7470\n", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH, tr_usage},
 	{"delete", "TYPE/ID", "delete an entity and its history",
 		"From then on the entity responds with NOT_FOUND. A daily sweep removes its\n"
 		"history from all nodes within two days. After 35 days its id can be used again.\n",
@@ -187,7 +192,8 @@ const struct tr_command tr_commands[] = {
 		"troupe sweep --now --dry-run\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_SWEEP, tr_sweep},
 	{"sweep status", "", "show which nodes and projections still have removed data", "",
-		"troupe sweep status\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_sweep_status},
+		"troupe sweep status\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_sweep_status},
 	{"cluster status", "", "show the nodes of a cluster and the placement of shards",
 		"--shards adds each shard's leader, current and target replicas, and pending\n"
 		"changes.\n",
@@ -267,7 +273,8 @@ const struct tr_command tr_commands[] = {
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_TOKEN, tr_token_add},
 	{"token list", "", "list the tokens, their permissions and their last use",
 		"The list includes invitations. The last use is accurate to a minute.\n",
-		"troupe token list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_token_list},
+		"troupe token list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_token_list},
 	{"token revoke", "NAME", "revoke a token on all nodes",
 		"Reads that are waiting with the token end too.\n", "troupe token remove shop\n", 1,
 		1, TR_FLAG_CLIENT, tr_token_revoke},
@@ -282,7 +289,8 @@ const struct tr_command tr_commands[] = {
 		"Prints one line per entry, oldest first: number, time, outcome, token, address,\n"
 		"node and call.\n",
 		"troupe audit --from 2h --follow\n", 0, 0,
-		TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON,
+		TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON |
+			TR_FLAG_WATCH,
 		tr_audit},
 	{"context add", "NAME", "save a connection: URLs, CA and token",
 		"Without --url, saves TROUPE_URL with the token and the CA of the environment. A\n"
@@ -353,7 +361,8 @@ const struct tr_command tr_commands[] = {
 	{"projection parked", "NAME", "list the events that could not be applied (dead letters)",
 		"Shows each event with its position, its attempts and the error.\n",
 		"troupe projection parked account_list\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON, tr_projection},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_projection},
 	{"projection redrive", "NAME [EVENT]", "retry parked events now, one or all",
 		"EVENT is SHARD:OFFSET or SHARD:OFFSET:INDEX. Events that fail again stay\n"
 		"parked.\n",
@@ -403,12 +412,13 @@ const struct tr_command tr_commands[] = {
 		"troupe process status checkout\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_status},
 	{"process runs", "[NAME [EVENT]]", "show runs, and what each of them waits for",
-		"A run is one process manager handling one event. Each is shown with its\n"
-		"commands, steps, sleeps and waits, and their attempts and errors. EVENT is\n"
-		"SHARD:OFFSET. A pipe gets one line of JSON for each run. Times are UTC.\n",
+		"A run is one process manager handling one event. With EVENT (SHARD:OFFSET) or\n"
+		"--entity, each is shown with its commands, steps, sleeps and waits, and their\n"
+		"attempts and errors. A pipe gets one line of JSON for each run. Times are UTC.\n",
 		"troupe process runs --entity order/17\n"
 		"troupe process runs checkout --state stuck\n",
-		0, 2, TR_FLAG_CLIENT | TR_FLAG_RUNS | TR_FLAG_JSON, tr_process_runs},
+		0, 2, TR_FLAG_CLIENT | TR_FLAG_RUNS | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_process_runs},
 	{"process result", "NAME EVENT", "wait for the end of a run, and show its result",
 		"EVENT is SHARD:OFFSET, as send printed it. Exits with 1 if the run has failed,\n"
 		"or was cancelled or skipped, and with 3 if it has not ended within --timeout.\n",
@@ -450,7 +460,7 @@ const struct tr_command tr_commands[] = {
 		"troupe timer list order/17\n"
 		"troupe timer list --due 1h\n"
 		"troupe timers --type order --failing --clear-all\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON, tr_timers},
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON | TR_FLAG_WATCH, tr_timers},
 	{"timer remove", "TYPE/ID NAME", "cancel a timer of an entity", "",
 		"troupe timer remove cart/17 remind\n", 2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON,
 		tr_timer_remove},
@@ -465,11 +475,12 @@ const struct tr_command tr_commands[] = {
 		"troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n", 4,
 		5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_timers},
 	{"schedule list", "", "list the schedules, and when each fires next", "Times are UTC.\n",
-		"troupe schedule list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
+		"troupe schedule list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_timers},
 	{"schedule next", "NAME", "show the next times at which a schedule fires",
 		"Shows each time in UTC and in the rule's time zone.\n",
 		"troupe schedule next close-day --limit 3\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_timers},
+		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON | TR_FLAG_WATCH, tr_timers},
 	{"schedule pause", "NAME", "pause a schedule until it is resumed", "",
 		"troupe schedule pause close-day\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
 		tr_timers},
@@ -484,7 +495,7 @@ const struct tr_command tr_commands[] = {
 	{"effects list", "[TYPE/ID]", "list the outgoing HTTP requests that are pending or parked",
 		"Lists the oldest first, each with the error of its last attempt. Times are UTC.\n",
 		"troupe effects list --parked --to api.mail.example:443\n", 0, 1,
-		TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_timers},
+		TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON | TR_FLAG_WATCH, tr_timers},
 	{"effects retry", "[KEY]", "retry parked effects: one, --to or --all",
 		"Each effect keeps its idempotency key. Its limits on attempts and time start\n"
 		"again.\n",
@@ -512,7 +523,8 @@ const struct tr_command tr_commands[] = {
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},
 	{"backup list", "BACKUP", "list the backups in a directory or file",
 		"Prints one line per backup: its number, its time, and what it added.\n",
-		"troupe backup list /backup/shop\n", 1, 1, TR_FLAG_JSON, tr_backup_list},
+		"troupe backup list /backup/shop\n", 1, 1, TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_backup_list},
 	{"backup verify", "BACKUP", "read a whole backup and verify its checksums",
 		"Exits with 1 if the backup is damaged, and says where on standard error.\n",
 		"troupe backup verify /backup/shop\n", 1, 1, TR_FLAG_DECRYPT | TR_FLAG_JSON,

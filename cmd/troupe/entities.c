@@ -5,15 +5,19 @@
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/table.h"
 
 #define PAGE_ENTITIES 1000u
+
+static const struct tr_column entity_columns[] = {{"ID", 0, 0}, {"SEQ", 0, TR_COLUMN_RIGHT}, {0}};
 
 struct listing {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	/* the id after which the next page starts; malloc'd, NULL after the last page */
 	char *after;
-	uint64_t left; /* entities left to print before --limit is reached */
+	uint64_t left;         /* entities left to print before --limit is reached */
+	struct tr_table table; /* for a terminal */
 };
 
 static enum tr_exit cli_entities_print(struct listing *listing, const json_t *page)
@@ -26,15 +30,17 @@ static enum tr_exit cli_entities_print(struct listing *listing, const json_t *pa
 	}
 	for (size_t i = 0; i < json_array_size(entities) && listing->left > 0; i++) {
 		const json_t *entity = json_array_get(entities, i);
-		pr_buffer_str(&text, "{");
-		pr_json_text(&text, "id",
-			cmd_text_field(json_string_value(json_object_get(entity, "id"))));
-		pr_json_uint(
-			&text, "seq", (uint64_t)json_integer_value(json_object_get(entity, "seq")));
-		pr_buffer_str(&text, "}\n");
 		listing->left--;
+		if (tr_is_for_people(listing->options)) {
+			tr_table_text(&listing->table, cmd_text_of(entity, "id"));
+			tr_table_count(&listing->table, cmd_count_of(entity, "seq"));
+		} else {
+			tr_add_json_string(&text, "{\"id\":", cmd_text_of(entity, "id"));
+			pr_json_uint(&text, "seq", cmd_count_of(entity, "seq"));
+			pr_buffer_str(&text, "}\n");
+		}
 	}
-	bool printed = text.size == 0 || tr_print_text(&text);
+	bool printed = tr_print_text(&text) && tr_table_flush(&listing->table);
 	free(listing->after);
 	listing->after = printed && next != NULL && listing->left > 0 ? strdup(next) : NULL;
 	return TR_DONE;
@@ -68,6 +74,7 @@ enum tr_exit tr_entities(const struct tr_options *options)
 {
 	struct listing listing = {.options = options,
 		.client = tr_client_open(options),
+		.table = {.columns = entity_columns, .noun = "entities"},
 		.left = options->limit > 0 ? options->limit : UINT64_MAX};
 	if (listing.client == NULL) {
 		return TR_USAGE;
@@ -76,6 +83,9 @@ enum tr_exit tr_entities(const struct tr_options *options)
 	listing.after = strdup(cmd_text_field(options->entities.after));
 	while (code == TR_DONE && listing.after != NULL) {
 		code = cli_entities_page(&listing);
+	}
+	if (code == TR_DONE && tr_is_for_people(options)) {
+		tr_table_print(&listing.table);
 	}
 	free(listing.after);
 	troupe_client_close(listing.client);

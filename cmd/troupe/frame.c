@@ -3,8 +3,6 @@
 
 #include <string.h>
 
-#include "cmd/troupe/access/escape.h"
-
 #define HOME        "\033[H"
 #define TO_LINE_END "\033[K"
 #define TO_THE_END  "\033[J"
@@ -24,7 +22,7 @@ static void add_lines(const struct pr_buffer *text, size_t most, struct pr_buffe
 		const char *line = text->data + at;
 		const char *end = memchr(line, '\n', text->size - at);
 		size_t size = end != NULL ? (size_t)(end - line) : text->size - at;
-		tr_escape_add(out, rt_bytes_of(line, size));
+		pr_buffer_add(out, line, size);
 		pr_buffer_str(out, TO_LINE_END "\r\n");
 		at += size + 1;
 	}

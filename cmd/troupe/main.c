@@ -5,6 +5,7 @@
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
+#include "cmd/troupe/watch.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/version.h"
 
@@ -56,7 +57,12 @@ static enum tr_exit cli_run(struct tr_options *options)
 	}
 	if (command->run != NULL) {
 		enum tr_exit code = tr_endpoint_resolve(options);
-		return code == TR_DONE ? command->run(options) : code;
+		if (code != TR_DONE) {
+			return code;
+		}
+		/* --follow already waits for changes, and never returns. */
+		return options->watch && !options->follow ? tr_watch(options)
+							  : command->run(options);
 	}
 	if (strcmp(command->name, "version") == 0) {
 		sh_version_print("troupe");

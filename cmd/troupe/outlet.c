@@ -11,7 +11,7 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
@@ -19,7 +19,6 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
-#define LINE       "%-20s %-15s %14s %10s %10s  %s"
 #define LOOK_MS    50u
 #define NO_NODE_MS 3000u /* nodes look for new outlets every second */
 
@@ -67,16 +66,24 @@ static void outlet_add_names(struct pr_buffer *out, const char *label, char **na
 	pr_buffer_clear(&list);
 }
 
-static void outlet_add_text(
-	struct pr_buffer *out, const Troupe__Consumers__Consumer *outlet, bool details)
+static const struct tr_column outlet_columns[] = {{"OUTLET", 20, TR_COLUMN_FIXED},
+	{"STATE", 15, TR_COLUMN_STATE | TR_COLUMN_FIXED | TR_COLUMN_TIGHT},
+	{"DONE", 14, TR_COLUMN_NUMBER | TR_COLUMN_TIGHT | TR_COLUMN_SPARE},
+	{"WAITING", 10, TR_COLUMN_NUMBER | TR_COLUMN_TIGHT},
+	{"OLDEST", 10, TR_COLUMN_NUMBER | TR_COLUMN_TIGHT}, {"TO", 0, TR_COLUMN_WRAP}, {0}};
+
+static void outlet_add_row(
+	struct tr_table *table, const Troupe__Consumers__Consumer *outlet, bool details)
 {
 	const bool is_well = strcmp(outlet->state, "running") == 0 && outlet->connected;
-	tr_escape_printf(out, LINE, outlet->name,
-		strcmp(outlet->state, "no worker") == 0 ? "no node" : outlet->state,
-		tr_format_integer(outlet->done).text, tr_format_integer(outlet->lag_events).text,
-		outlet->lag_events > 0 ? tr_format_time((double)outlet->lag_ms * 1000).text : "-",
-		outlet->url);
-	pr_buffer_str(out, "\n");
+	tr_table_text(table, outlet->name);
+	tr_table_text(table, strcmp(outlet->state, "no worker") == 0 ? "no node" : outlet->state);
+	tr_table_count(table, outlet->done);
+	tr_table_count(table, outlet->lag_events);
+	tr_table_text(table,
+		outlet->lag_events > 0 ? tr_format_time((double)outlet->lag_ms * 1000).text : "-");
+	tr_table_text(table, outlet->url);
+	struct pr_buffer *out = tr_table_below(table);
 	outlet_add_detail(out, "at", outlet->stopped_event);
 	outlet_add_detail(
 		out, is_well ? "last error" : "error", details || !is_well ? outlet->error : "");
@@ -111,16 +118,16 @@ static void outlet_print(
 	const struct tr_options *options, const Troupe__Consumers__Listing *listing, bool details)
 {
 	struct pr_buffer out = {0};
-	if (!options->json) {
-		pr_buffer_printf(
-			&out, LINE "\n", "OUTLET", "STATE", "DONE", "WAITING", "OLDEST", "TO");
-	}
+	struct tr_table table = {.columns = outlet_columns, .noun = "outlets"};
 	for (size_t i = 0; i < listing->n_consumers; i++) {
 		if (options->json) {
 			outlet_add_json(&out, listing->consumers[i]);
 		} else {
-			outlet_add_text(&out, listing->consumers[i], details);
+			outlet_add_row(&table, listing->consumers[i], details);
 		}
+	}
+	if (!options->json) {
+		tr_table_end(&table, &out);
 	}
 	(void)tr_print_text(&out);
 }

@@ -14,13 +14,13 @@
 #include "cmd/troupe/process_runs.h"
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 #include "cmd/troupe/watch.h"
 #include "proto/status_fields.h"
 
 #define PROCESSES_MAX 64u
 #define ONLY_PROCESS  "\"kind\":\"process\""
-#define LINE          "%-16s %-11s %10s %10s %8s %10s %10s %7s\n"
+#define COUNTER       (TR_COLUMN_NUMBER | TR_COLUMN_TIGHT)
 
 /* The totals of one process manager over a node's threads. */
 struct row {
@@ -83,14 +83,29 @@ static bool cli_process_read_rows(struct rt_bytes json, struct rows *out)
 	return json_is_object(out->status);
 }
 
-/* Formats an integer member, or "?" if it is missing. */
-static struct tr_formatted cli_process_cell(const json_t *object, const char *name)
+static const struct tr_column process_columns[] = {{"PROCESS", 16, TR_COLUMN_FIXED},
+	{"STATE", 11, TR_COLUMN_STATE | TR_COLUMN_FIXED | TR_COLUMN_TIGHT}, {"EVENTS", 10, COUNTER},
+	{"COMMANDS", 10, COUNTER}, {"REFUSED", 8, COUNTER | TR_COLUMN_SPARE},
+	{"IN FLIGHT", 10, COUNTER}, {"LAG MS", 10, COUNTER},
+	{"SHARDS", 7, COUNTER | TR_COLUMN_SPARE}, {0}};
+
+static void cli_process_add_count(struct tr_table *table, uint64_t count)
 {
-	struct tr_formatted cell = {"?"};
-	if (json_is_integer(json_object_get(object, name))) {
-		snprintf(cell.text, sizeof(cell.text), "%" PRIu64, cmd_count_of(object, name));
+	if (tr_terminal_columns() > 0) {
+		tr_table_count(table, count);
+	} else {
+		tr_table_cell(table, "%" PRIu64, count);
 	}
-	return cell;
+}
+
+/* Adds the cell of an integer member, or "?" if it is missing. */
+static void cli_process_add_member(struct tr_table *table, const json_t *object, const char *name)
+{
+	if (json_is_integer(json_object_get(object, name))) {
+		cli_process_add_count(table, cmd_count_of(object, name));
+	} else {
+		tr_table_text(table, "?");
+	}
 }
 
 static void cli_process_add_line(const char *label, const char *text, struct pr_buffer *out)
@@ -124,7 +139,7 @@ static void cli_process_add_runs(const json_t *one, struct pr_buffer *out)
 
 /* Appends the process managers that run in workers. If a process manager has an alert, its error is
  * left out here, because the alert below the table shows it. */
-static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *out)
+static void cli_process_add_workers(const json_t *consumers, struct tr_table *table)
 {
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		const json_t *one = json_array_get(consumers, i);
@@ -132,12 +147,15 @@ static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *o
 		if (!cli_process_is_in_workers(one)) {
 			continue;
 		}
-		pr_buffer_printf(out, LINE, cmd_text_of(one, PR_FIELD(name)), state,
-			cli_process_cell(one, PR_FIELD(done)).text,
-			cli_process_cell(one, PR_FIELD(commands)).text, "-",
-			cli_process_cell(one, PR_FIELD(inFlight)).text,
-			cli_process_cell(one, PR_FIELD(lagMs)).text,
-			cli_process_cell(one, PR_FIELD(shardCount)).text);
+		tr_table_text(table, cmd_text_of(one, PR_FIELD(name)));
+		tr_table_text(table, state);
+		cli_process_add_member(table, one, PR_FIELD(done));
+		cli_process_add_member(table, one, PR_FIELD(commands));
+		tr_table_text(table, "-");
+		cli_process_add_member(table, one, PR_FIELD(inFlight));
+		cli_process_add_member(table, one, PR_FIELD(lagMs));
+		cli_process_add_member(table, one, PR_FIELD(shardCount));
+		struct pr_buffer *out = tr_table_below(table);
 		tr_owners_add(json_object_get(one, PR_FIELD(owners)), "  in worker ", out);
 		cli_process_add_runs(one, out);
 		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0 &&
@@ -154,22 +172,24 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	struct rows rows;
 	size_t i;
 	json_t *sentence;
+	struct tr_table table = {.columns = process_columns, .noun = "process managers"};
 	(void)options;
 	if (!cli_process_read_rows(json, &rows)) {
 		return rt_errinfo_set(info, RT_E_PROTO, "the node's status is not a JSON object");
 	}
-	pr_buffer_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "COMMANDS", "REFUSED",
-		"IN FLIGHT", "LAG MS", "SHARDS");
-	cli_process_add_workers(json_object_get(rows.status, PR_FIELD(consumers)), out);
+	cli_process_add_workers(json_object_get(rows.status, PR_FIELD(consumers)), &table);
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
-		pr_buffer_printf(out,
-			"%-16s %-11s %10" PRIu64 " %10" PRIu64 " %8" PRIu64 " %10" PRIu64
-			" %10" PRIu64 " %7" PRIu64 "\n",
-			row->name, row->halted > 0 ? "stopped" : "running", row->events,
-			row->orders, row->refused, row->in_flight, row->behind_ms, row->shards);
-		cli_process_add_line("  keeps retrying: ", row->again, out);
+		const uint64_t counts[] = {row->events, row->orders, row->refused, row->in_flight,
+			row->behind_ms, row->shards};
+		tr_table_text(&table, row->name);
+		tr_table_text(&table, row->halted > 0 ? "stopped" : "running");
+		for (size_t k = 0; k < sizeof(counts) / sizeof(counts[0]); k++) {
+			cli_process_add_count(&table, counts[k]);
+		}
+		cli_process_add_line("  keeps retrying: ", row->again, tr_table_below(&table));
 	}
+	tr_table_end(&table, out);
 	if (json_object_get(rows.status, PR_FIELD(consumers)) == NULL &&
 		json_array_size(json_object_get(rows.status, PR_FIELD(sessions))) > 0) {
 		pr_buffer_str(out, "This node is too old to list the process managers in workers: "
@@ -182,18 +202,40 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 		const char *kind = cmd_text_of(json_array_get(alerts, i), PR_FIELD(kind));
 		if (json_is_string(sentence) &&
 			(alerts == NULL || strcmp(kind, "process_stopped") == 0)) {
-			tr_escape_add(out, rt_bytes_str(json_string_value(sentence)));
-			pr_buffer_str(out, "\n");
+			pr_buffer_str(out, tr_terminal_columns() > 0 ? "\n" : "");
+			tr_status_add_alert(out, kind, json_string_value(sentence));
 		}
 	}
 	json_decref(rows.status);
 	return RT_OK;
 }
 
+/* With --json, the node's status follows the list "processes", because scripts read both. */
 enum tr_exit tr_process_list(const struct tr_options *options)
 {
-	const struct tr_watch watch = {.call = tr_status_call, .add = cli_process_add_table};
-	return tr_watch(options, &watch);
+	if (!options->json) {
+		return tr_show(options, &tr_status_call, cli_process_add_table);
+	}
+	struct troupe_answer answer;
+	enum tr_exit code = tr_client_call_once(options, &tr_status_call, &answer);
+	json_t *status = cmd_json_parse(answer.payload, answer.payload_size), *one;
+	if (code == TR_DONE && json_object_size(status) == 0) {
+		code = tr_client_malformed();
+	} else if (code == TR_DONE) {
+		size_t i, count = 0;
+		fputs("{\"processes\":[", stdout);
+		json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
+		{
+			if (cmd_text_is(one, PR_FIELD(kind), "process")) {
+				fputs(count++ > 0 ? "," : "", stdout);
+				(void)json_dumpf(one, stdout, JSON_COMPACT);
+			}
+		}
+		printf("],%.*s\n", (int)answer.payload_size - 1, (const char *)answer.payload + 1);
+	}
+	json_decref(status);
+	troupe_answer_free(&answer);
+	return code;
 }
 
 /* ---- process managers that run in the nodes ---- */

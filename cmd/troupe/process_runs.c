@@ -2,7 +2,6 @@
 #include "cmd/troupe/process_runs.h"
 
 #include <inttypes.h>
-#include <unistd.h>
 
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"
@@ -10,8 +9,9 @@
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/format.h"
 #include "cmd/troupe/projection/request.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 #include "cmd/troupe/timers/table.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -82,16 +82,30 @@ static void runs_add_run(struct pr_buffer *out, const json_t *run)
 	}
 }
 
-static bool runs_are_for_people(const struct tr_options *options)
+static const struct tr_column run_columns[] = {{"PROCESS", 0, 0}, {"POSITION", 0, 0},
+	{"ENTITY", 0, TR_COLUMN_CUT}, {"EVENT", 0, TR_COLUMN_SPARE}, {"STATE", 0, TR_COLUMN_STATE},
+	{"STARTED", 0, TR_COLUMN_SPARE}, {0}};
+
+static void runs_add_row(struct tr_table *table, const json_t *run)
 {
-	return !options->json && isatty(STDOUT_FILENO) == 1;
+	const bool stuck = cmd_flag_of(run, "stuck") && !cmd_text_is(run, "state", "halted");
+	tr_table_text(table, cmd_text_of(run, "process"));
+	tr_table_text(table, cmd_text_of(run, "position"));
+	tr_table_text(table, cmd_text_of(run, "entity"));
+	tr_table_text(table, cmd_text_of(run, "event"));
+	tr_table_text(table, cmd_flag_of(run, "cancelling") ? "cancelling"
+			     : stuck                        ? "stuck"
+							    : cmd_text_of(run, "state"));
+	tr_table_text(
+		table, tr_format_distance(cmd_count_of(run, "timeMs"), rt_clock_wall_ms()).text);
+	runs_add_text(tr_table_below(table), "  ", cmd_text_of(run, "reason"));
 }
 
 /* Returns false if standard output can no longer be written. */
 static bool runs_print(const struct tr_options *options, const json_t *run, bool first)
 {
 	struct pr_buffer text = {0};
-	const bool people = runs_are_for_people(options);
+	const bool people = tr_is_for_people(options);
 	const json_t *shown = people ? json_object_get(run, "result") : run;
 	char *json = shown != NULL ? json_dumps(shown, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
 	if (people) {
@@ -101,7 +115,13 @@ static bool runs_print(const struct tr_options *options, const json_t *run, bool
 	runs_add_text(&text, people ? "\n  result: " : "",
 		json != NULL ? json : cmd_text_of(run, "resultText"));
 	free(json);
-	return tr_print_line(&text);
+	pr_buffer_str(&text, "\n");
+	struct pr_buffer lines = {0};
+	if (people) {
+		tr_table_add_lines(&lines, &text, TR_PLAIN);
+		pr_buffer_clear(&text);
+	}
+	return tr_print_text(people ? &lines : &text);
 }
 
 /* ---- calls ---- */
@@ -260,12 +280,9 @@ static bool runs_is_in_nodes(const struct tr_options *options, const char *name)
 	return found;
 }
 
-/* Reports that no runs were found. Fails for an unknown name, so that a typo does not look like a
- * healthy process manager. */
-static enum tr_exit runs_say_none(const struct runs_call *call)
+/* Fails for an unknown name, so that a typo does not look like a healthy process manager. */
+static enum tr_exit runs_check_name(const struct tr_options *options)
 {
-	const struct tr_options *options = call->options;
-	const char *state = cmd_text_of(call->ask, "state");
 	if (options->word_count > 0) {
 		const struct troupe_call list = tr_json_call(TROUPE_QUERY, AC_CONSUMERS_TYPE,
 			AC_RUNS_ALL, "List", rt_bytes_str("{\"kind\":\"process\"}"));
@@ -284,11 +301,6 @@ static enum tr_exit runs_say_none(const struct runs_call *call)
 				options->words[0]);
 		}
 	}
-	if (runs_are_for_people(options)) {
-		tr_terminal_error("there are no %s%sruns%s", state, state[0] != '\0' ? " " : "",
-			state[0] != '\0' ? ""
-					 : "; a run that has ended without a result is not kept");
-	}
 	return TR_DONE;
 }
 
@@ -300,6 +312,10 @@ enum tr_exit tr_process_runs(const struct tr_options *options)
 	enum tr_exit code = runs_read_filters(&call) ? TR_DONE : TR_USAGE;
 	uint64_t count = 0;
 	bool incomplete = false;
+	/* The runs of one event or entity are shown with their operations instead. */
+	const bool as_table = tr_is_for_people(options) && options->word_count < 2 &&
+			      options->runs.entity == NULL;
+	struct tr_table table = {.columns = run_columns, .noun = "runs"};
 	for (bool more = code == TR_DONE; more;) {
 		json_t *page, *item;
 		size_t i;
@@ -310,8 +326,14 @@ enum tr_exit tr_process_runs(const struct tr_options *options)
 		more = runs_call_turn_page(&call, page);
 		json_array_foreach(json_object_get(page, "runs"), i, item)
 		{
-			more = runs_print(options, item, count++ == 0) && more;
+			if (as_table) {
+				runs_add_row(&table, item);
+			} else {
+				more = runs_print(options, item, count == 0) && more;
+			}
+			count++;
 		}
+		more = tr_table_flush(&table) && more;
 		json_array_foreach(json_object_get(page, "missed"), i, item)
 		{
 			tr_terminal_error("the list is incomplete: %s", json_string_value(item));
@@ -324,7 +346,10 @@ enum tr_exit tr_process_runs(const struct tr_options *options)
 		json_decref(page);
 	}
 	if (code == TR_DONE && (incomplete || count == 0)) {
-		code = incomplete ? TR_UNAVAILABLE : runs_say_none(&call);
+		code = incomplete ? TR_UNAVAILABLE : runs_check_name(options);
+	}
+	if (code == TR_DONE && tr_is_for_people(options) && (as_table || count == 0)) {
+		tr_table_print(&table);
 	}
 	json_decref(call.ask);
 	return code;

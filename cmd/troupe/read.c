@@ -6,9 +6,10 @@
 #include "actors/call/sweep_calls.h"
 #include "cmd/event_json.h"
 #include "cmd/text.h"
+#include "cmd/troupe/access/date.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"
 #include "proto/position.h"
@@ -25,9 +26,9 @@ struct reading {
 	struct troupe_call call;
 	uint64_t left; /* events left until --limit; UINT64_MAX if there is no limit */
 	uint64_t next_seq;
-	char *position;   /* where the feed continues; malloc'd */
-	tr_event_fn *add; /* formats an event; NULL for JSON */
-	json_t *types;    /* result of read_upcast_types, fetched on first use */
+	char *position;            /* where the feed continues; malloc'd */
+	struct tr_event_form form; /* all zero for the feed */
+	json_t *types;             /* result of read_upcast_types, fetched on first use */
 	bool feed, stop;
 	/* Scripts may depend on which events a feed prints, so a deletion gets its own line only on
 	 * request. Otherwise it is buffered in `deletions` as JSON, and added to another event's
@@ -144,6 +145,20 @@ static bool read_ends_page(const struct reading *reading, struct rt_bytes rest)
 	return got == 0;
 }
 
+static bool read_has_table(const struct reading *reading)
+{
+	return reading->form.table != NULL && tr_is_for_people(reading->options);
+}
+
+static void read_add_row(struct tr_table *table, const struct pr_event *event)
+{
+	char time[RT_INSTANT_CHARS];
+	tr_table_count(table, event->seq);
+	tr_table_text(table, tr_date_format(event->time_ms, time));
+	tr_table_cell(table, "%.*s", RT_BYTES_ARG(event->manifest));
+	tr_table_cell(table, "%.*s", RT_BYTES_ARG(event->payload));
+}
+
 /* Prints the events of a page. Returns false if the page is malformed. */
 static bool print_page(struct reading *reading, struct rt_bytes body, const struct pr_page *page)
 {
@@ -159,15 +174,22 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		if (read_hides(reading, &event)) {
 			continue;
 		}
-		if (reading->add != NULL) {
-			reading->add(reading->options, &event, &line);
+		reading->left -= reading->left == UINT64_MAX ? 0 : 1;
+		if (read_has_table(reading)) {
+			reading->form.add_row(reading->form.table, &event);
+			continue;
+		}
+		if (reading->form.add_line != NULL) {
+			reading->form.add_line(reading->options, &event, &line);
 		} else {
 			cli_read_add_json(reading, &event,
 				reading->feed && read_ends_page(reading, body) ? page : NULL,
 				&line);
 		}
 		reading->stop = !tr_print_line(&line);
-		reading->left -= reading->left == UINT64_MAX ? 0 : 1;
+	}
+	if (read_has_table(reading)) {
+		reading->stop = !tr_table_flush(reading->form.table);
 	}
 	return got == 1;
 }
@@ -291,6 +313,9 @@ static enum tr_exit read_all(struct reading *reading)
 		reading->gone = answer.code == TROUPE_GONE;
 		troupe_answer_free(&answer);
 	}
+	if (code == TR_DONE && read_has_table(reading)) {
+		tr_table_print(reading->form.table);
+	}
 	json_decref(reading->types);
 	troupe_client_close(reading->client);
 	return code;
@@ -326,8 +351,12 @@ static enum tr_exit read_skip_history(struct reading *reading)
 enum tr_exit tr_events(const struct tr_options *options)
 {
 	struct tr_entity entity;
-	struct reading reading = {
-		.options = options, .next_seq = options->backwards ? PR_SEQ_NEWEST : 1};
+	static const struct tr_column columns[] = {{"SEQ", 0, TR_COLUMN_RIGHT},
+		{"TIME", 0, TR_COLUMN_SPARE}, {"EVENT", 0, 0}, {"DATA", 0, TR_COLUMN_WRAP}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "events"};
+	struct reading reading = {.options = options,
+		.next_seq = options->backwards ? PR_SEQ_NEWEST : 1,
+		.form = {.add_row = read_add_row, .table = &table}};
 	if (options->backwards && options->follow) {
 		return TR_FAIL(TR_USAGE, "--backwards cannot be combined with --follow");
 	}
@@ -354,11 +383,11 @@ enum tr_exit tr_events(const struct tr_options *options)
 }
 
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
-	uint64_t from_seq, tr_event_fn *add)
+	uint64_t from_seq, struct tr_event_form form)
 {
 	struct reading reading = {.options = options,
 		.next_seq = from_seq,
-		.add = add,
+		.form = form,
 		.call = {.kind = TROUPE_EVENTS, .type = type, .id = id}};
 	return read_all(&reading);
 }

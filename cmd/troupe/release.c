@@ -7,15 +7,21 @@
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/format.h"
+#include "cmd/troupe/table.h"
+#include "cmd/troupe/watch.h"
 #include "proto/status_fields.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/instant.h"
 
 #define CODE_SHOWN 12
 
-/* Appends one release. Nothing needs escaping, because the node rejects control characters in
- * names, labels and digests. */
-static void release_add_row(const char *type, const json_t *release, struct pr_buffer *out)
+static const struct tr_column release_columns[] = {{"TYPE", 20, TR_COLUMN_FIXED},
+	{"RELEASE", 7, TR_COLUMN_NUMBER | TR_COLUMN_TIGHT},
+	{"WORKERS", 7, TR_COLUMN_NUMBER | TR_COLUMN_TIGHT}, {"FIRST SEEN", 24, 0},
+	{"CODE", CODE_SHOWN, TR_COLUMN_SPARE}, {"LABEL", 0, TR_COLUMN_CUT}, {0}};
+
+static void release_add_row(struct tr_table *table, const char *type, const json_t *release)
 {
 	char seen[RT_INSTANT_CHARS] = "-";
 	uint64_t seen_ms = cmd_count_of(release, PR_FIELD(firstSeenMs));
@@ -23,40 +29,41 @@ static void release_add_row(const char *type, const json_t *release, struct pr_b
 	if (seen_ms > 0) {
 		rt_instant_print(seen_ms, seen);
 	}
-	pr_buffer_printf(out, "%-20s %7" PRIu64 " %7" PRIu64 "  %-24s  %-*.*s  %s\n", type,
-		cmd_count_of(release, PR_FIELD(release)), cmd_count_of(release, PR_FIELD(workers)),
-		seen, CODE_SHOWN, CODE_SHOWN, code[0] != '\0' ? code : "-",
-		cmd_text_of(release, PR_FIELD(label)));
+	tr_table_text(table, type);
+	tr_table_cell(table, "%" PRIu64, cmd_count_of(release, PR_FIELD(release)));
+	tr_table_cell(table, "%" PRIu64, cmd_count_of(release, PR_FIELD(workers)));
+	tr_table_text(table, seen_ms > 0 && tr_terminal_columns() > 0
+				     ? tr_format_distance(seen_ms, rt_clock_wall_ms()).text
+				     : seen);
+	tr_table_cell(table, "%.*s", CODE_SHOWN, code[0] != '\0' ? code : "-");
+	tr_table_text(table, cmd_text_of(release, PR_FIELD(label)));
+}
+
+static rt_err release_add_table(const struct tr_options *options, struct rt_bytes json,
+	struct pr_buffer *out, struct rt_errinfo *info)
+{
+	(void)options;
+	(void)info;
+	struct tr_table table = {.columns = release_columns, .noun = "releases"};
+	json_t *listing = cmd_json_parse(json.data, json.size), *type, *release;
+	size_t i, k;
+	json_array_foreach(json_object_get(listing, PR_FIELD(types)), i, type)
+	{
+		json_array_foreach(json_object_get(type, PR_FIELD(releases)), k, release)
+		{
+			release_add_row(&table, cmd_text_of(type, PR_FIELD(name)), release);
+		}
+	}
+	tr_table_end(&table, out);
+	json_decref(listing);
+	return RT_OK;
 }
 
 enum tr_exit tr_release_list(const struct tr_options *options)
 {
 	const struct troupe_call call = tr_json_call(TROUPE_QUERY, AC_CATALOG_TYPE, AC_CATALOG_ID,
 		AC_CATALOG_RELEASES, rt_bytes_str(""));
-	struct troupe_answer answer;
-	enum tr_exit exit = tr_client_call_once(options, &call, &answer);
-	if (exit == TR_DONE && options->json) {
-		tr_print_payload(&answer);
-	} else if (exit == TR_DONE) {
-		json_t *listing =
-			json_loadb((const char *)answer.payload, answer.payload_size, 0, NULL);
-		const json_t *types = json_object_get(listing, PR_FIELD(types));
-		struct pr_buffer table = {0};
-		pr_buffer_printf(&table, "%-20s %7s %7s  %-24s  %-*s  %s\n", "TYPE", "RELEASE",
-			"WORKERS", "FIRST SEEN", CODE_SHOWN, "CODE", "LABEL");
-		for (size_t i = 0; i < json_array_size(types); i++) {
-			const json_t *type = json_array_get(types, i),
-				     *releases = json_object_get(type, PR_FIELD(releases));
-			for (size_t k = 0; k < json_array_size(releases); k++) {
-				release_add_row(cmd_text_of(type, PR_FIELD(name)),
-					json_array_get(releases, k), &table);
-			}
-		}
-		(void)tr_print_text(&table);
-		json_decref(listing);
-	}
-	troupe_answer_free(&answer);
-	return exit;
+	return tr_show(options, &call, release_add_table);
 }
 
 /* Appends the fields for a release number such as "3", or a range such as "1-17". Returns false for

@@ -138,12 +138,15 @@ void tr_table_add_lines(struct pr_buffer *out, const struct pr_buffer *lines, en
 	for (size_t at = 0; at < lines->size;) {
 		const char *line = lines->data + at, *end = memchr(line, '\n', lines->size - at);
 		const size_t size = end != NULL ? (size_t)(end - line) : lines->size - at;
-		size_t indent = 0;
-		while (indent < size && indent < columns / 2 && line[indent] == ' ') {
-			indent++;
+		/* Continue below the line's first word, or below the value after a short label. */
+		size_t indent = GAP;
+		for (size_t i = GAP; i < size && i < columns / 4; i++) {
+			indent = line[i] != ' ' && line[i - 1] == ' ' && line[i - 2] == ' '
+					 ? i
+					 : indent;
 		}
-		table_add_wrapped(out, rt_bytes_of(line, size), columns, indent + GAP,
-			columns - indent - GAP, style);
+		table_add_wrapped(
+			out, rt_bytes_of(line, size), columns, indent, columns - indent, style);
 		pr_buffer_str(out, "\n");
 		at += size + 1;
 	}

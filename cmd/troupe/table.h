@@ -25,7 +25,9 @@ enum tr_column_flag {
 	TR_COLUMN_PIPE = 32,   /* only in a pipe */
 	TR_COLUMN_TIGHT = 64,  /* in a pipe, follows one blank instead of two */
 	TR_COLUMN_FIXED = 128, /* in a pipe, a long cell does not widen the other rows */
-	TR_COLUMN_HIDDEN = 256
+	TR_COLUMN_HIDDEN = 256,
+	/* A column of numbers, as in most tables. */
+	TR_COLUMN_NUMBER = TR_COLUMN_RIGHT | TR_COLUMN_FIXED
 };
 
 struct tr_column {

@@ -193,25 +193,17 @@ bool tr_terminal_control(FILE *stream, struct rt_bytes sequences)
 	       fwrite(sequences.data, 1, sequences.size, raw) == sequences.size && fflush(raw) == 0;
 }
 
-static RT_PRINTF(3, 0) void terminal_print_line(
-	const char *before, const char *after, const char *format, va_list args)
-{
-	struct pr_buffer line = {0};
-	pr_buffer_str(&line, before);
-	tr_escape_vprintf(&line, format, args);
-	pr_buffer_str(&line, after);
-	if (!line.failed) {
-		(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));
-	}
-	pr_buffer_clear(&line);
-}
-
 void tr_terminal_progress(const char *format, ...)
 {
+	struct pr_buffer line = {0};
 	va_list args;
 	va_start(args, format);
-	terminal_print_line("\r", "\033[K", format, args);
+	pr_buffer_str(&line, "\r");
+	tr_escape_vprintf(&line, format, args);
+	pr_buffer_str(&line, "\033[K");
 	va_end(args);
+	(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));
+	pr_buffer_clear(&line);
 }
 
 void tr_terminal_clear_progress(void)
@@ -221,8 +213,11 @@ void tr_terminal_clear_progress(void)
 
 void tr_terminal_error(const char *format, ...)
 {
+	struct pr_buffer line = {0};
 	va_list args;
 	va_start(args, format);
-	terminal_print_line("troupe: ", "\n", format, args);
+	tr_escape_vprintf(&line, format, args);
 	va_end(args);
+	(void)fprintf(stderr, "troupe: %.*s\n", RT_BYTES_ARG(rt_bytes_of(line.data, line.size)));
+	pr_buffer_clear(&line);
 }

@@ -3,11 +3,10 @@
 #include <unistd.h>
 
 #include "cmd/text.h"
-#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 
 #define NAME_WIDTH 14
 
@@ -16,76 +15,75 @@ static struct tr_formatted usage_bytes(const json_t *object, const char *name)
 	return tr_format_bytes(cmd_count_of(object, name));
 }
 
-static struct tr_formatted usage_integer(const json_t *object, const char *name)
+/* Adds two cells: a size, and its share of `all`. */
+static void usage_add_share(struct tr_table *table, uint64_t bytes, uint64_t all)
 {
-	return tr_format_integer(cmd_count_of(object, name));
-}
-
-static double usage_percent(uint64_t part, uint64_t all)
-{
-	return all == 0 ? 0 : 100.0 * (double)part / (double)all;
-}
-
-static int usage_name_width(const json_t *list, const char *name)
-{
-	size_t width = NAME_WIDTH;
-	for (size_t i = 0; i < json_array_size(list); i++) {
-		const size_t size = strlen(cmd_text_of(json_array_get(list, i), name));
-		width = size > width ? size : width;
-	}
-	return (int)width;
+	tr_table_text(table, tr_format_bytes(bytes).text);
+	tr_table_cell(table, "%.1f %%", all == 0 ? 0 : 100.0 * (double)bytes / (double)all);
 }
 
 static void usage_add_store(json_t *usage, struct pr_buffer *out)
 {
+	static const struct tr_column columns[] = {{"STORE", NAME_WIDTH, TR_COLUMN_FIXED},
+		{"ON DISK", 10, TR_COLUMN_NUMBER}, {"SHARE", 7, TR_COLUMN_NUMBER}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "parts"};
+	struct pr_buffer head = {0};
 	const uint64_t all = cmd_count_of(usage, "storeBytes");
-	pr_buffer_printf(out,
+	pr_buffer_printf(&head,
 		"Node %" PRIu64 " stores %" PRIu64 " of %" PRIu64
-		" shards in %s. The disk has %s free; commands stop below %s.\n\n%-*s  %10s  %7s\n",
+		" shards in %s. The disk has %s free; commands stop below %s.\n\n",
 		cmd_count_of(usage, "node"), cmd_count_of(usage, "shards"),
 		cmd_count_of(usage, "shardCount"), tr_format_bytes(all).text,
-		usage_bytes(usage, "freeBytes").text, usage_bytes(usage, "reserveBytes").text,
-		NAME_WIDTH, "STORE", "ON DISK", "SHARE");
+		usage_bytes(usage, "freeBytes").text, usage_bytes(usage, "reserveBytes").text);
+	tr_table_add_lines(out, &head, TR_PLAIN);
+	pr_buffer_clear(&head);
 	json_t *parts = json_object_get(usage, "parts");
 	for (void *at = json_object_iter(parts); at != NULL;
 		at = json_object_iter_next(parts, at)) {
-		const char *name = json_object_iter_key(at);
-		tr_escape_printf(out, "%-*s", NAME_WIDTH, name);
-		pr_buffer_printf(out, "  %10s  %5.1f %%\n", usage_bytes(parts, name).text,
-			usage_percent(cmd_count_of(parts, name), all));
+		tr_table_text(&table, json_object_iter_key(at));
+		usage_add_share(&table, cmd_count_of(parts, json_object_iter_key(at)), all);
 	}
+	tr_table_end(&table, out);
 }
 
 static void usage_add_types(const json_t *types, struct pr_buffer *out)
 {
-	const int width = usage_name_width(types, "type");
+	static const struct tr_column columns[] = {{"TYPE", NAME_WIDTH, 0},
+		{"ENTITIES", 13, TR_COLUMN_NUMBER}, {"EVENTS", 15, TR_COLUMN_NUMBER},
+		{"RECORDS", 15, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
+		{"UNCOMPRESSED", 12, TR_COLUMN_NUMBER}, {"SHARE", 7, TR_COLUMN_NUMBER}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "types"};
 	const uint64_t all = cmd_sum_of(types, "bytes");
-	pr_buffer_printf(out, "\n%-*s  %13s  %15s  %15s  %12s  %7s\n", width, "TYPE", "ENTITIES",
-		"EVENTS", "RECORDS", "UNCOMPRESSED", "SHARE");
 	for (size_t i = 0; i < json_array_size(types); i++) {
 		const json_t *type = json_array_get(types, i);
-		tr_escape_printf(out, "%-*s", width, cmd_text_of(type, "type"));
-		pr_buffer_printf(out, "  %13s  %15s  %15s  %12s  %5.1f %%\n",
-			usage_integer(type, "entities").text, usage_integer(type, "events").text,
-			usage_integer(type, "records").text, usage_bytes(type, "bytes").text,
-			usage_percent(cmd_count_of(type, "bytes"), all));
+		tr_table_text(&table, cmd_text_of(type, "type"));
+		tr_table_count(&table, cmd_count_of(type, "entities"));
+		tr_table_count(&table, cmd_count_of(type, "events"));
+		tr_table_count(&table, cmd_count_of(type, "records"));
+		usage_add_share(&table, cmd_count_of(type, "bytes"), all);
 	}
+	pr_buffer_str(out, "\n");
+	tr_table_end(&table, out);
 }
 
 static void usage_add_views(const json_t *views, struct pr_buffer *out)
 {
-	const int width = usage_name_width(views, "name");
-	pr_buffer_printf(out, "%s%-*s  %10s  %10s  %10s  %14s  %s\n", out->size > 0 ? "\n" : "",
-		width, "VIEW", "LIVE", "OLD", "REBUILD", "OTHER CLUSTERS", "STORED IN");
+	static const struct tr_column columns[] = {{"VIEW", NAME_WIDTH, 0},
+		{"LIVE", 10, TR_COLUMN_NUMBER}, {"OLD", 10, TR_COLUMN_NUMBER},
+		{"REBUILD", 10, TR_COLUMN_NUMBER}, {"OTHER CLUSTERS", 14, TR_COLUMN_NUMBER},
+		{"STORED IN", 0, TR_COLUMN_SPARE}, {0}};
+	static const char *const sizes[] = {"bytes", "oldBytes", "rebuildBytes", "otherBytes"};
+	struct tr_table table = {.columns = columns, .noun = "views"};
 	for (size_t i = 0; i < json_array_size(views); i++) {
 		const json_t *view = json_array_get(views, i);
-		tr_escape_printf(out, "%-*s", width, cmd_text_of(view, "name"));
-		pr_buffer_printf(out, "  %10s  %10s  %10s  %14s  %s\n",
-			usage_bytes(view, "bytes").text, usage_bytes(view, "oldBytes").text,
-			usage_bytes(view, "rebuildBytes").text,
-			usage_bytes(view, "otherBytes").text,
-			cmd_flag_of(view, "local") ? "SQLite" : "PostgreSQL");
+		tr_table_text(&table, cmd_text_of(view, "name"));
+		for (size_t k = 0; k < sizeof(sizes) / sizeof(sizes[0]); k++) {
+			tr_table_text(&table, usage_bytes(view, sizes[k]).text);
+		}
+		tr_table_text(&table, cmd_flag_of(view, "local") ? "SQLite" : "PostgreSQL");
 	}
+	pr_buffer_str(out, out->size > 0 ? "\n" : "");
+	tr_table_end(&table, out);
 }
 
 static void usage_print(json_t *usage)
@@ -129,7 +127,8 @@ static enum tr_exit usage_ask(
 		usage_print(usage);
 	} else if (code == TR_DONE && terminal) {
 		tr_terminal_progress("counted %s of %s records",
-			usage_integer(usage, "counted").text, usage_integer(usage, "records").text);
+			tr_format_integer(cmd_count_of(usage, "counted")).text,
+			tr_format_integer(cmd_count_of(usage, "records")).text);
 	}
 	json_decref(usage);
 	troupe_answer_free(&answer);

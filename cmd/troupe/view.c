@@ -7,7 +7,8 @@
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/projection/consumers.h"
+#include "cmd/troupe/table.h"
 #include "cmd/troupe/watch.h"
 
 #define FIXED 2u /* number of arguments before the parameters: PROJECTION and QUERY */
@@ -48,6 +49,32 @@ static char *parameters_of(const struct tr_options *options)
 	return text;
 }
 
+/* Appends the rows as a table, whose columns are the members of the first row. */
+static void cli_view_add_table(const json_t *rows, struct pr_buffer *out)
+{
+	struct tr_column columns[TR_COLUMNS_MAX + 1] = {{0}};
+	struct tr_table table = {.columns = columns, .noun = "rows"};
+	json_t *first = json_array_get(rows, 0), *value;
+	const char *name;
+	size_t count = 0;
+	json_object_foreach(first, name, value)
+	{
+		table.cut = count == TR_COLUMNS_MAX;
+		if (!table.cut) {
+			columns[count++] = (struct tr_column){
+				name, 0, json_is_number(value) ? TR_COLUMN_RIGHT : 0};
+		}
+	}
+	for (size_t i = 0; i < json_array_size(rows); i++) {
+		for (size_t k = 0; k < count; k++) {
+			value = json_object_get(json_array_get(rows, i), columns[k].head);
+			tr_add_json_value(tr_table_text(&table, ""), value);
+			tr_table_style(&table, json_is_null(value) ? TR_DIM : TR_PLAIN);
+		}
+	}
+	tr_table_end(&table, out);
+}
+
 /* Appends the rows of a view, one per line. The response of an in-memory read model is appended
  * unchanged. */
 static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_bytes json,
@@ -62,7 +89,11 @@ static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_by
 		pr_buffer_add(out, text, json.size);
 		pr_buffer_str(out, ended ? "" : "\n");
 	}
-	for (size_t i = 0; i < json_array_size(rows); i++) {
+	const bool as_table = json_is_array(rows) && tr_is_for_people(options);
+	if (as_table) {
+		cli_view_add_table(rows, out);
+	}
+	for (size_t i = 0; !as_table && i < json_array_size(rows); i++) {
 		char *row =
 			json_dumps(json_array_get(rows, i), JSON_COMPACT | JSON_REAL_PRECISION(17));
 		pr_buffer_str(out, row != NULL ? row : "");
@@ -79,17 +110,39 @@ static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_by
 	return RT_OK;
 }
 
+/* Explains why a node does not know the view of a projection that workers run. */
+static void cli_view_explain_workers(const struct tr_options *options)
+{
+	json_t *status = tr_client_try(options, &tr_status_call), *one;
+	size_t i;
+	json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
+	{
+		if (cmd_text_is(one, PR_FIELD(name), options->words[0]) &&
+			cmd_text_is(one, PR_FIELD(runsIn), "worker") &&
+			strcmp(tr_consumer_kind(one), "projection") == 0) {
+			tr_terminal_error("the projection %s runs in workers, so its tables are in "
+					  "the workers' "
+					  "database; query that database instead",
+				options->words[0]);
+			break;
+		}
+	}
+	json_decref(status);
+}
+
 enum tr_exit tr_view(const struct tr_options *options)
 {
 	char *parameters = parameters_of(options);
 	if (parameters == NULL) {
 		return TR_USAGE;
 	}
-	struct tr_watch watch = {.call = tr_json_call(TROUPE_VIEW, options->words[0], NULL,
-					 options->words[1], rt_bytes_str(parameters)),
-		.add = cli_view_add_answer};
-	watch.call.position = options->projection.position;
-	enum tr_exit code = tr_watch(options, &watch);
+	struct troupe_call call = tr_json_call(
+		TROUPE_VIEW, options->words[0], NULL, options->words[1], rt_bytes_str(parameters));
+	call.position = options->projection.position;
+	const enum tr_exit code = tr_show(options, &call, cli_view_add_answer);
+	if (code == TR_USAGE) {
+		cli_view_explain_workers(options);
+	}
 	free(parameters);
 	return code;
 }

@@ -1,38 +1,31 @@
-/* watch.c - shows the response to a call once, or refreshes it every second. */
+/* watch.c - shows the response to a call, and repeats a command every second. */
 #include "cmd/troupe/watch.h"
 
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
-#include <uv.h>
 
 #include "cmd/troupe/frame.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
+#include "runtime/base/assert.h"
 
-/* Appends one response, as JSON or as text. */
-static bool watch_add_answer(const struct tr_options *options, const struct tr_watch *watch,
-	const struct troupe_answer *answer, struct pr_buffer *out, struct rt_errinfo *info)
-{
-	if (options->json) {
-		pr_buffer_add(out, answer->payload, answer->payload_size);
-		pr_buffer_str(out, "\n");
-		return true;
-	}
-	return watch->add(options, tr_payload(answer), out, info) == RT_OK;
-}
+#define EVERY_MS 1000
 
-static enum tr_exit show_once(const struct tr_options *options, const struct tr_watch *watch)
+enum tr_exit tr_show(
+	const struct tr_options *options, const struct troupe_call *call, tr_show_add *add)
 {
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
 	struct pr_buffer text = {0};
-	enum tr_exit code = tr_client_call_once(options, &watch->call, &answer);
-	if (code == TR_DONE && !watch_add_answer(options, watch, &answer, &text, &info)) {
+	enum tr_exit code = tr_client_call_once(options, call, &answer);
+	if (code == TR_DONE && options->json) {
+		tr_print_payload(&answer);
+	} else if (code == TR_DONE && add(options, tr_payload(&answer), &text, &info) != RT_OK) {
 		code = TR_FAIL(TR_UNAVAILABLE, "%s", info.text);
-	}
-	if (code == TR_DONE) {
+	} else if (code == TR_DONE) {
 		tr_print_text(&text);
 	} else if (code == TR_REFUSED) {
 		tr_terminal_error("refused: %s", answer.error);
@@ -74,80 +67,73 @@ static size_t terminal_rows(void)
 	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 2 ? size.ws_row : 24;
 }
 
-/* Makes one call, and replaces `content` or, on failure, fills `error`. Returns false if the token
- * is rejected. */
-static bool watch_look(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_watch *watch, struct pr_buffer *content, struct pr_buffer *error)
+/* A stream of the C library, whose output is being collected in memory. */
+struct capture {
+	FILE **stream, *original, *memory;
+	struct pr_buffer text;
+};
+
+static void capture_begin(struct capture *capture, FILE **stream)
 {
-	struct rt_errinfo info = {0};
-	struct troupe_answer answer;
-	struct pr_buffer fresh = {0};
-	error->size = 0;
-	int code = troupe_client_call(client, &watch->call, &answer);
-	if (tr_exit_of(code) == TR_DENIED) {
-		tr_client_denied(code, answer.error);
-	} else if (code != TROUPE_OK) {
-		pr_buffer_printf(error, "no answer from %s: %s%s%s\n", options->url,
-			troupe_code_name(code), answer.error[0] != '\0' ? ": " : "", answer.error);
-	} else if (!watch_add_answer(options, watch, &answer, &fresh, &info)) {
-		pr_buffer_printf(error, "%s\n", info.text);
-	} else {
-		pr_buffer_clear(content);
-		*content = fresh;
-		fresh = (struct pr_buffer){0};
-	}
-	pr_buffer_clear(&fresh);
-	troupe_answer_free(&answer);
-	return tr_exit_of(code) != TR_DENIED;
+	*capture = (struct capture){.stream = stream, .original = *stream};
+	capture->memory = RT_MUST(open_memstream(&capture->text.data, &capture->text.size));
+	*stream = tr_terminal_open(capture->memory);
 }
 
-/* Shows one response: over the previous one on a terminal, and after it elsewhere. */
-static bool watch_show(const struct tr_options *options, bool terminal,
-	const struct pr_buffer *content, const struct pr_buffer *error)
+static struct pr_buffer capture_end(struct capture *capture)
 {
-	struct pr_buffer out = {0};
-	if (terminal) {
-		tr_frame_add(content, error, terminal_rows(), &out);
-	} else if (error->size == 0) {
-		pr_buffer_add(&out, content->data, content->size);
-		pr_buffer_str(&out, options->json ? "" : "\n");
-	} else {
-		fprintf(stderr, "troupe: %.*s", (int)error->size, error->data);
-	}
-	bool good = terminal ? !out.failed &&
-				       tr_terminal_control(stdout, rt_bytes_of(out.data, out.size))
-			     : tr_print_text(&out);
-	pr_buffer_clear(&out);
-	return good;
+	(void)fclose(*capture->stream);
+	(void)fclose(capture->memory);
+	*capture->stream = capture->original;
+	return capture->text;
 }
 
-static enum tr_exit show_for_ever(const struct tr_options *options, const struct tr_watch *watch)
+/* Runs the command and redraws the screen. `content` holds the last output. */
+static enum tr_exit watch_draw(const struct tr_options *options, struct pr_buffer *content)
 {
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return TR_USAGE;
-	}
-	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
-	struct pr_buffer content = {0}, error = {0};
-	watch_catch_leaving(terminal);
-	if (terminal) {
+	struct capture out, err;
+	struct pr_buffer frame = {0}, notices = {0};
+	capture_begin(&out, &stdout);
+	capture_begin(&err, &stderr);
+	const enum tr_exit code = options->command->run(options);
+	struct pr_buffer fresh = capture_end(&out), error = capture_end(&err);
+	const bool replaces = code == TR_DONE || fresh.size > 0;
+	pr_buffer_clear(replaces ? content : &fresh);
+	*content = replaces ? fresh : *content;
+	tr_table_add_lines(&notices, &error, TR_PLAIN);
+	tr_frame_add(content, &notices, terminal_rows(), &frame);
+	(void)tr_terminal_control(stdout, rt_bytes_of(frame.data, frame.size));
+	pr_buffer_clear(&frame);
+	pr_buffer_clear(&notices);
+	pr_buffer_clear(&error);
+	return code;
+}
+
+enum tr_exit tr_watch(const struct tr_options *options)
+{
+	const bool draws = tr_terminal_is_smart() && !options->json;
+	struct pr_buffer content = {0};
+	/* Without events, poll reports only that the reader has gone. */
+	struct pollfd output = {.fd = STDOUT_FILENO};
+	enum tr_exit code;
+	bool ends;
+	watch_catch_leaving(draws);
+	if (draws) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(HIDE_CURSOR "\033[2J"));
 	}
-	bool admitted;
-	while ((admitted = watch_look(options, client, watch, &content, &error)) &&
-		watch_show(options, terminal, &content, &error)) {
-		uv_sleep(1000);
-	}
-	if (terminal) {
+	do {
+		const uint64_t failures = tr_client_failures();
+		code = draws ? watch_draw(options, &content) : options->command->run(options);
+		if (!draws && !options->json && code == TR_DONE) {
+			putchar('\n');
+		}
+		/* What a node does not know yet may still come, but wrong arguments stay wrong. */
+		ends = code == TR_DENIED || (code == TR_USAGE && tr_client_failures() == failures);
+	} while (
+		!ends && fflush(stdout) == 0 && !ferror(stdout) && poll(&output, 1, EVERY_MS) <= 0);
+	if (draws) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(SHOW_CURSOR));
 	}
 	pr_buffer_clear(&content);
-	pr_buffer_clear(&error);
-	troupe_client_close(client);
-	return admitted ? TR_DONE /* standard output is closed */ : TR_DENIED;
-}
-
-enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch)
-{
-	return options->watch ? show_for_ever(options, watch) : show_once(options, watch);
+	return ends ? code : TR_DONE;
 }

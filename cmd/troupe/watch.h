@@ -1,12 +1,7 @@
 /*
- * watch.h - makes one call and shows its response: once, or every second with --watch.
+ * watch.h - shows the response to a call, and repeats any command every second for --watch.
  *
- * On a terminal, each response replaces the previous one; after an error the previous response
- * stays, with the error below it. In a pipe or a file, the responses follow each other.
- *
- * Threads:  one.
- * Blocking: with --watch, until standard output is closed or the token is rejected. Signals end the
- *           process.
+ * Threads: one.
  */
 #ifndef CMD_TROUPE_WATCH_H
 #define CMD_TROUPE_WATCH_H
@@ -15,14 +10,16 @@
 
 /* Appends the JSON payload of a response as text for people. Returns an error, with the reason in
  * info, if the payload is malformed. */
-typedef rt_err tr_watch_add(const struct tr_options *options, struct rt_bytes json,
+typedef rt_err tr_show_add(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info);
+/* Makes the call and prints its response: with --json unchanged, and otherwise through `add`. */
+enum tr_exit tr_show(
+	const struct tr_options *options, const struct troupe_call *call, tr_show_add *add);
 
-struct tr_watch {
-	struct troupe_call call;
-	tr_watch_add *add; /* not used with --json, which prints the payload unchanged */
-};
-
-enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch);
+/* Runs the command every second. In a terminal, each output replaces the previous one; after an
+ * error the previous output stays, with the error below it. Elsewhere the outputs follow each
+ * other. Returns when standard output is closed, the token is rejected or the arguments are
+ * invalid. Signals end the process. */
+enum tr_exit tr_watch(const struct tr_options *options);
 
 #endif

@@ -125,6 +125,9 @@ class Shop(unittest.TestCase):
                          r"(?s)^checkout \d+:\d+  order/1001 event 1 \(Placed\)  running, stuck\n.*"
                          r"ok +command Reserve to stock/tea.*pending +step +charge, \d+ attempts.*refuses")
 
+        self.assertRegex(on_terminal(self.node.url, "process", "runs"),
+                         r"\ncheckout +\d+:\d+ +order/1001 +Placed +\S*stuck.*\n.*the bank refuses")
+
         alert, = self.alerts()
         self.assertIn("2 runs have halted and 2 runs are stalled", alert)
         self.assertIn("troupe process runs checkout --state stuck", alert)

@@ -402,11 +402,12 @@ def a_process_manager_that_has_stopped(stage: Stage) -> None:
     stage.send("account/greedy")
     sentence = stage.seen("process_stopped", "^The process manager faulty has stopped")
 
-    # On a terminal it stands alone, with the command in a line of its own.
+    # On a terminal it comes first, with the command in a line of its own.
     def on_a_terminal(*words: str) -> str:
         ours, theirs = pty.openpty()
         text = b""
-        with (subprocess.Popen([troupe(), "status", "--url", n1.url, *words], stdout=theirs),
+        with (subprocess.Popen([troupe(), "status", "--url", n1.url, *words], stdout=theirs,
+                               env=os.environ | {"NO_COLOR": "1"}),
               open(ours, "rb", 0) as screen):
             os.close(theirs)
             with contextlib.suppress(OSError):
@@ -415,12 +416,14 @@ def a_process_manager_that_has_stopped(stage: Stage) -> None:
         return text.decode()
 
     what, command = sentence.rsplit(": ", 1)
-    lines = [what + ":", "    " + command, "", "For the node's metrics: troupe status --json"]
-    stage.until("a terminal shows it", lambda: on_a_terminal().splitlines() == lines)
+    words = f"ALERT process_stopped {what}: {command} Health 1 alert"
+    stage.until("a terminal shows it", lambda: "".join(on_a_terminal().split()).startswith("".join(words.split())))
+    stage.assertIn("    " + command, on_a_terminal().splitlines())
+    stage.assertEqual(*map(json.loads(on_a_terminal("--json")).get, ("alerts", "troubles")))
     stage.assertIn("store", json.loads(on_a_terminal("--json")))
     stage.obey(sentence)
     stage.ends()
-    stage.assertIn("store", json.loads(on_a_terminal()))
+    stage.assertIn("no alerts", on_a_terminal())
 
 
 @incident
@@ -584,8 +587,9 @@ def a_rollback_under_new_callers_and_a_type_without_a_worker(stage: Stage) -> No
     new.close()
     sentence = stage.seen("worker_missing", "^The type counter has no worker")
     stage.until("all are ready", lambda: [node.get("/health/ready")[0] for node in nodes] == [200] * 3)
-    stage.assertIn("--force", stage.obey(sentence + " 2>&1 || true"))  # It has events.
-    stage.obey(sentence + " --force")
+    stage.assertIn("counter", stage.obey(sentence))
+    stage.assertIn("--force", stage.shell("troupe release drop counter 2>&1 || true"))  # It has events.
+    stage.shell("troupe release drop counter --force")
     stage.ends()
 
 

@@ -149,8 +149,11 @@ class Watched(cluster.ClusterTest):
                      self.seen(began, "process_stopped", "notify has no worker"),
                      self.seen(began, "projection_stuck", "orders has no worker")]
         self.assertEqual([scrape(node).one("troupe_type_workers", type="order") for node in self.nodes], [0, 0, 0])
-        for sentence, node in zip(sentences[1:], self.nodes):
+        for sentence, node, removal in zip(sentences[1:], self.nodes, ("process remove fulfil", "process remove notify",
+                                                                       "projection remove orders")):
+            self.assertNotIn("remove", sentence)
             self.obey(sentence, node)
+            self.call(*removal.split(), url=node.url)
         until(self, lambda: all(status_of(node)["attention"] == sentences[:1] for node in self.nodes))
         self.work()
 

@@ -8,7 +8,7 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 #include "proto/field.h"
 #include "runtime/base/clock.h"
 
@@ -49,6 +49,26 @@ static void audit_add_line(
 	audit_add_field(entry, "what", ": ", line);
 	audit_add_field(entry, "detail", " ", line);
 	audit_add_field(entry, "outcome", " -> ", line);
+	json_decref(entry);
+}
+
+static void audit_add_row(struct tr_table *table, const struct pr_event *event)
+{
+	char time[RT_INSTANT_CHARS];
+	json_t *entry = cmd_json_parse(event->payload.data, event->payload.size);
+	const uint64_t at_ms = cmd_count_of(entry, "at_ms"), times = cmd_count_of(entry, "times");
+	tr_table_count(table, event->seq);
+	tr_table_text(table, tr_date_format(at_ms > 0 ? at_ms : event->time_ms, time));
+	tr_table_text(table, rt_bytes_is(event->manifest, "Refused") ? "refused" : "done");
+	tr_table_text(table, cmd_text_is(entry, "token", "") ? "-" : cmd_text_of(entry, "token"));
+	struct pr_buffer *call = tr_table_text(table, cmd_text_of(entry, "what"));
+	audit_add_field(entry, "detail", " ", call);
+	audit_add_field(entry, "outcome", " -> ", call);
+	audit_add_field(entry, "from", ", from ", call);
+	audit_add_field(entry, "node", " at ", call);
+	if (times > 1) {
+		pr_buffer_printf(call, ", %" PRIu64 " times", times);
+	}
 	json_decref(entry);
 }
 
@@ -118,9 +138,14 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 
 enum tr_exit tr_audit(const struct tr_options *options)
 {
+	static const struct tr_column columns[] = {{"ENTRY", 0, TR_COLUMN_RIGHT | TR_COLUMN_SPARE},
+		{"TIME", 0, 0}, {"OUTCOME", 0, TR_COLUMN_STATE}, {"TOKEN", 0, 0},
+		{"CALL", 0, TR_COLUMN_WRAP}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "audit log entries"};
 	uint64_t seq = 1;
 	enum tr_exit code = options->from != NULL ? audit_read_from(options, &seq) : TR_DONE;
-	return code == TR_DONE ? tr_read_events(options, AC_AUDIT_LOG_TYPE, AC_AUDIT_LOG_ID, seq,
-					 audit_add_line)
-			       : code;
+	return code == TR_DONE
+		       ? tr_read_events(options, AC_AUDIT_LOG_TYPE, AC_AUDIT_LOG_ID, seq,
+				 (struct tr_event_form){audit_add_line, audit_add_row, &table})
+		       : code;
 }

@@ -12,7 +12,8 @@
 #include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/format.h"
+#include "cmd/troupe/table.h"
 #include "proto/client/connections.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
@@ -286,13 +287,22 @@ static const char *token_state(const json_t *token)
 	return expires_ms != 0 && expires_ms <= rt_clock_wall_ms() ? "expired" : "valid";
 }
 
-static void token_add_row(const json_t *token, int width, struct pr_buffer *out)
+static void token_add_time(struct tr_table *table, uint64_t ms)
+{
+	char time[RT_INSTANT_CHARS];
+	tr_table_text(table, tr_terminal_columns() > 0
+				     ? tr_format_distance(ms, rt_clock_wall_ms()).text
+				     : tr_date_format(ms, time));
+}
+
+static void token_add_row(struct tr_table *table, const json_t *token)
 {
 	static const char *const limits[] = {"rate", "calls", "readers"};
-	char expires[RT_INSTANT_CHARS], used[RT_INSTANT_CHARS];
-	tr_escape_printf(out, "%-*s  %-7s  %-20s  %-20s  ", width, cmd_text_of(token, "name"),
-		token_state(token), tr_date_format(cmd_count_of(token, "expires_ms"), expires),
-		tr_date_format(cmd_count_of(token, "used_ms"), used));
+	tr_table_text(table, cmd_text_of(token, "name"));
+	tr_table_text(table, token_state(token));
+	token_add_time(table, cmd_count_of(token, "expires_ms"));
+	token_add_time(table, cmd_count_of(token, "used_ms"));
+	struct pr_buffer *out = tr_table_text(table, "");
 	token_add_permissions(json_object_get(token, "rights"), out);
 	if (cmd_count_of(token, "nodes") > 0) {
 		pr_buffer_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
@@ -326,28 +336,38 @@ static void token_print_json(const json_t *token)
 
 enum tr_exit tr_token_list(const struct tr_options *options)
 {
-	struct pr_buffer line = {0};
-	json_t *reply = NULL;
-	enum tr_exit code = token_call(options, TROUPE_QUERY, "List", &line, &reply);
-	const json_t *tokens = json_object_get(reply, "tokens");
-	int width = (int)strlen("NAME");
-	for (size_t i = 0; i < json_array_size(tokens); i++) {
-		int size = (int)strlen(cmd_text_of(json_array_get(tokens, i), "name"));
-		width = size > width ? size : width;
+	static const struct tr_column columns[] = {{"NAME", 0, 0}, {"STATE", 7, TR_COLUMN_STATE},
+		{"EXPIRES", 20, 0}, {"LAST USE", 20, TR_COLUMN_SPARE},
+		{"PERMISSIONS AND LIMITS", 0, TR_COLUMN_WRAP}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "tokens"};
+	const struct troupe_call call =
+		tr_json_call(TROUPE_QUERY, AC_TOKENS_TYPE, AC_TOKENS_ID, "List", rt_bytes_str(""));
+	struct troupe_answer answer;
+	struct troupe_client *client = tr_client_open(options);
+	if (client == NULL) {
+		return TR_USAGE;
 	}
-	if (code == TR_DONE && !options->json) {
-		printf("%-*s  %-7s  %-20s  %-20s  %s\n", width, "NAME", "STATE", "EXPIRES",
-			"LAST USE", "PERMISSIONS AND LIMITS");
-	}
-	for (size_t i = 0; i < json_array_size(tokens); i++) {
+	/* The entity that stores the tokens exists only once the first token has been added. */
+	const bool none = troupe_client_call(client, &call, &answer) == TROUPE_NOT_FOUND &&
+			  strstr(answer.error, "has no events") != NULL;
+	const enum tr_exit code =
+		none ? TR_DONE : tr_client_report(options, client, &call, &answer);
+	json_t *reply = cmd_json_parse(answer.payload, answer.payload_size), *token;
+	size_t i;
+	json_array_foreach(json_object_get(reply, "tokens"), i, token)
+	{
 		if (options->json) {
-			token_print_json(json_array_get(tokens, i));
+			token_print_json(token);
 		} else {
-			token_add_row(json_array_get(tokens, i), width, &line);
-			tr_print_line(&line);
+			token_add_row(&table, token);
 		}
 	}
+	if (code == TR_DONE && !options->json) {
+		tr_table_print(&table);
+	}
 	json_decref(reply);
+	troupe_answer_free(&answer);
+	troupe_client_close(client);
 	return code;
 }
 

@@ -4,9 +4,11 @@
 #include <inttypes.h>
 
 #include "cmd/path.h"
+#include "cmd/troupe/access/date.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/format.h"
+#include "cmd/troupe/table.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
@@ -93,10 +95,11 @@ struct generation_pass {
 	const struct tr_options *options;
 	rt_err (*visit)(struct generation_pass *pass, struct ps_backup *generation,
 		struct rt_errinfo *info);
-	enum tr_exit code;   /* the exit code of any corruption, else of the first failure */
-	uint32_t sound;      /* the number of backup parts that were verified */
-	uint64_t records;    /* the number of records in the verified parts */
-	uint32_t last_sound; /* the backup number of the last verified part */
+	enum tr_exit code;     /* the exit code of any corruption, else of the first failure */
+	uint32_t sound;        /* the number of backup parts that were verified */
+	uint64_t records;      /* the number of records in the verified parts */
+	uint32_t last_sound;   /* the backup number of the last verified part */
+	struct tr_table table; /* the list, in a terminal */
 };
 
 static rt_err pass_visit_generation(struct generation_pass *pass, const struct ps_backup *newest,
@@ -163,11 +166,29 @@ static rt_err pass_run(struct generation_pass *pass)
 	return err;
 }
 
+static void list_add_row(struct tr_table *table, const struct ps_backup_part *part)
+{
+	char time[RT_INSTANT_CHARS];
+	const char *slash = strrchr(part->path, '/');
+	tr_table_cell(table, "%u", part->number);
+	tr_table_text(table, tr_date_format(part->time_ms, time));
+	tr_table_cell(table, "%s%s",
+		part->number == part->generation.first ? "full" : "incremental",
+		part->key.set != 0 ? ", encrypted" : "");
+	tr_table_count(table, part->records);
+	tr_table_text(table, tr_format_bytes(part->bytes).text);
+	tr_table_text(table, slash != NULL ? slash + 1 : part->path);
+}
+
 static rt_err pass_list(
 	struct generation_pass *pass, struct ps_backup *generation, struct rt_errinfo *info)
 {
 	(void)info;
 	for (uint32_t i = 0; i < generation->part_count; i++) {
+		if (tr_is_for_people(pass->options)) {
+			list_add_row(&pass->table, &generation->parts[i]);
+			continue;
+		}
 		struct pr_buffer line = {0};
 		tr_backup_add_part(pass->options, &line, generation, &generation->parts[i]);
 		pr_buffer_str(&line, pass->options->json ? "}" : "");
@@ -178,8 +199,16 @@ static rt_err pass_list(
 
 enum tr_exit tr_backup_list(const struct tr_options *options)
 {
-	struct generation_pass pass = {.options = options, .visit = pass_list};
+	static const struct tr_column columns[] = {{"BACKUP", 0, TR_COLUMN_RIGHT}, {"TIME", 0, 0},
+		{"KIND", 0, 0}, {"RECORDS", 0, TR_COLUMN_RIGHT}, {"SIZE", 0, TR_COLUMN_RIGHT},
+		{"FILE", 0, TR_COLUMN_SPARE}, {0}};
+	struct generation_pass pass = {.options = options,
+		.visit = pass_list,
+		.table = {.columns = columns, .noun = "backups"}};
 	(void)pass_run(&pass);
+	if (tr_is_for_people(options) && (pass.code == TR_DONE || pass.table.count > 0)) {
+		tr_table_print(&pass.table);
+	}
 	return pass.code;
 }
 

@@ -85,9 +85,8 @@ static rt_err admin_add_table(const struct tr_options *options, struct rt_bytes 
 
 enum tr_exit tr_cluster_status(const struct tr_options *options)
 {
-	const struct tr_watch watch = {
-		.call = tr_cluster_call("status", ""), .add = admin_add_table};
-	return tr_watch(options, &watch);
+	const struct troupe_call call = tr_cluster_call("status", "");
+	return tr_show(options, &call, admin_add_table);
 }
 
 /* ---- drain ---- */

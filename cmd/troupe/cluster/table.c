@@ -5,26 +5,23 @@
 #include <string.h>
 #include <strings.h>
 
+#include "cmd/troupe/table.h"
+
 #define RANGES_MAX        8u
 /* A lag up to this is normal: under load, every follower lacks the records that are in flight. */
 #define IN_FLIGHT_RECORDS 1000u
 #define SILENT_MS         2000u
-#define VERSION_CHARS     48u
 
-static void add_age(uint64_t ms, struct pr_buffer *out)
+static void add_age(struct tr_table *table, uint64_t ms)
 {
-	double seconds = (double)ms / 1000;
-	char text[32];
-	if (seconds < 10) {
-		snprintf(text, sizeof(text), "%.1f s", seconds);
-	} else if (seconds < 120) {
-		snprintf(text, sizeof(text), "%.0f s", seconds);
+	const double seconds = (double)ms / 1000;
+	if (seconds < 120) {
+		tr_table_cell(table, "%.*f s", seconds < 10, seconds);
 	} else if (seconds < 7200) {
-		snprintf(text, sizeof(text), "%.0f min", seconds / 60);
+		tr_table_cell(table, "%.0f min", seconds / 60);
 	} else {
-		snprintf(text, sizeof(text), "%.0f h", seconds / 3600);
+		tr_table_cell(table, "%.0f h", seconds / 3600);
 	}
-	pr_buffer_printf(out, "%8s", text);
 }
 
 struct tr_member_name tr_table_member(const struct tr_member *member)
@@ -48,23 +45,14 @@ static void add_head(const struct tr_topology *topology, struct pr_buffer *out)
 		topology->cluster, topology->version,
 		coordinator != NULL ? tr_table_member(coordinator).text : "none", topology->term);
 	pr_buffer_printf(out,
-		"%" PRIu64 " shards and the meta group, %" PRIu64 " replicas of each; %" PRIu64
+		"%" PRIu64 " shards and the meta group, %s%" PRIu64 " replicas of each; %" PRIu64
 		" moves at a time; a node is dead after %" PRIu64 " s\n\n",
-		topology->shards, topology->replication, topology->moves_max,
-		topology->dead_after_ms / 1000);
+		topology->shards,
+		topology->member_count == 1 && tr_terminal_columns() > 0 ? "up to " : "",
+		topology->replication, topology->moves_max, topology->dead_after_ms / 1000);
 }
 
 /* ---- nodes ---- */
-
-static int name_width(const struct tr_topology *topology)
-{
-	size_t width = strlen("NAME");
-	for (size_t i = 0; i < topology->member_count; i++) {
-		size_t size = strlen(topology->members[i].name);
-		width = size > width ? size : width;
-	}
-	return (int)(width > 64 ? 64 : width);
-}
 
 /* Returns how many records a node is behind, summed over all groups. */
 static uint64_t member_lag(const struct tr_topology *topology, uint64_t node)
@@ -77,72 +65,57 @@ static uint64_t member_lag(const struct tr_topology *topology, uint64_t node)
 	return lag;
 }
 
-/* Writes a version such as "0.9.0 1a2b3c4d", or "unknown" if the node or the coordinator is too old
- * to report it. */
-static int member_version(const struct tr_member *member, char out[VERSION_CHARS])
+/* A terminal has no column REACHABLE, so the state says that too. */
+static const char *member_state(const struct tr_member *member)
 {
-	return snprintf(out, VERSION_CHARS, "%.20s%s%.20s",
-		member->version[0] != '\0' ? member->version : "unknown",
-		member->commit[0] != '\0' ? " " : "", member->commit);
+	return !tr_member_is(member, "up")                       ? member->state
+	       : !member->reachable && tr_terminal_columns() > 0 ? "unreachable"
+	       : member->space_low                               ? "no space"
+	       : member->is_sick                                 ? "sick"
+								 : "up";
 }
 
-static int version_width(const struct tr_topology *topology)
+static void add_member(
+	struct tr_table *table, const struct tr_topology *topology, const struct tr_member *member)
 {
-	int width = (int)strlen("VERSION");
-	for (size_t i = 0; i < topology->member_count; i++) {
-		char version[VERSION_CHARS];
-		int size = member_version(&topology->members[i], version);
-		width = size > width ? size : width;
+	tr_table_cell(table, "%" PRIu64, member->node);
+	tr_table_cell(table, "%.64s", member->name[0] != '\0' ? member->name : "-");
+	tr_table_text(table, member_state(member));
+	tr_table_text(table, member->node == topology->coordinator ? "coordinator"
+			     : tr_member_is(member, "left")        ? "-"
+								   : "member");
+	tr_table_cell(table, "%" PRIu64, member->replicas);
+	tr_table_cell(table, "%" PRIu64, member->leaders);
+	tr_table_text(table, member->reachable ? "yes" : "no");
+	add_age(table, member->heard_ms);
+	tr_table_cell(table, "%" PRIu64, member_lag(topology, member->node));
+	/* The version is unknown if the node or the coordinator is too old to report it. */
+	struct pr_buffer *version = tr_table_cell(
+		table, "%.20s", member->version[0] != '\0' ? member->version : "unknown");
+	if (member->commit[0] != '\0' && tr_terminal_columns() == 0) {
+		pr_buffer_printf(version, " %.20s", member->commit);
 	}
-	return width;
-}
-
-/* Appends the column ZONE, unless no node has a zone. */
-static void add_zone(const struct tr_topology *topology, const char *text, struct pr_buffer *out)
-{
-	size_t width = 0;
-	for (size_t i = 0; i < topology->member_count; i++) {
-		size_t size = strlen(topology->members[i].zone);
-		width = size > width ? size : width;
-	}
-	if (width > 0) {
-		pr_buffer_printf(out, "%-*.64s  ",
-			(int)(width < 4      ? 4
-				: width > 64 ? 64
-					     : width),
-			text[0] != '\0' ? text : "-");
-	}
+	tr_table_cell(table, "%.64s", member->zone[0] != '\0' ? member->zone : "-");
+	tr_table_text(table, member->rpc);
 }
 
 static void add_members(const struct tr_topology *topology, struct pr_buffer *out)
 {
-	int width = name_width(topology), versions = version_width(topology);
-	pr_buffer_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  ", "NODE",
-		width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
-		"BEHIND", versions, "VERSION");
-	add_zone(topology, "ZONE", out);
-	pr_buffer_str(out, "RPC\n");
+	bool zones = false;
 	for (size_t i = 0; i < topology->member_count; i++) {
-		const struct tr_member *member = &topology->members[i];
-		pr_buffer_printf(out,
-			"%5" PRIu64 "  %-*.*s  %-8s  %-11s  %8" PRIu64 "  %7" PRIu64 "  %-9s  ",
-			member->node, width, width, member->name[0] != '\0' ? member->name : "-",
-			!tr_member_is(member, "up") ? member->state
-			: member->space_low         ? "no space"
-			: member->is_sick           ? "sick"
-						    : "up",
-			member->node == topology->coordinator ? "coordinator"
-			: tr_member_is(member, "left")        ? "-"
-							      : "member",
-			member->replicas, member->leaders, member->reachable ? "yes" : "no");
-		add_age(member->heard_ms, out);
-		char version[VERSION_CHARS];
-		(void)member_version(member, version);
-		pr_buffer_printf(out, "  %8" PRIu64 "  %-*s  ", member_lag(topology, member->node),
-			versions, version);
-		add_zone(topology, member->zone, out);
-		pr_buffer_printf(out, "%s\n", member->rpc);
+		zones = zones || topology->members[i].zone[0] != '\0';
 	}
+	const struct tr_column columns[] = {{"NODE", 5, TR_COLUMN_NUMBER}, {"NAME", 0, 0},
+		{"STATE", 8, TR_COLUMN_STATE | TR_COLUMN_FIXED}, {"ROLE", 11, TR_COLUMN_PIPE},
+		{"REPLICAS", 8, TR_COLUMN_NUMBER}, {"LEADERS", 7, TR_COLUMN_NUMBER},
+		{"REACHABLE", 9, TR_COLUMN_PIPE}, {"HEARD", 8, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
+		{"BEHIND", 8, TR_COLUMN_NUMBER}, {"VERSION", 0, TR_COLUMN_SPARE},
+		{"ZONE", 0, zones ? 0 : TR_COLUMN_HIDDEN}, {"RPC", 0, TR_COLUMN_SPARE}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "nodes"};
+	for (size_t i = 0; i < topology->member_count; i++) {
+		add_member(&table, topology, &topology->members[i]);
+	}
+	tr_table_end(&table, out);
 	pr_buffer_str(out, "\n");
 }
 
@@ -195,8 +168,10 @@ static bool group_is(
 	case GROUP_NO_LEADER:
 		return group->leader == 0;
 	case GROUP_UNDER_REPLICATED:
+		/* A single node has all the replicas that it can have; only a pipe says otherwise. */
 		return tr_group_reachable_voters(topology, group) < group->target_count ||
-		       group->target_count < topology->replication;
+		       (group->target_count < topology->replication &&
+			       (topology->member_count > 1 || tr_terminal_columns() == 0));
 	case GROUP_MOVING:
 		return !tr_group_is_placed(group);
 	case GROUP_ZONE_BOUND:
@@ -239,13 +214,17 @@ static void add_ranges(
 		if (end == i) {
 			continue;
 		}
+		/* The meta group is the last, and only a pipe gets a range such as "0-meta". */
+		const bool meta_apart =
+			tr_terminal_columns() > 0 && end == topology->group_count && end - i > 1;
+		end -= meta_apart;
 		pr_buffer_printf(out, "%s%s", ranges > 0 ? ", " : "", topology->groups[i].name);
 		if (end - i > 1) {
 			pr_buffer_printf(out, "-%s", topology->groups[end - 1].name);
 		}
 		ranges++;
 		shown += end - i;
-		i = end;
+		i = end - meta_apart;
 	}
 	size_t more = cluster_table_count_groups(topology, condition) - shown;
 	if (more > 0) {
@@ -306,7 +285,6 @@ static void add_summary(const struct tr_topology *topology, struct pr_buffer *ou
 static void cluster_table_add_replicas(
 	const struct tr_topology *topology, const struct tr_group *group, struct pr_buffer *out)
 {
-	size_t begin = out->size;
 	for (size_t i = 0; i < group->replica_count; i++) {
 		const struct tr_replica *replica = &group->replicas[i];
 		const struct tr_member *member = tr_topology_member(topology, replica->node);
@@ -316,18 +294,6 @@ static void cluster_table_add_replicas(
 			pr_buffer_printf(out, "-%" PRIu64, replica->lag);
 		}
 	}
-	size_t size = out->size - begin;
-	pr_buffer_printf(out, "%*s", size < 20 ? (int)(20 - size) : 0, "");
-}
-
-static void add_target(const struct tr_group *group, struct pr_buffer *out)
-{
-	size_t begin = out->size;
-	for (size_t i = 0; i < group->target_count; i++) {
-		pr_buffer_printf(out, "%s%" PRIu64, i > 0 ? " " : "", group->target[i]);
-	}
-	size_t size = out->size - begin;
-	pr_buffer_printf(out, "%*s", size < 11 ? (int)(11 - size) : 0, "");
 }
 
 /* Appends the changes that the group's leader still has to make, such as "+4 -1 vote 3 lead 2". */
@@ -352,27 +318,36 @@ static void add_pending(const struct tr_group *group, struct pr_buffer *out)
 		pr_buffer_printf(out, "%slead %" PRIu64, blank, group->preferred);
 		blank = " ";
 	}
-	pr_buffer_str(out, blank[0] != '\0' ? "\n" : group->moving ? "ending\n" : "-\n");
+	pr_buffer_str(out, blank[0] != '\0' ? "" : group->moving ? "ending" : "-");
 }
 
 static void add_groups(const struct tr_topology *topology, struct pr_buffer *out)
 {
-	pr_buffer_printf(out, "\n%5s  %6s  %6s  %12s  %-20s  %-11s  %s\n", "SHARD", "LEADER",
-		"TERM", "COMMIT", "REPLICAS", "TARGET", "PENDING");
+	static const struct tr_column columns[] = {{"SHARD", 5, TR_COLUMN_NUMBER},
+		{"LEADER", 6, TR_COLUMN_NUMBER}, {"TERM", 6, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
+		{"COMMIT", 12, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
+		{"REPLICAS", 20, TR_COLUMN_FIXED}, {"TARGET", 11, TR_COLUMN_FIXED},
+		{"PENDING", 0, TR_COLUMN_WRAP}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "shards"};
 	for (size_t i = 0; i < topology->group_count; i++) {
 		const struct tr_group *group = &topology->groups[i];
-		char leader[24] = "-";
+		tr_table_text(&table, group->name);
 		if (group->leader != 0) {
-			snprintf(leader, sizeof(leader), "%" PRIu64, group->leader);
+			tr_table_cell(&table, "%" PRIu64, group->leader);
+		} else {
+			tr_table_text(&table, "-");
 		}
-		pr_buffer_printf(out, "%5s  %6s  %6" PRIu64 "  %12" PRIu64 "  ", group->name,
-			leader, group->term, group->commit);
-		cluster_table_add_replicas(topology, group, out);
-		pr_buffer_str(out, "  ");
-		add_target(group, out);
-		pr_buffer_str(out, "  ");
-		add_pending(group, out);
+		tr_table_cell(&table, "%" PRIu64, group->term);
+		tr_table_cell(&table, "%" PRIu64, group->commit);
+		cluster_table_add_replicas(topology, group, tr_table_text(&table, ""));
+		struct pr_buffer *target = tr_table_text(&table, "");
+		for (size_t k = 0; k < group->target_count; k++) {
+			pr_buffer_printf(target, "%s%" PRIu64, k > 0 ? " " : "", group->target[k]);
+		}
+		add_pending(group, tr_table_text(&table, ""));
 	}
+	pr_buffer_str(out, "\n");
+	tr_table_end(&table, out);
 	pr_buffer_str(out, "replicas: 2*: learner, without a vote yet; 2!: not reachable; 2-40: 40 "
 			   "records behind\n");
 }
@@ -400,11 +375,14 @@ static void add_features(const struct tr_topology *topology, struct pr_buffer *o
 
 void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_buffer *out)
 {
-	add_head(topology, out);
-	add_members(topology, out);
-	add_summary(topology, out);
-	add_features(topology, out);
+	struct pr_buffer lines = {0};
+	add_head(topology, &lines);
+	add_members(topology, &lines);
+	add_summary(topology, &lines);
+	add_features(topology, &lines);
 	if (groups) {
-		add_groups(topology, out);
+		add_groups(topology, &lines);
 	}
+	tr_table_add_lines(out, &lines, TR_PLAIN);
+	pr_buffer_clear(&lines);
 }

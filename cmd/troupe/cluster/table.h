@@ -1,6 +1,6 @@
 /*
- * table.h - formats a cluster's status as text for people. Lines have at most 120 columns unless
- * names are too long.
+ * table.h - formats a cluster's status as text for people. In a pipe, lines have at most 120
+ * columns unless names are too long.
  */
 #ifndef CMD_TROUPE_CLUSTER_TABLE_H
 #define CMD_TROUPE_CLUSTER_TABLE_H

@@ -6,7 +6,7 @@
 
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/table.h"
 #include "cmd/troupe/watch.h"
 #include "runtime/base/assert.h"
 
@@ -17,7 +17,10 @@ static rt_err cli_projection_add_status(const struct tr_options *options, struct
 	struct tr_model_list models;
 	RT_TRY(tr_model_list_read(json, &models, info));
 	if (strcmp(name, "projection status") == 0 || strcmp(name, "projection drop-old") == 0) {
-		tr_projection_details(&models.items[0], out);
+		struct pr_buffer lines = {0};
+		tr_projection_details(&models.items[0], &lines);
+		tr_table_add_lines(out, &lines, TR_PLAIN);
+		pr_buffer_clear(&lines);
 	} else {
 		tr_projection_table(&models, out);
 	}
@@ -98,29 +101,30 @@ static bool cli_projection_read_event(
 enum tr_exit tr_projection(const struct tr_options *options)
 {
 	const char *verb = strchr(options->command->name, ' ') + 1;
-	struct tr_watch watch = {.add = cli_projection_add_status};
+	tr_show_add *add = cli_projection_add_status;
 	json_t *args = tr_projection_args(options);
 	bool valid = true;
 	if (strcmp(verb, "reset") == 0) {
 		valid = cli_projection_read_reset(options, args);
 	} else if (strcmp(verb, "redrive") == 0 || strcmp(verb, "drop") == 0) {
 		valid = cli_projection_read_event(options, verb, args);
-		watch.add = add_counts;
+		add = add_counts;
 	} else if (strcmp(verb, "parked") == 0) {
 		if (options->limit > 0) {
 			json_object_set_new(
 				args, "limit", json_integer((json_int_t)options->limit));
 		}
-		watch.add = cli_projection_add_parked;
+		add = cli_projection_add_parked;
 	} else if (strcmp(verb, "remove") == 0) {
-		watch.add = cli_projection_add_removed;
+		add = cli_projection_add_removed;
 	}
 	if (options->all && (options->command->flags & TR_FLAG_ALL) != 0) {
 		json_object_set_new(args, "all", json_true());
 	}
 	char *json = RT_MUST(json_dumps(args, JSON_COMPACT));
-	watch.call = tr_json_call(TROUPE_PROJECTION, NULL, NULL, verb, rt_bytes_str(json));
-	const enum tr_exit code = valid ? tr_watch(options, &watch) : TR_USAGE;
+	const struct troupe_call call =
+		tr_json_call(TROUPE_PROJECTION, NULL, NULL, verb, rt_bytes_str(json));
+	const enum tr_exit code = valid ? tr_show(options, &call, add) : TR_USAGE;
 	free(json);
 	json_decref(args);
 	return code;

@@ -8,7 +8,9 @@
 
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
+#include "cmd/troupe/client.h"
 #include "cmd/troupe/format.h"
+#include "cmd/troupe/table.h"
 #include "runtime/base/instant.h"
 
 #define NAME_WIDTH_MAX 32
@@ -35,7 +37,8 @@ static struct tr_formatted projection_table_span(uint64_t ms)
 	return out;
 }
 
-/* Appends the label and the words, wrapped at the width of the table. */
+/* Appends the label and the words. For a pipe, wraps them at the width of the table; the table
+ * printer does that for a terminal. */
 static void add_wrapped(const char *label, const char *words, struct pr_buffer *out)
 {
 	size_t column = strlen(label);
@@ -43,7 +46,7 @@ static void add_wrapped(const char *label, const char *words, struct pr_buffer *
 	pr_buffer_str(out, label);
 	for (bool first = true; words[0] != '\0'; first = false) {
 		size_t size = strcspn(words, " \n");
-		if (!first && column + 1 + size > TR_TABLE_COLUMNS) {
+		if (!first && column + 1 + size > TR_TABLE_COLUMNS && tr_terminal_columns() == 0) {
 			pr_buffer_printf(out, "\n%*s", (int)indent, "");
 			column = indent;
 		} else if (!first) {
@@ -92,8 +95,12 @@ void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct 
 static void add_below(const struct tr_model_status *model, struct pr_buffer *out)
 {
 	const struct tr_rebuild *rebuild = &model->rebuild;
-	if (model->database[0] != '\0') {
-		add_wrapped("  in workers, for ", model->database, out);
+	if (tr_terminal_columns() > 0 && strcmp(model->database, "subscription") == 0) {
+		pr_buffer_str(out, "  a subscription, in workers\n");
+	} else if (model->database[0] != '\0') {
+		add_wrapped(tr_terminal_columns() > 0 ? "  in workers, with tables in "
+						      : "  in workers, for ",
+			model->database, out);
 	}
 	if (model->slot > 0) {
 		pr_buffer_printf(out,
@@ -123,43 +130,39 @@ static void add_below(const struct tr_model_status *model, struct pr_buffer *out
 	}
 }
 
-static void projection_table_add_line(
-	const struct tr_model_status *model, int name, int state, struct pr_buffer *out)
+static void projection_table_add_row(struct tr_table *table, const struct tr_model_status *model)
 {
-	char shards[32];
-	snprintf(shards, sizeof(shards), "%" PRIu64 "/%" PRIu64, model->shards, model->shard_count);
-	pr_buffer_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3" PRIu64 "\n", name,
-		model->name, state, model->state,
-		model->lag_known ? tr_format_integer(model->lag_events).text : "?",
-		model->lag_known ? tr_format_integer(model->lag_ms).text : "?",
-		model->in_workers ? "-" : projection_table_rate(model->rate).text,
-		tr_format_integer(model->parked).text, shards, model->generation);
-	add_below(model, out);
-}
-
-static int width_of(int width, const char *word, int most)
-{
-	int size = (int)strlen(word);
-	size = size < most ? size : most;
-	return size > width ? size : width;
+	tr_table_text(table, model->name);
+	tr_table_text(table, model->state);
+	tr_table_text(table, model->lag_known ? tr_format_integer(model->lag_events).text : "?");
+	tr_table_text(table, model->lag_known ? tr_format_integer(model->lag_ms).text : "?");
+	tr_table_text(table, model->in_workers ? "-" : projection_table_rate(model->rate).text);
+	tr_table_count(table, model->parked);
+	tr_table_style(table, model->parked > 0 ? TR_RED : TR_PLAIN);
+	tr_table_cell(table, "%" PRIu64 "/%" PRIu64, model->shards, model->shard_count);
+	tr_table_cell(table, "%" PRIu64, model->generation);
+	add_below(model, tr_table_below(table));
 }
 
 void tr_projection_table(const struct tr_model_list *models, struct pr_buffer *out)
 {
-	int name = (int)strlen("PROJECTION"), state = (int)strlen("running");
-	if (models->count == 0) {
+	struct tr_column columns[] = {{"PROJECTION", 0, TR_COLUMN_FIXED},
+		{"STATE", 7, TR_COLUMN_STATE}, {"LAG EVENTS", 12, TR_COLUMN_NUMBER},
+		{"LAG MS", 10, TR_COLUMN_NUMBER},
+		{"EVENTS/S", 9, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
+		{"PARKED", 7, TR_COLUMN_NUMBER}, {"SHARDS", 9, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
+		{"GEN", 3, TR_COLUMN_NUMBER | TR_COLUMN_SPARE}, {0}};
+	struct tr_table table = {.columns = columns, .noun = "projections"};
+	if (models->count == 0 && tr_terminal_columns() == 0) {
 		pr_buffer_str(out, "no projections are running\n");
 		return;
 	}
 	for (size_t i = 0; i < models->count; i++) {
-		name = width_of(name, models->items[i].name, NAME_WIDTH_MAX);
-		state = width_of(state, models->items[i].state, NAME_WIDTH_MAX);
+		const size_t size = strnlen(models->items[i].name, NAME_WIDTH_MAX);
+		columns[0].width = size > columns[0].width ? size : columns[0].width;
+		projection_table_add_row(&table, &models->items[i]);
 	}
-	pr_buffer_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3s\n", name, "PROJECTION",
-		state, "STATE", "LAG EVENTS", "LAG MS", "EVENTS/S", "PARKED", "SHARDS", "GEN");
-	for (size_t i = 0; i < models->count; i++) {
-		projection_table_add_line(&models->items[i], name, state, out);
-	}
+	tr_table_end(&table, out);
 }
 
 static void projection_table_add_size(const char *what, uint64_t bytes, struct pr_buffer *out)
@@ -256,8 +259,25 @@ static void projection_table_add_parked(const json_t *event, struct pr_buffer *o
 	free(payload);
 }
 
+static void projection_table_add_parked_row(struct tr_table *table, const json_t *event)
+{
+	tr_table_cell(table, "%" PRIu64 ":%" PRIu64 ":%" PRIu64, cmd_count_of(event, "shard"),
+		cmd_count_of(event, "offset"), cmd_count_of(event, "index"));
+	tr_table_cell(table, "%s/%s", cmd_text_of(event, "type"), cmd_text_of(event, "id"));
+	tr_table_count(table, cmd_count_of(event, "seq"));
+	tr_table_text(table, cmd_text_of(event, "event"));
+	tr_table_count(table, cmd_count_of(event, "attempts"));
+	tr_add_json_value(tr_table_text(table, ""), json_object_get(event, "payload"));
+	add_wrapped("  ", cmd_text_of(event, "error"), tr_table_below(table));
+}
+
 rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info)
 {
+	static const struct tr_column columns[] = {{"POSITION", 0, 0}, {"ENTITY", 0, TR_COLUMN_CUT},
+		{"SEQ", 0, TR_COLUMN_RIGHT}, {"EVENT", 0, 0},
+		{"ATTEMPTS", 0, TR_COLUMN_RIGHT | TR_COLUMN_SPARE}, {"DATA", 0, TR_COLUMN_CUT},
+		{0}};
+	struct tr_table table = {.columns = columns, .noun = "parked events"};
 	json_t *root = cmd_json_parse(json.data, json.size);
 	const json_t *list = json_object_get(root, "parked");
 	if (!json_is_array(list)) {
@@ -267,12 +287,19 @@ rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_er
 	}
 	size_t shown = json_array_size(list);
 	for (size_t i = 0; i < shown; i++) {
-		projection_table_add_parked(json_array_get(list, i), out);
+		if (tr_terminal_columns() > 0) {
+			projection_table_add_parked_row(&table, json_array_get(list, i));
+		} else {
+			projection_table_add_parked(json_array_get(list, i), out);
+		}
+	}
+	if (tr_terminal_columns() > 0) {
+		tr_table_end(&table, out);
 	}
 	uint64_t count = cmd_count_of(root, "count");
 	if (count > shown) {
 		pr_buffer_printf(out, "... %" PRIu64 " more; --limit shows more\n", count - shown);
-	} else if (shown == 0) {
+	} else if (shown == 0 && tr_terminal_columns() == 0) {
 		pr_buffer_str(out, "no event is parked\n");
 	}
 	json_decref(root);

@@ -1,6 +1,6 @@
 /*
- * table.h - formats projections and their parked events as text for people. Lines have at most 120
- * columns unless their content is too long.
+ * table.h - formats projections and their parked events as text for people. In a pipe, lines have
+ * at most 120 columns unless their content is too long.
  */
 #ifndef CMD_TROUPE_PROJECTION_TABLE_H
 #define CMD_TROUPE_PROJECTION_TABLE_H

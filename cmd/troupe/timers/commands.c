@@ -36,7 +36,7 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
 {
 	static const char *const queries[] = {"Timers", "Schedules", "Effects"};
 	const struct tr_options *options = rpc->options;
-	struct tr_timetable table = {.kind = kind, .json = options->json};
+	struct tr_timetable table = tr_timetable_of(kind, options->json);
 	Troupe__Timers__Listing *last = NULL;
 	uint64_t left = options->limit > 0 ? options->limit : UINT64_MAX;
 	enum tr_exit code = TR_DONE;
@@ -55,7 +55,9 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
 		left -= more ? page->n_items : 0;
 	}
 	troupe__timers__listing__free_unpacked(last, NULL);
-	if (code == TR_DONE && !options->json && !table.headed && !rpc->incomplete) {
+	if (code == TR_DONE && tr_is_for_people(options) && !rpc->incomplete) {
+		tr_table_print(&table.table);
+	} else if (code == TR_DONE && !options->json && !table.table.headed && !rpc->incomplete) {
 		tr_terminal_error("no matching items were found");
 	}
 	return code;
@@ -66,7 +68,7 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
  * meanwhile are skipped, since this command may just have retried them. */
 static enum tr_exit timers_order(struct tr_timer_rpc *rpc, const char *name, const char *done)
 {
-	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = rpc->options->json};
+	struct tr_timetable table = tr_timetable_of(CMD_SCHEDULES, rpc->options->json);
 	enum tr_exit code = TR_DONE;
 	uint64_t changed = 0;
 	for (bool more = true; more;) {
@@ -107,6 +109,10 @@ static const char *timers_check_clear(const struct tr_options *options)
 {
 	const bool selects =
 		options->type != NULL || options->timers.name != NULL || options->timers.failing;
+	if (options->watch && (options->timers.release != NULL || options->timers.clear != NULL ||
+				      options->timers.clear_all)) {
+		return "--watch only lists timers; it cannot clear or release them";
+	}
 	if (options->timers.release != NULL) {
 		return options->word_count == 0 || selects || options->timers.clear_all ||
 				       options->timers.due != NULL || options->timers.clear != NULL
@@ -250,7 +256,7 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)
 {
 	const struct tr_options *options = rpc->options;
-	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = true};
+	struct tr_timetable table = tr_timetable_of(CMD_SCHEDULES, true);
 	Troupe__Timers__Listing *answer = NULL;
 	if (options->limit > TIMES_MAX) {
 		return TR_FAIL(TR_USAGE, "--limit must be at most %u, but is %" PRIu64 "",

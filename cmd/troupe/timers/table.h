@@ -1,8 +1,5 @@
 /*
  * table.h - prints timers, schedules and effects on standard output, as a table or as JSON lines.
- *
- * Users' text is escaped for the terminal. The table is printed page by page, so a column may widen
- * on a later page; it never shrinks.
  */
 #ifndef CMD_TROUPE_TIMERS_TABLE_H
 #define CMD_TROUPE_TIMERS_TABLE_H
@@ -13,13 +10,12 @@
 struct tr_timetable {
 	enum cmd_timer_kind kind;
 	bool json;
-	/* The remaining fields must start as zero. */
-	bool headed;
-	size_t widths[TR_COLUMNS_MAX];
+	struct tr_table table;
 };
 
+struct tr_timetable tr_timetable_of(enum cmd_timer_kind kind, bool json);
 /* Prints one page of items. Returns false if standard output can no longer be written. */
-bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listing *listing);
+bool tr_timetable_print(struct tr_timetable *timetable, const Troupe__Timers__Listing *listing);
 /* Appends a time and its distance from now: "2027-01-31T12:00:00Z  in 3 d", or "... 5 min ago". */
 void tr_timetable_add_time(struct pr_buffer *out, uint64_t ms, uint64_t now_ms);
 

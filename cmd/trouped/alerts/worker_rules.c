@@ -80,9 +80,8 @@ static void worker_rules_check_type(
 	if (!has_workers && td_count_of(type, PR_FIELD(withoutWorkerMs)) >= ABSENT_MS) {
 		td_alert_list_add(out, TD_WORKER_MISSING,
 			"The type %s has no worker, or none that is connected to every node, so "
-			"its calls fail; start a worker, or if the type is no longer used: troupe "
-			"release drop %s",
-			word.text, word.text);
+			"its calls fail; start a worker; to list the releases: troupe release list",
+			word.text);
 	} else if (wait || fail) {
 		td_alert_list_add(out, TD_CALLS_UNSERVED,
 			"Calls to the type %s wait or fail, since no connected worker can read "
@@ -340,12 +339,12 @@ static bool worker_rules_say_unwritten(
 {
 	bool lasts = td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS;
 	if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts) {
-		td_alert_list_add(out, w->kind,
-			"%s has no %s, or if it is no longer used: troupe %s remove %s", w->who,
+		td_alert_list_add(out, w->kind, "%s has no %s; for details: troupe %s %s %s",
+			w->who,
 			w->kind == TD_OUTLET_STUCK
 				? "node, so its events wait; start a node with --effects-allow"
 				: "worker, so its events wait; start a worker",
-			w->verb, w->name.text);
+			w->verb, w->kind == TD_PROCESS_STOPPED ? "runs" : "status", w->name.text);
 	} else if (cmd_text_is(one, PR_FIELD(state), "outdated") && lasts) {
 		td_alert_list_add(out, w->kind,
 			"%s is not updated, because its tables were built by a higher version than "

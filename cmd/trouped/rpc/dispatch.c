@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/trouped/rpc/admission.h"
+#include "cmd/trouped/status_names.h"
 #include "proto/call_kinds.h"
 #include "proto/json.h"
 #include "proto/status_fields.h"
@@ -171,6 +172,7 @@ static void dispatch_add_stats(
 	td_alerts_add_to_status(server->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_buffer_clear(&text);
 	td_auth_redact_status(caller, &told);
+	td_status_add_names(&told);
 	if (told.failed) {
 		pr_buffer_clear(&told);
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,

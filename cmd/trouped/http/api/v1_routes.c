@@ -9,6 +9,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/status_names.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 
@@ -381,5 +382,6 @@ void td_v1_status(struct td_request *request)
 		request->server->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_buffer_clear(&text);
 	td_auth_redact_status(&request->identity.caller, &told);
+	td_status_add_names(&told);
 	td_v1_respond(request, 200, &told);
 }

@@ -424,7 +424,7 @@ static void calls_that_failed_without_any_worker_are_forgotten_when_one_comes(vo
 	(void)state;
 	assert_int_equal(look_at_workers(TYPE("'workers':0,'withoutWorkerMs':4999")), 0);
 	look_at_workers(TYPE("'workers':0,'withoutWorkerMs':5000,'unservedCalls':3"));
-	expect(TD_WORKER_MISSING, ": troupe release drop order");
+	expect(TD_WORKER_MISSING, ": troupe release list");
 	assert_int_equal(look_at_workers(TYPE("'workers':1,'unservedCalls':4")), 0);
 	assert_int_equal(look_at_workers(TYPE("'workers':1,'unservedCalls':4")), 0);
 	look_at_workers(TYPE("'workers':1,'unservedCalls':5,'lastUnserved':'field gift'"));

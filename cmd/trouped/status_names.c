@@ -1,0 +1,71 @@
+/* status_names.c - the usual names of status fields. docs/upgrade.md has the same table. */
+#include "cmd/trouped/status_names.h"
+
+#include "proto/status_fields.h"
+
+static const struct {
+	const char *old, *usual;
+} names[] = {
+	{PR_FIELD(troubles), "alerts"},
+	{PR_FIELD(callsUnderWay), "callsInFlight"},
+	{PR_FIELD(messagesUnderWay), "messagesInFlight"},
+	{PR_FIELD(underWay), "inFlight"},
+	{PR_FIELD(orders), "commands"},
+	{PR_FIELD(behindMs), "lagMs"},
+	{PR_FIELD(triesAgain), "retryReason"},
+	{PR_FIELD(tries), "attempts"},
+	{PR_FIELD(verdict), "result"},
+	{PR_FIELD(verdicts), "decisions"},
+	{PR_FIELD(spotPages), "inlinePages"},
+	{PR_FIELD(woken), "wakeups"},
+	{PR_FIELD(handOvers), "leaderTransfers"},
+	{PR_FIELD(handOversFailed), "leaderTransfersFailed"},
+	{PR_FIELD(ailment), "diskFault"},
+};
+
+/* Appends the JSON with the usual names. The text is copied, not parsed and printed, so that the
+ * old fields keep their order and their digits. */
+/* NOLINTNEXTLINE(misc-no-recursion): only "tries" contains a renamed field, and that is a string */
+static void names_add(struct rt_bytes json, struct pr_buffer *out)
+{
+	size_t copied = 0;
+	for (size_t at = 0; at < json.size; at++) {
+		if (json.data[at] != '"') {
+			continue;
+		}
+		const size_t begin = ++at;
+		while (at < json.size && json.data[at] != '"') {
+			at += json.data[at] == '\\' ? 2 : 1;
+		}
+		if (at + 2 >= json.size || json.data[at + 1] != ':') {
+			continue;
+		}
+		const struct rt_bytes key = rt_bytes_of(json.data + begin, at - begin);
+		const char *usual = NULL;
+		for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+			usual = rt_bytes_is(key, names[i].old) ? names[i].usual : usual;
+		}
+		/* The keys within "releases" are the names of users' types, so it is skipped. */
+		if (usual == NULL && !rt_bytes_is(key, PR_FIELD(releases))) {
+			continue;
+		}
+		struct rt_bytes value = rt_bytes_of(json.data + at + 2, json.size - at - 2);
+		value.size = pr_json_part_size(value);
+		at += 1 + value.size;
+		pr_buffer_add(out, (const char *)json.data + copied, at + 1 - copied);
+		copied = at + 1;
+		if (usual != NULL) {
+			pr_json_key(out, usual);
+			names_add(value, out);
+		}
+	}
+	pr_buffer_add(out, rt_bytes_chars(json) + copied, json.size - copied);
+}
+
+void td_status_add_names(struct pr_buffer *status)
+{
+	struct pr_buffer named = {.failed = status->failed};
+	names_add(rt_bytes_of(status->data, status->size), &named);
+	pr_buffer_clear(status);
+	*status = named;
+}
