@@ -4,6 +4,7 @@
 #include <sys/prctl.h>
 
 #include "persistence/background.h"
+#include "runtime/base/background.h"
 #include "runtime/base/log.h"
 
 #define RUN_FILES_MAX 256u
@@ -15,10 +16,8 @@
 
 struct ps_merger {
 	struct ps_store *store;
-	uv_thread_t thread;
-	uv_mutex_t lock;
-	uv_cond_t wake;
-	_Atomic bool asked, stopping; /* written only under `lock` */
+	struct rt_background thread;
+	bool asked; /* guarded by thread.lock */
 };
 
 /* ---- choosing ---- */
@@ -245,28 +244,16 @@ void ps_merge_family(struct ps_store *store, enum ps_family family)
 
 /* ---- the merger thread ---- */
 
-/* Sleeps until `until_ns`. Returns false if the thread must stop. */
-static bool merger_pause(struct ps_merger *merger, uint64_t until_ns)
-{
-	uv_mutex_lock(&merger->lock);
-	for (uint64_t now_ns; !merger->stopping && (now_ns = uv_hrtime()) < until_ns;) {
-		(void)uv_cond_timedwait(&merger->wake, &merger->lock, until_ns - now_ns);
-	}
-	const bool go = !merger->stopping;
-	uv_mutex_unlock(&merger->lock);
-	return go;
-}
-
 /* Waits for ps_merger_wake. Returns false if the thread must stop. */
 static bool merger_wait_for_work(struct ps_merger *merger)
 {
-	uv_mutex_lock(&merger->lock);
-	while (!merger->stopping && !merger->asked) {
-		uv_cond_wait(&merger->wake, &merger->lock);
+	uv_mutex_lock(&merger->thread.lock);
+	while (!merger->thread.stopping && !merger->asked) {
+		uv_cond_wait(&merger->thread.wake, &merger->thread.lock);
 	}
 	merger->asked = false;
-	const bool go = !merger->stopping;
-	uv_mutex_unlock(&merger->lock);
+	const bool go = !merger->thread.stopping;
+	uv_mutex_unlock(&merger->thread.lock);
 	return go;
 }
 
@@ -280,56 +267,47 @@ static void merger_run(void *arg)
 	while (merger_wait_for_work(merger)) {
 		size_t count;
 		struct ps_log_file *runs = ps_merge_plan(merger->store, &count);
-		for (size_t i = 0; i < count && merger_pause(merger, until_ns); i++) {
+		for (size_t i = 0; i < count && rt_background_sleep(&merger->thread,
+							(int64_t)(until_ns - uv_hrtime()));
+			i++) {
 			const uint64_t began_ns = uv_hrtime();
-			ps_merge_run(merger->store, &runs[i], &merger->stopping);
+			ps_merge_run(merger->store, &runs[i], &merger->thread.stopping);
 			until_ns = began_ns + (1 + PAUSE_FACTOR) * (uv_hrtime() - began_ns);
 		}
 		free(runs);
 	}
 }
 
-static void merger_free(struct ps_merger *merger)
-{
-	uv_cond_destroy(&merger->wake);
-	uv_mutex_destroy(&merger->lock);
-	free(merger);
-}
-
 struct ps_merger *ps_merger_start(struct ps_store *store)
 {
 	struct ps_merger *merger = RT_MUST(calloc(1, sizeof(*merger)));
-	const int failed = uv_mutex_init(&merger->lock) | uv_cond_init(&merger->wake);
-	RT_ASSERT(failed == 0);
+	rt_background_init(&merger->thread);
 	merger->store = store;
-	if (uv_thread_create(&merger->thread, merger_run, merger) != 0) {
-		merger_free(merger);
+	if (!rt_background_start(&merger->thread, merger_run, merger)) {
+		rt_background_done(&merger->thread);
+		free(merger);
 		return NULL;
 	}
 	return merger;
 }
 
-static void merger_set(struct ps_merger *merger, _Atomic bool *flag)
-{
-	uv_mutex_lock(&merger->lock);
-	*flag = true;
-	uv_cond_signal(&merger->wake);
-	uv_mutex_unlock(&merger->lock);
-}
-
 void ps_merger_wake(struct ps_merger *merger)
 {
-	merger_set(merger, &merger->asked);
+	uv_mutex_lock(&merger->thread.lock);
+	merger->asked = true;
+	uv_cond_signal(&merger->thread.wake);
+	uv_mutex_unlock(&merger->thread.lock);
 }
 
 void ps_merger_stop(struct ps_merger *merger)
 {
 	if (merger != NULL) {
-		merger_set(merger, &merger->stopping);
+		rt_background_interrupt(&merger->thread);
 		rocksdb_disable_manual_compaction(
 			merger->store->rocks.db); /* aborts a running merge */
-		uv_thread_join(&merger->thread);
+		rt_background_stop(&merger->thread);
 		rocksdb_enable_manual_compaction(merger->store->rocks.db);
-		merger_free(merger);
+		rt_background_done(&merger->thread);
+		free(merger);
 	}
 }

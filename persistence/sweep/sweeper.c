@@ -10,6 +10,7 @@
 #include "persistence/sweep/sweep_apply.h"
 #include "persistence/sweep/sweep_pace.h"
 #include "persistence/sweep/sweep_rows.h"
+#include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
@@ -21,10 +22,7 @@
 
 struct ps_sweeper {
 	struct ps_store *store;
-	uv_thread_t thread;
-	uv_mutex_t lock;
-	uv_cond_t wake;
-	_Atomic bool stopping; /* set under the lock */
+	struct rt_background thread;
 	struct ps_sweep_run run;
 	uint32_t next_shard;
 	uint64_t purge_at_ms, purge_took_ms;
@@ -33,13 +31,7 @@ struct ps_sweeper {
 /* Sleeps for `ms`. Returns false if the thread must stop. */
 static bool sweeper_pause(struct ps_sweeper *sweeper, uint64_t ms)
 {
-	const uint64_t until_ns = uv_hrtime() + ms * RT_NS_PER_MS;
-	uv_mutex_lock(&sweeper->lock);
-	for (uint64_t now_ns; !sweeper->stopping && (now_ns = uv_hrtime()) < until_ns;) {
-		(void)uv_cond_timedwait(&sweeper->wake, &sweeper->lock, until_ns - now_ns);
-	}
-	uv_mutex_unlock(&sweeper->lock);
-	return !sweeper->stopping;
+	return rt_background_sleep(&sweeper->thread, (int64_t)(ms * RT_NS_PER_MS));
 }
 
 /* Publishes why sweeping is stalled. An empty `why` means that it is not stalled. */
@@ -127,7 +119,7 @@ static rt_err sweeper_sweep(struct ps_sweeper *sweeper, uint32_t shard)
 	*run = (struct ps_sweep_run){.store = store, .shard = shard};
 	sweeper->next_shard = shard + 1;
 	rt_err err = sweeper_check_space(store, &run->info);
-	for (bool more = err == RT_OK; more && !sweeper->stopping;) {
+	for (bool more = err == RT_OK; more && !sweeper->thread.stopping;) {
 		const uint64_t began_ms = rt_clock_now_ms(),
 			       appended = store->counts.appended_records;
 		err = run->sweep != 0 ? sweeper_await_checkpoint(sweeper) : RT_OK;
@@ -137,7 +129,7 @@ static rt_err sweeper_sweep(struct ps_sweeper *sweeper, uint32_t shard)
 	}
 	ps_sweep_run_done(run);
 	if (err == RT_OK) {
-		ps_merge_swept(store, shard, &sweeper->stopping);
+		ps_merge_swept(store, shard, &sweeper->thread.stopping);
 	}
 	sweeper->purge_at_ms = rt_clock_now_ms() + QUIET_MS + sweeper->purge_took_ms;
 	return err == RT_E_FENCED ? RT_OK : err;
@@ -204,7 +196,7 @@ static rt_err sweeper_compact(struct ps_sweeper *sweeper, enum ps_family family)
 	ps_merge_family(store, family);
 	sweeper_rest(sweeper, began_ms, appended);
 	/* RocksDB's C API does not return the result of a compaction. */
-	return sweeper->stopping ? RT_E_CLOSED : ps_db_check_background(store, info);
+	return sweeper->thread.stopping ? RT_E_CLOSED : ps_db_check_background(store, info);
 }
 
 static rt_err sweeper_compact_events(struct ps_sweeper *sweeper)
@@ -258,27 +250,20 @@ static void sweeper_run(void *arg)
 		const rt_err err = shard < store->log_count ? sweeper_sweep(sweeper, shard)
 				   : purges                 ? sweeper_purge(sweeper)
 							    : RT_OK;
-		const bool stalled = err != RT_OK && !sweeper->stopping;
+		const bool stalled = err != RT_OK && !sweeper->thread.stopping;
 		sweeper_report(sweeper, stalled ? rt_errinfo_text(&sweeper->run.info, err) : "");
 		pause_ms = stalled ? RETRY_MS : shard < store->log_count ? 0 : IDLE_MS;
 	}
 }
 
-static void sweeper_free(struct ps_sweeper *sweeper)
-{
-	uv_cond_destroy(&sweeper->wake);
-	uv_mutex_destroy(&sweeper->lock);
-	free(sweeper);
-}
-
 struct ps_sweeper *ps_sweeper_start(struct ps_store *store)
 {
 	struct ps_sweeper *sweeper = RT_MUST(calloc(1, sizeof(*sweeper)));
-	const int failed = uv_mutex_init(&sweeper->lock) | uv_cond_init(&sweeper->wake);
-	RT_ASSERT(failed == 0);
+	rt_background_init(&sweeper->thread);
 	sweeper->store = store;
-	if (uv_thread_create(&sweeper->thread, sweeper_run, sweeper) != 0) {
-		sweeper_free(sweeper);
+	if (!rt_background_start(&sweeper->thread, sweeper_run, sweeper)) {
+		rt_background_done(&sweeper->thread);
+		free(sweeper);
 		return NULL;
 	}
 	return sweeper;
@@ -290,14 +275,12 @@ void ps_sweeper_stop(struct ps_sweeper *sweeper)
 		return;
 	}
 	rocksdb_t *db = sweeper->store->rocks.db;
-	uv_mutex_lock(&sweeper->lock);
-	sweeper->stopping = true;
-	uv_cond_signal(&sweeper->wake);
-	uv_mutex_unlock(&sweeper->lock);
+	rt_background_interrupt(&sweeper->thread);
 	rocksdb_disable_manual_compaction(db); /* ends a running compaction */
-	uv_thread_join(&sweeper->thread);
+	rt_background_stop(&sweeper->thread);
 	rocksdb_enable_manual_compaction(db);
-	sweeper_free(sweeper);
+	rt_background_done(&sweeper->thread);
+	free(sweeper);
 }
 
 /* ---- without a node ---- */

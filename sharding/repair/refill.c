@@ -11,6 +11,7 @@
 #include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
@@ -44,31 +45,28 @@ struct sh_refill {
 	struct refill_tally replaced;
 	_Atomic bool is_running, has_set_aside, has_peers;
 
-	uv_thread_t thread;
-	bool is_marked;    /* the file DIVERGED exists; used by the refill thread */
-	uv_mutex_t asking; /* held during a request, and while the refill ends */
-	bool is_asked[2];  /* a restart was requested; indexed by sh_refill_kind */
-	uv_mutex_t lock;   /* guards the fields below */
-	uv_cond_t wake;
-	bool has_thread, is_stopping, is_changed;
+	bool is_marked;              /* the file DIVERGED exists; used by the refill thread */
+	uv_mutex_t asking;           /* held during a request, and while the refill ends */
+	bool is_asked[2];            /* a restart was requested; indexed by sh_refill_kind */
+	struct rt_background thread; /* its lock guards the fields below */
+	bool is_changed;
 	char *member; /* JSON for MEMBER; empty to remove the file; NULL if not known yet */
 };
 
 struct sh_refill *sh_refill_new(struct sh_node *node)
 {
 	struct sh_refill *refill = RT_MUST(calloc(1, sizeof(*refill)));
-	const int failed = uv_mutex_init(&refill->lock) | uv_mutex_init(&refill->asking) |
-			   uv_cond_init(&refill->wake);
+	const int failed = uv_mutex_init(&refill->asking);
 	RT_ASSERT(failed == 0);
+	rt_background_init(&refill->thread);
 	refill->node = node;
 	return refill;
 }
 
 void sh_refill_free(struct sh_refill *refill)
 {
-	uv_cond_destroy(&refill->wake);
 	uv_mutex_destroy(&refill->asking);
-	uv_mutex_destroy(&refill->lock);
+	rt_background_done(&refill->thread);
 	free(refill->member);
 	free(refill);
 }
@@ -164,14 +162,14 @@ void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterSt
 		member_print(node, state, &json);
 	}
 	pr_buffer_add(&json, "", 1);
-	uv_mutex_lock(&refill->lock);
+	uv_mutex_lock(&refill->thread.lock);
 	if (!json.failed && (refill->member == NULL || strcmp(refill->member, json.data) != 0)) {
 		free(refill->member);
 		refill->member = RT_MUST(strdup(json.data));
 		refill->is_changed = true;
-		uv_cond_signal(&refill->wake);
+		uv_cond_signal(&refill->thread.wake);
 	}
-	uv_mutex_unlock(&refill->lock);
+	uv_mutex_unlock(&refill->thread.lock);
 	pr_buffer_clear(&json);
 }
 
@@ -240,11 +238,11 @@ static struct member_file member_renew(struct sh_refill *refill)
 {
 	struct rt_errinfo info = {0};
 	const struct member_file file = member_read(refill->node);
-	uv_mutex_lock(&refill->lock);
+	uv_mutex_lock(&refill->thread.lock);
 	char *member = file.joined == NULL && refill->member != NULL
 			       ? RT_MUST(strdup(refill->member))
 			       : NULL;
-	uv_mutex_unlock(&refill->lock);
+	uv_mutex_unlock(&refill->thread.lock);
 	const bool is_renewed = member != NULL && member_write(refill, member, &info) == RT_OK;
 	free(member);
 	return is_renewed ? member_read(refill->node) : file;
@@ -405,7 +403,7 @@ static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
 {
 	char *member = refill->is_changed ? RT_MUST(strdup(refill->member)) : NULL;
 	refill->is_changed = false;
-	uv_mutex_unlock(&refill->lock);
+	uv_mutex_unlock(&refill->thread.lock);
 	rt_err err = member != NULL ? member_write(refill, member, info) : RT_OK;
 	const bool is_unwritten = err != RT_OK;
 	if (refill->is_running && refill_count_unfilled(refill->node) == 0) {
@@ -416,7 +414,7 @@ static rt_err refill_step(struct sh_refill *refill, struct rt_errinfo *info)
 		sh_copies_export(refill->node->copies);
 	}
 	free(member);
-	uv_mutex_lock(&refill->lock);
+	uv_mutex_lock(&refill->thread.lock);
 	refill->is_changed = refill->is_changed || is_unwritten;
 	return err;
 }
@@ -425,26 +423,27 @@ static void refill_run(void *arg)
 {
 	struct sh_refill *refill = arg;
 	prctl(PR_SET_NAME, "sh-refill");
-	uv_mutex_lock(&refill->lock);
-	while (!refill->is_stopping) {
+	uv_mutex_lock(&refill->thread.lock);
+	while (!refill->thread.stopping) {
 		struct rt_errinfo info = {0};
 		const rt_err err = refill_step(refill, &info);
 		if (err != RT_OK) {
 			rt_log(RT_LOG_WARN, "node", "%s", info.text);
 		}
-		if (refill->is_stopping || (err == RT_OK && refill->is_changed)) {
+		if (refill->thread.stopping || (err == RT_OK && refill->is_changed)) {
 			continue;
 		}
 		if (err != RT_OK || refill->is_running) {
-			(void)uv_cond_timedwait(
-				&refill->wake, &refill->lock, err != RT_OK ? RETRY_NS : LOOK_NS);
+			(void)uv_cond_timedwait(&refill->thread.wake, &refill->thread.lock,
+				err != RT_OK ? RETRY_NS : LOOK_NS);
 		} else if (refill->has_peers) {
-			(void)uv_cond_timedwait(&refill->wake, &refill->lock, WATCH_NS);
+			(void)uv_cond_timedwait(
+				&refill->thread.wake, &refill->thread.lock, WATCH_NS);
 		} else {
-			uv_cond_wait(&refill->wake, &refill->lock);
+			uv_cond_wait(&refill->thread.wake, &refill->thread.lock);
 		}
 	}
-	uv_mutex_unlock(&refill->lock);
+	uv_mutex_unlock(&refill->thread.lock);
 }
 
 rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info)
@@ -454,21 +453,14 @@ rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	refill->is_marked = refill_exists(node, DIVERGED);
-	refill->has_thread = uv_thread_create(&refill->thread, refill_run, refill) == 0;
-	return refill->has_thread ? RT_OK
-				  : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
+	return rt_background_start(&refill->thread, refill_run, refill)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
 }
 
 void sh_refill_stop(struct sh_node *node)
 {
-	struct sh_refill *refill = node->refill;
-	uv_mutex_lock(&refill->lock);
-	refill->is_stopping = true;
-	uv_cond_signal(&refill->wake);
-	uv_mutex_unlock(&refill->lock);
-	if (refill->has_thread) {
-		uv_thread_join(&refill->thread);
-	}
+	rt_background_stop(&node->refill->thread);
 }
 
 const char *sh_refill_reason(const struct sh_node *node)

@@ -14,6 +14,7 @@
 #include "persistence/repair/repair.h"
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
@@ -41,8 +42,6 @@ struct repair_frame {
 
 struct sh_repair {
 	struct sh_node *node;
-	uv_thread_t thread;
-	bool has_thread;
 	_Atomic uint64_t repairs, fetched_bytes;
 	_Atomic bool has_repaired;    /* a round of repairs has replaced a file and ended */
 	_Atomic uint32_t silent_asks; /* consecutive requests without a response */
@@ -51,10 +50,8 @@ struct sh_repair {
 	uint64_t request_id;
 	bool is_restarting;
 
-	uv_mutex_t rebuilding; /* held while a rebuild is requested */
-	uv_mutex_t lock;       /* guards the fields below */
-	uv_cond_t wake;
-	_Atomic bool is_stopping;
+	uv_mutex_t rebuilding;       /* held while a rebuild is requested */
+	struct rt_background thread; /* its lock guards the fields below */
 	struct repair_frame queue[QUEUE_FRAMES];
 	uint32_t queue_first, queue_count;
 	char stall[RT_ERRINFO_TEXT];
@@ -63,9 +60,9 @@ struct sh_repair {
 struct sh_repair *sh_repair_new(struct sh_node *node)
 {
 	struct sh_repair *repair = RT_MUST(calloc(1, sizeof(*repair)));
-	const int failed = uv_mutex_init(&repair->lock) | uv_mutex_init(&repair->rebuilding) |
-			   uv_cond_init(&repair->wake);
+	const int failed = uv_mutex_init(&repair->rebuilding);
 	RT_ASSERT(failed == 0);
+	rt_background_init(&repair->thread);
 	repair->node = node;
 	repair->request_id = sh_node_random();
 	return repair;
@@ -76,9 +73,8 @@ void sh_repair_free(struct sh_repair *repair)
 	for (uint32_t i = 0; i < repair->queue_count; i++) {
 		rt_bytes_free(repair->queue[(repair->queue_first + i) % QUEUE_FRAMES].bytes);
 	}
-	uv_cond_destroy(&repair->wake);
 	uv_mutex_destroy(&repair->rebuilding);
-	uv_mutex_destroy(&repair->lock);
+	rt_background_done(&repair->thread);
 	free(repair);
 }
 
@@ -87,13 +83,13 @@ void sh_repair_free(struct sh_repair *repair)
 void sh_repair_on_frame(void *node, uint64_t from, struct rt_bytes frame)
 {
 	struct sh_repair *repair = ((struct sh_node *)node)->repair;
-	uv_mutex_lock(&repair->lock);
+	uv_mutex_lock(&repair->thread.lock);
 	if (repair->queue_count < QUEUE_FRAMES && frame.size >= RESPONSE_BYTES) {
 		repair->queue[(repair->queue_first + repair->queue_count++) % QUEUE_FRAMES] =
 			(struct repair_frame){from, rt_bytes_dup(frame)};
-		uv_cond_signal(&repair->wake);
+		uv_cond_signal(&repair->thread.wake);
 	}
-	uv_mutex_unlock(&repair->lock);
+	uv_mutex_unlock(&repair->thread.lock);
 }
 
 static uint64_t repair_number_at(struct rt_bytes frame, size_t index)
@@ -140,18 +136,18 @@ static struct rt_bytes repair_serve(struct sh_repair *repair, uint64_t until_ms)
 {
 	for (;;) {
 		struct repair_frame frame = {0};
-		uv_mutex_lock(&repair->lock);
-		for (uint64_t now_ms; repair->queue_count == 0 && !repair->is_stopping &&
+		uv_mutex_lock(&repair->thread.lock);
+		for (uint64_t now_ms; repair->queue_count == 0 && !repair->thread.stopping &&
 				      (now_ms = rt_clock_now_ms()) < until_ms;) {
-			(void)uv_cond_timedwait(
-				&repair->wake, &repair->lock, (until_ms - now_ms) * RT_NS_PER_MS);
+			(void)uv_cond_timedwait(&repair->thread.wake, &repair->thread.lock,
+				(until_ms - now_ms) * RT_NS_PER_MS);
 		}
-		if (repair->queue_count > 0 && !repair->is_stopping) {
+		if (repair->queue_count > 0 && !repair->thread.stopping) {
 			frame = repair->queue[repair->queue_first];
 			repair->queue_first = (repair->queue_first + 1) % QUEUE_FRAMES;
 			repair->queue_count--;
 		}
-		uv_mutex_unlock(&repair->lock);
+		uv_mutex_unlock(&repair->thread.lock);
 		if (frame.bytes.size == 0 ||
 			(frame.bytes.data[1] == RESPONSE &&
 				repair_number_at(frame.bytes, 0) == repair->request_id)) {
@@ -194,7 +190,7 @@ static bool repair_proceed(void *arg)
 {
 	struct sh_repair *repair = arg;
 	rt_bytes_free(repair_serve(repair, 0));
-	return !repair->is_stopping;
+	return !repair->thread.stopping;
 }
 
 /* ---- repairs ---- */
@@ -256,10 +252,10 @@ static rt_err repair_damage(
 
 static void repair_report(struct sh_repair *repair, const char *stall)
 {
-	uv_mutex_lock(&repair->lock);
+	uv_mutex_lock(&repair->thread.lock);
 	const bool is_new = stall[0] != '\0' && strcmp(repair->stall, stall) != 0;
 	snprintf(repair->stall, sizeof(repair->stall), "%s", stall);
-	uv_mutex_unlock(&repair->lock);
+	uv_mutex_unlock(&repair->thread.lock);
 	if (is_new) {
 		rt_log(RT_LOG_ERROR, "node", "a repair is stalled, and will be retried: %s", stall);
 	}
@@ -296,7 +292,7 @@ static void repair_thread_run(void *arg)
 	prctl(PR_SET_NAME, "sh-repair");
 	uint64_t retry_ms = 0, due_ms = 0;
 	bool has_progress = false;
-	for (uint32_t left = 0; !repair->is_stopping;) {
+	for (uint32_t left = 0; !repair->thread.stopping;) {
 		const uint32_t count = ps_health_count_damage(repair->node->store);
 		if (count > left || (count > 0 && rt_clock_now_ms() >= due_ms)) {
 			if (repair_try_all(repair, 2 * retry_ms >= STALL_MS)) {
@@ -354,9 +350,9 @@ rt_err sh_repair_start(struct sh_node *node, struct rt_errinfo *info)
 	if (ps_repair_is_exclusive(node->store)) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "%s", ps_health_damage(node->store));
 	}
-	repair->has_thread = uv_thread_create(&repair->thread, repair_thread_run, repair) == 0;
-	return repair->has_thread ? RT_OK
-				  : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
+	return rt_background_start(&repair->thread, repair_thread_run, repair)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
 }
 
 static bool repair_skip_record(void *arg, uint64_t offset, struct rt_bytes record)
@@ -396,11 +392,10 @@ rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	sh_peers_mute(node->membership.peers);
 	repair->silent_asks = 0; /* Earlier responses may have gone unread. */
 	repair_read_ends(node->store);
-	repair->has_thread = repair->has_thread ||
-			     uv_thread_create(&repair->thread, repair_thread_run, repair) == 0;
+	const bool has_thread = rt_background_start(&repair->thread, repair_thread_run, repair);
 	bool (*const stopped)(void *) = node->options.cluster.stopped;
 	while (!repair->has_repaired && (stopped == NULL || !stopped(node->options.arg))) {
-		if (!repair->has_thread || repair->silent_asks >= SILENT_ASKS) {
+		if (!has_thread || repair->silent_asks >= SILENT_ASKS) {
 			return sh_refill_on_damaged_start(node, info);
 		}
 		uv_sleep(LOOK_MS / 5);
@@ -413,14 +408,7 @@ rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 
 void sh_repair_stop(struct sh_node *node)
 {
-	struct sh_repair *repair = node->repair;
-	uv_mutex_lock(&repair->lock);
-	repair->is_stopping = true;
-	uv_cond_signal(&repair->wake);
-	uv_mutex_unlock(&repair->lock);
-	if (repair->has_thread) {
-		uv_thread_join(&repair->thread);
-	}
+	rt_background_stop(&node->repair->thread);
 }
 
 void sh_repair_add_status(const struct sh_node *node, struct pr_buffer *text)
@@ -428,7 +416,7 @@ void sh_repair_add_status(const struct sh_node *node, struct pr_buffer *text)
 	struct sh_repair *repair = node->repair;
 	pr_json_uint(text, PR_FIELD(repairs), repair->repairs);
 	pr_json_uint(text, PR_FIELD(repairBytes), repair->fetched_bytes);
-	uv_mutex_lock(&repair->lock);
+	uv_mutex_lock(&repair->thread.lock);
 	pr_json_text(text, PR_FIELD(repairStall), repair->stall);
-	uv_mutex_unlock(&repair->lock);
+	uv_mutex_unlock(&repair->thread.lock);
 }

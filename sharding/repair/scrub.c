@@ -31,8 +31,7 @@
 struct sh_scrub *sh_scrub_new(struct sh_node *node)
 {
 	struct sh_scrub *scrub = RT_MUST(calloc(1, sizeof(*scrub)));
-	const int failed = uv_mutex_init(&scrub->lock) | uv_cond_init(&scrub->wake);
-	RT_ASSERT(failed == 0);
+	rt_background_init(&scrub->thread);
 	scrub->node = node;
 	scrub->id = sh_node_random();
 	return scrub;
@@ -40,8 +39,7 @@ struct sh_scrub *sh_scrub_new(struct sh_node *node)
 
 void sh_scrub_free(struct sh_scrub *scrub)
 {
-	uv_cond_destroy(&scrub->wake);
-	uv_mutex_destroy(&scrub->lock);
+	rt_background_done(&scrub->thread);
 	free(scrub);
 }
 
@@ -107,15 +105,9 @@ bool sh_scrub_pace(struct sh_scrub *scrub)
 	scrub->records = records;
 	const uint64_t took_ns = now_ns - scrub->resumed_ns;
 	const uint64_t most_ns = rt_cpu_time_ns() - scrub->resumed_cpu_ns + DISK_MAX_NS;
-	const uint64_t until_ns =
-		now_ns + (took_ns < most_ns ? took_ns : most_ns) *
+	const uint64_t rest_ns = (took_ns < most_ns ? took_ns : most_ns) *
 				 (now_ns < scrub->busy_ns ? REST_BUSY : REST_IDLE);
-	uv_mutex_lock(&scrub->lock);
-	while ((now_ns = rt_clock_now_ns()) < until_ns && !scrub->is_stopping) {
-		(void)uv_cond_timedwait(&scrub->wake, &scrub->lock, until_ns - now_ns);
-	}
-	const bool goes_on = !scrub->is_stopping;
-	uv_mutex_unlock(&scrub->lock);
+	const bool goes_on = rt_background_sleep(&scrub->thread, (int64_t)rest_ns);
 	scrub_begin_work(scrub);
 	return goes_on;
 }
@@ -139,14 +131,15 @@ bool sh_scrub_yield(struct sh_scrub *scrub, uint32_t wait_ms)
 		scrub_save(scrub);
 	}
 	(void)sh_scrub_pace(scrub);
-	uv_mutex_lock(&scrub->lock);
+	uv_mutex_lock(&scrub->thread.lock);
 	scrub->shown = scrub->progress;
-	if (wait_ms > 0 && !scrub->has_news && !scrub->is_stopping && !scrub->is_asked) {
-		(void)uv_cond_timedwait(&scrub->wake, &scrub->lock, wait_ms * RT_NS_PER_MS);
+	if (wait_ms > 0 && !scrub->has_news && !scrub->thread.stopping && !scrub->is_asked) {
+		(void)uv_cond_timedwait(
+			&scrub->thread.wake, &scrub->thread.lock, wait_ms * RT_NS_PER_MS);
 	}
 	scrub->has_news = false;
-	const bool is_stopping = scrub->is_stopping, is_asked = scrub->is_asked;
-	uv_mutex_unlock(&scrub->lock);
+	const bool is_stopping = scrub->thread.stopping, is_asked = scrub->is_asked;
+	uv_mutex_unlock(&scrub->thread.lock);
 	scrub_begin_work(scrub);
 	if (!is_stopping && scrub->resumed_ns >= scrub->sized_ns + IDLE_MS * RT_NS_PER_MS) {
 		(void)sh_scrub_is_whole(scrub);
@@ -273,8 +266,8 @@ static void scrub_run(void *arg)
 	scrub_begin_work(scrub);
 	scrub->sized_ns = scrub->resumed_ns;
 	for (;;) {
-		uv_mutex_lock(&scrub->lock);
-		const bool is_stopping = scrub->is_stopping;
+		uv_mutex_lock(&scrub->thread.lock);
+		const bool is_stopping = scrub->thread.stopping;
 		if (scrub->is_asked || scrub_is_due(scrub)) {
 			memset(&of[SH_SCRUB_BEGAN_MS], 0,
 				(SH_SCRUB_NUMBERS - SH_SCRUB_BEGAN_MS) * sizeof(*of));
@@ -285,7 +278,7 @@ static void scrub_run(void *arg)
 			scrub->is_asked = false;
 		}
 		scrub->shown = scrub->progress;
-		uv_mutex_unlock(&scrub->lock);
+		uv_mutex_unlock(&scrub->thread.lock);
 		if (is_stopping) {
 			break;
 		}
@@ -303,36 +296,24 @@ static void scrub_run(void *arg)
 rt_err sh_scrub_start(struct sh_scrub *scrub, struct rt_errinfo *info)
 {
 	scrub_load(scrub);
-	scrub->has_thread = uv_thread_create(&scrub->thread, scrub_run, scrub) == 0;
-	return scrub->has_thread
+	return rt_background_start(&scrub->thread, scrub_run, scrub)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_NOMEM, "cannot start the thread of the scrub");
 }
 
-static void scrub_signal(struct sh_scrub *scrub, bool *flag)
-{
-	uv_mutex_lock(&scrub->lock);
-	*flag = true;
-	uv_cond_signal(&scrub->wake);
-	uv_mutex_unlock(&scrub->lock);
-}
-
 void sh_scrub_stop(struct sh_scrub *scrub)
 {
-	scrub_signal(scrub, &scrub->is_stopping);
-	if (scrub->has_thread) {
-		uv_thread_join(&scrub->thread);
-	}
+	rt_background_stop(&scrub->thread);
 }
 
 /* ---- status ---- */
 
 void sh_scrub_add_status(struct sh_scrub *scrub, struct pr_buffer *text)
 {
-	uv_mutex_lock(&scrub->lock);
+	uv_mutex_lock(&scrub->thread.lock);
 	const struct sh_scrub_progress shown = scrub->shown;
 	const bool is_asked = scrub->is_asked;
-	uv_mutex_unlock(&scrub->lock);
+	uv_mutex_unlock(&scrub->thread.lock);
 	const uint64_t *of = shown.of, period_ms = scrub->node->options.scrub_every_ms;
 	const uint64_t since_ms =
 		of[of[SH_SCRUB_PASSES] > 0 ? SH_SCRUB_ENDED_MS : SH_SCRUB_BEGAN_MS];
@@ -357,7 +338,10 @@ void sh_scrub_answer(struct sh_scrub *scrub, struct ac_call *call)
 	pr_buffer_str(&text, "{");
 	sh_scrub_add_status(scrub, &text);
 	pr_buffer_str(&text, "}");
-	scrub_signal(scrub, &scrub->is_asked);
+	uv_mutex_lock(&scrub->thread.lock);
+	scrub->is_asked = true;
+	uv_cond_signal(&scrub->thread.wake);
+	uv_mutex_unlock(&scrub->thread.lock);
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	sh_node_answered(scrub->node, call);

@@ -66,7 +66,7 @@ void sh_scrub_take_frame(void *node, uint64_t from, struct rt_bytes frame)
 	const struct sh_scrub_message message = {
 		from, words[0], words[1], words[2], words[3], words[4], words[5], words[6]};
 	const bool is_request = message.kind == SH_SCRUB_REQUEST;
-	uv_mutex_lock(&scrub->lock);
+	uv_mutex_lock(&scrub->thread.lock);
 	struct sh_scrub_message *list = is_request ? scrub->requests : scrub->responses;
 	uint32_t *count = is_request ? &scrub->request_count : &scrub->response_count;
 	const uint32_t i = compare_find(list, *count, from);
@@ -74,9 +74,9 @@ void sh_scrub_take_frame(void *node, uint64_t from, struct rt_bytes frame)
 		list[i] = message;
 		*count += i == *count;
 		scrub->has_news = true;
-		uv_cond_signal(&scrub->wake);
+		uv_cond_signal(&scrub->thread.wake);
 	}
-	uv_mutex_unlock(&scrub->lock);
+	uv_mutex_unlock(&scrub->thread.lock);
 }
 
 /* Hashes the requested range, and turns the request into its response. Refuses while a file is
@@ -103,11 +103,11 @@ static void compare_hash(struct sh_scrub *scrub, struct sh_scrub_message *messag
 void sh_scrub_serve(struct sh_scrub *scrub)
 {
 	struct sh_scrub_message requests[SH_CLUSTER_NODES_MAX];
-	uv_mutex_lock(&scrub->lock);
+	uv_mutex_lock(&scrub->thread.lock);
 	const uint32_t count = scrub->request_count;
 	memcpy(requests, scrub->requests, count * sizeof(*requests));
 	scrub->request_count = 0;
-	uv_mutex_unlock(&scrub->lock);
+	uv_mutex_unlock(&scrub->thread.lock);
 	for (uint32_t i = 0; i < count && sh_scrub_pace(scrub); i++) {
 		compare_hash(scrub, &requests[i]);
 		(void)compare_send(scrub, &requests[i]);
@@ -121,22 +121,22 @@ static bool compare_ask(struct sh_scrub *scrub, const struct sh_scrub_peers *pee
 {
 	const uint64_t until_ms = rt_clock_now_ms() + PATIENCE_MS;
 	bool is_sent[SH_CLUSTER_NODES_MAX] = {false};
-	uv_mutex_lock(&scrub->lock);
+	uv_mutex_lock(&scrub->thread.lock);
 	request.id = ++scrub->id;
 	scrub->response_count = 0;
-	uv_mutex_unlock(&scrub->lock);
+	uv_mutex_unlock(&scrub->thread.lock);
 	for (;;) {
 		uint32_t missing = 0;
 		for (uint32_t i = 0; i < peers->count; i++) {
 			request.node = peers->nodes[i];
 			is_sent[i] = is_sent[i] || compare_send(scrub, &request);
-			uv_mutex_lock(&scrub->lock);
+			uv_mutex_lock(&scrub->thread.lock);
 			const uint32_t k =
 				compare_find(scrub->responses, scrub->response_count, request.node);
 			out[i] = k < scrub->response_count
 					 ? scrub->responses[k]
 					 : (struct sh_scrub_message){.node = request.node};
-			uv_mutex_unlock(&scrub->lock);
+			uv_mutex_unlock(&scrub->thread.lock);
 			missing += out[i].kind == 0;
 		}
 		if (missing == 0 || rt_clock_now_ms() >= until_ms) {

@@ -3,6 +3,7 @@
 #define SHARDING_REPAIR_SCRUB_CORE_H
 
 #include "persistence/repair/scrub.h"
+#include "runtime/base/background.h"
 #include "sharding/node/node_core.h"
 #include "sharding/repair/scrub.h"
 
@@ -52,8 +53,6 @@ struct sh_scrub_peers {
 
 struct sh_scrub {
 	struct sh_node *node;
-	uv_thread_t thread;
-	bool has_thread;
 
 	/* Only the scrub's thread uses these fields; times are monotonic. */
 	struct sh_scrub_progress progress;
@@ -65,9 +64,8 @@ struct sh_scrub {
 	uint64_t sized_ns, sizing_ns; /* when file sizes were last checked, and how long it took */
 	bool is_whole;                /* that check found no missing or truncated file */
 
-	uv_mutex_t lock; /* guards the fields below */
-	uv_cond_t wake;
-	bool is_stopping, is_asked, has_news;
+	struct rt_background thread; /* its lock guards the fields below */
+	bool is_asked, has_news;
 	struct sh_scrub_progress shown;
 	uint64_t id; /* id of this node's current request */
 	/* Received messages: at most one request and one response per peer. */

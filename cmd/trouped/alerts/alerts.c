@@ -16,8 +16,8 @@
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "cmd/trouped/alerts/worker_rules.h"
 #include "cmd/trouped/consumers/consumers.h"
-#include "proto/client/thread.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node.h"
@@ -27,8 +27,6 @@
 
 struct td_alerts {
 	struct td_alerts_options options;
-	uv_thread_t thread;
-	bool running;
 	_Atomic uint64_t silent_ms;
 	struct td_last_backup last_backup;
 
@@ -40,15 +38,12 @@ struct td_alerts {
 	uint32_t logged;          /* one bit for each kind that has been logged as active */
 	struct td_status_probe probe;
 
-	/* Guards the fields below. The alerts thread may read all but `stopping` without the
-	 * lock. */
-	uv_mutex_t lock;
-	uv_cond_t changed;
+	/* Its lock guards the fields below, which the alerts thread may read without it. */
+	struct rt_background thread;
 	struct td_alert_subject subject;
 	/* Results of the last check; `lasting` includes the alerts of other nodes. */
 	struct td_alert_list instant, lasting;
 	struct pr_buffer peers;
-	bool stopping; /* always needs the lock */
 };
 
 static void alerts_add_projections(const struct td_alerts *alerts, json_t *status)
@@ -95,7 +90,7 @@ static void alerts_gather(struct td_alerts *alerts, json_t *status, struct td_al
 	struct pr_buffer *fields)
 {
 	alerts_add_projections(alerts, status);
-	uv_mutex_lock(&alerts->lock);
+	uv_mutex_lock(&alerts->thread.lock);
 	if (json_object_get(status, PR_FIELD(threads)) == NULL &&
 		json_object_get(status, PR_FIELD(store)) != NULL) {
 		td_alert_list_add_all(all, &alerts->instant);
@@ -104,7 +99,7 @@ static void alerts_gather(struct td_alerts *alerts, json_t *status, struct td_al
 	}
 	td_alert_list_add_all(all, &alerts->lasting);
 	pr_buffer_add(fields, alerts->peers.data, alerts->peers.size);
-	uv_mutex_unlock(&alerts->lock);
+	uv_mutex_unlock(&alerts->thread.lock);
 	td_last_backup_print(&alerts->last_backup, fields);
 	if (alerts->options.consumers != NULL) {
 		alerts_add_consumers(alerts->options.consumers, status, all, fields);
@@ -151,19 +146,6 @@ uint64_t td_alerts_silent_ms(const struct td_alerts *alerts)
 
 /* ---- the check, once a second ---- */
 
-/* Sleeps until the given time. Returns false if the thread must stop. */
-static bool alerts_wait(struct td_alerts *alerts, uint64_t until_ns)
-{
-	uint64_t now_ns = 0;
-	uv_mutex_lock(&alerts->lock);
-	while (!alerts->stopping && (now_ns = rt_clock_now_ns()) < until_ns) {
-		(void)uv_cond_timedwait(&alerts->changed, &alerts->lock, until_ns - now_ns);
-	}
-	bool stopping = alerts->stopping;
-	uv_mutex_unlock(&alerts->lock);
-	return !stopping;
-}
-
 /* Gets the node's status. A stuck shard thread must not silence the alerts, so after a timeout the
  * status without "threads" is used. */
 static json_t *alerts_status(struct td_alerts *alerts)
@@ -193,12 +175,12 @@ static void alerts_receive_gossip(struct td_alerts *alerts, const json_t *status
 	struct sh_health bulletins[TD_PEER_RULES_MAX + 1];
 	struct sh_node *node = alerts->options.node;
 	uint32_t count = node == NULL ? 0 : sh_health_take(node, bulletins, TD_PEER_RULES_MAX + 1);
-	uv_mutex_lock(&alerts->lock);
+	uv_mutex_lock(&alerts->thread.lock);
 	if (json_object_get(status, PR_FIELD(node)) != NULL) {
 		alerts->subject.node = td_count_of(status, PR_FIELD(node));
 	}
 	td_peer_rules_update(&alerts->peer_rules, bulletins, count, &alerts->subject);
-	uv_mutex_unlock(&alerts->lock);
+	uv_mutex_unlock(&alerts->thread.lock);
 	for (uint32_t i = 0; i < count; i++) {
 		rt_bytes_free(bulletins[i].text);
 	}
@@ -254,14 +236,14 @@ static void alerts_log(struct td_alerts *alerts, const struct td_alert_list *las
 static void alerts_publish(
 	struct td_alerts *alerts, struct td_alert_list instant, struct td_alert_list lasting)
 {
-	uv_mutex_lock(&alerts->lock);
+	uv_mutex_lock(&alerts->thread.lock);
 	td_alert_list_clear(&alerts->instant);
 	td_alert_list_clear(&alerts->lasting);
 	pr_buffer_clear(&alerts->peers);
 	alerts->instant = instant;
 	alerts->lasting = lasting;
 	td_peer_rules_print(&alerts->peer_rules, &alerts->peers);
-	uv_mutex_unlock(&alerts->lock);
+	uv_mutex_unlock(&alerts->thread.lock);
 }
 
 /* Every node evaluates consumers from the same list when its status is requested, so their alerts
@@ -328,7 +310,7 @@ static void alerts_run(void *arg)
 	struct td_alerts *alerts = arg;
 	uint64_t next_ns = 0;
 	(void)prctl(PR_SET_NAME, "td-alerts");
-	while (alerts_wait(alerts, next_ns)) {
+	while (rt_background_sleep(&alerts->thread, (int64_t)(next_ns - rt_clock_now_ns()))) {
 		next_ns = rt_clock_now_ns() + CHECK_NS;
 		alerts_check(alerts);
 	}
@@ -342,8 +324,7 @@ struct td_alerts *td_alerts_new(const struct td_alerts_options *options)
 	alerts->options = *options;
 	td_shell_quote(options->data, &alerts->subject.data);
 	td_status_probe_init(&alerts->probe);
-	uv_mutex_init(&alerts->lock);
-	uv_cond_init(&alerts->changed);
+	rt_background_init(&alerts->thread);
 	return alerts;
 }
 
@@ -354,26 +335,25 @@ rt_err td_alerts_start(struct td_alerts *alerts, const char *url, struct rt_erri
 	/* Operators run the commands from another directory. */
 	char *data = realpath(alerts->options.data, NULL);
 	td_shell_quote(url, &word);
-	uv_mutex_lock(&alerts->lock);
+	uv_mutex_lock(&alerts->thread.lock);
 	snprintf(subject->url, sizeof(subject->url), " --url %.590s", word.text);
 	if (data != NULL) {
 		td_shell_quote(data, &subject->data);
 	}
-	uv_mutex_unlock(&alerts->lock);
+	uv_mutex_unlock(&alerts->thread.lock);
 	free(data);
-	alerts->running = uv_thread_create(&alerts->thread, alerts_run, alerts) == 0;
-	return alerts->running ? RT_OK
-			       : rt_errinfo_set(info, RT_E_NOMEM,
-					 "cannot start the thread that checks for alerts");
+	return rt_background_start(&alerts->thread, alerts_run, alerts)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_NOMEM,
+				 "cannot start the thread that checks for alerts");
 }
 
 void td_alerts_stop(struct td_alerts *alerts, bool on_purpose)
 {
-	if (alerts == NULL || !alerts->running) {
+	if (alerts == NULL || !alerts->thread.running) {
 		return;
 	}
-	pr_thread_stop(alerts->thread, &alerts->lock, &alerts->changed, &alerts->stopping);
-	alerts->running = false;
+	rt_background_stop(&alerts->thread);
 	alerts_send_gossip(alerts, on_purpose);
 }
 
@@ -382,14 +362,13 @@ void td_alerts_free(struct td_alerts *alerts)
 	if (alerts == NULL) {
 		return;
 	}
-	RT_ASSERT(!alerts->running);
+	RT_ASSERT(!alerts->thread.running);
 	td_status_probe_done(&alerts->probe);
 	td_peer_rules_done(&alerts->peer_rules);
 	td_alert_list_clear(&alerts->own);
 	td_alert_list_clear(&alerts->instant);
 	td_alert_list_clear(&alerts->lasting);
 	pr_buffer_clear(&alerts->peers);
-	uv_cond_destroy(&alerts->changed);
-	uv_mutex_destroy(&alerts->lock);
+	rt_background_done(&alerts->thread);
 	free(alerts);
 }

@@ -21,7 +21,7 @@ static void cert_rpc_not_yet(struct ac_call *call)
 		"this node has not received the cluster's CA yet; retry later");
 }
 
-/* The caller holds certs->lock. */
+/* The caller holds certs->thread.lock. */
 static void cert_rpc_describe(const struct td_certs *certs, struct pr_buffer *text)
 {
 	pr_buffer_str(text, "{");
@@ -32,7 +32,7 @@ static void cert_rpc_describe(const struct td_certs *certs, struct pr_buffer *te
 static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
 {
 	struct pr_buffer text = {0};
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	if (certs->active.ca == NULL) {
 		cert_rpc_not_yet(call);
 	} else {
@@ -41,7 +41,7 @@ static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
 		pr_buffer_str(&text, "}");
 		cert_rpc_respond(call, &text);
 	}
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 }
 
 static bool cert_rpc_names(const json_t *list, struct rt_hostnames *out)
@@ -120,7 +120,7 @@ bool td_certs_answer(struct td_certs *certs, struct ac_call *call)
 	return true;
 }
 
-/* The caller holds certs->lock. */
+/* The caller holds certs->thread.lock. */
 static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_buffer *fields)
 {
 	char name[160] = "the certificate of this node";
@@ -137,7 +137,7 @@ void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr
 	if (certs == NULL) {
 		return;
 	}
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	pr_json_key(fields, PR_FIELD(tls));
 	cert_rpc_describe(certs, fields);
 	cert_rpc_describe_expiry(certs, fields);
@@ -154,5 +154,5 @@ void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr
 			certs->renewal_error);
 		pr_json_item(attention, rt_bytes_str(warning));
 	}
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 }

@@ -9,7 +9,6 @@
 #include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/certs/certs_core.h"
 #include "persistence/files.h"
-#include "proto/client/thread.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/instant.h"
@@ -196,12 +195,12 @@ rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *se
 	const struct rt_certificate_info top = certs_facts_of(RT_MUST(strdup(active.ca)));
 	memcpy(active.fingerprint, top.fingerprint, sizeof(active.fingerprint));
 	certs_note_issuer(certs->tls, &active);
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	certs->announced =
 		certs->announced && strcmp(certs->active.fingerprint, active.fingerprint) == 0;
 	free(certs->active.ca);
 	certs->active = active;
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 	certs->warned_ms = 0;
 	certs_format_time(own.until_ms, until);
 	rt_log(RT_LOG_INFO, "tls", "using a certificate for %s, valid until %s, from the CA %s",
@@ -274,9 +273,9 @@ static void certs_warn(struct td_certs *certs)
 
 static void certs_set_error(struct td_certs *certs, const struct rt_errinfo *info)
 {
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	certs->last_error = *info;
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 }
 
 static void certs_refresh(struct td_certs *certs)
@@ -293,10 +292,10 @@ static void certs_refresh(struct td_certs *certs)
 	if (err != RT_E_AGAIN) {
 		snprintf(certs->reported, sizeof(certs->reported), "%s",
 			err == RT_OK ? "" : info.text);
-		uv_mutex_lock(&certs->lock);
+		uv_mutex_lock(&certs->thread.lock);
 		snprintf(certs->renewal_error, sizeof(certs->renewal_error), "%s",
 			certs->active.ca != NULL ? certs->reported : "");
-		uv_mutex_unlock(&certs->lock);
+		uv_mutex_unlock(&certs->thread.lock);
 	}
 	certs_warn(certs);
 	uv_mutex_unlock(&certs->refresh_lock);
@@ -320,18 +319,18 @@ static void certs_announce(
 {
 	struct rt_errinfo info = {0};
 	char fingerprint[RT_TLS_FINGERPRINT];
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	bool holds = certs->authority != NULL && certs->active.ca != NULL;
 	memcpy(fingerprint, certs->active.fingerprint, sizeof(fingerprint));
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 	enum sh_identity_step standing =
 		sh_node_sync_identity(node, holds ? fingerprint : NULL, &info);
 	if (standing == SH_IDENTITY_MAKE_CA) {
 		(void)certs_receive_authority(certs, NULL, &info);
 	}
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	certs->announced = standing == SH_IDENTITY_DONE;
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 	certs_set_error(certs, &info);
 	if (info.code != RT_OK && !quiet && strcmp(reported->text, info.text) != 0) {
 		*reported = info;
@@ -353,22 +352,22 @@ static void certs_run(void *arg)
 	struct rt_errinfo reported = {0};
 	uint32_t steps = 0;
 	(void)prctl(PR_SET_NAME, "td-certs");
-	uv_mutex_lock(&certs->lock);
-	while (!certs->stopping) {
+	uv_mutex_lock(&certs->thread.lock);
+	while (!certs->thread.stopping) {
 		struct sh_node *node = certs->announced ? NULL : certs->node;
-		uv_mutex_unlock(&certs->lock);
+		uv_mutex_unlock(&certs->thread.lock);
 		certs_refresh(certs);
 		if (node != NULL) {
 			certs_announce(certs, node, ++steps < QUIET_STEPS, &reported);
 		}
-		uv_mutex_lock(&certs->lock);
+		uv_mutex_lock(&certs->thread.lock);
 		bool hurry = certs->node != NULL && !certs->announced && steps < HURRY_STEPS;
-		if (!certs->stopping) {
-			(void)uv_cond_timedwait(&certs->woken, &certs->lock,
+		if (!certs->thread.stopping) {
+			(void)uv_cond_timedwait(&certs->thread.wake, &certs->thread.lock,
 				(hurry ? HURRY_MS : REFRESH_MS) * RT_NS_PER_MS);
 		}
 	}
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 }
 
 /* ---- life cycle ---- */
@@ -402,10 +401,10 @@ static rt_err certs_build(struct td_certs *certs, struct rt_errinfo *info)
 		RT_TRY(certs_open_identity(certs, info));
 	}
 	certs->join_ca = certs_join_ca(certs);
-	certs->running = uv_thread_create(&certs->thread, certs_run, certs) == 0;
-	return certs->running ? RT_OK
-			      : rt_errinfo_set(info, RT_E_NOMEM,
-					"tls: cannot start the thread that renews the certificate");
+	return rt_background_start(&certs->thread, certs_run, certs)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_NOMEM,
+				 "tls: cannot start the thread that renews the certificate");
 }
 
 rt_err td_certs_open(const struct td_config *config, const char *feed, struct td_certs **out,
@@ -421,8 +420,7 @@ rt_err td_certs_open(const struct td_config *config, const char *feed, struct td
 	certs->dir = ps_path(config->data, "tls");
 	certs->tls = RT_MUST(rt_tls_new());
 	uv_mutex_init(&certs->refresh_lock);
-	uv_mutex_init(&certs->lock);
-	uv_cond_init(&certs->woken);
+	rt_background_init(&certs->thread);
 	rt_err err = certs_build(certs, info);
 	if (err != RT_OK) {
 		td_certs_free(certs);
@@ -440,9 +438,9 @@ struct rt_tls *td_certs_tls(const struct td_certs *certs)
 static char *certs_authority(void *arg)
 {
 	struct td_certs *certs = arg;
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	char *copy = certs->authority == NULL ? NULL : RT_MUST(strdup(certs->authority));
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 	return copy;
 }
 
@@ -466,10 +464,10 @@ struct sh_node_keys td_certs_for_node(struct td_certs *certs)
 void td_certs_attach(struct td_certs *certs, struct sh_node *node)
 {
 	if (certs != NULL) {
-		uv_mutex_lock(&certs->lock);
+		uv_mutex_lock(&certs->thread.lock);
 		certs->node = node;
-		uv_cond_signal(&certs->woken);
-		uv_mutex_unlock(&certs->lock);
+		uv_cond_signal(&certs->thread.wake);
+		uv_mutex_unlock(&certs->thread.lock);
 	}
 }
 
@@ -478,10 +476,10 @@ rt_err td_certs_ready(struct td_certs *certs, struct rt_errinfo *info)
 	if (certs == NULL) {
 		return RT_OK;
 	}
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	bool settled = certs->active.ca != NULL && (certs->announced || !certs->config->writes);
 	*info = certs->last_error;
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 	if (settled) {
 		return RT_OK;
 	}
@@ -490,19 +488,17 @@ rt_err td_certs_ready(struct td_certs *certs, struct rt_errinfo *info)
 
 bool td_certs_fingerprint(struct td_certs *certs, char out[RT_TLS_FINGERPRINT])
 {
-	uv_mutex_lock(&certs->lock);
+	uv_mutex_lock(&certs->thread.lock);
 	memcpy(out, certs->active.fingerprint, RT_TLS_FINGERPRINT);
-	uv_mutex_unlock(&certs->lock);
+	uv_mutex_unlock(&certs->thread.lock);
 	return out[0] != '\0';
 }
 
 void td_certs_stop(struct td_certs *certs)
 {
-	if (certs == NULL || !certs->running) {
-		return;
+	if (certs != NULL) {
+		rt_background_stop(&certs->thread);
 	}
-	pr_thread_stop(certs->thread, &certs->lock, &certs->woken, &certs->stopping);
-	certs->running = false;
 }
 
 void td_certs_leave(struct td_certs *certs)
@@ -527,8 +523,7 @@ void td_certs_free(struct td_certs *certs)
 	rt_secret_free(certs->authority);
 	rt_identity_free(certs->identity);
 	rt_tls_free(certs->tls);
-	uv_cond_destroy(&certs->woken);
-	uv_mutex_destroy(&certs->lock);
+	rt_background_done(&certs->thread);
 	uv_mutex_destroy(&certs->refresh_lock);
 	free(certs->active.ca);
 	free(certs->join_ca);

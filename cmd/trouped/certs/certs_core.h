@@ -13,6 +13,7 @@
 #include <uv.h>
 
 #include "cmd/trouped/certs/certs.h"
+#include "runtime/base/background.h"
 #include "runtime/tls/ca.h"
 
 #define TD_CERTS_AUTHORITY "authority.pem"
@@ -49,10 +50,8 @@ struct td_certs {
 	struct rt_tls *tls;
 	struct rt_identity *identity; /* NULL without the write role */
 	char *join_ca;
-	uv_thread_t thread;
-	bool running;
 
-	uv_mutex_t refresh_lock; /* guards the fields up to `lock`; held during file I/O */
+	uv_mutex_t refresh_lock; /* guards the fields up to `thread`; held during file I/O */
 	/* Contents of the operator's files at the last check; owned. */
 	struct rt_bytes seen[TD_CERTS_FILES];
 	bool taken; /* the files in `seen` are installed */
@@ -61,16 +60,16 @@ struct td_certs {
 	uint64_t renew_ms, warned_ms;
 	char reported[RT_ERRINFO_TEXT]; /* the last error that was logged */
 
-	/* Guards the fields below; writing `authority` or `active` needs refresh_lock too. */
-	uv_mutex_t lock;
+	/* Its lock guards the fields below; writing `authority` or `active` needs refresh_lock
+	 * too. */
+	struct rt_background thread;
 	char *authority; /* the CA certificate and its private key, as PEM */
 	struct td_active_cert active;
 	/* Why the last renewal or reload failed; "" if it did not. */
 	char renewal_error[RT_ERRINFO_TEXT];
 	struct sh_node *node;
-	bool announced, stopping;
+	bool announced;
 	struct rt_errinfo last_error; /* why td_certs_ready does not succeed yet */
-	uv_cond_t woken;
 };
 
 /* ---- certs.c ---- */
@@ -91,10 +90,10 @@ struct rt_certificate_info td_certs_facts(struct rt_tls *tls);
 RT_NODISCARD rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info);
 /* Returns the earliest expiry of the certificate and its CAs, in Unix milliseconds. The caller
- * holds `lock`. */
+ * holds thread.lock. */
 uint64_t td_certs_expires_ms(const struct td_certs *certs);
 /* Writes a warning to `out` and returns true if the certificate or one of its CAs expires soon or
- * has expired. The caller holds `lock`. */
+ * has expired. The caller holds thread.lock. */
 bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity);
 
 /* ---- cluster_ca.c, cert_file_reload.c; the caller holds refresh_lock ---- */

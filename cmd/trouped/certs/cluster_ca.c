@@ -88,10 +88,10 @@ static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinf
 		text == NULL || (certs->authority != NULL && strcmp(text, certs->authority) == 0);
 	rt_err err = same ? RT_OK : rt_ca_check(text, info);
 	if (!same && err == RT_OK) {
-		uv_mutex_lock(&certs->lock);
+		uv_mutex_lock(&certs->thread.lock);
 		char *old = certs->authority;
 		certs->authority = text;
-		uv_mutex_unlock(&certs->lock);
+		uv_mutex_unlock(&certs->thread.lock);
 		text = old;
 		certs->renew_ms = 0;
 	}
