@@ -54,12 +54,7 @@ void pr_buffer_str(struct pr_buffer *text, const char *string)
 void pr_buffer_number(struct pr_buffer *text, uint64_t number)
 {
 	char digits[20];
-	size_t at = sizeof(digits);
-	do {
-		digits[--at] = (char)('0' + number % 10);
-		number /= 10;
-	} while (number != 0);
-	pr_buffer_add(text, digits + at, sizeof(digits) - at);
+	pr_buffer_add(text, digits, (size_t)(rt_put_decimal(digits, number) - digits));
 }
 
 void pr_buffer_vprintf(struct pr_buffer *text, const char *format, va_list args)

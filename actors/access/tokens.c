@@ -7,6 +7,7 @@
 #include "proto/pack.h"
 #include "proto/token.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/search.h"
 #include "runtime/base/text.h"
 
 #define KEY_MAX      128u
@@ -308,10 +309,8 @@ static bool tokens_redeem(
 		return troupe_refuse(out, "the invitation %s; ask for another",
 			token->revoked_ms != 0 ? "was revoked" : "has expired");
 	}
-	for (size_t i = 0; i < token->n_keys; i++) {
-		if (strcmp(token->keys[i], redeem->key) == 0) {
-			return true;
-		}
+	if (rt_search_strings(token->keys, token->n_keys, rt_bytes_str(redeem->key))) {
+		return true;
 	}
 	if (token->n_keys >= token->nodes) {
 		return troupe_refuse(out, "the invitation was used already; ask for another");

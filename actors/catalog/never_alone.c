@@ -3,6 +3,7 @@
 
 #include "actors/catalog/declared_core.h"
 #include "runtime/base/array.h"
+#include "runtime/base/search.h"
 
 void ac_type_declare_never_alone(const struct ac_type *type, Troupe__Work__Type *out)
 {
@@ -16,12 +17,7 @@ bool ac_type_is_never_alone(const struct ac_type *type, struct rt_bytes command)
 	const Troupe__Work__Type *declared = type->declaration;
 	char *const *names = declared != NULL ? declared->never_alone : type->never_alone;
 	const size_t count = declared != NULL ? declared->n_never_alone : type->never_alone_count;
-	for (size_t i = 0; i < count; i++) {
-		if (rt_bytes_is(command, names[i])) {
-			return true;
-		}
-	}
-	return false;
+	return rt_search_strings(names, count, command);
 }
 
 rt_err ac_registry_add_never_alone(struct ac_registry *registry,

@@ -1,6 +1,5 @@
 /* schema_personal.c - checks the personal fields of a declaration. A misspelt name would otherwise
  * make an erasure silently miss data. */
-#include <stdio.h>
 
 #include "actors/catalog/personal.h"
 #include "actors/catalog/schema_core.h"

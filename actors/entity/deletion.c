@@ -1,5 +1,4 @@
 /* deletion.c - the built-in command "$Delete", and the responses of a deleted entity. */
-#include <stdio.h>
 
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/features.h"

@@ -6,14 +6,11 @@
 #include "actors/system/progress.h"
 #include "persistence/key.h"
 #include "proto/shard_offsets.h"
+#include "runtime/base/search.h"
 
 static bool process_follows(const Troupe__Sweeps__Process *process, struct rt_bytes type)
 {
-	bool follows = process->n_types == 0;
-	for (size_t i = 0; !follows && i < process->n_types; i++) {
-		follows = rt_bytes_is(type, process->types[i]);
-	}
-	return follows;
+	return process->n_types == 0 || rt_search_strings(process->types, process->n_types, type);
 }
 
 static bool process_has_passed(

@@ -2,9 +2,6 @@
  * commands. */
 #include "actors/sweep/retention.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "actors/call/sweep_calls.h"
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"

@@ -8,7 +8,6 @@
 #include "actors/sweep/sweeps.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "actors/catalog/features.h"
 #include "actors/sweep/freed.h"

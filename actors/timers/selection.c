@@ -7,6 +7,7 @@
 #include "actors/timers/timers_core.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/search.h"
 
 struct known {
 	uint64_t ticket; /* must be first, for rt_compare_u64 */
@@ -81,10 +82,8 @@ enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_
 		return AC_SELECTED_TOO_LATE;
 	}
 	ac_pid_split(timer->to.size > 0 ? timer->to : timer->pid, &type, &id);
-	bool sends = ask->n_commands == 0;
-	for (size_t i = 0; !sends && i < ask->n_commands; i++) {
-		sends = rt_bytes_is(timer->command, ask->commands[i]);
-	}
+	const bool sends = ask->n_commands == 0 ||
+			   rt_search_strings(ask->commands, ask->n_commands, timer->command);
 	if ((ask->type[0] != '\0' && (!sends || !rt_bytes_is(type, ask->type))) ||
 		(ask->name[0] != '\0' && !rt_bytes_is(timer->name, ask->name))) {
 		return AC_SELECTED_NO;

@@ -1,7 +1,6 @@
 /* idle.c - asks the node for its timers, consumers and feed, until none of them has work left. */
 #include "cmd/trouped/idle.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/trouped/shutdown.h"
@@ -246,7 +245,5 @@ rt_err td_idle_advance(struct td_idle *idle, uint64_t ms, struct rt_errinfo *inf
 
 void td_idle_done(struct td_idle *idle)
 {
-	if (idle->client != NULL) {
-		troupe_client_close(idle->client);
-	}
+	troupe_client_close(idle->client);
 }

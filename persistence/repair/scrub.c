@@ -8,6 +8,7 @@
 #include "persistence/background.h"
 #include "persistence/db.h"
 #include "persistence/files.h"
+#include "persistence/journal/progress.h"
 #include "persistence/repair/scrub_file.h"
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
@@ -164,14 +165,6 @@ rt_err ps_scrub_read_blobs(
 
 /* ---- ranges of a log ---- */
 
-uint64_t ps_scrub_committed(struct ps_store *store, uint32_t shard)
-{
-	uv_mutex_lock(&store->tails);
-	const uint64_t committed = ps_shard_committed(&store->shards[shard]);
-	uv_mutex_unlock(&store->tails);
-	return committed;
-}
-
 struct scrub_sum {
 	struct ps_log_hash *out;
 	size_t bytes;
@@ -201,7 +194,7 @@ rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from, uint
 	const struct ps_shard *at = &store->shards[shard];
 	const uint32_t wipes = at->wipes;
 	*out = (struct ps_log_hash){.first = from, .last = from - 1, .sweep = at->sweep.applied};
-	const uint64_t committed = ps_scrub_committed(store, shard);
+	const uint64_t committed = ps_progress_committed(store, shard);
 	const struct ps_span span = {
 		shard, from, upto < committed ? upto : committed, HASH_BYTES, PS_GAPS_LAST};
 	struct scrub_sum sum = {out, 0};

@@ -55,8 +55,6 @@ bool ps_scrub_check_sizes(struct ps_store *store);
  * a wipe makes the hash unfit for a comparison. */
 RT_NODISCARD rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t upto, struct ps_log_hash *out);
-/* Returns the offset up to which ps_scrub_hash can read. */
-uint64_t ps_scrub_committed(struct ps_store *store, uint32_t shard);
 /* Reports as damaged the file whose record at `offset` differs from the other replicas, and
  * describes it in `info`. Returns false if no file has the record, or ps_scrub_note_outvoted
  * fails. */

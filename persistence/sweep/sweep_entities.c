@@ -1,7 +1,6 @@
 /* sweep_entities.c - edits the index rows and deletes the snapshots of one swept entity. */
 #include "persistence/sweep/sweep_entities.h"
 
-#include "persistence/index/snapshots.h"
 #include "proto/wire.h"
 
 struct entity_trim {

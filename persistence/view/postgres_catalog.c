@@ -1,7 +1,6 @@
 /*
  * postgres_catalog.c - reads and updates troupe.generations, the list of generations in PostgreSQL.
  */
-#include <inttypes.h>
 
 #include "persistence/view/postgres.h"
 

@@ -1,5 +1,4 @@
 /* find_deleted.c - recognizes deleted entities, whose records stay in the log until a sweep. */
-#include <stdio.h>
 
 #include "sharding/find/find_core.h"
 

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "persistence/journal/progress.h"
 #include "persistence/repair/health.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -279,7 +280,8 @@ static void compare_list_peers(const struct sh_scrub *scrub, struct sh_scrub_pee
 bool sh_scrub_compare(struct sh_scrub *scrub)
 {
 	uint64_t *of = scrub->progress.of, width = WIDTH_MAX;
-	const uint64_t end = ps_scrub_committed(scrub->node->store, (uint32_t)of[SH_SCRUB_SHARD]);
+	const uint64_t end =
+		ps_progress_committed(scrub->node->store, (uint32_t)of[SH_SCRUB_SHARD]);
 	struct sh_scrub_peers peers;
 	compare_list_peers(scrub, &peers);
 	while (peers.count > 0 && of[SH_SCRUB_OFFSET] < end) {

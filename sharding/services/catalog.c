@@ -20,6 +20,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
+#include "runtime/base/search.h"
 #include "sharding/node/node_core.h"
 #include "sharding/recover/catalog_rows.h"
 #include "sharding/services/release_check.h"
@@ -204,11 +205,8 @@ static void catalog_job_write(struct catalog_job *job, const struct ac_type *typ
 /* ---- the check of a new release ---- */
 static bool catalog_job_defines(const struct catalog_job *job, const char *name)
 {
-	bool found = job->hello->n_defined == 0;
-	for (size_t i = 0; !found && i < job->hello->n_defined; i++) {
-		found = strcmp(job->hello->defined[i], name) == 0;
-	}
-	return found;
+	return job->hello->n_defined == 0 ||
+	       rt_search_strings(job->hello->defined, job->hello->n_defined, rt_bytes_str(name));
 }
 
 /* Looks for the type's former name, in case its class was renamed. Returns a type that the program

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "actors/access/access.h"
-#include "actors/entity/reply.h"
 #include "actors/system/stored_state.h"
 #include "proto/validate.h"
 #include "sharding/region/log_calls.h"

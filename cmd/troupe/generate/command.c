@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/generate/module.h"
@@ -55,7 +56,7 @@ static enum tr_exit generate_choose(struct generating *all)
 	const json_t *types = json_object_get(list, "types");
 	for (size_t i = 0; i < json_array_size(types); i++) {
 		if (json_is_true(json_object_get(json_array_get(types, i), "workers"))) {
-			generate_add_name(all, tr_module_text(json_array_get(types, i), "name"));
+			generate_add_name(all, cmd_text_of(json_array_get(types, i), "name"));
 		}
 	}
 	json_decref(list);
@@ -74,7 +75,7 @@ static enum tr_exit generate_type(struct generating *all, json_t *taken, const c
 		return TR_FAIL(TR_USAGE, "\"%s\" is not the name of an aggregate type", name);
 	}
 	enum tr_exit code = generate_fetch(all, name, &type);
-	if (code == TR_DONE && strcmp(tr_module_text(type, "name"), name) != 0) {
+	if (code == TR_DONE && strcmp(cmd_text_of(type, "name"), name) != 0) {
 		code = TR_FAIL(TR_UNAVAILABLE,
 			"the node does not send declarations; it needs Troupe 0.10.0 or later");
 	}

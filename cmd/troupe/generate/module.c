@@ -6,21 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "runtime/base/assert.h"
 
 #define WORD_MAX 64u /* the most characters that an identifier takes from one name */
-
-const char *tr_module_text(const json_t *object, const char *key)
-{
-	const char *text = json_string_value(json_object_get(object, key));
-	return text != NULL ? text : "";
-}
 
 json_t *tr_module_find(const struct tr_module *module, const char *list, const char *name)
 {
 	const json_t *entries = json_object_get(module->type, list);
 	for (size_t i = 0; i < json_array_size(entries); i++) {
-		if (strcmp(tr_module_text(json_array_get(entries, i), "name"), name) == 0) {
+		if (strcmp(cmd_text_of(json_array_get(entries, i), "name"), name) == 0) {
 			return json_array_get(entries, i);
 		}
 	}
@@ -39,7 +34,7 @@ static bool module_is_among(const char *words, const char *word)
  * zero value may be null. */
 static void module_map_protobuf(const struct tr_module *module, json_t *field)
 {
-	const char *type = tr_module_text(field, "type");
+	const char *type = cmd_text_of(field, "type");
 	const json_t *values = json_object_get(tr_module_find(module, "enums", type), "values");
 	bool repeated = json_is_true(json_object_get(field, "repeated"));
 	bool nullable =
@@ -64,7 +59,7 @@ static void module_map_number(const struct tr_module *module, json_t *field)
 {
 	static const char *const kinds[][2] = {{" uint32 sint32 fixed32 sfixed32 ", "int32"},
 		{" sint64 sfixed64 ", "int64"}, {" fixed64 ", "uint64"}, {" float ", "double"}};
-	const char *type = tr_module_text(field, "type");
+	const char *type = cmd_text_of(field, "type");
 	for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
 		if (module_is_among(kinds[i][0], type) &&
 			tr_module_find(module, "messages", type) == NULL) {
@@ -105,7 +100,7 @@ static void module_note(json_t *set, const json_t *field)
 		module_note(set, json_array_get(field, i));
 	}
 	if (json_is_object(field)) {
-		json_object_set_new(set, tr_module_text(field, "type"), json_true());
+		json_object_set_new(set, cmd_text_of(field, "type"), json_true());
 		for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
 			module_note(set, json_object_get(field, parts[i]));
 		}
@@ -119,7 +114,7 @@ static void module_note_entries(
 {
 	const json_t *entries = json_object_get(module->type, list);
 	for (size_t i = 0; i < json_array_size(entries); i++) {
-		const char *name = tr_module_text(json_array_get(entries, i), key);
+		const char *name = cmd_text_of(json_array_get(entries, i), key);
 		module_note(
 			set, json_object_get(tr_module_find(module, "messages", name), "fields"));
 		if (itself) {
@@ -136,7 +131,7 @@ static void module_close(const struct tr_module *module, json_t *set)
 		before = json_object_size(set);
 		for (size_t i = 0; i < json_array_size(messages); i++) {
 			const json_t *message = json_array_get(messages, i);
-			if (json_object_get(set, tr_module_text(message, "name")) != NULL) {
+			if (json_object_get(set, cmd_text_of(message, "name")) != NULL) {
 				module_note(set, json_object_get(message, "fields"));
 			}
 		}
@@ -213,7 +208,7 @@ const char *tr_module_name(
 	if (json_object_get(module->names, json_string_value(key)) == NULL) {
 		char type[WORD_MAX + 1], word[WORD_MAX + 1], made[TR_MODULE_NAME];
 		const char *dot = strrchr(name, '.'); /* The package prefix is dropped. */
-		module_capitalize(tr_module_text(module->type, "name"), type);
+		module_capitalize(cmd_text_of(module->type, "name"), type);
 		module_capitalize(dot != NULL ? dot + 1 : name, word);
 		size_t size = strlen(type);
 		bool has_type =
@@ -223,7 +218,7 @@ const char *tr_module_name(
 			module->taken, " None True False Date Record Array ReadonlyArray ", made);
 		json_object_set_new(module->names, json_string_value(key), json_string(made));
 	}
-	const char *found = tr_module_text(module->names, json_string_value(key));
+	const char *found = cmd_text_of(module->names, json_string_value(key));
 	json_decref(key);
 	return found;
 }

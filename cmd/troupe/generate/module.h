@@ -34,8 +34,6 @@ struct tr_module {
 void tr_module_begin(struct tr_module *module, json_t *type);
 void tr_module_end(struct tr_module *module);
 
-/* Returns a string member, or "" if there is none. */
-const char *tr_module_text(const json_t *object, const char *key);
 /* Returns the entry with this name in the declaration's "messages" or "enums", or NULL. */
 json_t *tr_module_find(const struct tr_module *module, const char *list, const char *name);
 /* Returns the top-level identifier for a name and suffix, such as OrderLineInput for "Line" and

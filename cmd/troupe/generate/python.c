@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/generate/module.h"
 
 static const char reserved[] =
@@ -62,7 +63,7 @@ static const char *python_named_hint(struct tr_module *module, const json_t *fie
 		{"string", "decimal", "_decimal.Decimal"}, {"string", NULL, "str"},
 		{"bytes", NULL, "bytes"}, {"bool", NULL, "bool"}, {"double", NULL, "float"},
 		{"any", NULL, "_typing.Any"}};
-	const char *type = tr_module_text(field, "type"), *format = tr_module_text(field, "format");
+	const char *type = cmd_text_of(field, "type"), *format = cmd_text_of(field, "format");
 	if (tr_module_find(module, "messages", type) != NULL ||
 		tr_module_find(module, "enums", type) != NULL) {
 		return tr_module_name(module, "shape", type, "");
@@ -145,7 +146,7 @@ static void python_add_member(struct tr_module *module, const json_t *field, con
 static void python_add_default(struct tr_module *module, const json_t *message, const json_t *field)
 {
 	struct pr_buffer *out = module->out;
-	const char *text = tr_module_text(field, "default_json");
+	const char *text = cmd_text_of(field, "default_json");
 	const char *hint = python_named_hint(module, field);
 	json_t *value = json_loads(text[0] != '\0' ? text : "null", JSON_DECODE_ANY, NULL);
 	bool as_it_is =
@@ -183,7 +184,7 @@ static void python_add_class(
 	for (size_t i = 0; i < json_array_size(fields); i++) {
 		const json_t *field = json_array_get(fields, i);
 		char member[TR_MODULE_NAME];
-		python_member(members, tr_module_text(field, "name"), member);
+		python_member(members, cmd_text_of(field, "name"), member);
 		pr_buffer_str(out, "    ");
 		python_add_member(module, field, member);
 		if (json_object_get(field, "optional") != NULL) {
@@ -203,18 +204,18 @@ static void python_add_shapes(struct tr_module *module)
 	for (size_t i = 0; i < json_array_size(events); i++) {
 		/* Name events first, so that they get no suffix. */
 		(void)tr_module_name(
-			module, "event", tr_module_text(json_array_get(events, i), "name"), "");
+			module, "event", cmd_text_of(json_array_get(events, i), "name"), "");
 	}
 	for (size_t i = 0; i < json_array_size(enums); i++) {
 		const json_t *values = json_array_get(enums, i);
-		pr_buffer_printf(module->out, "%s = ",
-			tr_module_name(module, "shape", tr_module_text(values, "name"), ""));
+		pr_buffer_printf(module->out,
+			"%s = ", tr_module_name(module, "shape", cmd_text_of(values, "name"), ""));
 		python_add_literals(module->out, json_object_get(values, "values"));
 		pr_buffer_str(module->out, "\n");
 	}
 	for (size_t i = 0; i < json_array_size(messages); i++) {
 		const json_t *message = json_array_get(messages, i);
-		const char *name = tr_module_text(message, "name");
+		const char *name = cmd_text_of(message, "name");
 		if (json_object_get(module->received, name) != NULL ||
 			json_object_get(module->sent, name) != NULL) {
 			python_add_class(
@@ -224,7 +225,7 @@ static void python_add_shapes(struct tr_module *module)
 	for (size_t i = 0; i < json_array_size(events); i++) {
 		const json_t *event = json_array_get(events, i);
 		python_add_class(module, "event", json_object_get(event, "name"),
-			tr_module_find(module, "messages", tr_module_text(event, "message")));
+			tr_module_find(module, "messages", cmd_text_of(event, "message")));
 	}
 }
 
@@ -233,17 +234,17 @@ static void python_add_method(
 	struct tr_module *module, json_t *methods, const json_t *call, bool command)
 {
 	struct pr_buffer *out = module->out, arguments = {0};
-	const json_t *message = tr_module_find(module, "messages", tr_module_text(call, "message"));
-	const char *reply = tr_module_text(call, "reply");
+	const json_t *message = tr_module_find(module, "messages", cmd_text_of(call, "message"));
+	const char *reply = cmd_text_of(call, "reply");
 	json_t *fields = python_fields(message), *parameters = json_object();
 	char name[TR_MODULE_NAME];
-	python_member(methods, tr_module_text(call, "name"), name);
+	python_member(methods, cmd_text_of(call, "name"), name);
 	pr_buffer_printf(out, "\n    @staticmethod\n    def %s(%s", name,
 		message == NULL ? "**fields: _typing.Any" : "");
 	pr_buffer_str(&arguments, message == NULL ? "fields" : "{");
 	for (size_t i = 0; i < json_array_size(fields); i++) {
 		const json_t *field = json_array_get(fields, i);
-		python_member(parameters, tr_module_text(field, "name"), name);
+		python_member(parameters, cmd_text_of(field, "name"), name);
 		pr_buffer_str(out, i > 0 ? ", " : "");
 		python_add_member(module, field, name);
 		pr_buffer_str(out,

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/generate/module.h"
 
 static const char reserved[] =
@@ -50,7 +51,7 @@ static void typescript_add_field_types(
 
 static const char *typescript_named_type(struct tr_module *module, const json_t *field, bool sent)
 {
-	const char *type = tr_module_text(field, "type"), *format = tr_module_text(field, "format");
+	const char *type = cmd_text_of(field, "type"), *format = cmd_text_of(field, "format");
 	if (tr_module_find(module, "messages", type) != NULL) {
 		return tr_module_name(module, "shape", type, sent ? "Input" : "");
 	}
@@ -123,7 +124,7 @@ static void typescript_add_object(
 		bool optional = json_object_get(field, "optional") != NULL &&
 				(sent || json_object_get(field, "default_json") == NULL);
 		pr_buffer_printf(out, "%s  ", indent);
-		typescript_add_key(out, tr_module_text(field, "name"));
+		typescript_add_key(out, cmd_text_of(field, "name"));
 		pr_buffer_str(out, optional ? "?: " : ": ");
 		typescript_add_field_type(module, field, sent);
 		pr_buffer_str(out, optional && sent ? " | undefined;\n" : ";\n");
@@ -147,13 +148,12 @@ static void typescript_add_shapes(struct tr_module *module)
 	for (size_t i = 0; i < json_array_size(events); i++) {
 		const json_t *event = json_array_get(events, i);
 		typescript_add_alias(module,
-			tr_module_name(module, "event", tr_module_text(event, "name"), ""),
-			tr_module_find(module, "messages", tr_module_text(event, "message")),
-			false);
+			tr_module_name(module, "event", cmd_text_of(event, "name"), ""),
+			tr_module_find(module, "messages", cmd_text_of(event, "message")), false);
 	}
 	for (size_t i = 0; i < json_array_size(messages); i++) {
 		const json_t *message = json_array_get(messages, i);
-		const char *name = tr_module_text(message, "name");
+		const char *name = cmd_text_of(message, "name");
 		if (json_object_get(module->received, name) != NULL) {
 			typescript_add_alias(
 				module, tr_module_name(module, "shape", name, ""), message, false);
@@ -166,7 +166,7 @@ static void typescript_add_shapes(struct tr_module *module)
 	for (size_t i = 0; i < json_array_size(enums); i++) {
 		const json_t *values = json_array_get(enums, i);
 		pr_buffer_printf(module->out, "\nexport type %s = ",
-			tr_module_name(module, "shape", tr_module_text(values, "name"), ""));
+			tr_module_name(module, "shape", cmd_text_of(values, "name"), ""));
 		typescript_add_literals(module->out, json_object_get(values, "values"));
 		pr_buffer_str(module->out, ";\n");
 	}
@@ -179,10 +179,10 @@ static void typescript_add_calls(struct tr_module *module, const char *list)
 	for (size_t i = 0; i < json_array_size(calls); i++) {
 		const json_t *call = json_array_get(calls, i);
 		pr_buffer_str(module->out, "    ");
-		typescript_add_key(module->out, tr_module_text(call, "name"));
+		typescript_add_key(module->out, cmd_text_of(call, "name"));
 		pr_buffer_str(module->out, ": ");
 		typescript_add_object(module,
-			tr_module_find(module, "messages", tr_module_text(call, "message")), "    ",
+			tr_module_find(module, "messages", cmd_text_of(call, "message")), "    ",
 			true);
 		pr_buffer_str(module->out, ";\n");
 	}
@@ -191,7 +191,7 @@ static void typescript_add_calls(struct tr_module *module, const char *list)
 
 static const char *typescript_reply(struct tr_module *module, const json_t *call, bool command)
 {
-	const char *reply = tr_module_text(call, "reply");
+	const char *reply = cmd_text_of(call, "reply");
 	return tr_module_find(module, "messages", reply) != NULL
 		       ? tr_module_name(module, "shape", reply, "")
 	       : command ? "troupe.Json | undefined"
@@ -203,7 +203,7 @@ static void typescript_add_replies(struct tr_module *module, const char *list, b
 {
 	const json_t *calls = json_object_get(module->type, list);
 	for (size_t i = 0; i < json_array_size(calls); i++) {
-		const char *name = tr_module_text(json_array_get(calls, i), "name");
+		const char *name = cmd_text_of(json_array_get(calls, i), "name");
 		const json_t *twin = tr_module_find(module, command ? "queries" : "commands", name);
 		if (twin != NULL && !command) {
 			continue;
@@ -243,7 +243,7 @@ void tr_typescript_type(struct tr_module *module)
 	typescript_add_replies(module, "queries", false);
 	pr_buffer_str(out, "  };\n  events: {\n");
 	for (size_t i = 0; i < json_array_size(events); i++) {
-		const char *name = tr_module_text(json_array_get(events, i), "name");
+		const char *name = cmd_text_of(json_array_get(events, i), "name");
 		pr_buffer_str(out, "    ");
 		typescript_add_key(out, name);
 		pr_buffer_printf(out, ": %s;\n", tr_module_name(module, "event", name, ""));

@@ -1,7 +1,5 @@
 /* command.c - troupe import: reads and checks the whole input, and only then writes its events. */
-#include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
 

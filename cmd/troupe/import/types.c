@@ -79,9 +79,7 @@ static enum tr_exit types_declare(
 			: NULL;
 	const bool good = declaration != NULL && ac_registry_declare(types->registry, declaration,
 							 &known->type, &info) == RT_OK;
-	if (declaration != NULL) {
-		troupe__work__type__free_unpacked(declaration, NULL);
-	}
+	troupe__work__type__free_unpacked(declaration, NULL);
 	rt_bytes_free(packed);
 	return good ? TR_DONE
 		    : TR_FAIL(TR_UNAVAILABLE, "cannot read the declaration of %s: %s", known->name,

@@ -2,7 +2,6 @@
 #include "cmd/troupe/import/values.h"
 
 #include <ctype.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 

@@ -1,6 +1,5 @@
 /* command.c - troupe rehearse: checks the options, starts the programs, and replays each type
  * (rehearsal.h). */
-#include <inttypes.h>
 #include <unistd.h>
 
 #include "cmd/suggest.h"

@@ -1,6 +1,5 @@
 /* replay.c - replays one entity through the programs, and searches for the event at which it fails
  * or differs (replay_core.h). */
-#include <inttypes.h>
 
 #include "actors/catalog/schema.h"
 #include "cmd/troupe/rehearse/replay_core.h"

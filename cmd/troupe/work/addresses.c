@@ -1,8 +1,6 @@
 /* addresses.c - keeps a worker's list of node addresses in step with the cluster. */
 #include "cmd/troupe/work/addresses.h"
 
-#include <stdio.h>
-
 #include "cmd/troupe/work/fields.h"
 #include "proto/client/link.h"
 #include "proto/field.h"

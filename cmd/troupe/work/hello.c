@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/catalog/declared.h"
 #include "actors/catalog/module_declaration.h"
 #include "actors/catalog/never_alone.h"
 #include "actors/catalog/personal.h"

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
-#include <strings.h>
 
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"

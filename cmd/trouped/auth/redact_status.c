@@ -17,6 +17,7 @@
 #include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/search.h"
 
 #define HIDDEN    "(hidden)"
 #define DEPTH_MAX 16u
@@ -91,16 +92,6 @@ static const struct {
 	{"effects_parked", "Effects have failed for good and are parked", AC_MAY_TIMERS},
 	{"token_expiring", "A token expires soon, or has expired", AC_MAY_TOKENS},
 };
-
-static bool redact_is_listed(const char *key, const char *const *keys)
-{
-	for (; *keys != NULL; keys++) {
-		if (strcmp(key, *keys) == 0) {
-			return true;
-		}
-	}
-	return false;
-}
 
 /* If `name` is NULL, the permission must cover everything. Operators have to know which entity,
  * worker or token needs repair, so `cluster` also counts as `events` and `tokens` here. */
@@ -189,7 +180,7 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 	}
 	bool strict = walk.section != NULL && walk.section->strict;
 	if (json_string_length(value) > 0 && !walk.permitted &&
-		!redact_is_listed(key, strict ? strict_keys : plain_keys)) {
+		!rt_search_list(strict ? strict_keys : plain_keys, key)) {
 		int failed = json_string_set(value, HIDDEN);
 		RT_ASSERT(failed == 0);
 	}
@@ -269,7 +260,7 @@ static void redact_consumer(Troupe__Consumers__Consumer *consumer)
 	for (const ProtobufCFieldDescriptor *field = type->fields;
 		field < type->fields + type->n_fields; field++) {
 		if (field->type != PROTOBUF_C_TYPE_STRING ||
-			redact_is_listed(field->name, plain_keys)) {
+			rt_search_list(plain_keys, field->name)) {
 			continue;
 		}
 		void *place = (char *)consumer + field->offset;

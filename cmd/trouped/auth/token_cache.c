@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "cmd/trouped/auth/auth_core.h"
+#include "proto/pack.h"
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
@@ -46,12 +47,9 @@ static uint32_t principal_hash_permissions(const struct td_principal *principal)
 struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access__Token *token)
 {
 	struct td_principal *principal = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*principal)));
-	uint8_t *packed = RT_MUST(malloc(troupe__access__token__get_packed_size(token) + 1));
 	uint32_t cap = 0;
 	memset(principal, 0, sizeof(*principal));
-	principal->token = RT_MUST(troupe__access__token__unpack(
-		NULL, troupe__access__token__pack(token, packed), packed));
-	free(packed);
+	principal->token = pr_copy(&token->base, NULL);
 	principal->auth = auth;
 	principal->name = rt_bytes_of(principal->token->name, strnlen(token->name, PR_BY_MAX));
 	for (size_t i = 0; i < token->n_rights; i++) {

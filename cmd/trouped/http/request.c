@@ -1,14 +1,12 @@
 /* request.c - runs the steps of an admitted HTTP request's handler, and makes their calls. */
 #include "cmd/trouped/http/request.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/call/content_hash.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
-#include "actors/catalog/declared.h"
 #include "actors/catalog/features.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"

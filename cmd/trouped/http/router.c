@@ -7,6 +7,7 @@
 
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/search.h"
 
 #define ROUTES_MAX 332u /* including the built-in routes */
 
@@ -87,13 +88,8 @@ static int router_compare(const struct td_route *a, const struct td_route *b)
 
 static bool is_method(const char *method)
 {
-	static const char *const known[] = {"GET", "POST", "PUT", "DELETE", "PATCH"};
-	for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
-		if (strcmp(method, known[i]) == 0) {
-			return true;
-		}
-	}
-	return false;
+	static const char *const known[] = {"GET", "POST", "PUT", "DELETE", "PATCH", NULL};
+	return rt_search_list(known, method);
 }
 
 rt_err td_router_add(
@@ -136,10 +132,7 @@ rt_err td_router_add(
 /* ---- requests ---- */
 static int router_hex(char c)
 {
-	return c >= '0' && c <= '9'   ? c - '0'
-	       : c >= 'a' && c <= 'f' ? c - 'a' + 10
-	       : c >= 'A' && c <= 'F' ? c - 'A' + 10
-				      : -1;
+	return rt_hex_digit(c >= 'A' && c <= 'F' ? c - 'A' + 'a' : c);
 }
 
 int td_decode_byte(const char *text, size_t size)

@@ -3,11 +3,9 @@
 #include "cmd/trouped/http/token_limits.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "actors/call/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
-#include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/sse.h"
 #include "proto/troupe.pb-c.h"

@@ -1,7 +1,6 @@
 /* prometheus_format.c - writes metrics as OpenMetrics or Prometheus text, and picks the format from
  * an Accept header. The formats differ only in the lines that introduce a family and in the last
  * line. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -18,12 +18,7 @@ static void attributes_put(struct td_attributes *out, struct rt_bytes text)
 static void attributes_put_number(struct td_attributes *out, uint64_t number)
 {
 	char digits[20];
-	size_t at = sizeof(digits);
-	do {
-		digits[--at] = (char)('0' + number % 10);
-		number /= 10;
-	} while (number > 0);
-	attributes_put(out, rt_bytes_of(digits + at, sizeof(digits) - at));
+	attributes_put(out, rt_bytes_of(digits, (size_t)(rt_put_decimal(digits, number) - digits)));
 }
 
 /* Returns the text that has been appended to out->text since the offset `from`. */

@@ -10,7 +10,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/descriptors.h"
 #include "runtime/base/log.h"
-#include "runtime/base/text.h"
 
 /* librdkafka before 2.6.1 repeats a SCRAM nonce, which Kafka 4 reports as a wrong password. */
 #define SCRAM_VERSION_MIN 0x02060100

@@ -18,6 +18,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
+#include "runtime/base/search.h"
 
 #define LIST_MS 1000u
 #define TICK_MS 100u /* the timer's interval while there are outlets */
@@ -171,10 +172,9 @@ static bool outlet_publishes(const struct td_outlet *outlet, const struct td_sin
 {
 	const Troupe__Consumers__Outlet *settings = outlet->joined->outlet;
 	const Troupe__Consumers__Delivery *delivery = outlet->job.delivery;
-	bool wanted = settings->n_events == 0 || ac_event_is_deleted(candidate->event.manifest);
-	for (size_t i = 0; !wanted && i < settings->n_events; i++) {
-		wanted = rt_bytes_is(candidate->event.manifest, settings->events[i]);
-	}
+	bool wanted =
+		settings->n_events == 0 || ac_event_is_deleted(candidate->event.manifest) ||
+		rt_search_strings(settings->events, settings->n_events, candidate->event.manifest);
 	for (size_t i = 0; wanted && i < delivery->n_park; i++) {
 		wanted = delivery->park[i]->event + 1 != candidate->number;
 	}

@@ -5,16 +5,7 @@
 #include <strings.h>
 
 #include "cmd/trouped/rpc/rpc_core.h"
-
-static bool scheme_is(const char *scheme, const char *const *list)
-{
-	for (; *list != NULL; list++) {
-		if (strcmp(scheme, *list) == 0) {
-			return true;
-		}
-	}
-	return false;
-}
+#include "runtime/base/search.h"
 
 /* Returns true for 127.0.0.0/8 in plain dotted form. Any other form counts as remotely
  * reachable. */
@@ -53,9 +44,9 @@ rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info
 			url);
 	}
 	rt_err err = RT_OK;
-	if (scheme_is(parsed->u_scheme, local)) {
+	if (rt_search_list(local, parsed->u_scheme)) {
 		*out_loopback = true;
-	} else if (scheme_is(parsed->u_scheme, net)) {
+	} else if (rt_search_list(net, parsed->u_scheme)) {
 		*out_loopback = host_loopback(parsed->u_hostname);
 	} else {
 		err = rt_errinfo_set(info, RT_E_INVAL,

@@ -1,6 +1,5 @@
 /* runs.c - the routes that list the runs of process managers, return their results and cancel
  * them. */
-#include <inttypes.h>
 
 #include "actors/system/run_rows.h"
 #include "cmd/run_json.h"
