@@ -440,8 +440,6 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	if (found == NULL && claims_admit_new(host, &key, call)) {
 		found = ac_consumer_new(host, pr_copy(&key.base, NULL));
 		found->created = host->calls;
-		found->process.start_now = join->start_now;
-		found->process.start_time_ms = join->start_time_ms;
 	}
 	/* Only on the first attempt, or two Joins that wait for the save would keep undoing each
 	 * other. */

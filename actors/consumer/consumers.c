@@ -57,17 +57,6 @@ void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call)
 	ac_answer(host->options.shard->host, call);
 }
 
-static void consumers_steps_submit(void *arg, struct ac_call *chain)
-{
-	const struct ac_consumers *host = arg;
-	host->options.submit(host->options.arg, chain);
-}
-
-static void consumers_steps_answered(void *host, struct ac_call *call)
-{
-	ac_consumers_answer(host, call);
-}
-
 void ac_consumers_keep_text(char **text, struct rt_bytes value)
 {
 	struct rt_bytes kept = rt_text_truncate(value, TEXT_MAX);
@@ -98,17 +87,17 @@ struct ac_consumer *ac_consumer_new(
 	struct ac_consumer *consumer = RT_MUST(calloc(1, sizeof(*consumer)));
 	consumer->host = host;
 	consumer->entry = entry;
-	consumer->kind = entry->projection ? &ac_consumer_projection : &ac_consumer_process;
+	consumer->kind = &ac_consumer_projection;
 	consumer->shards = RT_MUST(calloc(host->options.shard_count, sizeof(*consumer->shards)));
 	for (uint32_t i = 0; i < host->options.shard_count; i++) {
 		TAILQ_INIT(&consumer->shards[i].queue);
-		TAILQ_INIT(&consumer->shards[i].ready);
 	}
 	TAILQ_INIT(&consumer->sessions);
-	TAILQ_INIT(&consumer->process.failed);
 	TAILQ_INSERT_TAIL(&host->consumers, consumer, in_host);
 	host->consumer_count++;
-	ac_front_init(consumer);
+	if (!entry->projection) {
+		ac_front_init(consumer);
+	}
 	ac_consumer_wake(consumer);
 	return consumer;
 }
@@ -121,15 +110,10 @@ void ac_consumer_free(struct ac_consumer *consumer)
 	ac_stream_close(consumer);
 	ac_start_free(&consumer->start);
 	ac_start_free(&consumer->projection.end);
-	ac_request_cancel(&consumer->process.request);
 	ac_front_done(consumer);
 	TAILQ_REMOVE(&consumer->host->consumers, consumer, in_host);
 	consumer->host->consumer_count--;
-	troupe__process__progress__free_unpacked(consumer->process.progress, NULL);
 	troupe__consumer__registration__free_unpacked(consumer->entry, NULL);
-	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
-		troupe__consumer__finished__free_unpacked(consumer->shards[i].finished, NULL);
-	}
 	troupe__consumers__outlet__free_unpacked(consumer->subscription.outlet, NULL);
 	free(consumer->subscription.saved);
 	free(consumer->subscription.written);
@@ -376,10 +360,6 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
 {
 	struct ac_consumers *host = RT_MUST(calloc(1, sizeof(*host)));
 	host->options = *options;
-	host->steps_port = (struct ac_steps_port){.thread = options->thread,
-		.submit = consumers_steps_submit,
-		.answered = consumers_steps_answered,
-		.arg = host};
 	host->port = (struct ac_request_port){
 		options->thread, options->submit, options->arg, REQUEST_MS};
 	rt_random_seed(&host->random, options->seed);

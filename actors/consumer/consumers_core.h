@@ -10,9 +10,6 @@
  *   stream.c          reads the feed ahead into a queue for each shard
  *   event_readers.c   keeps an event from a release that would misread it
  *   start_position.c  finds the feed position of "now" or of a given time
- *   process.c         delivers events to process managers
- *   progress.c        a process manager's checkpoint, the entity process/NAME
- *   finished.c        the events that a process manager has finished after a stuck one
  *   projection.c      delivers transactions to projections
  *   subscription/     subscription.c keeps the position of a projection that has no database,
  *                     position_rows.c stores it in the home shard, and outlet.c adds outlets
@@ -23,7 +20,7 @@
  *   settle.c          the variants of List that sweeps and erasures use to wait for consumers
  *   list_all.c        merges the lists of all home shards
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
- *   front.h           lists the files for process managers that the run engines drive
+ *   front.h           lists the files for process managers
  *
  * Nothing here chains callbacks. An input changes state and calls ac_consumer_wake; the loop then
  * does whatever that state allows. A call that cannot get its response yet waits as a struct
@@ -179,7 +176,7 @@ const uint64_t *ac_start_run(struct ac_start *start);
 void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
 /* ---- the files of front.h ---- */
-/* Creates `front` for a new consumer if it is a process manager and the feature `runs` is on. */
+/* Creates `front` for a new process manager. */
 void ac_front_init(struct ac_consumer *consumer);
 void ac_front_done(struct ac_consumer *consumer);
 /* Returns true if a worker of this release is connected to any run engine. */
@@ -194,35 +191,11 @@ bool ac_front_start(struct ac_consumer_waiter *waiter);
 bool ac_front_offsets(struct ac_consumer_waiter *waiter);
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter);
 
-/* ---- process.c ---- */
-/* These handle the calls Step and Record, and may take ownership of the waiter's call. */
-void ac_consumer_process_step(
-	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
-void ac_consumer_process_record(
-	struct ac_consumer_session *session, struct ac_consumer_waiter *waiter);
-/* Retries at once the failed events at `place`, or all failed events if `place` is NULL. */
-void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place);
-/* Drops the events that the checkpoint, which was just read, shows as finished elsewhere or
- * skipped. */
-void ac_consumer_process_drop(struct ac_consumer *consumer);
-
-/* ---- progress.c ---- */
-/* Reads or saves the checkpoint when that is due, and finds a new consumer's first position. */
-void ac_consumer_progress_run(struct ac_consumer *consumer);
-/* Saves the checkpoint for the run engines that take over, without waiting for the outcome. Call it
- * before the consumer is freed. */
-void ac_consumer_progress_hand_over(struct ac_consumer *consumer);
-
-/* ---- finished.c ---- */
-/* These load and save the rows of finished events. process.request must not be in use. */
-void ac_finished_load(struct ac_consumer *consumer);
-void ac_finished_save(struct ac_consumer *consumer);
-/* Saves all rows that have changed, without waiting for the outcome. */
-void ac_finished_hand_over(struct ac_consumer *consumer);
-/* Returns true if the event was finished before the stream began. */
-bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *event);
-
 /* ---- projection.c ---- */
+/* Called when the stream has queued an event. */
+void ac_consumer_projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending);
+/* Drops references to queued events, which the stream frees next, and sets each `origin`. */
+void ac_consumer_projection_rewind(struct ac_consumer *consumer);
 /* Adopts the position that the worker with this Join has found in the projection's database. */
 void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);

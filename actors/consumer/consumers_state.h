@@ -10,7 +10,6 @@
 #include "actors/consumer/feed/causes.h"
 #include "actors/consumer/feed/request.h"
 #include "actors/consumer/process/readers.h"
-#include "actors/consumer/process/steps.h"
 #include "actors/entity/shard.h"
 #include "actors/system/consumer_table.pb-c.h"
 #include "actors/system/progress.h"
@@ -50,30 +49,10 @@ struct ac_queued_event {
 	uint32_t mark; /* history fingerprint of the position just before the event (position.h) */
 	uint32_t failures; /* number of failed deliveries */
 	char *error; /* why the event last failed, or what it waits for; NULL if neither applies */
-	uint64_t due_ms;   /* when the event's retry is due */
-	uint64_t since_ms; /* time of the first delivery; 0 if there has been none */
-	union {
-		struct {
-			TAILQ_ENTRY(ac_queued_event) in_list;
-			struct ac_queued_events *list; /* the list that holds the event, or NULL */
-			/* Links a bucket of the hash table that holds each entity's last event. */
-			struct ac_queued_event *bucket;
-			struct ac_queued_event *successor; /* the next event of the same entity */
-			/* The session that has the event in flight, or NULL. */
-			struct ac_consumer_session *session;
-			struct ac_steps *steps; /* the run of the delivery in flight, or NULL */
-			uint64_t ticket, hash;
-			bool blocked; /* the event waits for an earlier event of its entity */
-			bool differs;
-			/* True if an older release got the event and did nothing, so that only the
-			 * newest release may get it now. */
-			bool newest_only;
-		} process;
-		struct {
-			struct ac_cause_wait wait; /* zeroed if the event has no causes */
-			bool park;
-		} projection;
-	};
+	uint64_t due_ms;           /* when the event's retry is due */
+	uint64_t since_ms;         /* time of the first delivery; 0 if there has been none */
+	struct ac_cause_wait wait; /* zeroed if the event has no causes */
+	bool park;
 	uint8_t bytes[]; /* the event, packed as an item of an EventPage */
 };
 TAILQ_HEAD(ac_queued_events, ac_queued_event);
@@ -96,16 +75,8 @@ struct ac_consumer_shard {
 
 	struct ac_cause_absence absence; /* used by waiting_events.c */
 
-	uint64_t stored; /* the offset saved in process/NAME, or in the projection's database */
+	uint64_t stored; /* the offset saved in the projection's database */
 	uint64_t origin; /* the offset at which the stream begins after a rewind */
-
-	struct ac_queued_events ready; /* process.c: events that may be delivered */
-
-	/* Used by finished.c. */
-	Troupe__Consumer__Finished *finished;
-	uint64_t finished_ms; /* the shard's row is not written before this time */
-	/* True if a later event has finished before the first queued one since the last save. */
-	bool overtaken;
 
 	/* Used by projection.c. */
 	struct ac_consumer_session *busy; /* the session whose delivery includes this shard */
@@ -163,14 +134,8 @@ struct ac_consumer_session {
 	uint32_t share; /* index in consumer->owners, from 1; 0 if the worker is on standby */
 	uint32_t turn;  /* the shard with which the next Work begins */
 
-	/* The events in flight. For a process manager they are indexed by ticket, with gaps; for a
-	 * projection they are in order. */
-	struct ac_queued_event **flight;
+	struct ac_queued_event **flight; /* a projection's events in flight, in order */
 	size_t flight_count, flight_cap, flight_bytes;
-
-	/* Used by process.c. */
-	struct ac_queued_events retries; /* failed events that this worker is to retry */
-	uint32_t next_slot;
 
 	struct ac_relay *relay; /* NULL unless the consumer has a `front` */
 
@@ -190,14 +155,8 @@ struct ac_consumer_session {
 
 /* The operations in which process managers and projections differ. */
 struct ac_consumer_kind {
-	const char *name;
 	/* Does the consumer's pending work, other than deliveries. */
 	void (*run)(struct ac_consumer *consumer);
-	/* Called when the stream has queued an event. */
-	void (*added)(struct ac_consumer *consumer, struct ac_queued_event *pending);
-	/* Drops references to queued events, which the stream frees next, and sets each
-	 * `origin`. */
-	void (*rewind)(struct ac_consumer *consumer);
 	/* Appends packed deliveries, as fields of a Work. */
 	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
 	void (*result)(
@@ -205,7 +164,7 @@ struct ac_consumer_kind {
 	/* Takes back the events of a session that is ending. */
 	void (*release)(struct ac_consumer_session *session);
 };
-extern const struct ac_consumer_kind ac_consumer_process, ac_consumer_projection;
+extern const struct ac_consumer_kind ac_consumer_projection;
 
 struct ac_consumer {
 	TAILQ_ENTRY(ac_consumer) in_host;
@@ -236,33 +195,16 @@ struct ac_consumer {
 	 * draining. */
 	uint64_t draining_ms;
 
-	struct ac_front *front; /* NULL unless the run engines drive this process manager */
+	struct ac_front *front; /* NULL unless the consumer is a process manager */
 	struct ac_stream stream;
 	struct ac_start *start; /* the search for the consumer's first position */
 	struct ac_consumer_shard *shards;
 
 	const char *state;
-	uint64_t state_ms, done, commands, parked;
+	uint64_t state_ms, done, parked;
 	uint32_t failing; /* number of events whose last delivery failed */
 	char *error;
 
-	struct {
-		Troupe__Process__Progress *progress; /* the checkpoint as it was last read */
-		struct ac_request *request; /* the read or write of the checkpoint in flight */
-		/* Hash table of each entity's last queued event. */
-		struct ac_queued_event **entities;
-		struct ac_queued_events failed; /* events that wait for their retry */
-		uint64_t retry_ms;              /* when the earliest retry is due */
-		uint64_t read_ms, save_ms; /* earliest times for the next read and the next save */
-		uint64_t foreign_ms;       /* when a worker without a session last saved progress */
-		/* Counts of finished events: in total, in the save in flight, and saved. */
-		uint64_t finished, saving, saved;
-		bool must_save; /* a first position must be saved although no event has moved it */
-		bool finished_loaded;
-		uint32_t finished_shard; /* the shard whose row is being written */
-		bool start_now;
-		uint64_t start_time_ms;
-	} process;
 	struct {
 		bool starting; /* the database does not have the first position yet */
 		/* While a delivery is built: the result of ac_rebuild_ceiling. */
@@ -322,7 +264,6 @@ struct ac_consumer_waiter {
 
 struct ac_consumers {
 	struct ac_consumers_options options;
-	struct ac_steps_port steps_port;
 	struct ac_request_port port;
 	struct rt_random random;
 	bool leading;

@@ -1,28 +1,20 @@
-/* front.c - the kind of consumer for process managers that the engines drive. */
+/* front.c - the kind of consumer for process managers. */
 #include "actors/consumer/front.h"
 
-#include "actors/catalog/features.h"
 #include "actors/consumer/relay.h"
-#include "actors/system/run_rows.h"
 #include "runtime/base/hash.h"
 
 #define SURVEY_MS 1000u
 
 static void front_run(struct ac_consumer *consumer);
 
-static const struct ac_consumer_kind front_kind = {.name = "process",
-	.run = front_run,
+static const struct ac_consumer_kind front_kind = {.run = front_run,
 	.deliver = ac_relay_deliver,
 	.result = ac_relay_result,
 	.release = ac_relay_close};
 
 void ac_front_init(struct ac_consumer *consumer)
 {
-	if (consumer->entry->projection ||
-		!ac_run_process_is_good(rt_bytes_str(consumer->entry->name)) ||
-		!ac_feature_is_on(consumer->host->options.registry, AC_FEATURE_RUNS)) {
-		return;
-	}
 	consumer->kind = &front_kind;
 	consumer->front = RT_MUST(calloc(1, sizeof(*consumer->front)));
 	consumer->front->survey = ac_survey_new(consumer->host, consumer, consumer->entry->name);
@@ -125,6 +117,8 @@ static void front_run(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;
 	uint64_t now = ac_consumers_now_ms(consumer->host);
+	(void)ac_gate_open(
+		consumer->host->options.registry, &consumer->host->port, &front->gate_ms);
 	front_notice_foreign_progress(consumer);
 	ac_front_start_run(consumer);
 	if (now >= front->survey_ms || front->survey->stored_only) {

@@ -1,6 +1,6 @@
 /*
  * front.h - the *front*: the part of the consumer service that handles calls for process managers
- * once the feature `runs` is on. The run engines then drive the runs (proto/runs.proto).
+ * in workers. The run engines drive the runs (proto/runs.proto), once the feature `runs` is on.
  *
  *   front.c             the consumer kind; polls the engines' status, and detects workers that
  *                       read the feed themselves
@@ -18,6 +18,8 @@
 #ifndef ACTORS_CONSUMER_FRONT_H
 #define ACTORS_CONSUMER_FRONT_H
 
+#include "actors/catalog/features.h"
+#include "actors/consumer/process/gate.h"
 #include "actors/consumer/survey.h"
 
 #define AC_CONSUMER_IN_USE "cannot remove %s: the worker %s runs it; stop its workers first"
@@ -25,6 +27,7 @@
 struct ac_front {
 	struct ac_survey *survey;
 	uint64_t survey_ms;  /* when the next periodic refresh of the survey is due */
+	uint64_t gate_ms;    /* see ac_gate_open */
 	uint64_t periodic;   /* the serial number of the last periodic refresh, or 0 */
 	uint64_t entry_hash; /* hash of the Registration that the engines were last told to read */
 	/* The last known sum of the offsets in process/NAME; valid only if `sum_known` is set. */
@@ -41,6 +44,12 @@ struct ac_front {
 	uint64_t original_serial, original_ms;
 	struct ac_survey *after; /* surveys the predecessor that a Start call names */
 };
+
+/* Returns true while process managers wait for the feature `runs`. */
+static inline bool ac_front_is_gated(const struct ac_consumers *host)
+{
+	return !ac_feature_is_on(host->options.registry, AC_FEATURE_RUNS);
+}
 
 /* Returns the serial number for the surveys that a call waits for. It stays the same until the
  * handler sets waiter->serial to 0. */

@@ -2,7 +2,6 @@
  * responds to from their checkpoints. */
 #include <stdio.h>
 
-#include "actors/catalog/features.h"
 #include "actors/consumer/front.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
@@ -217,9 +216,8 @@ static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
 	if (waiter->survey == NULL && ac_front_is_module(waiter)) {
 		waiter->survey = ac_survey_new(waiter->host, NULL, waiter->name);
 	}
-	return waiter->survey == NULL && consumer != NULL && consumer->front != NULL
-		       ? ac_front_survey(consumer)
-		       : waiter->survey;
+	return waiter->survey == NULL && consumer != NULL ? ac_front_survey(consumer)
+							  : waiter->survey;
 }
 
 /* Responds to the Skip with the entity's response, including its shard and offset. */
@@ -341,7 +339,7 @@ static void offsets_read(void *owner, const struct ac_call *call)
 		ac_request_state(call, &troupe__process__progress__descriptor);
 	if (progress != NULL && waiter->survey != NULL) {
 		offsets_merge(progress, waiter->survey);
-	} else if (progress != NULL && consumer != NULL && consumer->front != NULL) {
+	} else if (progress != NULL && consumer != NULL) {
 		offsets_merge(progress, consumer->front->survey);
 	}
 	if (progress != NULL &&

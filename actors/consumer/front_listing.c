@@ -86,6 +86,9 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 	if (consumer->entry->copy_of[0] != '\0') {
 		return "needs start";
 	}
+	if (ac_front_is_gated(consumer->host)) {
+		return "stalled";
+	}
 	if (consumer->session_count == 0 && ac_survey_any_worker(front->survey) == NULL &&
 		totals.missed < front->survey->shard_count) {
 		/* Check whether a worker that reads the feed itself is keeping up. */
@@ -218,6 +221,8 @@ static void front_add_error(const struct ac_consumer *consumer, const struct tot
 	const Troupe__Runs__Run *run = ac_front_stopped_run(consumer);
 	if (consumer->entry->copy_of[0] != '\0') {
 		out->error = ac_front_explain_copy(consumer, front_alloc(arena, AC_FRONT_TEXT));
+	} else if (ac_front_is_gated(consumer->host)) {
+		out->error = (char *)(uintptr_t)AC_GATE_WAITS;
 	} else if (run != NULL) {
 		out->stopped_at = front_alloc(arena, PLACE_TEXT);
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", run->shard,

@@ -260,7 +260,8 @@ bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_wai
 	if (!ac_survey_is_complete(ac_front_survey(consumer), ac_front_serial(waiter))) {
 		return false;
 	}
-	consumer->entry->fresh = front->survey->seq == 0;
+	/* While the gate is closed, an older coordinator may yet drive the process manager. */
+	consumer->entry->fresh = front->survey->seq == 0 && !ac_front_is_gated(waiter->host);
 	if (front->survey->progress->n_offsets > 0) {
 		start_set_copy_of(consumer, "");
 	} else if (says_where) {
@@ -444,8 +445,7 @@ bool ac_front_start(struct ac_consumer_waiter *waiter)
 	if (is_module) {
 		return start_module(waiter, now);
 	}
-	if (consumer->front == NULL || consumer->entry->copy_of[0] == '\0' ||
-		consumer->front->placing) {
+	if (consumer->entry->copy_of[0] == '\0' || consumer->front->placing) {
 		return start_refuse_again(waiter);
 	}
 	if (after) {

@@ -96,7 +96,6 @@ void ac_handover_run(struct ac_consumers *host)
 	struct ac_consumer *consumer, *next;
 	TAILQ_FOREACH_SAFE (consumer, &host->consumers, in_host, next) {
 		if (handover_release(consumer)) {
-			ac_consumer_progress_hand_over(consumer);
 			ac_consumer_free(consumer);
 		}
 	}

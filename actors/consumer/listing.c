@@ -36,8 +36,7 @@ static struct ac_queued_event *listing_failing_in(
 	const struct ac_consumer *consumer, uint32_t shard)
 {
 	struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[shard].queue);
-	while (pending != NULL && (pending->failures == 0 || (consumer->entry->projection &&
-								     pending->projection.park))) {
+	while (pending != NULL && (pending->failures == 0 || pending->park)) {
 		pending = TAILQ_NEXT(pending, in_shard);
 	}
 	return pending;
@@ -68,15 +67,6 @@ static uint64_t listing_lag_ms(const struct ac_consumer *consumer)
 	return now - oldest;
 }
 
-/* Returns true if a worker without a session, which reads the feed itself, is keeping up. */
-static bool listing_runs_elsewhere(const struct ac_consumer *consumer)
-{
-	uint64_t seen_ms = consumer->process.foreign_ms;
-	return seen_ms > consumer->heard_ms &&
-	       (ac_consumers_now_ms(consumer->host) - seen_ms < AC_CONSUMER_STALL_MS ||
-		       listing_lag_ms(consumer) < AC_CONSUMER_STALL_MS);
-}
-
 static const char *listing_state_of(const struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -98,7 +88,7 @@ static const char *listing_state_of(const struct ac_consumer *consumer)
 		return "paused";
 	}
 	if (consumer->session_count == 0) {
-		return listing_runs_elsewhere(consumer) ? "running" : "no worker";
+		return "no worker";
 	}
 	if (!current) {
 		return "outdated";
@@ -158,10 +148,7 @@ static char *listing_position(const struct ac_consumer *consumer, struct rt_aren
 	uint64_t *offsets = listing_alloc(arena, count * sizeof(*offsets));
 	char *text = listing_alloc(arena, PR_POSITION_MAX(count));
 	for (uint32_t i = 0; i < count; i++) {
-		const struct ac_consumer_shard *shard = &consumer->shards[i];
-		offsets[i] = consumer->entry->projection || !consumer->stream.open
-				     ? shard->stored
-				     : ac_consumer_reached(shard);
+		offsets[i] = consumer->shards[i].stored;
 	}
 	pr_position_print(offsets, count, text);
 	return text;
@@ -200,7 +187,6 @@ static void listing_add_stop(const struct ac_consumer *consumer, const char *pos
 			(unsigned long long)pending->event.offset);
 		out->stopped_event =
 			ac_event_label(&pending->event, listing_alloc(arena, AC_EVENT_LABEL));
-		out->differs = !consumer->entry->projection && pending->process.differs;
 		out->error = pending->error != NULL ? pending->error : out->error;
 	}
 }
@@ -246,7 +232,6 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	out->lag_events = consumer->stream.count;
 	out->lag_ms = listing_lag_ms(consumer);
 	out->done = consumer->done;
-	out->commands = consumer->commands;
 	out->parked = consumer->parked;
 	out->rereading = consumer->stream.is_outdated;
 	listing_add_notices(consumer, out);

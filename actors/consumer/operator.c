@@ -1,6 +1,8 @@
 /* operator.c - the operators' commands for consumers: Pause, Resume, Remove, Skip, Continue and
  * Order. Stage 0 of each handler acts, and later stages wait for the outcome. */
 #include "actors/consumer/front.h"
+#include "actors/consumer/process/job.h"
+#include "actors/consumer/process/journal.h"
 #include "actors/entity/reply.h"
 
 /* Returns the next consumer that the call names after `previous`, or the first one if `previous` is
@@ -76,7 +78,7 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 	const struct ac_consumer_session *session = NULL;
 	bool removed = waiter->stage > 0;
 	struct ac_consumer *process = ac_consumers_find_process(waiter->host, waiter->name);
-	if (!removed && process != NULL && process->front != NULL && process->session_count == 0 &&
+	if (!removed && process != NULL && process->session_count == 0 &&
 		ac_consumer_is_asked(process, waiter) &&
 		(!ac_front_prepare_removal(waiter, process) || waiter->finished)) {
 		return waiter->finished;
@@ -121,22 +123,16 @@ static bool operator_place_of(const struct ac_consumer_waiter *waiter,
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct pr_shard_offsets places;
-	const Troupe__Runs__Run *run =
-		consumer != NULL && consumer->front != NULL ? ac_front_stopped_run(consumer) : NULL;
-	if (ask->position[0] == '\0' && run != NULL) {
-		*out = (struct pr_shard_offset){run->shard, run->offset};
-		return true;
-	}
 	if (ask->position[0] == '\0') {
-		const struct ac_queued_event *pending =
-			consumer != NULL ? ac_consumer_stopped_at(consumer) : NULL;
-		if (pending == NULL) {
+		const Troupe__Runs__Run *run =
+			consumer != NULL ? ac_front_stopped_run(consumer) : NULL;
+		if (run == NULL) {
 			return !ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
 				"%s is not known to be stopped at an event; name one as "
 				"SHARD:OFFSET",
 				waiter->name);
 		}
-		*out = (struct pr_shard_offset){pending->event.shard, pending->event.offset};
+		*out = (struct pr_shard_offset){run->shard, run->offset};
 		return true;
 	}
 	const char *wrong = pr_shard_offsets_parse(
@@ -158,7 +154,7 @@ static bool operator_park(struct ac_consumer *consumer, const struct pr_shard_of
 		place != NULL ? TAILQ_FIRST(&consumer->shards[place->shard].queue)
 			      : ac_consumer_stopped_at(consumer);
 	for (; pending != NULL; pending = TAILQ_NEXT(pending, in_shard)) {
-		if (pending->failures > 0 && !pending->projection.park &&
+		if (pending->failures > 0 && !pending->park &&
 			(place == NULL || pending->event.offset == place->offset)) {
 			ac_consumer_projection_park(consumer, pending);
 			return true;
@@ -212,12 +208,9 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 	if (call->out.code != TROUPE__CODE__CODE_OK) {
 		waiter->finished = ac_consumers_fail(
 			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
-	} else if (consumer != NULL && consumer->front != NULL) {
-		consumer->front->entry_hash =
-			0; /* Make the engines reload the registration, and with it the skips. */
 	} else if (consumer != NULL) {
-		consumer->process.read_ms = 0;
-		ac_consumer_wake(consumer);
+		/* Make the engines reload the registration, and with it the skips. */
+		consumer->front->entry_hash = 0;
 	}
 	ac_consumers_wake(waiter->host);
 }
@@ -229,8 +222,7 @@ static void operator_engine_answered(void *owner, const struct ac_call *call)
 	struct ac_consumer_waiter *waiter = owner;
 	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	const uint32_t code = call->out.code;
-	if (code == TROUPE__CODE__CODE_OK && consumer != NULL && consumer->front != NULL &&
-		consumer->front->foreign_ms == 0) {
+	if (code == TROUPE__CODE__CODE_OK && consumer != NULL && consumer->front->foreign_ms == 0) {
 		waiter->stage = STAGE_LISTING;
 	} else if (code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED) {
 		waiter->stage = STAGE_STORING;
@@ -248,7 +240,7 @@ static bool operator_pass_on(
 	struct ac_consumer_waiter *waiter, struct ac_consumer *consumer, const char *verb)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
-	const bool has_front = consumer != NULL && consumer->front != NULL;
+	const bool has_front = consumer != NULL && !ac_front_is_gated(waiter->host);
 	const bool has_engines =
 		has_front || (ac_front_is_module(waiter) && strcmp(verb, "Continue") == 0);
 	struct pr_shard_offset place = {0};
@@ -280,7 +272,7 @@ static bool operator_store_skip(struct ac_consumer_waiter *waiter, struct ac_con
 	skip.shard = waiter->places->at[0].shard;
 	skip.offset = waiter->places->at[0].offset;
 	skip.stored = consumer != NULL;
-	if (consumer != NULL && consumer->front != NULL && consumer->front->foreign_ms == 0) {
+	if (consumer != NULL && consumer->front->foreign_ms == 0) {
 		if (!ac_survey_is_current(ac_front_survey(consumer), ac_front_serial(waiter))) {
 			return false;
 		}
@@ -300,11 +292,7 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	if (waiter->stage == STAGE_LISTING) { /* Wait until the listing reflects the skip. */
-		return waiter->request == NULL &&
-		       (consumer == NULL || consumer->front != NULL ||
-			       (consumer->process.read_ms != 0 &&
-				       consumer->process.request == NULL)) &&
-		       ac_consumer_list(waiter);
+		return waiter->request == NULL && ac_consumer_list(waiter);
 	}
 	if (waiter->stage == STAGE_NEW && strcmp(ask->kind, "process") != 0 &&
 		(ask->kind[0] != '\0' || consumer == NULL)) {
@@ -317,24 +305,22 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 
 /* A Continue that is being written to "$journal". The write may outlast the leadership. */
 struct operator_continuing {
+	struct ac_journal journal; /* must be first */
 	struct ac_consumers *host;
-	struct pr_shard_offset place;
-	char name[PR_ID_MAX + 1];
+	struct ac_call *call;
 };
 
-static void operator_continued(void *arg, struct ac_call *call)
+static void operator_continued(struct ac_journal *journal)
 {
-	struct operator_continuing *continuing = arg;
-	struct ac_consumer *consumer =
-		ac_consumers_find_process(continuing->host, continuing->name);
+	struct operator_continuing *continuing = (struct operator_continuing *)journal;
 	const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;
-	if (call->out.code == TROUPE__CODE__CODE_OK) {
-		ac_reply_message(call, &nothing.base);
-		if (consumer != NULL && consumer->front == NULL) {
-			ac_consumer_process_retry(consumer, &continuing->place);
-		}
+	if (journal->failure != 0) {
+		ac_journal_fail_call(journal, continuing->call);
+	} else {
+		ac_reply_message(continuing->call, &nothing.base);
 	}
-	ac_consumers_answer(continuing->host, call);
+	ac_journal_done(journal);
+	ac_consumers_answer(continuing->host, continuing->call);
 	free(continuing);
 }
 
@@ -346,13 +332,16 @@ bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 	if (!operator_pass_on(waiter, ac_consumers_find_process(host, waiter->name), "Continue")) {
 		return waiter->finished;
 	}
-	const struct pr_shard_offset place = waiter->places->at[0];
+	const struct ac_process_step event = {.offset = waiter->places->at[0].offset,
+		.shard = waiter->places->at[0].shard,
+		.key = ac_process_key(waiter->name)};
+	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
 	struct operator_continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
-	*continuing = (struct operator_continuing){.host = host, .place = place};
-	memcpy(continuing->name, waiter->name, sizeof(continuing->name));
-	const struct ac_steps_event event = {
-		.process = continuing->name, .shard = place.shard, .offset = place.offset};
-	ac_steps_continue(&host->steps_port, &event, waiter->call, operator_continued, continuing);
+	*continuing = (struct operator_continuing){.host = host, .call = waiter->call};
+	ac_job_command_id(&event, 0, 0, id);
+	ac_journal_init(&continuing->journal, &host->port, id, operator_continued);
+	ac_journal_write(&continuing->journal, AC_SLOT_CONTINUE, 0, NULL);
+	(void)ac_journal_flush(&continuing->journal);
 	waiter->call = NULL;
 	return true;
 }

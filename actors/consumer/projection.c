@@ -35,7 +35,7 @@ static void projection_release(struct ac_consumer_session *session)
 	session->flight_count = 0;
 }
 
-static void projection_rewind(struct ac_consumer *consumer)
+void ac_consumer_projection_rewind(struct ac_consumer *consumer)
 {
 	struct ac_consumer_session *session;
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
@@ -134,7 +134,7 @@ void ac_consumer_projection_set_position(
 
 static bool projection_is_failing(const struct ac_queued_event *pending)
 {
-	return pending->failures > 0 && !pending->projection.park;
+	return pending->failures > 0 && !pending->park;
 }
 
 /* Records that the database has reached this offset in the shard, and frees the events up to it. */
@@ -181,12 +181,12 @@ static void projection_run(struct ac_consumer *consumer)
 	ac_waiting_break_cycles(consumer);
 }
 
-static void projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending)
+void ac_consumer_projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	(void)consumer;
 	if (pending->event.depends_on.size > 0) {
 		const struct pr_shard_offset place = {pending->event.shard, pending->event.offset};
-		pending->projection.wait = ac_cause_wait_begin(place, pending->event.time_ms);
+		pending->wait = ac_cause_wait_begin(place, pending->event.time_ms);
 	}
 }
 
@@ -223,9 +223,8 @@ static bool projection_admits(struct ac_consumer_session *session, struct ac_que
 	for (struct ac_queued_event *pending = first;
 		pending != NULL && pending->event.offset == first->event.offset;
 		pending = TAILQ_NEXT(pending, in_shard)) {
-		if (!pending->projection.park &&
-			!ac_readers_admit(&session->readers, session->consumer->entry,
-				&pending->event, &pending->error)) {
+		if (!pending->park && !ac_readers_admit(&session->readers, session->consumer->entry,
+					      &pending->event, &pending->error)) {
 			projection_count_failure(session->consumer, pending);
 			return false;
 		}
@@ -377,7 +376,7 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 		const struct ac_queued_event *pending = session->flight[i];
 		memcpy(delivery.events.data + delivery.events.len, pending->bytes, pending->size);
 		delivery.events.len += pending->size;
-		if (pending->projection.park) {
+		if (pending->park) {
 			Troupe__Consumers__Park *park = &parks[delivery.n_park];
 			troupe__consumers__park__init(park);
 			park->event = (uint32_t)i;
@@ -431,7 +430,7 @@ void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_
 	rt_log(RT_LOG_WARN, "consumer", "%s %s %s %u:%llu, %s", ac_consumer_kind_name(consumer),
 		consumer->entry->name, consumer->entry->subscription != NULL ? "skips" : "parks",
 		pending->event.shard, (unsigned long long)pending->event.offset, label);
-	pending->projection.park = true;
+	pending->park = true;
 	if (ac_event_is_notice(pending->event.manifest) && !ac_consumer_is_outlet(consumer)) {
 		consumer->entry->has_skipped = consumer->dirty = true;
 	}
@@ -567,7 +566,7 @@ static void projection_result(
 	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_STALE) {
 		projection_stale(session, result->position);
 	} else if (result->event > 0 && result->event <= session->flight_count &&
-		   !session->flight[result->event - 1]->projection.park) {
+		   !session->flight[result->event - 1]->park) {
 		session->failures = 0;
 		projection_event_failed(session, session->flight[result->event - 1], result->error);
 	} else {
@@ -578,10 +577,7 @@ static void projection_result(
 	session->voided = false;
 }
 
-const struct ac_consumer_kind ac_consumer_projection = {.name = "projection",
-	.run = projection_run,
-	.added = projection_added,
-	.rewind = projection_rewind,
+const struct ac_consumer_kind ac_consumer_projection = {.run = projection_run,
 	.deliver = projection_deliver,
 	.result = projection_result,
 	.release = projection_release};

@@ -4,6 +4,7 @@
 #include "actors/consumer/front.h"
 #include "actors/consumer/relay.h"
 #include "actors/entity/reply.h"
+#include "actors/system/run_rows.h"
 #include "persistence/record.h"
 #include "proto/buffer_fields.h"
 #include "runtime/base/clock.h"
@@ -17,7 +18,7 @@
 #define CLOCK_SLACK_MS 60000u /* how far a start time may lie in the future */
 #define LEAVE_MS       1000u  /* how long a leaving worker waits for its progress to be saved */
 #define RELAY_MS       250u   /* how long a Report waits for the engines */
-#define REJOIN_MS      2000u
+#define GATE_MS        2000u  /* how long a Join waits for the feature `runs` */
 #define SESSION_BITS   53u
 #define WORK_ORDER     3u /* field number in the Work message */
 
@@ -201,7 +202,6 @@ static struct ac_consumer_session *session_new(
 	ac_selection_init(&session->selection, join, session_permissions(consumer, in));
 	ac_readers_init(&session->readers, consumer->host->options.registry, session->join,
 		session->by, &session->warning);
-	TAILQ_INIT(&session->retries);
 	TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
 	consumer->session_count++;
 	session_renew(session);
@@ -237,9 +237,6 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	if (consumer->front != NULL) {
 		return ac_front_is_positioned(consumer, waiter);
 	}
-	if (!consumer->entry->projection) {
-		return consumer->positioned && !consumer->process.must_save;
-	}
 	if (join->subscription) {
 		if (consumer->entry->subscription == NULL) {
 			ac_subscription_begin(consumer, join, "");
@@ -258,8 +255,7 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	return consumer->start == NULL;
 }
 
-/* Responds to the Join of a process manager that the run engines drive. A worker that does not
- * speak runs.proto gets a session here, which is relayed to the engines (relay.h). */
+/* Responds to the Join of a process manager. A worker that does not speak runs.proto gets a session here, which is relayed to the engines (relay.h). */
 static void join_reply_for_engines(
 	struct ac_consumer *consumer, struct ac_consumer_waiter *waiter, uint32_t release)
 {
@@ -310,6 +306,13 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 			!ac_subscription_check(waiter->host, join, call))) {
 		return true;
 	}
+	if (join->kind == TROUPE__CONSUMERS__KIND__KIND_PROCESS &&
+		!ac_run_process_is_good(call->in.id)) {
+		return ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field id: the name of a process manager needs 1 to %u bytes, without '/' "
+			"or a leading '$'",
+			AC_PROCESS_NAME_MAX);
+	}
 	const bool is_first_try = waiter->stage == 0;
 	if (is_first_try) {
 		struct ac_consumer_session *replaced = session_lookup(waiter, join->replaces);
@@ -339,6 +342,13 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	ac_scope_note(consumer, join, call->in.position);
 	if (consumer->dirty || waiter->host->saving == consumer) {
 		return false;
+	}
+	/* The meta group's instance has no sessions of process managers. It gives this call up when
+	 * the feature `runs` is on (handover.c), and the retry goes to the home shard. */
+	if (consumer->front != NULL && !ac_consumers_is_home(waiter->host)) {
+		return ac_consumers_now_ms(waiter->host) >= waiter->began_ms + GATE_MS &&
+		       ac_consumers_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			       "the process manager " AC_GATE_WAITS);
 	}
 	if (consumer->front != NULL) {
 		join_reply_for_engines(consumer, waiter, release);
@@ -413,17 +423,6 @@ static bool session_has_delivery(const struct ac_consumer *consumer)
 	return session != NULL;
 }
 
-/* Returns true if `best` must wait for workers of the current release. After a leader change, all
- * workers rejoin in any order. An older release that happens to be first must not get the newest
- * release's events, because it may not know some of them. */
-static bool session_is_premature(
-	const struct ac_consumer *consumer, const struct ac_consumer_session *best)
-{
-	return !consumer->entry->projection &&
-	       ac_consumers_now_ms(consumer->host) < consumer->host->led_ms + REJOIN_MS &&
-	       ac_claims_current(consumer)->number != best->release;
-}
-
 /* Opens the stream of a consumer without workers, so that its lag is still known. */
 static void session_open_idle_stream(struct ac_consumer *consumer)
 {
@@ -475,7 +474,6 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 		ac_stream_close(consumer);
 	}
 	const struct ac_consumer_session *best = session_preferred(consumer);
-	best = best != NULL && session_is_premature(consumer, best) ? NULL : best;
 	if (best != NULL && consumer->stream.open &&
 		!ac_selection_equal(&best->selection, &consumer->stream.selection)) {
 		if (!session_drain(consumer)) {
@@ -546,7 +544,7 @@ static void session_serve(struct ac_consumer_session *session)
 	work.number = bytes.size > 0 ? ++session->number : 0;
 	work.caught_up = consumer->projection.caught_up && consumer->failing == 0 &&
 			 !consumer->entry->paused && session->join->rebuilding;
-	bool gone = consumer->entry->projection && consumer->stream.gone != NULL;
+	bool gone = consumer->stream.gone != NULL;
 	work.gone = gone ? consumer->stream.gone : work.gone;
 	bool news = (work.caught_up || gone) && !session->told;
 	session->told = work.caught_up || gone;
@@ -621,9 +619,7 @@ enum {
 /* Returns true once a leaving worker's progress is saved, or LEAVE_MS has passed. */
 static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 {
-	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	return ((consumer == NULL || consumer->process.saved >= waiter->goal) &&
-		       ac_claims_are_saved(waiter->host)) ||
+	return ac_claims_are_saved(waiter->host) ||
 	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
 }
 
@@ -676,19 +672,30 @@ bool ac_consumer_report(struct ac_consumer_waiter *waiter)
 	ac_consumer_session_end(session, NULL);
 	ac_subscription_run(consumer, true);
 	waiter->stage = REPORT_SAVING;
-	waiter->goal = consumer->process.finished;
 	return report_is_saved(waiter);
 }
 
 /* ---- Step and Record ---- */
 
+/* Returns the session of a process manager's worker. Otherwise fails the call, and returns NULL. */
+static struct ac_consumer_session *session_find_relayed(
+	struct ac_consumer_waiter *waiter, uint64_t id)
+{
+	struct ac_consumer_session *session = ac_consumer_session_find(waiter, id);
+	if (session != NULL && session->relay == NULL) {
+		(void)ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
+			"the delivery is over, or belongs to no process manager");
+		return NULL;
+	}
+	return session;
+}
+
 bool ac_consumer_step(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Step *step = waiter->message;
-	struct ac_consumer_session *session = ac_consumer_session_find(waiter, step->session);
+	struct ac_consumer_session *session = session_find_relayed(waiter, step->session);
 	if (session != NULL) {
-		(session->relay != NULL ? ac_relay_step : ac_consumer_process_step)(
-			session, waiter);
+		ac_relay_step(session, waiter);
 	}
 	return true;
 }
@@ -696,10 +703,9 @@ bool ac_consumer_step(struct ac_consumer_waiter *waiter)
 bool ac_consumer_record(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Record *record = waiter->message;
-	struct ac_consumer_session *session = ac_consumer_session_find(waiter, record->session);
+	struct ac_consumer_session *session = session_find_relayed(waiter, record->session);
 	if (session != NULL) {
-		(session->relay != NULL ? ac_relay_record : ac_consumer_process_record)(
-			session, waiter);
+		ac_relay_record(session, waiter);
 	}
 	return true;
 }

@@ -1,12 +1,11 @@
 /*
- * stream.c - reads the feed for one consumer, ahead of its workers, into a queue for each shard.
+ * stream.c - reads the feed for one projection, ahead of its workers, into a queue for each shard.
  *
  * One read is in flight at a time, for all shards whose queues have capacity. An empty queue always
  * has capacity, so that no shard starves another and an event's cause can always be read.
  */
 #include <stdio.h>
 
-#include "actors/call/copy_command.h"
 #include "actors/consumer/consumers_core.h"
 #include "actors/system/removal_log.h"
 #include "proto/field.h"
@@ -22,10 +21,8 @@
 #define PAGE_BYTES        (512u * 1024u)
 #define OUTLET_PAGE_BYTES (2u << 20)    /* larger pages need fewer seeks to catch up */
 #define SMALL_PAGE_BYTES  (16u * 1024u) /* while STREAM_BYTES or NODE_BYTES is exceeded */
-#define WAIT_MS           1000u
-/* A projection's long poll is shorter, because its position moves past filtered-out events only
- * when the poll returns. */
-#define PROJECTION_MS     250u
+/* The long poll is short, because the position moves past filtered-out events only when it returns. */
+#define WAIT_MS           250u
 #define HURRY_MS          5u
 #define RETRY_MS          100u
 #define GONE_MS           2000u
@@ -90,14 +87,11 @@ void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offse
 	}
 }
 
-/* Returns true if the event is to be queued. Process managers skip the events that `troupe restore
- * --only` has copied, because those are not new. */
 static bool stream_wants(const struct ac_consumer *consumer, const struct pr_event *event)
 {
 	return event->shard < ac_consumer_shard_count(consumer) &&
 	       event->offset > consumer->shards[event->shard].read &&
-	       (consumer->entry->projection || !ac_copy_is_by(event->by)) &&
-	       !ac_finished_has(consumer, event) && stream_may_read(&consumer->stream, event);
+	       stream_may_read(&consumer->stream, event);
 }
 
 /* Queues an event if the consumer wants it. `item` is the packed event with its protobuf tag and
@@ -126,7 +120,7 @@ static void stream_add(
 	consumer->host->options.load->queued_bytes += sizeof(*pending) + item.size;
 	consumer->stream.meta_offset = ac_consumers_meta_offset(consumer->host);
 	consumer->stream.catalog_need = ac_catalog_needs_so_far(consumer->host->options.registry);
-	consumer->kind->added(consumer, pending);
+	ac_consumer_projection_added(consumer, pending);
 }
 
 /* ---- reads ---- */
@@ -280,19 +274,17 @@ static void stream_read(struct ac_consumer *consumer)
 			marks[i] = shard->mark;
 		}
 	}
-	request.marked = consumer->entry->projection;
+	request.marked = true;
 	/* since_ms detects events that a sweep removed unread. Sweeps always wait for outlets. */
-	if (consumer->entry->projection && !ac_consumer_is_outlet(consumer)) {
+	if (!ac_consumer_is_outlet(consumer)) {
 		const Troupe__Consumer__Registration *entry = consumer->entry;
 		request.since_ms = entry->since_ms != 0 ? entry->since_ms : entry->created_ms + 1;
 	}
-	pr_position_print_marked(offsets, request.marked ? marks : NULL, count, request.position);
+	pr_position_print_marked(offsets, marks, count, request.position);
 	request.max_bytes = !stream_is_within_budget(consumer) ? SMALL_PAGE_BYTES
 			    : ac_consumer_is_outlet(consumer)  ? OUTLET_PAGE_BYTES
 							       : PAGE_BYTES;
-	request.wait_ms = stream->hurry || stream->only != 0 ? 0
-			  : request.marked                   ? PROJECTION_MS
-							     : WAIT_MS;
+	request.wait_ms = stream->hurry || stream->only != 0 ? 0 : WAIT_MS;
 	stream->only = 0;
 	if (request.n_shards > 0) {
 		stream_submit_read(consumer, &request);
@@ -369,7 +361,7 @@ void ac_stream_close(struct ac_consumer *consumer)
 	if (!stream->open) {
 		return;
 	}
-	consumer->kind->rewind(consumer);
+	ac_consumer_projection_rewind(consumer);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_queued_event *pending, *next;
 		TAILQ_FOREACH_SAFE (pending, &consumer->shards[i].queue, in_shard, next) {

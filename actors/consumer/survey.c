@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "actors/catalog/features.h"
 #include "actors/system/run_rows.h"
 #include "proto/validate.h"
 
@@ -139,6 +140,13 @@ static void survey_take_status(void *owner, const struct ac_call *call)
 
 /* ---- calls ---- */
 
+/* Returns false if process/NAME has all progress, because no engine can drive the name. */
+static bool survey_asks_shards(const struct ac_survey *survey)
+{
+	return !survey->stored_only && ac_run_process_is_good(rt_bytes_str(survey->name)) &&
+	       ac_feature_is_on(survey->host->options.registry, AC_FEATURE_RUNS);
+}
+
 static bool survey_is_due(const struct ac_survey_source *source)
 {
 	return source->heard < source->survey->wanted && source->request == NULL &&
@@ -165,19 +173,20 @@ static void survey_ask(struct ac_survey *survey, uint32_t index)
 void ac_survey_run(struct ac_survey *survey)
 {
 	struct ac_consumers *host = survey->host;
+	const bool asks_shards = survey_asks_shards(survey);
 	if (survey_is_due(&survey->stored)) {
 		survey->stored.asked = host->surveys;
 		ac_request_stored_progress(&host->port, &survey->stored.request, survey->name,
 			survey_take_progress, survey);
 	}
-	for (uint32_t i = 0; !survey->stored_only && i < survey->shard_count; i++) {
+	for (uint32_t i = 0; asks_shards && i < survey->shard_count; i++) {
 		if (survey->shards[i].via == i && survey_is_due(&survey->shards[i])) {
 			survey_ask(survey, i);
 		}
 	}
 	/* Query the remaining shards directly: their `via` shard has failed, or has a new
 	 * leader. */
-	for (uint32_t i = 0; !survey->stored_only && i < survey->shard_count; i++) {
+	for (uint32_t i = 0; asks_shards && i < survey->shard_count; i++) {
 		if (survey_is_due(&survey->shards[i]) &&
 			survey->shards[survey->shards[i].via].request == NULL) {
 			survey_ask(survey, i);
@@ -187,8 +196,9 @@ void ac_survey_run(struct ac_survey *survey)
 
 static bool survey_has_heard(struct ac_survey *survey, uint64_t serial, bool tolerant)
 {
+	const bool asks_shards = survey_asks_shards(survey);
 	bool heard = survey->stored.heard >= serial || (tolerant && survey->stored.failing_ms != 0);
-	for (uint32_t i = 0; heard && !survey->stored_only && i < survey->shard_count; i++) {
+	for (uint32_t i = 0; heard && asks_shards && i < survey->shard_count; i++) {
 		const struct ac_survey_source *shard = &survey->shards[i];
 		heard = shard->heard >= serial || (tolerant && shard->failing_ms != 0);
 	}

@@ -2,8 +2,7 @@
  * wait.c - the Wait call, which waits until a process manager has handled the events at given
  * offsets.
  *
- * The run engines know this (front_calls.c); without the feature `runs`, this service's queues do.
- * For other process managers in the nodes, and for workers that read the feed themselves, the saved
+ * The run engines know this (front_calls.c). For the built-in process managers, and for workers that read the feed themselves, the saved
  * checkpoint is polled. That checkpoint does not move for a record that the process manager does
  * not follow, so for a process manager in the nodes the record is examined first.
  */
@@ -55,63 +54,7 @@ static void wait_drop_place(struct ac_consumer_waiter *waiter, uint32_t index)
 	waiter->places->at[index] = waiter->places->at[--waiter->places->count];
 }
 
-/* ---- consumers ---- */
-
-/* Returns the first unfinished event that the wait for `place` covers, or NULL. */
-static const struct ac_queued_event *wait_pending_at(const struct ac_consumer_waiter *waiter,
-	const struct ac_consumer *consumer, struct pr_shard_offset place)
-{
-	const struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[place.shard].queue);
-	while (pending != NULL && pending->event.offset < place.offset &&
-		!wait_is_for_all_before(waiter)) {
-		pending = TAILQ_NEXT(pending, in_shard);
-	}
-	return pending != NULL && pending->event.offset <= place.offset ? pending : NULL;
-}
-
-static void wait_check_queues(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
-{
-	/* While old deliveries drain, the queues lack the events that the next release follows. */
-	while (consumer->stream.open && consumer->draining_ms == 0 && waiter->places->count > 0) {
-		struct pr_shard_offset place = waiter->places->at[0];
-		if (place.offset > consumer->shards[place.shard].read) {
-			ac_stream_hurry(consumer);
-			return;
-		}
-		if (wait_pending_at(waiter, consumer, place) != NULL) {
-			return;
-		}
-		wait_drop_place(waiter, 0);
-	}
-}
-
-static bool wait_fail_consumer(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
-{
-	struct pr_shard_offset place = waiter->places->at[0];
-	const struct ac_queued_event *pending = wait_pending_at(waiter, consumer, place);
-	const char *error = pending != NULL ? pending->error : NULL;
-	char label[AC_EVENT_LABEL] = "which it has not read yet";
-	if (pending != NULL) {
-		ac_event_label(&pending->event, label);
-	}
-	ac_consumer_update_state(consumer);
-	if (rt_bytes_is(waiter->call->in.position, AC_CONSUMERS_NO_DETAILS)) {
-		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
-			"process manager %s (%s) has not finished with %u:%llu; troupe process "
-			"list says why",
-			waiter->name, consumer->state, place.shard,
-			(unsigned long long)place.offset);
-	}
-	if (pending != NULL && pending->process.blocked) {
-		error = "it waits for an earlier event of its entity";
-	}
-	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
-		"process manager %s (%s) has not finished with %u:%llu, %s%s%s", waiter->name,
-		consumer->state, place.shard, (unsigned long long)place.offset, label,
-		error != NULL ? ": " : "", error != NULL ? error : "");
-}
-
-/* ---- other process managers ---- */
+/* ---- process managers that no engine drives ---- */
 
 static void wait_progress_read(void *owner, const struct ac_call *call)
 {
@@ -230,14 +173,10 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter)
 		waiter->stage = WAIT_REGISTERED;
 		ac_request_cancel(&waiter->request);
 	}
-	if (consumer != NULL ? consumer->front != NULL : ac_front_is_module(waiter)) {
+	if (consumer != NULL || ac_front_is_module(waiter)) {
 		return ac_front_wait(waiter, consumer, wait_is_for_all_before(waiter));
 	}
-	if (consumer != NULL) {
-		wait_check_queues(waiter, consumer);
-	} else {
-		wait_check_progress(waiter);
-	}
+	wait_check_progress(waiter);
 	if (waiter->stage == WAIT_UNKNOWN) {
 		return (now >= waiter->until_ms || now >= waiter->began_ms + UNKNOWN_MS) &&
 		       waiter->probe &&
@@ -247,9 +186,6 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter)
 	}
 	if (waiter->places->count == 0 || now < waiter->until_ms) {
 		return waiter->places->count == 0;
-	}
-	if (consumer != NULL) {
-		return wait_fail_consumer(waiter, consumer);
 	}
 	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
 		"process manager %s has not finished with %u:%llu: its saved progress is at "

@@ -67,7 +67,7 @@ static struct ac_cause_wait *waiting_next_in(void *arg, uint32_t shard)
 {
 	struct ac_queued_event *first =
 		TAILQ_FIRST(&((struct ac_consumer *)arg)->shards[shard].queue);
-	return first != NULL ? &first->projection.wait : NULL;
+	return first != NULL ? &first->wait : NULL;
 }
 
 static struct ac_causes waiting_causes(struct ac_consumer *consumer)
@@ -87,7 +87,7 @@ bool ac_waiting_is_over(
 		return true;
 	}
 	const struct ac_causes causes = waiting_causes(consumer);
-	return ac_causes_met(&causes, &first->projection.wait, first->event.depends_on, limit_ms);
+	return ac_causes_met(&causes, &first->wait, first->event.depends_on, limit_ms);
 }
 
 void ac_waiting_break_cycles(struct ac_consumer *consumer)
@@ -104,7 +104,7 @@ bool ac_waiting_skip(struct ac_consumer *consumer)
 {
 	const struct ac_causes causes = waiting_causes(consumer);
 	bool found = false;
-	for (uint32_t i = 0; consumer->entry->projection && i < causes.shard_count; i++) {
+	for (uint32_t i = 0; i < causes.shard_count; i++) {
 		struct ac_cause_wait *wait = ac_causes_waiting_in(&causes, i);
 		if (wait != NULL) {
 			ac_cause_wait_skip(wait);

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The process managers of C modules in a node: on the engine of runs, before it, and through the upgrade.
+"""The process managers of C modules in a node: on the engine of runs, and through the upgrade to it.
 
     python3 tests/integration/module_runs.py        TROUPED and TROUPE name the programs, else build/release
 """
@@ -17,7 +17,7 @@ from work_module import BUILT, ROUGH, Worker, module
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
 from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient, TroupeClient  # noqa: E402
 
-EMPTY_STORE = ROOT + "/tests/fixtures/empty-0.14.0.tar.gz"  # It has four shards, and the feature `runs` off.
+HALF_DONE = ROOT + "/tests/fixtures/half-done-0.14.0.tar.gz"
 
 
 def tearDownModule() -> None:
@@ -210,42 +210,50 @@ class Renamed(Case):
         self.assertIn("cannot be paused", run_troupe("process", "pause", "echo", url=self.node.url).err)
 
 
-class BeforeTheEngine(Case):
+class AfterAnOldNode(Case):
+    """0.14.0 has begun the plan "rough/first absent/open" for the entity "a"."""
+
     def setUp(self) -> None:
         home = self.enterContext(tempfile.TemporaryDirectory())
-        with tarfile.open(EMPTY_STORE) as archive:
+        with tarfile.open(HALF_DONE) as archive:
             archive.extractall(home)
-        self.open("rough/first absent/open", data=home + "/data")
-        self.place = self.half_done("a")
+        with open(home + "/module.place") as file:
+            self.data, self.place = home + "/module", file.read()
 
-    def stall(self) -> None:
-        self.deploy("rough/instead")
-        self.assertIn("troupe process continue echo " + self.place, self.alert("A process manager is stalled"))
-
-    def test_another_order_stalls_until_it_is_told_to_continue(self) -> None:
-        self.stall()
-        self.troupe("process", "continue", "echo", self.place)
-        self.finish("a")
-        self.assertEqual((self.count("first"), self.count("instead")), (1, 1))
-
-    def test_another_order_stalls_until_it_is_skipped(self) -> None:
-        self.stall()
-        self.troupe("process", "skip", "echo", self.place)
-        self.finish("a")
-        self.assertEqual((self.count("first"), self.count("instead")), (1, 0))
-
-    def test_the_engine_takes_a_half_done_event_over_at_the_upgrade(self) -> None:
-        self.finish("b")
-        until(self, lambda: run_troupe("cluster", "upgrade", url=self.node.url).code == 0)
-        until(self, lambda: self.client.status()["features"]["off"] == [])
-        run, = until(self, lambda: [run for run in self.troupe("process", "runs", "echo").lines
-                                    if run["id"] == "a" and len(run["operations"]) == 2])
-        self.assertEqual(run["position"], self.place)
-        self.deploy("absent/open rough/added rough/first")
+    def test_the_engine_takes_the_half_done_event_over_without_a_command(self) -> None:
+        self.open("absent/open rough/added rough/first", data=self.data)
         until(self, lambda: self.count("added"))
         self.deploy("rough/added rough/first")
         self.finish("a")
-        self.assertEqual([self.count(id) for id in ("first", "added", "last")], [1, 1, 2])
+        self.assertEqual([self.count(id) for id in ("first", "added", "last")], [1, 1, 1])
+        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals"])
+
+    def test_only_process_managers_wait_until_the_last_old_node_is_gone(self) -> None:
+        def cluster(name: str, **fields: Any) -> None:
+            self.assertEqual(self.client.command("cluster", "cluster", name, fields).code, OK)
+
+        def join(name: str, **fields: Any) -> Any:
+            with TroupeClient(self.node.host, self.node.port) as once:
+                return once.query("$consumers", name, "Join", dict(fields, types=["rough"], runs=True))
+
+        with Node(self.data, args=["--examples", "no"]) as node, RetryingClient(node.url) as self.client:
+            cluster("Join", key="old", build={"version": "0.14.0", "feature_level": 5})
+        self.open("rough/first", data=self.data)
+        self.do("b", to="last")
+        waits = " waits until every node runs 0.15.0"
+        until(self, lambda: waits in str(join("ship").error))
+        self.assertEqual(join("cache", kind="KIND_PROJECTION", subscription=True).code, OK)
+        for name in "echo", "ship":
+            self.alert("The process manager " + name + waits)
+        self.assertEqual({one["state"] for one in self.client.status()["consumers"] if one["kind"] == "process"},
+                         {"stalled"})
+        self.assertEqual(self.count("last"), 0)
+
+        cluster("Announce", node=2, build={"version": "0.15.0", "feature_level": 6})
+        self.finish("b")
+        until(self, lambda: self.count("last") == 2)
+        until(self, lambda: join("ship").code == OK)
+        until(self, lambda: waits not in str(self.client.status()))
 
 
 if __name__ == "__main__":

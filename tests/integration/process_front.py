@@ -5,48 +5,28 @@ names that have the code of old ones, and what it relays for older workers. cons
     python3 tests/integration/process_front.py        TROUPED and TROUPE name the programs, else build/release
 """
 import base64
+import json
 import os
-import subprocess
 import sys
 import tarfile
 import tempfile
+import types
 import unittest
 from typing import Any
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
-import consumers  # noqa: E402
 from cli import run_troupe  # noqa: E402
 from cluster import ClusterTest  # noqa: E402
-from consumers import PATIENCE, SHARDS, TYPE, Calls, OneNode, Worker, place  # noqa: E402
+from consumers import PATIENCE, TYPE, Calls, OneNode, Worker, place  # noqa: E402
 from node import ROOT, Node, until  # noqa: E402
 from safe import wire  # noqa: E402
 from troupe_client import BAD_REQUEST, BUSY, NOT_FOUND, OK, REFUSED, UNAVAILABLE  # noqa: E402
 
 Json = dict[str, Any]
-EMPTY_STORE = ROOT + "/tests/fixtures/empty-0.14.0.tar.gz"  # It has four shards, and the feature `runs` off.
-OLD_PACKAGES = ROOT + "/tests/compat/199b906e/packages.tar.gz"
+# 0.14.0 wrote it, with four shards. It has the store `worker`, its `backups`, and the ids in `worker.json`.
+HALF_DONE = ROOT + "/tests/fixtures/half-done-0.14.0.tar.gz"
 SETTLED = wire.number(15, 1) + wire.number(16, 1)  # the fields `settled` and `content` of a Call
-PROGRAM = '''
-import asyncio, os, sys, troupe
-from troupe import Command
-
-def draw():
-    with open(sys.argv[1], "a") as calls:
-        calls.write("x")
-    return 7
-
-@troupe.process("account", name="ship")
-async def ship(event, send, step):
-    if event.id == "cause":
-        amount = await step("draw", draw)
-        await send("a", Command.json("account", "Deposit", {"amount": amount}))
-        if os.environ["HANGS"]:
-            await asyncio.Event().wait()
-        await send("b", Command.json("account", "Deposit", {"amount": amount}))
-
-troupe.run(ship)
-'''
 
 
 def recorded_step(worker: Worker, delivery: Json, name: str = "charge") -> Json:
@@ -59,130 +39,49 @@ def record(worker: Worker, delivery: Json, result: bytes) -> bytes:
     return base64.b64decode(stepped["result"])
 
 
-class GateOff(OneNode):
+class HalfDone(OneNode):
+    """An old coordinator has delivered three events of one shard to "ship". The run for `stuck` has the command ids
+    `ids` and a step's `key`. The later runs have finished: `sends` with a command to another shard, `done` without."""
+
     def setUp(self) -> None:
         self.home = self.enterContext(tempfile.TemporaryDirectory())
-        with tarfile.open(EMPTY_STORE) as archive:
+        with tarfile.open(HALF_DONE) as archive:
             archive.extractall(self.home)
-        self.node = self.enterContext(Node(data=self.home + "/data", args=["--workers", "2"]))
-        self.addCleanup(lambda: self.assertEqual(self.node.terminate(), 0, self.node.log()))
+        with open(self.home + "/worker.json") as file:
+            self.old = types.SimpleNamespace(**json.load(file))
+
+    def start(self, data: str) -> None:
+        self.node = self.enterContext(Node(data=f"{self.home}/{data}"))
         self.client = self.connect()
-        self.assertEqual(self.client.status()["features"]["off"], ["runs", "log-of-removals"])
-
-    def upgrade(self) -> None:
-        until(self, lambda: run_troupe("cluster", "upgrade", url=self.node.url).code == 0)
-
-
-class OldEngine(GateOff):
-    """What differs from the engines, and a sample of what does not."""
-
-    test_order = consumers.Processes.test_entities_run_side_by_side_and_each_in_order
-    test_failures = consumers.Processes.test_a_failing_event_holds_up_its_entity_only_also_after_a_restart
-    test_skip = consumers.Processes.test_skip_leaves_out_a_failing_event_whichever_way_it_is_sent
-    test_continue = consumers.Processes.test_a_run_that_differs_is_not_done_until_an_operator_says_so
-    test_start = consumers.Processes.test_a_start_counts_only_for_a_new_name
-    test_own_cause = consumers.Processes.test_wait_names_only_the_cause_of_its_own_event
-
-    def test_read_ahead_behind_a_stuck_event_is_bounded(self) -> None:
-        self.open("ann")
-        for _ in range(12):
-            self.client.send_batch([wire.command("account", "ann", "Deposit", {"amount": 1}) for _ in range(1000)])
-        worker = self.worker()
-        worker.take()
-        last = self.deposit("ann")
-        self.unfinished("ship", last, "not read yet")
-        other, = self.ids_in((last.shard + 1) % SHARDS)
-        self.open(other)
-        self.assertEqual(list(worker.by_name(1)), [other + "/1"])
-        self.assertLess(self.listed("ship")[0]["lag_events"], 10000)
-
-    def test_a_worker_that_knows_runs_gets_a_session_until_the_upgrade(self) -> None:
-        worker = self.worker(runs=True)
-        self.upgrade()
-        until(self, lambda: worker.call("Poll", session=worker.session, wait_ms=50).code == NOT_FOUND)
-        joined = worker.ask("Join", **worker.join)
-        self.assertEqual([joined[field] for field in ("runs", "session", "shard_count", "release")], [True, 0, 4, 1])
-
-
-class Upgrade(GateOff):
-    def deposits(self, id: str) -> list[int]:
-        return [event.payload["amount"] for event in self.client.events("account", id).events[1:]]
-
-    def work(self, packages: str, hangs: str = "") -> "subprocess.Popen[bytes]":
-        worker = subprocess.Popen([sys.executable, self.home + "/app.py", self.home + "/calls"],
-                                  env=dict(os.environ, PYTHONPATH=packages, TROUPE_URL=self.node.url, HANGS=hangs),
-                                  stderr=subprocess.DEVNULL)
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.kill)
-        return worker
-
-    def finish_half_done_event(self, packages: str) -> None:
-        with tarfile.open(OLD_PACKAGES) as tar:
-            tar.extractall(self.home, [one for one in tar if os.path.normpath(one.name).startswith("python")])
-        with open(self.home + "/app.py", "w") as file:
-            file.write(PROGRAM)
-        cause = [self.open(id) for id in ("a", "b", "cause")][-1]
-        hanging = self.work(self.home + "/python", hangs="yes")
-        until(self, lambda: self.deposits("a"))
-        hanging.kill()
-        self.upgrade()
-        self.work(packages)
-        self.assertEqual(self.wait("ship", cause).code, OK)
-        with open(self.home + "/calls") as calls:
-            self.assertEqual((self.deposits("a"), self.deposits("b"), calls.read()), ([7], [7], "x"))
-
-    def test_an_older_package_finishes_an_event_that_was_half_done(self) -> None:
-        self.finish_half_done_event(self.home + "/python")
-
-    def test_the_new_package_finishes_an_event_that_was_half_done(self) -> None:
-        self.finish_half_done_event(ROOT + "/sdk/python")
 
     def test_finished_events_stay_finished_and_a_running_one_keeps_its_ids_and_keys(self) -> None:
-        ann, bob, eve = self.ids_in(1, 1, 2)
-        done = [self.open(id) for id in (ann, bob, eve)][-1]
-        worker = self.worker()
-        first = worker.by_name(3)
-        running = first.pop(ann + "/1")
-        ids = [base64.b64decode(worker.step(running, n, to).payload["command_id"]) for n, to in enumerate("xy")]
-        key = recorded_step(worker, running)["key"]
-        worker.report(*first.values())
-        # What finishes in the last second may come again, as after any change of leader.
-        until(self, lambda: self.saved("ship", done) and
-              self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
-        self.upgrade()
-        until(self, lambda: worker.call("Poll", session=worker.session, wait_ms=50).code == NOT_FOUND)
-        worker = self.worker()
-        last = [self.deposit(id) for id in (bob, eve)]
+        self.start("worker")
+        last, worker = self.deposit(self.old.done), self.worker()
+        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals"])
         again = worker.by_name(3)
-        self.assertEqual(set(again), {ann + "/1", bob + "/2", eve + "/2"})
-        self.assertEqual(recorded_step(worker, again[ann + "/1"])["key"], key)
-        later = [base64.b64decode(worker.step(again[ann + "/1"], n, to).payload["command_id"])
-                 for n, to in enumerate("yx")]
-        self.assertEqual([id[:12] + id[13:] for id in later], [id[:12] + id[13:] for id in reversed(ids)])
+        self.assertEqual(set(again), {self.old.stuck + "/1", self.old.done + "/2", self.old.target + "/2"})
+        running = again[self.old.stuck + "/1"]
+        self.assertEqual(recorded_step(worker, running)["key"], self.old.key)
+        later = [worker.step(running, n, to).payload["command_id"] for n, to in enumerate("yx")]
+        unmarked = [id[:12] + id[13:] for id in map(base64.b64decode, later + self.old.ids)]
+        self.assertEqual(unmarked, unmarked[::-1])
         worker.report(*again.values())
-        self.assertEqual([self.wait("ship", answer).code for answer in last], [OK] * 2)
+        self.assertEqual(self.wait("ship", last).code, OK)
+
+    def test_a_restore_keeps_events_finished_unless_their_commands_are_left_out(self) -> None:
+        result = run_troupe("restore", self.home + "/backups", "--data", self.home + "/restored",
+                            "--at", "f1..%x.." % self.old.offset)
+        self.assertEqual(result.code, 0, result.err)
+        self.start("restored")
+        self.deposit(self.old.done)
+        self.assertEqual(set(self.worker().by_name(3)),
+                         {self.old.stuck + "/1", self.old.sends + "/1", self.old.done + "/2"})
 
 
-class Restore(GateOff):
-    def test_events_beyond_the_checkpoint_stay_finished_unless_their_commands_are_left_out(self) -> None:
-        stuck, sends, done, target = self.ids_in(1, 1, 1, 2)
-        self.open(target)
-        worker = self.worker(start_now=True)
-        _, cause, last = [self.open(id) for id in (stuck, sends, done)]
-        first = worker.by_name(3)
-        id = base64.b64decode(worker.step(first[sends + "/1"], 0, target).payload["command_id"])
-        self.deposit(target, command_id=id, depends_on=place(cause))
-        worker.report(first[sends + "/1"], first[done + "/1"])
-        until(self, lambda: self.client.query("troupe.consumers", "finished-f46a9429", "Rows", {}).seq)
-        for words in (["backup", self.home + "/backups"],
-                      ["restore", self.home + "/backups", "--data", self.home + "/restored",
-                       "--at", "f1..%x.." % last.offset]):
-            result = run_troupe(*words, url=self.node.url)
-            self.assertEqual(result.code, 0, result.err)
-        restored = self.enterContext(Node(data=self.home + "/restored"))
-        self.client = self.enterContext(wire.RetryingClient(restored.host, restored.port, timeout=PATIENCE))
-        self.deposit(done)
-        self.assertEqual(set(self.worker().by_name(3)), {stuck + "/1", sends + "/1", done + "/2"})
+class Names(OneNode):
+    def test_a_name_that_no_shard_can_store_is_refused(self) -> None:
+        for name in "a/b", "$a", "a" * 65:
+            self.assertEqual(self.client.query(TYPE, name, "Join", {"types": ["account"]}).code, BAD_REQUEST)
 
 
 class Progress(OneNode):

@@ -7,7 +7,6 @@ import os
 import signal
 import subprocess
 import sys
-import tarfile
 import tempfile
 import unittest
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -132,12 +131,6 @@ class TypeScript(cluster.ClusterTest):
                 node.restart()
                 os.remove(request)
             run.result()
-
-    def test_runs_before_and_during_the_upgrade_of_a_cluster(self) -> None:
-        with tarfile.open(f"{ROOT}/tests/compat/d7cc8208/stores/killed.tar.gz") as archive:
-            archive.extractall(self.directory)
-        node = self.enterContext(Node(data=os.path.join(self.directory, "data")))
-        run_file(f"{BUILT}/test/run-upgrade.test.js", TROUPE_URL=node.url)
 
     def test_projections(self) -> None:
         self.runs["projection"].result()

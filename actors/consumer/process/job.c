@@ -31,7 +31,6 @@ void ac_jobs_init(struct ac_jobs *jobs, const struct troupe_process *process,
 {
 	*jobs = (struct ac_jobs){
 		.process = process, .key = ac_process_key(process->name), .answered = answered};
-	jobs->is_built_in = ac_registry_module_of(process) == NULL;
 	ac_codec_init(&jobs->codec, registry);
 }
 

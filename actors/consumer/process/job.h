@@ -73,9 +73,6 @@ struct ac_jobs {
 	const struct troupe_process *process;
 	struct ac_codec codec;
 	uint32_t key; /* hash of the process manager's name, which goes into command ids */
-	/* True if the process manager is compiled in, not loaded from a module. The operations of
-	 * its runs then need not be stored. */
-	bool is_built_in;
 	void (*answered)(struct ac_call *call); /* the `done` callback of every command */
 	struct ac_calls fresh;                  /* commands that the owner must send */
 	uint32_t open;                          /* number of commands that are not freed yet */

@@ -30,7 +30,7 @@ struct journal_call {
 	uint8_t payload[];
 };
 
-void ac_journal_init(struct ac_journal *journal, const struct ac_steps_port *port,
+void ac_journal_init(struct ac_journal *journal, const struct ac_request_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal))
 {
 	*journal = (struct ac_journal){.port = port, .answered = answered};

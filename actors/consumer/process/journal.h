@@ -1,6 +1,6 @@
 /*
  * journal.h - a process manager's journal for one event: the commands and steps that it has begun,
- * as stored in the built-in aggregate "$journal".
+ * as stored in the built-in aggregate "$journal". Nodes before 0.19.0 wrote it while the feature `runs` was off, and runs/adoption.c takes it over. Today only positional.h adds commands.
  *
  * Slot n identifies the command that has the number n in its id. The slot is written before the
  * command is sent, and never changes, so an id stands for one command whatever code runs later. An
@@ -16,8 +16,8 @@
 #ifndef ACTORS_CONSUMER_PROCESS_JOURNAL_H
 #define ACTORS_CONSUMER_PROCESS_JOURNAL_H
 
+#include "actors/consumer/feed/request.h"
 #include "actors/consumer/process/entry.h"
-#include "actors/consumer/process/steps.h"
 
 #define AC_JOURNAL_SLOTS 1024u /* a command id has ten bits for the slot number */
 #define AC_JOURNAL_ID    16u
@@ -47,7 +47,7 @@ struct ac_slot {
 };
 
 struct ac_journal {
-	const struct ac_steps_port *port;
+	const struct ac_request_port *port;
 	uint8_t id[AC_JOURNAL_ID]; /* the id of the event's command number 0 */
 	char entity[8], cause[28]; /* id of the "$journal" entity, and the event's "SHARD:OFFSET" */
 	struct {
@@ -67,7 +67,7 @@ struct ac_journal {
 
 /* Initializes the journal of an event. `id` is the id of any command of that event. `answered` is
  * called when all flushed reads and writes have completed. */
-void ac_journal_init(struct ac_journal *journal, const struct ac_steps_port *port,
+void ac_journal_init(struct ac_journal *journal, const struct ac_request_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal));
 void ac_journal_done(struct ac_journal *journal); /* nothing may be queued or in flight */
 /* Writes the id of the command in that slot to `out`. */

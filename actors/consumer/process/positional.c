@@ -45,7 +45,7 @@ struct check {
 
 /* The checks of one shard thread. */
 struct table {
-	struct ac_steps_port port;
+	struct ac_request_port port;
 	struct check *buckets[BUCKETS];
 };
 
@@ -75,7 +75,7 @@ struct ac_positional *ac_positional_new(const struct ac_positional_options *opti
 	positional->tables = RT_MUST(calloc(threads, sizeof(*positional->tables)));
 	for (uint32_t i = 0; i < threads; i++) {
 		positional->tables[i].port =
-			(struct ac_steps_port){.thread = rt_system_thread(options->system, i),
+			(struct ac_request_port){.thread = rt_system_thread(options->system, i),
 				.submit = options->submit,
 				.arg = options->arg};
 	}
@@ -94,14 +94,6 @@ void ac_positional_free(struct ac_positional *positional)
 }
 
 /* ---- what operators see ---- */
-/* The process manager in this node that has sent the call, or NULL. */
-static const struct ac_jobs *positional_sender(const struct ac_call *call)
-{
-	return call->done == ac_process_command_answered
-		       ? ((const struct ac_job_command *)call)->home
-		       : NULL;
-}
-
 /* Keeps the error of the call for the status. If all notes are in use, those say enough. */
 static void positional_note(struct ac_positional *positional, const struct ac_call *call)
 {
@@ -245,7 +237,6 @@ static void check_write(struct check *check)
 static void check_hold_back(struct check *check, const struct command *command, int shifted)
 {
 	const Troupe__Journal__Entry *entry = check_entry(check, command->number);
-	const struct ac_jobs *sender = positional_sender(command->call);
 	char now[AC_ENTRY_TEXT], before[AC_ENTRY_TEXT];
 	ac_entry_describe(command->entry, entry, now);
 	if (entry != NULL) {
@@ -256,9 +247,8 @@ static void check_hold_back(struct check *check, const struct command *command, 
 	ac_call_fail_retry(command->call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 		"this run differs from an earlier one: its command %u is %s, where that had %s. "
 		"Deploy the earlier code, or send the new commands as well: troupe process "
-		"continue %s %s",
-		command->number + 1, now, before, sender != NULL ? sender->process->name : "NAME",
-		check->journal.cause);
+		"continue NAME %s",
+		command->number + 1, now, before, check->journal.cause);
 	positional_note(check->positional, command->call);
 }
 
@@ -300,7 +290,7 @@ static void check_begin(struct rt_thread *thread, struct rt_post *post)
 }
 
 /* After the posts that wait now, so that commands which came together are one batch. */
-static void check_schedule(struct check *check, const struct ac_steps_port *port)
+static void check_schedule(struct check *check, const struct ac_request_port *port)
 {
 	ac_journal_init(
 		&check->journal, port, check->waiting.first->in.command_id.data, check_advance);
@@ -371,8 +361,8 @@ void ac_positional_exempt(uint8_t *command_id)
 
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 {
-	const struct ac_jobs *sender = call->in.settled ? positional_sender(call) : NULL;
-	if ((sender != NULL && sender->is_built_in) ||
+	/* The built-in process managers keep no journal. */
+	if (call->done == ac_process_command_answered ||
 		!ac_positional_is_process_command(&call->in)) {
 		return false;
 	}

@@ -2,7 +2,7 @@
  * positional.h - checks the commands of "positional" process managers against the journal as they
  * enter a node.
  *
- * Process managers in modules, and those of older SDK packages, number their commands by position
+ * Process managers of SDK packages before 0.7.0, and runs that were adopted from them, number their commands by position
  * and know nothing of the journal. Each such command is written to its journal slot before it goes
  * on. If the slot holds a different command, the call fails with UNAVAILABLE and a description of
  * the difference: sending it would be mistaken for a retry of the other command, or would repeat a

@@ -1,4 +1,4 @@
-/* processes.c - creates a runner for each process manager in the registry, and passes every
+/* processes.c - creates a runner for each built-in process manager, and passes every
  * notification on to all runners. */
 #include "actors/consumer/process/processes.h"
 
@@ -37,9 +37,12 @@ struct ac_processes *ac_processes_open(const struct ac_processes_options *option
 {
 	struct ac_processes *processes = RT_MUST(calloc(1, sizeof(*processes)));
 	const struct troupe_process *process;
-	while ((process = ac_process_at(options->registry, processes->count)) != NULL) {
-		RT_ARRAY_GROW(processes->runners, processes->cap, processes->count + 1);
-		processes->runners[processes->count++] = ac_process_runner_new(options, process);
+	for (uint32_t i = 0; (process = ac_process_at(options->registry, i)) != NULL; i++) {
+		if (ac_registry_module_of(process) == NULL) {
+			RT_ARRAY_GROW(processes->runners, processes->cap, processes->count + 1);
+			processes->runners[processes->count++] =
+				ac_process_runner_new(options, process);
+		}
 	}
 	return processes;
 }
@@ -94,15 +97,11 @@ void ac_processes_stop(struct ac_processes *processes)
 
 bool ac_processes_status(struct ac_processes *processes, struct pr_buffer *out)
 {
-	bool first = true;
 	for (uint32_t i = 0; i < processes->count; i++) {
-		if (!ac_process_runner_yields(processes->runners[i])) {
-			pr_buffer_str(out, first ? "" : ",");
-			ac_process_runner_status(processes->runners[i], out);
-			first = false;
-		}
+		pr_buffer_str(out, i == 0 ? "" : ",");
+		ac_process_runner_status(processes->runners[i], out);
 	}
-	return first;
+	return processes->count == 0;
 }
 
 bool ac_processes_add_alerts(

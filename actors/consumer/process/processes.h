@@ -1,7 +1,5 @@
 /*
- * processes.h - the process managers (sagas) that run in the node, on one shard thread, without
- * storing their runs' operations: the built-in ones and, until the feature `runs` is on, those of
- * modules.
+ * processes.h - the built-in process managers (sagas) of one shard thread. They store no operations of their runs, and so work whether the feature `runs` is on or off.
  *
  * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
  *          everything else on that thread.

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/catalog/features.h"
 #include "actors/consumer/process/runner_core.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
@@ -259,8 +258,7 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 	const struct ps_record *record)
 {
 	struct ac_shard_cursor *cursor = &runner->cursors[shard];
-	if (cursor->read + 1 != offset || !process_is_free(runner, cursor) || runner->stopped ||
-		ac_process_runner_yields(runner)) {
+	if (cursor->read + 1 != offset || !process_is_free(runner, cursor) || runner->stopped) {
 		return; /* The record is read from the feed later. */
 	}
 	ac_committed_begin(&runner->committed, shard, offset, record);
@@ -321,7 +319,7 @@ static void process_work(struct rt_thread *thread, struct rt_post *post)
 	bool ask = false;
 	bool poll = false;
 	runner->posted = false;
-	if (runner->stopped || ac_process_runner_yields(runner)) {
+	if (runner->stopped) {
 		return;
 	}
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
@@ -422,19 +420,6 @@ void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard)
 	cursor->why = NULL;
 	cursor->state = AC_CURSOR_NOT_LEADING;
 	ac_process_drop_all(runner, cursor);
-}
-
-/* The run engine continues from the saved checkpoint, as a new leader would. */
-bool ac_process_runner_yields(struct ac_process_runner *runner)
-{
-	if (runner->jobs.is_built_in ||
-		!ac_feature_is_on(runner->options.registry, AC_FEATURE_RUNS)) {
-		return false;
-	}
-	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
-		ac_process_runner_leave(runner, i);
-	}
-	return true;
 }
 
 void ac_process_runner_stop(struct ac_process_runner *runner)

@@ -1,5 +1,5 @@
 /*
- * runner.h - runs one process manager on one shard thread.
+ * runner.h - runs one built-in process manager on one shard thread.
  *
  * The runner feeds the process manager the events of the shards that this thread leads, in order.
  * It sends the resulting commands, and saves a checkpoint.
@@ -38,8 +38,6 @@ struct ac_process_runner *ac_process_runner_new(
 	const struct ac_processes_options *options, const struct troupe_process *process);
 /* Frees the runner. All calls that it has submitted must have completed. */
 void ac_process_runner_free(struct ac_process_runner *runner);
-/* Returns true, and leaves all shards, if actors/consumer/runs/ now drives the process manager. */
-bool ac_process_runner_yields(struct ac_process_runner *runner);
 /* These do for one runner what the functions of processes.h with the same verbs do for all. */
 void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, uint64_t upto);
 void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, uint64_t offset,

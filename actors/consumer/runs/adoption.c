@@ -6,17 +6,23 @@
  * numbers, and so their ids. "$journal" has no payloads, so a command is sent only when the
  * function repeats it. An adopted run's commands are still checked against "$journal", in case the
  * old sender is alive.
+ *
+ * The entries of "$journal" expire like command ids, and a process manager may wait for long (gate.h).
+ * So a command that the old sender may have sent is *in doubt* since its event's time, and is
+ * repeated only while its target would recognize it (commands.c). That applies to the commands in
+ * "$journal", and to all commands for the first events after the old sender's checkpoint.
  */
 #include "actors/consumer/process/journal.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 
-#define RETRY_MS 100u
+#define RETRY_MS   100u
+#define UNSAVED_MS 2000u /* twice the interval at which old senders saved their checkpoints */
 
 struct ac_adoption {
 	struct ac_journal journal; /* must be first */
-	struct ac_steps_port port;
+	struct ac_request_port port;
 	struct ac_run *run; /* NULL once the run has ended or been freed */
 };
 
@@ -48,6 +54,7 @@ static void adoption_add_op(
 	if (kind == AC_SLOT_COMMAND) {
 		row.slot = slot;
 		row.by_worker = true;
+		row.time_ms = run->head.time_ms;
 		row.entry = ac_binary(pr_pack(&entry.base));
 	} else {
 		row.kind = AC_OP(STEP);
@@ -60,6 +67,7 @@ static void adoption_add_op(
 		row.ended_ms = run->head.started_ms;
 	}
 	struct ac_op *op = ac_op_new(&row);
+	op->doubt_ms = kind == AC_SLOT_COMMAND ? row.time_ms : 0;
 	ac_journal_slot(journal, kind, slot)->claim = run->op_count + 1;
 	ac_op_append(run, op);
 	ac_op_changed(op, true);
@@ -144,6 +152,10 @@ bool ac_adoption_is_done(struct ac_run *run)
 	uint8_t id[AC_RUN_COMMAND_ID];
 	if (!checkpoint->handled && !run->partition->manager->registration->fresh) {
 		checkpoint->adopted = run->partition->shard->shard->committed;
+		if (run->partition->unsaved_ms == 0 &&
+			run->partition->manager->progress->n_offsets > 0) {
+			run->partition->unsaved_ms = run->head.time_ms + UNSAVED_MS;
+		}
 	}
 	if (run->offset > checkpoint->adopted || run->is_adopted || run->op_count > 0) {
 		return true;
@@ -151,7 +163,7 @@ bool ac_adoption_is_done(struct ac_run *run)
 	run->head.adopted = true;
 	struct ac_adoption *adoption = run->adoption = RT_MUST(malloc(sizeof(*adoption)));
 	adoption->run = run;
-	adoption->port = (struct ac_steps_port){.thread = runs->options.thread,
+	adoption->port = (struct ac_request_port){.thread = runs->options.thread,
 		.submit = runs->options.submit,
 		.arg = runs->options.arg};
 	run->partition->manager->adoptions++;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "actors/catalog/features.h"
+#include "actors/consumer/process/gate.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/status_fields.h"
 
@@ -77,6 +78,12 @@ static void totals_add_partition(struct totals *totals, const struct ac_partitio
 		totals->halted_at.size == 0 ? "" : ",", partition->shard->index, halted->offset);
 }
 
+static bool modules_wait(const struct ac_runs *runs)
+{
+	return !TAILQ_EMPTY(&runs->led) &&
+	       !ac_feature_is_on(runs->options.registry, AC_FEATURE_RUNS);
+}
+
 static void module_print(
 	const struct ac_runs *runs, const struct ac_module *module, struct pr_buffer *out)
 {
@@ -96,7 +103,8 @@ static void module_print(
 	pr_json_uint(out, PR_FIELD(refused), module->refused);
 	pr_json_uint(out, PR_FIELD(underWay), totals.under_way);
 	pr_json_uint(out, PR_FIELD(behindMs), time_ms - totals.oldest_ms);
-	pr_json_text(out, PR_FIELD(triesAgain), totals.retrying);
+	pr_json_text(
+		out, PR_FIELD(triesAgain), modules_wait(runs) ? AC_GATE_WAITS : totals.retrying);
 	pr_json_text(out, PR_FIELD(halted), totals.halted);
 	pr_json_raw(out, PR_FIELD(haltedAt), "[");
 	pr_buffer_add(out, totals.halted_at.data, totals.halted_at.size);
@@ -108,8 +116,7 @@ static void module_print(
 
 void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffer *out)
 {
-	const bool is_on = ac_feature_is_on(runs->options.registry, AC_FEATURE_RUNS);
-	for (uint32_t i = 0; is_on && i < runs->module_count; i++) {
+	for (uint32_t i = 0; i < runs->module_count; i++) {
 		pr_buffer_str(out, first && i == 0 ? "" : ",");
 		module_print(runs, &runs->modules[i], out);
 	}
@@ -155,6 +162,11 @@ bool ac_runs_add_alerts(const struct ac_runs *runs, bool first, struct pr_buffer
 	const struct ac_run_shard *shard;
 	for (uint32_t i = 0; i < runs->module_count; i++) {
 		const struct ac_manager *manager = runs->modules[i].manager;
+		if (modules_wait(runs)) {
+			pr_buffer_printf(out, "%s\"The process manager %s " AC_GATE_WAITS "\"",
+				first ? "" : ",", runs->modules[i].jobs.process->name);
+			first = false;
+		}
 		first = manager != NULL ? module_add_start_alert(manager, first, out) : first;
 		for (shard = TAILQ_FIRST(&runs->led); manager != NULL && shard != NULL;
 			shard = TAILQ_NEXT(shard, in_led)) {

@@ -4,7 +4,7 @@
  *
  * Such a process manager is not in the registry, so it cannot be paused, and its release is 1.
  */
-#include "actors/catalog/features.h"
+#include "actors/consumer/process/gate.h"
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/module/module_code.h"
@@ -207,7 +207,8 @@ struct ac_module *ac_modules_find(const struct ac_runs *runs, const char *name)
 
 void ac_modules_run(struct ac_runs *runs)
 {
-	if (TAILQ_EMPTY(&runs->led) || !ac_feature_is_on(runs->options.registry, AC_FEATURE_RUNS)) {
+	if (TAILQ_EMPTY(&runs->led) || runs->module_count == 0 ||
+		!ac_gate_open(runs->options.registry, &runs->requests, &runs->gate_ms)) {
 		return;
 	}
 	for (struct ac_module *module = runs->modules; module < runs->modules + runs->module_count;

@@ -311,6 +311,10 @@ static void replay_add(struct ac_run *run, struct ac_claim *claim)
 		return;
 	}
 	row->time_ms = time->wall_ms;
+	if (row->kind == AC_OP(COMMAND) && run->head.adopted &&
+		run->head.time_ms < run->partition->unsaved_ms) {
+		row->time_ms = op->doubt_ms = run->head.time_ms;
+	}
 	row->slot = row->kind == AC_OP(COMMAND) ? run->next_slot : 0;
 	if (row->kind == AC_OP(SLEEP) ? row->deadline_ms == 0
 				      : row->kind == AC_OP(WAIT) && row->timeout_ms != 0) {

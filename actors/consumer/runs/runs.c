@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "actors/catalog/features.h"
+#include "actors/consumer/process/gate.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 #include "proto/utf8.h"
@@ -282,8 +283,7 @@ void ac_runs_call(struct ac_runs *runs, struct ac_shard *shard, struct ac_call *
 			"the node is shutting down");
 	} else if (!ac_feature_is_on(runs->options.registry, AC_FEATURE_RUNS)) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
-			"the feature `runs` is still off; run `troupe cluster upgrade` once every "
-			"node has version 0.15.0 or later");
+			"the process manager " AC_GATE_WAITS);
 	} else if (runs_dispatch(runs->shards[shard->index], call)) {
 		return;
 	}

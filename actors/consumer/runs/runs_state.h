@@ -220,6 +220,8 @@ struct ac_partition {
 	uint64_t settled;  /* offset of the last record that a Status call has flushed */
 	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
 	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
+	/* An old sender may have handled the events before this time (adoption.c); or 0. */
+	uint64_t unsaved_ms;
 	/* The read position in each queue. Rows before it belong to runs that are in memory. */
 	struct ps_due fronts[AC_RUN_QUEUE_ENDED + 1];
 
@@ -418,6 +420,7 @@ struct ac_runs {
 	uint32_t led_count, manager_count, ask_count;
 	struct ac_module *modules;
 	uint32_t module_count;
+	uint64_t gate_ms; /* see ac_gate_open */
 	struct ac_run_list due;
 	struct ac_table by_offset, by_ticket, entities, asks, permits, lenders;
 	LIST_HEAD(, ac_permits) all_permits;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/consumer/process/gate.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/removal_log.h"
 #include "actors/system/run_rows.h"
@@ -268,7 +269,9 @@ static void worker_rules_say_stalled(
 	const char *place = cmd_text_of(one, PR_FIELD(stoppedAt));
 	const struct excerpt why =
 		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
-	if (w->kind == TD_OUTLET_STUCK) {
+	if (cmd_text_is(one, PR_FIELD(error), AC_GATE_WAITS)) {
+		td_alert_list_add(out, w->kind, "%s " AC_GATE_WAITS, w->who);
+	} else if (w->kind == TD_OUTLET_STUCK) {
 		td_alert_list_add(out, w->kind,
 			"%s cannot publish (%s); its events wait, and it retries by itself; for "
 			"details: troupe outlet status %s",

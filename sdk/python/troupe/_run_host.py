@@ -1,4 +1,4 @@
-"""What one process manager has in a worker, whichever protocol the node speaks: its Join, its attempts and its log."""
+"""What one process manager has in a worker: its Join, its attempts and its log."""
 from __future__ import annotations
 
 import inspect
@@ -35,17 +35,15 @@ class Host:
                             + wire.number(29, 1) + wire.number(30, process._start == "beginning"))
 
     async def send(self, request: CommandRequest, command_id: bytes, event: Stored[Any]) -> Any:
-        return request.read(await self.call(request, command_id, event), command_id)
-
-    async def call(self, request: CommandRequest, command_id: bytes, event: Stored[Any]) -> wire.Answer:
         """Sends a command from this worker, on behalf of `event`."""
         metadata = _metadata.encode(event.metadata) if request.metadata is None else request.metadata
         # Settled, and with a fixed content: an upgrade may fill the command in another way.
         body = (_call(request.command.type, request.id, request.name, request.payload) + wire.blob(6, command_id)
                 + wire.text(13, str(event.position)) + wire.number(15, 1) + wire.number(16, 1)
                 + wire.text(19, event.traceparent) + wire.text(22, metadata.decode()))
-        return await self.member.client._calls.call(wire.COMMAND, body, _SEND_SECONDS, json=request.is_json,
-                                                    entity=_entity(request.command.type, request.id))
+        answer = await self.member.client._calls.call(wire.COMMAND, body, _SEND_SECONDS, json=request.is_json,
+                                                      entity=_entity(request.command.type, request.id))
+        return request.read(answer, command_id)
 
     def log_attempt(self, attempt: Attempt) -> None:
         if attempt.error and not attempt.defect and not attempt.current._aborted:

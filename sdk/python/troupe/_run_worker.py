@@ -18,7 +18,6 @@ from ._errors import BadRequest, Error, Forbidden, NotFound, Unauthenticated
 from ._feed import label
 from ._link import cancel, pause
 from ._process import Process
-from ._process_consumer import serve_until_upgrade
 from ._run_host import Host
 from ._run_session import Session, call
 
@@ -44,10 +43,16 @@ class RunWorker(Consumer):
         self._sessions: dict[Session, asyncio.Task[None]] = {}
         self._ended: deque[int] = deque(maxlen=_ENDED_MAX)
         self._changed = asyncio.Event()
-        self._is_served_by_engine = False
 
     async def describe(self) -> bytes:
         return self._host.join_fields
+
+    async def _join(self) -> tuple[bytes, bytes]:
+        join, joined = await super()._join()
+        if not wire.parse(joined, _JOINED)[5]:
+            await self._leave()
+            raise Error("the process manager waits for the cluster's feature `runs`; finish the upgrade of the nodes")
+        return join, joined
 
     async def run(self) -> None:
         """Raises if the node rejects the process manager or the token. When cancelled, it stops gracefully."""
@@ -55,8 +60,7 @@ class RunWorker(Consumer):
         try:
             await asyncio.shield(serving)
         except asyncio.CancelledError:
-            if self._is_served_by_engine:
-                await self._drain(serving)
+            await self._drain(serving)
             raise
         finally:
             sessions = dict(self._sessions)
@@ -74,13 +78,9 @@ class RunWorker(Consumer):
     async def _serve(self) -> None:
         while True:
             join, joined = await self.join()
-            *_, has_runs, shard_count, release, warning = wire.parse(joined, _JOINED)
+            *_, shard_count, release, warning = wire.parse(joined, _JOINED)
             if warning:
                 log.warning("%s: %s", self.name, warning.decode(errors="replace"))
-            self._is_served_by_engine = bool(has_runs)
-            if not has_runs:
-                await serve_until_upgrade(self._host, self.session)
-                continue
             with contextlib.suppress(NotFound):
                 await self._keep_sessions(shard_count, wire.text(1, self.name) + wire.number(2, self._id)
                                           + wire.blob(3, join) + wire.number(4, release))

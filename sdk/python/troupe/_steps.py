@@ -25,7 +25,7 @@ from ._scalars import dumps, loads
 from ._step_values import codec_of, copy_arguments, copy_data, digest_of, read_tagged, write_tagged
 
 RESULT_MAX = 240 << 10
-SEND_FORM_RESULT_MAX = 128 << 10  # The nodes' protocol without the feature `runs` has this limit.
+SEND_FORM_RESULT_MAX = 128 << 10  # as in the packages before 0.15.0
 _SHAPES_MAX = 4096
 
 

@@ -161,13 +161,13 @@ export abstract class Consumer {
   protected abstract describe(): Writer | Promise<Writer>;
 
   /** Called with those fields of each Joined. Returns why the worker cannot use this node, if it cannot. */
-  protected objection?(joined: { subscription: boolean }): string | undefined;
+  protected objection?(joined: { subscription: boolean }): Error | undefined;
 
   /** Called with each Join and its Joined. If the node has opened no session, returns what to run in its place. */
   protected sessionless?(join: Buffer, joined: Buffer): ((signal: AbortSignal) => Promise<void>) | undefined;
 
   /** Calls `session.report`; a rejection is reported as failed. */
-  protected abstract deliver(delivery: Delivery, session: Session): Promise<void>;
+  protected deliver?(delivery: Delivery, session: Session): Promise<void>;
 
   /** Like `deliver`. */
   protected order?(order: Order, session: Session): Promise<void>;
@@ -231,7 +231,7 @@ export abstract class Consumer {
     const objection = this.objection?.(joined);
     if (objection) {
       await this.#leave(joined.id);
-      throw new BadRequest(objection);
+      throw objection;
     }
     const session = (this.#session = new Session(this, joined.id));
     return () => this.#serve(session, signal);
@@ -270,7 +270,7 @@ export abstract class Consumer {
       }
       if (work.warning) this.warn(work.warning);
       if (work.number > received && !signal.aborted) {
-        for (const delivery of work.deliveries) session.start(delivery.ticket, this.deliver(delivery, session));
+        for (const one of work.deliveries) if (this.deliver) session.start(one.ticket, this.deliver(one, session));
         for (const order of work.orders) if (this.order) session.start(order.ticket, this.order(order, session));
       }
       [received, failures] = [Math.max(received, work.number), 0];

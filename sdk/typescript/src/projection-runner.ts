@@ -187,7 +187,7 @@ class Writing extends Consumer {
     }
   }
 
-  protected async deliver(delivery: Delivery, session: Session): Promise<void> {
+  protected override async deliver(delivery: Delivery, session: Session): Promise<void> {
     const { runner } = this;
     const { ticket, events, park } = delivery;
     try {

@@ -1,15 +1,14 @@
 // Runs a process manager in a worker. After its Join it keeps a session with every thread that leads a shard, and at
-// its stop it finishes what it can. A cluster whose feature "runs" is off delivers events instead (process-consumer.ts).
+// its stop it finishes what it can.
 import { randomBytes } from "node:crypto";
 import { Attempts } from "./attempts.js";
 import { withScopes } from "./branches.js";
 import type { Client } from "./client.js";
-import { Consumer, DRAIN_MS, type Delivery, type Member, type Session, writeStart } from "./consumer.js";
-import { NotFound } from "./errors.js";
+import { Consumer, DRAIN_MS, type Member, writeStart } from "./consumer.js";
+import { NotFound, Unavailable } from "./errors.js";
 import { showEvent } from "./events.js";
 import { textOf } from "./log.js";
 import type { ProcessManager } from "./process.js";
-import { runDelivery } from "./process-consumer.js";
 import { Reader, Writer } from "./protobuf.js";
 import { RunLog } from "./run-log.js";
 import { type Host, type NodeRun, RunSession, callShard, isPassing } from "./run-session.js";
@@ -203,7 +202,10 @@ export class RunConsumer extends Consumer {
     return (signal) => new Sessions(this.#shared, join, joined).serve(signal, this.member.drainMs);
   }
 
-  protected deliver(delivery: Delivery, session: Session): Promise<void> {
-    return runDelivery({ ...this.#shared, consumer: this }, session, delivery);
+  /** The node has opened a session, so its feature "runs" is off. */
+  protected override objection(): Error {
+    return new Unavailable(
+      `the process manager waits for the cluster's feature "runs"; finish the upgrade of the nodes`,
+    );
   }
 }

@@ -251,10 +251,7 @@ export class Run implements Caller, Scope {
 
   now(): number {
     this.#isDurable = true;
-    if (this.timeMs > 0) return this.timeMs;
-    const error = needsRuns("now()");
-    this.halt(error);
-    throw error;
+    return this.timeMs;
   }
 
   drained(): void {
@@ -548,7 +545,3 @@ export class Run implements Caller, Scope {
     }
   }
 }
-
-/** @internal The error for a tool that needs the engine of runs. */
-export const needsRuns = (what: string): Error =>
-  new Error(`${what} needs the cluster's feature "runs"; upgrade all nodes, and run troupe cluster upgrade`);

@@ -2,7 +2,7 @@
 import type { Client } from "./client.js";
 import { Consumer, type Delivery, type Member, type Session, Status, writeStart } from "./consumer.js";
 import { digest } from "./digest.js";
-import { Unavailable } from "./errors.js";
+import { BadRequest, Unavailable } from "./errors.js";
 import { type RawEvent, showEvent } from "./events.js";
 import { Repeats, causesOf, traceOf } from "./log.js";
 import { Writer } from "./protobuf.js";
@@ -56,9 +56,9 @@ export class SubscriptionConsumer extends Consumer {
     return join.number(27, true).number(28, batch);
   }
 
-  protected override objection(joined: { subscription: boolean }): string | undefined {
+  protected override objection(joined: { subscription: boolean }): Error | undefined {
     if (joined.subscription) return undefined;
-    return `subscription ${this.name} needs nodes of version 0.14.0 or later; upgrade them first`;
+    return new BadRequest(`subscription ${this.name} needs nodes of version 0.14.0 or later; upgrade them first`);
   }
 
   protected override polled(_: boolean, gone: string): void {
@@ -70,7 +70,7 @@ export class SubscriptionConsumer extends Consumer {
     this.#gone = gone;
   }
 
-  protected async deliver({ ticket, events, park }: Delivery, session: Session): Promise<void> {
+  protected override async deliver({ ticket, events, park }: Delivery, session: Session): Promise<void> {
     const skipped = new Set(park.map(({ event }) => event));
     for (const batch of this.subscription.batches(events.filter((_, index) => !skipped.has(index)))) {
       const failure = await this.#apply(batch, session.signal);

@@ -84,7 +84,7 @@ export type AwaitedEvent<T extends Types, K> = WithMetadata<
 /** Keeps the compiler from inferring `A` from the function, which would hide a missing argument. */
 type Given<A> = A extends infer B extends unknown[] ? B : never;
 
-/** The tools for time, failures and changed code. They need a cluster whose feature `runs` is on. */
+/** The tools for time, failures and changed code. */
 export interface DurableTools {
   /**
    * Runs a recorded step with options. Its function gets `{ key, attempt, signal }`, followed by `args`. When its

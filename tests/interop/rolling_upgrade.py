@@ -1,0 +1,131 @@
+#!/usr/bin/env python3
+"""Upgrades three nodes of an old release one by one, under load, with a saga in a Python worker and one in a C module.
+
+    rolling_upgrade.py OLD_TROUPED [--coordinator first|last] [--package old|new] [--pause SECONDS]
+
+Each event makes each saga send a command to an entity of its own, which guards against nothing. The script counts the
+lost and the doubled commands, and prints how long they came after their events. It runs no `troupe cluster upgrade`.
+The old package is that of 0.14.0. TROUPED and TROUPE name the new programs, else build/release.
+"""
+import argparse
+import collections
+import os
+import subprocess
+import sys
+import tarfile
+import threading
+import time
+import unittest
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "integration"))
+import cluster  # noqa: E402
+from node import ROOT, trouped, until  # noqa: E402
+from troupe_client import OK, RetryingClient, command  # noqa: E402
+from work_module import BUILT, ROUGH, module  # noqa: E402
+
+BATCH, BATCH_SECONDS = 10, .05
+WORKER = '''
+import sys, time, troupe
+
+@troupe.process("rough", name="pass_on", tag="echo")
+async def pass_on(event, send, step):
+    for saga in "python", await step("name", str, "python2"):
+        await send(f"{saga}-{event.data['to']}", troupe.Command.json("rough", "Do", {}))
+
+@troupe.subscription("rough", name="watch", tag="echo")
+def watch(events):
+    with open(sys.argv[1], "a") as lines:
+        lines.writelines(f"{event.data['to']} {time.time()}\\n" for event in events)
+
+troupe.run(pass_on, watch)
+'''
+
+
+class RollingUpgrade(cluster.ClusterTest):
+    def load(self) -> None:
+        with RetryingClient(self.url, deadline_s=120) as client:
+            while not self.stop.wait(BATCH_SECONDS):
+                targets = [f"t{len(self.sent) + i}" for i in range(BATCH)]
+                answers = client.send_batch([command("rough", f"source-{i}", "Do", {"to": to}, command_id=to.encode())
+                                             for i, to in enumerate(targets)])
+                self.sent.update({to: answer.code for to, answer in zip(targets, answers)})
+
+    def start_worker(self) -> None:
+        with tarfile.open(ROOT + "/tests/compat/199b906e/packages.tar.gz") as archive:
+            archive.extractall(self.directory)
+        with open(self.directory + "/worker.py", "w") as file:
+            file.write(WORKER)
+        package = self.directory + "/python" if options.package == "old" else ROOT + "/sdk/python"
+        worker = subprocess.Popen([sys.executable, file.name, self.directory + "/delivered"], stderr=subprocess.DEVNULL,
+                                  env=dict(os.environ, PYTHONPATH=package, TROUPE_URL=self.url))
+        self.addCleanup(worker.wait)
+        self.addCleanup(worker.kill)
+
+    def events(self) -> list[Any]:
+        found, position = [], ""
+        while (page := self.client.feed(position, type="rough")).events or page.more:
+            found += page.events
+            position = page.position
+        return found
+
+    def delivered(self) -> dict[str, float]:
+        with open(self.directory + "/delivered") as lines:
+            return {to: float(when) for to, when in map(str.split, reversed(list(lines)))}
+
+    def test(self) -> None:
+        new, os.environ["TROUPED"] = trouped(), options.old
+        self.start(3, "--examples", "no", "--module", module(ROUGH))
+        os.environ["TROUPED"] = new
+        self.client = self.enterContext(RetryingClient(self.url, deadline_s=120))
+        self.sent: dict[str, int] = {}
+        self.stop, loader = threading.Event(), threading.Thread(target=self.load)
+        self.start_worker()
+        loader.start()
+        self.addCleanup(self.stop.set)
+        until(self, lambda: os.path.exists(self.directory + "/delivered"))
+        coordinator, begun = self.nodes[self.client.cluster()["coordinator"] - 1], None
+        for node in sorted(self.nodes, key=lambda one: (one is coordinator) == (options.coordinator == "last")):
+            time.sleep(options.pause)
+            print("alerts:", [text[:70] for text in self.client.status().get("attention", [])])
+            self.call("cluster", "can-stop", node.name, "--wait", "60s")
+            begun = begun or time.monotonic()
+            node.terminate()
+            node.start()
+        upgraded = time.monotonic()
+        until(self, lambda: "runs" not in self.client.status()["features"]["off"])
+        print(f"the upgrade took {upgraded - begun:.1f} s; `runs` was on {time.monotonic() - upgraded:.1f} s later")
+        time.sleep(options.pause)
+        self.stop.set()
+        loader.join()
+        self.assertEqual(set(self.sent.values()), {OK})
+        self.judge()
+
+    def judge(self) -> None:
+        sagas = {"C": [""], "Python": ["python-", "python2-"]}
+        wanted = {prefix + to for prefixes in sagas.values() for prefix in prefixes for to in self.sent}
+        self.wait_for(lambda events: wanted <= {event.id for event in events}, self.events)
+        time.sleep(options.pause)  # A doubled command may come later.
+        times = collections.defaultdict(list)
+        for event in self.events():
+            times[event.id].append(event.time_ms / 1000)
+        causes = {event.payload["to"]: event.time_ms / 1000 for event in self.events() if event.id.startswith("source")}
+        for saga, prefixes in sagas.items():
+            found = [(times[prefix + to], causes[to]) for prefix in prefixes for to in self.sent]
+            waits = sorted(got[0] - cause for got, cause in found if got)
+            print(f"{saga}: {len(found)} commands, {sum(not got for got, _ in found)} lost, "
+                  f"{sum(len(got) > 1 for got, _ in found)} doubled; the longest wait was {waits[-1]:.1f} s")
+        print(f"subscription: the longest wait was {max(t - causes[to] for to, t in self.delivered().items()):.1f} s")
+        self.assertEqual([id for id in wanted if len(times[id]) != 1], [])
+        self.assertEqual(self.delivered().keys(), self.sent.keys())
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("old")
+    parser.add_argument("--coordinator", choices=("first", "last"), default="first")
+    parser.add_argument("--package", choices=("old", "new"), default="old")
+    parser.add_argument("--pause", type=float, default=5, help="before each node, and after the last")
+    options = parser.parse_args()
+    with BUILT:
+        unittest.main(argv=sys.argv[:1])
