@@ -46,11 +46,6 @@
 #define AC_REMOVALS_ARE_OFF \
 	"needs `troupe cluster upgrade`, once every node has version 0.16.0 or later"
 
-static inline bool ac_sweeps_is_call(const struct pr_call *in)
-{
-	return rt_bytes_is(in->type, AC_SWEEPS_TYPE);
-}
-
 static inline bool ac_delete_is_command(struct rt_bytes name)
 {
 	return rt_bytes_is(name, AC_DELETE_COMMAND);

@@ -20,11 +20,6 @@
  * instead. */
 #define AC_TIMERS_ANY_STATE "any"
 
-static inline bool ac_timers_is_call(const struct pr_call *in)
-{
-	return rt_bytes_is(in->type, AC_TIMERS_TYPE);
-}
-
 static inline bool ac_effect_is_command(struct rt_bytes name)
 {
 	return rt_bytes_is(name, AC_EFFECT_COMMAND);

@@ -24,11 +24,6 @@ static inline bool ac_part_is_call(const struct pr_call *in)
 	return in->kind == 0 && rt_bytes_is(in->name, AC_PART_COMMAND);
 }
 
-static inline bool ac_locks_is_call(const struct pr_call *in)
-{
-	return rt_bytes_is(in->type, AC_LOCKS_TYPE);
-}
-
 struct ac_decision;
 struct ac_entity;
 

@@ -2,6 +2,7 @@
 #include "actors/sweep/requests.h"
 
 #include "actors/access/access.h"
+#include "actors/call/operations.h"
 #include "actors/catalog/features.h"
 #include "actors/sweep/marks.h"
 #include "actors/system/progress.h"
@@ -88,7 +89,7 @@ bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__St
 		: start->n_rules > 0 && !start->dry_run ? "field rules: needs dry_run"
 		: start->n_shards > shard_count
 			? "field shards: has too many items"
-			: requests_check_rewrite(start, rt_bytes_is(call->in.name, "Rewrite"));
+			: requests_check_rewrite(start, call->operation == AC_OP_SWEEPS_REWRITE);
 	for (size_t i = 0; i < start->n_shards; i++) {
 		wrong = start->shards[i] >= shard_count ? "field shards: there is no such shard"
 							: wrong;

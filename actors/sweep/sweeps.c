@@ -9,6 +9,7 @@
 
 #include <inttypes.h>
 
+#include "actors/call/operations.h"
 #include "actors/catalog/features.h"
 #include "actors/sweep/freed.h"
 #include "actors/sweep/retention.h"
@@ -528,16 +529,14 @@ static void sweeps_start(
 void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
-	const bool starts =
-		in->kind == TROUPE__KIND__KIND_COMMAND && rt_bytes_is(in->name, "Start");
-	const bool asks = in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->name, "Status");
+	const bool starts = call->operation == AC_OP_SWEEPS_START;
+	const bool asks = call->operation == AC_OP_SWEEPS_STATUS;
 	Troupe__Sweeps__Start *request =
 		starts && !in->json ? pr_validate_unpack_large(
 					      &troupe__sweeps__start__descriptor, NULL, in->payload)
 				    : NULL;
 	call->out.shard = shard->index;
-	if (shard->index < sweeps->options.shard_count && in->kind == TROUPE__KIND__KIND_QUERY &&
-		rt_bytes_is(in->name, "Deleted")) {
+	if (shard->index < sweeps->options.shard_count && call->operation == AC_OP_SWEEPS_DELETED) {
 		ac_freed_call(shard, call);
 		return;
 	}

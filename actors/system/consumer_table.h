@@ -45,11 +45,6 @@
 /* Size limit of a table's keys and values, so that a whole table fits in one response. */
 #define AC_CONSUMER_TABLE_BYTES  (768u * 1024u)
 
-static inline bool ac_consumers_is_call(const struct pr_call *in)
-{
-	return rt_bytes_is(in->type, AC_CONSUMERS_TYPE);
-}
-
 /* The node that receives a call to the service chooses the Raft group that serves it. Other nodes
  * must follow that choice, although they may learn of an upgrade at other times. So the call's
  * field `after` carries this constant, which exceeds all offsets, plus the group's number. */

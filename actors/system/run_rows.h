@@ -57,11 +57,6 @@ struct ac_run_name {
 	uint32_t op; /* AC_RUN_NO_OP unless the row is an Op or a Watch */
 };
 
-static inline bool ac_runs_is_call(const struct pr_call *in)
-{
-	return rt_bytes_is(in->type, AC_RUNS_TYPE);
-}
-
 /* Returns true for the persistence ids of the rows above, and of consumers' positions. These rows
  * are stored as timers, but are not real timers. */
 static inline bool ac_runs_own_row(struct rt_bytes pid)

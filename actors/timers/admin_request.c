@@ -10,21 +10,6 @@
 #define TIMES_MAX   100u
 #define SHOWN       80u
 
-static const char *const verbs[AC_ASK_VERBS] = {"Timers", "Effects", "Schedules", "Clear", "Retry",
-	"Drop", "Add", "Pause", "Resume", "Run", "Remove"};
-
-enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in)
-{
-	for (int verb = 0; verb < AC_ASK_VERBS; verb++) {
-		uint32_t kind =
-			verb < AC_ASK_CLEAR ? TROUPE__KIND__KIND_QUERY : TROUPE__KIND__KIND_COMMAND;
-		if (in->kind == kind && rt_bytes_is(in->name, verbs[verb])) {
-			return (enum ac_ask_verb)verb;
-		}
-	}
-	return AC_ASK_VERBS;
-}
-
 struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX])
 {
 	size_t size = strlen(ask->entity);
@@ -88,20 +73,22 @@ static bool ask_is_entity(const char *text)
 }
 
 /* Timers that deliver outcomes have internal names that begin with '$'. */
-static bool ask_is_name(enum ac_ask_verb verb, const char *name)
+static bool ask_is_name(enum ac_operation_id verb, const char *name)
 {
-	return (verb == AC_ASK_CLEAR || verb == AC_ASK_TIMERS || verb == AC_ASK_RETRY) &&
+	return (verb == AC_OP_TIMERS_CLEAR || verb == AC_OP_TIMERS_LIST ||
+		       verb == AC_OP_TIMERS_RETRY) &&
 			       name[0] == '$'
 		       ? strlen(name) <= PS_TIMER_NAME_MAX
 		       : ac_timer_name_is_good(rt_bytes_str(name));
 }
 
-static bool ask_check_texts(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timers__Ask *ask)
+static bool ask_check_texts(
+	struct ac_call *call, enum ac_operation_id verb, Troupe__Timers__Ask *ask)
 {
-	bool clears_one = (verb == AC_ASK_CLEAR && !ask->all) || ac_ask_releases(verb, ask);
-	bool needs_entity = clears_one || verb == AC_ASK_ADD;
-	bool needs_name = clears_one || verb >= AC_ASK_ADD;
-	bool of_timers = verb == AC_ASK_TIMERS || verb == AC_ASK_CLEAR;
+	bool clears_one = (verb == AC_OP_TIMERS_CLEAR && !ask->all) || ac_ask_releases(verb, ask);
+	bool needs_entity = clears_one || verb == AC_OP_TIMERS_ADD;
+	bool needs_name = clears_one || verb >= AC_OP_TIMERS_ADD;
+	bool of_timers = verb == AC_OP_TIMERS_LIST || verb == AC_OP_TIMERS_CLEAR;
 	if ((needs_entity || ask->entity[0] != '\0') && !ask_is_entity(ask->entity)) {
 		return ask_refuse(call, "entity", "TYPE/ID", ask->entity);
 	}
@@ -131,7 +118,7 @@ static bool ask_check_texts(struct ac_call *call, enum ac_ask_verb verb, Troupe_
 	       ask_refuse(call, "missed", "once or skip", ask->missed);
 }
 
-static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timers__Ask *ask)
+static bool ask_check(struct ac_call *call, enum ac_operation_id verb, Troupe__Timers__Ask *ask)
 {
 	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
 	int which = (ask->key[0] != '\0') + (ask->destination[0] != '\0') + (ask->all != 0);
@@ -142,15 +129,15 @@ static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timer
 	} else if (ask->times > TIMES_MAX) {
 		ac_call_fail(call, bad, "field times: is %u, but must be at most %u", ask->times,
 			TIMES_MAX);
-	} else if ((verb == AC_ASK_RETRY || verb == AC_ASK_DROP) && which != 1 &&
+	} else if ((verb == AC_OP_TIMERS_RETRY || verb == AC_OP_TIMERS_DROP) && which != 1 &&
 		   !ac_ask_releases(verb, ask)) {
 		ac_call_fail(call, bad,
 			"needs one of the fields key, destination and all, and only one");
-	} else if (verb == AC_ASK_CLEAR && ask->all && !narrowed && ask->entity[0] == '\0' &&
+	} else if (verb == AC_OP_TIMERS_CLEAR && ask->all && !narrowed && ask->entity[0] == '\0' &&
 		   ask->name[0] == '\0') {
 		ac_call_fail(call, bad,
 			"clearing all timers needs one of the fields entity, type, name and state");
-	} else if (verb == AC_ASK_CLEAR && !ask->all && narrowed) {
+	} else if (verb == AC_OP_TIMERS_CLEAR && !ask->all && narrowed) {
 		ac_call_fail(call, bad, "to clear timers by type or state, set the field all too");
 	} else {
 		return ask_check_texts(call, verb, ask);
@@ -160,8 +147,8 @@ static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timer
 
 Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_reach *out_reach)
 {
-	enum ac_ask_verb verb = ac_ask_verb_of(&call->in);
-	if (verb == AC_ASK_VERBS) {
+	enum ac_operation_id verb = call->operation;
+	if (verb < AC_OP_TIMERS_LIST || verb > AC_OP_TIMERS_REMOVE) {
 		ac_reply_unknown_name(call, AC_TIMERS_TYPE);
 		return NULL;
 	}
@@ -182,11 +169,11 @@ Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_rea
 	}
 	ask->limit = ask->limit != 0 ? ask->limit : LIMIT_USUAL;
 	ask->times = ask->times != 0 ? ask->times : 1;
-	bool of_entity =
-		(verb == AC_ASK_CLEAR || verb <= AC_ASK_EFFECTS || ac_ask_releases(verb, ask)) &&
-		ask->entity[0] != '\0';
-	*out_reach = verb == AC_ASK_SCHEDULES || verb >= AC_ASK_ADD ? AC_REACH_SCHEDULES
-		     : of_entity                                    ? AC_REACH_ENTITY
-								    : AC_REACH_ALL;
+	bool of_entity = (verb == AC_OP_TIMERS_CLEAR || verb <= AC_OP_TIMERS_EFFECTS ||
+				 ac_ask_releases(verb, ask)) &&
+			 ask->entity[0] != '\0';
+	*out_reach = verb == AC_OP_TIMERS_SCHEDULES || verb >= AC_OP_TIMERS_ADD ? AC_REACH_SCHEDULES
+		     : of_entity                                                ? AC_REACH_ENTITY
+										: AC_REACH_ALL;
 	return ask;
 }

@@ -55,7 +55,7 @@ static void edits_change_timer(struct ac_scan *scan)
 	struct ps_timer next = {
 		.pid = ac_ask_pid(scan->ask, pid), .name = rt_bytes_str(scan->ask->name)};
 	const struct ac_timer *timer = ac_edits_current(scan, next.pid, next.name);
-	if (timer != NULL && ac_ask_verb_of(&scan->call->in) == AC_ASK_RETRY) {
+	if (timer != NULL && scan->call->operation == AC_OP_TIMERS_RETRY) {
 		next = ac_timer_decode(timer);
 		next.error.size = 0;
 		next.is_new = false;
@@ -177,7 +177,7 @@ static bool edits_change(struct ac_scan *scan, const struct ac_timer *timer)
 	struct ps_timer effect = ac_timer_decode(timer);
 	const struct ps_timer none = {.pid = effect.pid, .name = effect.name};
 	bool parked = ac_queue_kind_of(effect.queue) == AC_OF_INACTIVE;
-	if (ac_ask_verb_of(&scan->call->in) == AC_ASK_RETRY) {
+	if (scan->call->operation == AC_OP_TIMERS_RETRY) {
 		return parked && edits_retry(scan->timers, &effect);
 	}
 	if (parked) {
@@ -217,14 +217,14 @@ static void edits_change_effects(struct ac_scan *scan)
 
 void ac_edits_begin(struct ac_scan *scan)
 {
-	bool clears = ac_ask_verb_of(&scan->call->in) == AC_ASK_CLEAR;
+	bool clears = scan->call->operation == AC_OP_TIMERS_CLEAR;
 	if (clears && scan->ask->all) {
 		ac_selection_begin(scan);
 		scan->read = edits_read_selected;
 		scan->done = edits_clear_selected;
 		return;
 	}
-	const bool of_timer = clears || ac_ask_releases(ac_ask_verb_of(&scan->call->in), scan->ask);
+	const bool of_timer = clears || ac_ask_releases(scan->call->operation, scan->ask);
 	scan->read = of_timer ? edits_read_timer : edits_read_effects;
 	scan->done = of_timer ? edits_change_timer : edits_change_effects;
 }

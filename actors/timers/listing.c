@@ -280,21 +280,21 @@ static rt_err gathering_read_from(struct gathering *gathering)
 static rt_err gathering_walk(struct gathering *gathering, struct ps_timer_walk *walk)
 {
 	const Troupe__Timers__Ask *ask = gathering->scan->ask;
-	enum ac_ask_verb verb = ac_ask_verb_of(&gathering->scan->call->in);
+	enum ac_operation_id verb = gathering->scan->call->operation;
 	struct rt_bytes from = rt_bytes_str(ask->name[0] != '\0' ? ask->name : ask->after);
 	uint8_t pid[PS_PID_MAX];
 	walk->visit = gathering_visit_named;
-	if (verb == AC_ASK_SCHEDULES) {
+	if (verb == AC_OP_TIMERS_SCHEDULES) {
 		return ps_timers_named(walk, rt_bytes_str(AC_SCHEDULES_PID), from);
 	}
-	if (verb == AC_ASK_TIMERS && ask->entity[0] != '\0') {
+	if (verb == AC_OP_TIMERS_LIST && ask->entity[0] != '\0') {
 		return ps_timers_named(walk, ac_ask_pid(ask, pid), from);
 	}
-	if (verb == AC_ASK_EFFECTS && ask->key[0] != '\0') {
+	if (verb == AC_OP_TIMERS_EFFECTS && ask->key[0] != '\0') {
 		return ps_timers_named(walk, rt_bytes_str(AC_EFFECTS_PID), rt_bytes_str(ask->key));
 	}
 	RT_TRY(gathering_read_from(gathering));
-	if (verb == AC_ASK_TIMERS) {
+	if (verb == AC_OP_TIMERS_LIST) {
 		walk->visit = gathering_visit_due;
 		return ps_timers_due(walk, (struct rt_bytes){0}, gathering->from);
 	}
@@ -324,17 +324,17 @@ static void listing_tell_state(struct ac_scan *scan, Troupe__Timers__Item *item)
 {
 	uint8_t at[PS_PID_MAX];
 	Troupe__Timers__Ask of = {.entity = item->entity};
-	enum ac_ask_verb verb = ac_ask_verb_of(&scan->call->in);
-	struct rt_bytes pid = verb == AC_ASK_TIMERS    ? ac_ask_pid(&of, at)
-			      : verb == AC_ASK_EFFECTS ? rt_bytes_str(AC_EFFECTS_PID)
-						       : rt_bytes_str(AC_SCHEDULES_PID);
+	enum ac_operation_id verb = scan->call->operation;
+	struct rt_bytes pid = verb == AC_OP_TIMERS_LIST      ? ac_ask_pid(&of, at)
+			      : verb == AC_OP_TIMERS_EFFECTS ? rt_bytes_str(AC_EFFECTS_PID)
+							     : rt_bytes_str(AC_SCHEDULES_PID);
 	const struct ac_timer *timer =
 		ac_timer_cache_find(&scan->timers->cache, pid, rt_bytes_str(item->name));
 	if (timer != NULL && timer->error != NULL) {
 		item->state = listing_word(scan, "failing");
 		item->error = listing_word(scan, timer->error);
 		item->tries = timer->failures;
-	} else if (verb != AC_ASK_EFFECTS || strcmp(item->state, "waiting") != 0) {
+	} else if (verb != AC_OP_TIMERS_EFFECTS || strcmp(item->state, "waiting") != 0) {
 		return;
 	} else if (timer != NULL && timer->state == AC_TIMER_IN_FLIGHT) {
 		item->state = listing_word(scan, "sending");

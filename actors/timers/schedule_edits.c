@@ -152,21 +152,21 @@ static rt_err edit_read(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
 	struct edit *edit = scan->result;
 	struct ps_timer *schedule = &edit->schedule;
-	enum ac_ask_verb verb = ac_ask_verb_of(&scan->call->in);
+	enum ac_operation_id verb = scan->call->operation;
 	walk->visit = edit_visit;
 	RT_TRY(ps_timers_named(walk, schedule->pid, schedule->name));
 	scan->more = false;
 	if (scan->rows != NULL && rt_bytes_equal(scan->rows->name, schedule->name)) {
 		edit->ticket = scan->rows->due.ticket;
 	}
-	if (verb == AC_ASK_ADD) {
+	if (verb == AC_OP_TIMERS_ADD) {
 		return edit_read_rule(scan, edit);
 	}
 	if (edit->ticket == 0) {
 		return RT_OK;
 	}
 	*schedule = ac_timer_decode(scan->rows);
-	if (verb == AC_ASK_RESUME && schedule_is_paused(schedule)) {
+	if (verb == AC_OP_TIMERS_RESUME && schedule_is_paused(schedule)) {
 		RT_TRY(edit_resume(scan, schedule));
 	}
 	edit->item = ac_listing_item(scan, schedule);
@@ -178,13 +178,13 @@ static void edit_write(struct ac_scan *scan, struct edit *edit)
 	const struct rt_bytes id = scan->call->in.command_id;
 	struct ps_timer schedule = edit->schedule;
 	char run[PS_TIMER_NAME_MAX + 1];
-	switch (ac_ask_verb_of(&scan->call->in)) {
-	case AC_ASK_PAUSE:
+	switch (scan->call->operation) {
+	case AC_OP_TIMERS_PAUSE:
 		schedule.queue = rt_bytes_str(AC_QUEUE_PAUSED);
 		ac_listing_pause(scan, edit->item);
 		break;
 	/* A retried Run request gives the run the same name, and so the same command id. */
-	case AC_ASK_RUN:
+	case AC_OP_TIMERS_RUN:
 		snprintf(run, sizeof(run), "%s%c%016" PRIx64, scan->ask->name, AC_RUN_MARK,
 			rt_hash(id.data, id.size));
 		schedule.name = rt_bytes_str(run);
@@ -192,7 +192,7 @@ static void edit_write(struct ac_scan *scan, struct edit *edit)
 		schedule.due_ms = ac_timers_due_now(scan->timers);
 		schedule.what.size = 0;
 		break;
-	case AC_ASK_REMOVE:
+	case AC_OP_TIMERS_REMOVE:
 		for (const struct ac_timer *row = scan->rows->next; row != NULL; row = row->next) {
 			ac_timers_write(scan->timers,
 				&(struct ps_timer){.pid = row->pid, .name = row->name}, 1);
@@ -249,15 +249,15 @@ static void edit_done(struct ac_scan *scan)
 	struct edit *edit = scan->result;
 	const struct ps_timer *schedule = &edit->schedule;
 	const struct ac_timer *now = ac_edits_current(scan, schedule->pid, schedule->name);
-	enum ac_ask_verb verb = ac_ask_verb_of(&scan->call->in);
-	if (verb == AC_ASK_ADD && now != NULL) {
+	enum ac_operation_id verb = scan->call->operation;
+	if (verb == AC_OP_TIMERS_ADD && now != NULL) {
 		edit_replace(scan, edit, now);
 		return;
 	}
-	if (verb != AC_ASK_ADD && now == NULL) {
+	if (verb != AC_OP_TIMERS_ADD && now == NULL) {
 		ac_call_fail(scan->call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no schedule \"%s\"", scan->ask->name);
-	} else if (verb != AC_ASK_ADD && now->due.ticket != edit->ticket) {
+	} else if (verb != AC_OP_TIMERS_ADD && now->due.ticket != edit->ticket) {
 		/* The schedule has fired or changed since its row was written, so start over. */
 		ac_timers_call(scan->timers, scan->call);
 		return;
@@ -320,6 +320,6 @@ bool ac_schedule_edits_begin(struct ac_scan *scan)
 	scan->offset = scan->timers->shard->timers_offset;
 	scan->read = edit_read;
 	scan->done = edit_done;
-	return ac_ask_verb_of(&scan->call->in) != AC_ASK_ADD ||
+	return scan->call->operation != AC_OP_TIMERS_ADD ||
 	       edit_check_command(scan, &edit->schedule.payload);
 }

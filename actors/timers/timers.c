@@ -221,9 +221,9 @@ bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call)
 {
 	struct ac_host *host = ac_timers_host(timers);
 	if (host->read_only && call != NULL) {
-		enum ac_ask_verb verb = ac_ask_verb_of(&call->in);
-		bool stops = verb == AC_ASK_CLEAR || verb == AC_ASK_DROP || verb == AC_ASK_PAUSE ||
-			     verb == AC_ASK_REMOVE;
+		enum ac_operation_id verb = call->operation;
+		bool stops = verb == AC_OP_TIMERS_CLEAR || verb == AC_OP_TIMERS_DROP ||
+			     verb == AC_OP_TIMERS_PAUSE || verb == AC_OP_TIMERS_REMOVE;
 		if (stops &&
 			ac_reserve_take(&host->reserve, AC_RESERVE_TIMERS, call->in.payload.size)) {
 			return true;
@@ -310,11 +310,6 @@ struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most)
 }
 
 /* ---- calls ---- */
-static bool timers_is(const struct ac_call *call, uint32_t kind, const char *name)
-{
-	return call->in.kind == kind && rt_bytes_is(call->in.name, name);
-}
-
 /* Queues a scan for an operator's request. Returns false if it has failed the call instead. */
 static bool timers_take_ask(struct ac_timers *timers, struct ac_call *call)
 {
@@ -343,9 +338,9 @@ void ac_timers_call(struct ac_timers *timers, struct ac_call *call)
 		/* A test has moved the clock, and should not have to wait for the next tick. */
 		ac_timers_wake(timers);
 	}
-	if (timers_is(call, TROUPE__KIND__KIND_QUERY, "Take")) {
+	if (call->operation == AC_OP_TIMERS_TAKE) {
 		ac_leases_take(timers, call);
-	} else if (timers_is(call, TROUPE__KIND__KIND_COMMAND, "Report")) {
+	} else if (call->operation == AC_OP_TIMERS_REPORT) {
 		ac_leases_report(timers, call);
 	} else if (!timers_take_ask(timers, call)) {
 		ac_answer(ac_timers_host(timers), call);

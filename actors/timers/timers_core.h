@@ -14,6 +14,7 @@
 #ifndef ACTORS_TIMERS_TIMERS_CORE_H
 #define ACTORS_TIMERS_TIMERS_CORE_H
 
+#include "actors/call/operations.h"
 #include "actors/module/plans.h"
 #include "actors/timers/cache.h"
 #include "actors/timers/timers.h"
@@ -195,26 +196,10 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome);
 
 /* ---- admin_request.c ---- */
-enum ac_ask_verb {
-	AC_ASK_TIMERS,
-	AC_ASK_EFFECTS,
-	AC_ASK_SCHEDULES,
-	AC_ASK_CLEAR,
-	AC_ASK_RETRY,
-	AC_ASK_DROP,
-	AC_ASK_ADD,
-	AC_ASK_PAUSE,
-	AC_ASK_RESUME,
-	AC_ASK_RUN,
-	AC_ASK_REMOVE,
-	AC_ASK_VERBS
-};
-/* Returns the verb of an operator's request, or AC_ASK_VERBS for any other call. */
-enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in);
 /* Returns true if the request is a Retry of one named timer rather than of effects. */
-static inline bool ac_ask_releases(enum ac_ask_verb verb, const Troupe__Timers__Ask *ask)
+static inline bool ac_ask_releases(enum ac_operation_id verb, const Troupe__Timers__Ask *ask)
 {
-	return verb == AC_ASK_RETRY && ask->name[0] != '\0' && ask->key[0] == '\0' &&
+	return verb == AC_OP_TIMERS_RETRY && ask->name[0] != '\0' && ask->key[0] == '\0' &&
 	       ask->destination[0] == '\0' && !ask->all;
 }
 struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX]);

@@ -2,6 +2,7 @@
  * of leadership, and the status. */
 #include <stdio.h>
 
+#include "actors/call/operations.h"
 #include "actors/together/together_core.h"
 #include "proto/status_fields.h"
 #include "runtime/base/container.h"
@@ -82,9 +83,9 @@ void ac_together_call(struct ac_together *together, struct ac_shard *shard, stru
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the cluster's own entities take no part in transactions");
 		ac_answer(shard->host, call);
-	} else if (ac_locks_is_call(&call->in)) {
+	} else if (call->operation == AC_OP_LOCKS) {
 		ac_verdicts_list_locks(together, shard, call);
-	} else if (ac_part_is_call(&call->in)) {
+	} else if (call->operation == AC_OP_PART) {
 		ac_part_begin_later(together, shard, call);
 	} else {
 		ac_part_begin_first(together, shard, call);

@@ -48,11 +48,7 @@ void ac_together_leave(struct ac_together *together, struct ac_shard *shard);
 /* Cancels the thread's timer and requests. Call it after ac_together_leave for all its shards. */
 void ac_together_stop(struct ac_together *together);
 
-static inline bool ac_together_is_call(const struct pr_call *in)
-{
-	return pr_together_is_call(in) || ac_part_is_call(in) || ac_locks_is_call(in);
-}
-/* Handles a call that matches ac_together_is_call, for a shard that this node leads, and always
+/* Handles a call of AC_BY_TOGETHER or AC_BY_LOCKS, for a shard that this node leads, and always
  * responds. A "$Together" must be valid, and addressed to its first part (sh_calls_check). */
 void ac_together_call(struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
 /* Returns true if a transaction that began in this shard still owes its caller a response. */

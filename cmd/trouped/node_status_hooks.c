@@ -4,8 +4,9 @@
 
 #include <string.h>
 
-#include "proto/call_kinds.h"
+#include "actors/call/operations.h"
 #include "proto/status_fields.h"
+#include "proto/troupe.pb-c.h"
 #include "sharding/cluster/version.h"
 
 #define RETRY_MS 100u
@@ -80,7 +81,8 @@ static void hooks_respond_usage(struct td_node_hooks *hooks, struct ac_call *cal
 void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 {
 	bool views = hooks->views != NULL;
-	if (views && (pr_kind_of(call->in.kind)->by == PR_BY_VIEWS ||
+	ac_call_look_up(call);
+	if (views && (ac_call_server(call) == AC_BY_VIEWS ||
 			     call->in.kind == TROUPE__KIND__KIND_TYPES)) {
 		td_views_submit(hooks->views, call);
 		return;
@@ -89,11 +91,9 @@ void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		hooks_respond_status(hooks, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_CLUSTER &&
-		   rt_bytes_is(call->in.name, "usage")) {
+	} else if (call->operation == AC_OP_CLUSTER_USAGE) {
 		hooks_respond_usage(hooks, call);
-	} else if (call->in.kind != TROUPE__KIND__KIND_CLUSTER || hooks->certs == NULL ||
-		   !td_certs_answer(hooks->certs, call)) {
+	} else if (hooks->certs == NULL || !td_certs_answer(hooks->certs, call)) {
 		call->out.lasting = true;
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 			"this node has the %s only; ask %s%.300s",

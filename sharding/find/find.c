@@ -2,11 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/system/progress.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
-#include "sharding/cluster/cluster.h"
 #include "sharding/find/find_core.h"
 #include "sharding/find/word_match.h"
 
@@ -18,7 +16,7 @@ static bool find_check(struct ac_call *call, const Troupe__Find__Search *search)
 	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
 	struct rt_errinfo info = {0};
 	struct sh_words *words = NULL;
-	bool lists = sh_find_is_list(&call->in) && search->text[0] == '\0';
+	bool lists = sh_find_is_list(call) && search->text[0] == '\0';
 	uint32_t most = lists ? SH_FIND_LIST_HITS : SH_FIND_HITS;
 	if (search->limit > most) {
 		ac_call_fail(call, bad, "field limit: is %u, but must be at most %u", search->limit,
@@ -101,18 +99,12 @@ static void find_read_scopes(struct sh_find_job *finding)
 	}
 }
 
-bool sh_find_is_internal(struct rt_bytes type)
-{
-	return type.size == 0 || type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL ||
-	       rt_bytes_is(type, SH_CLUSTER_TYPE) || rt_bytes_is(type, AC_PROGRESS_TYPE);
-}
-
 bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id)
 {
 	for (size_t i = 0; i < finding->scope_count; i++) {
 		const struct sh_find_scope *scope = &finding->scopes[i];
 		if (ac_pattern_covers(&scope->id, id) && ac_pattern_covers(&scope->type, type)) {
-			return !sh_find_is_internal(type);
+			return type.size > 0 && !ac_type_is_internal(type);
 		}
 	}
 	return false;

@@ -14,6 +14,7 @@
 #ifndef SHARDING_FIND_FIND_H
 #define SHARDING_FIND_FIND_H
 
+#include "actors/call/operations.h"
 #include "actors/entity/shard.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/find/find.pb-c.h"
@@ -29,18 +30,10 @@
 #define SH_FIND_LIST      "List"
 #define SH_FIND_LIST_HITS 1000u
 
-static inline bool sh_find_is_call(const struct pr_call *in)
+static inline bool sh_find_is_list(const struct ac_call *call)
 {
-	return in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->type, SH_FIND_TYPE);
+	return call->operation == AC_OP_FIND_LIST && !ac_call_is_to_all(call);
 }
-
-static inline bool sh_find_is_list(const struct pr_call *in)
-{
-	return rt_bytes_is(in->name, SH_FIND_LIST) && !rt_bytes_is(in->id, SH_FIND_ALL);
-}
-
-/* Returns true for Troupe's internal types, which no wildcard of a permission covers. */
-bool sh_find_is_internal(struct rt_bytes type);
 
 /* Parses and validates the call's Search, and fills in the default limit. Free the result with
  * troupe__find__search__free_unpacked. Returns NULL, with the error set as the call's response, if

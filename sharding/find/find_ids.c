@@ -89,7 +89,9 @@ static rt_err ids_of_index(struct listing *listing, struct ps_store *store)
 		}
 		memcpy(pid, at.data, type.size + 1);
 		type.data = pid;
-		for (size_t i = 0; i < finding->scope_count && !sh_find_is_internal(type); i++) {
+		for (size_t i = 0;
+			i < finding->scope_count && type.size > 0 && !ac_type_is_internal(type);
+			i++) {
 			if (ac_pattern_covers(&finding->scopes[i].type, type)) {
 				ids_of_scope(listing, ids, &finding->scopes[i], pid, type.size);
 			}
@@ -183,7 +185,7 @@ rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store)
 	struct listing listing = {finding,
 		sh_find_hit_new((const struct rt_bytes[4]){rt_bytes_of(after, type_size),
 			rt_bytes_str(after + type_size + (after[type_size] == '/'))}),
-		sh_find_is_list(&finding->call->in), {0}};
+		sh_find_is_list(finding->call), {0}};
 	/* Read the watermark before opening the index, so that the index covers at least that
 	 * much. */
 	uint64_t indexed = ps_store_index_watermark(store, finding->shard);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -16,12 +17,6 @@
 #define READY_LOOK_MS 20u
 
 /* ---- presence: the node's identity ---- */
-
-bool sh_node_is_presence(const struct ac_call *call)
-{
-	return call->in.kind == TROUPE__KIND__KIND_CLUSTER &&
-	       rt_bytes_is(call->in.name, "presence");
-}
 
 /* Any caller may ask for the presence, so a TLS node gives its public identity instead of its join
  * key. */
@@ -75,7 +70,7 @@ static void admission_status(const struct sh_node *node, struct ac_call *call, c
 
 static void admission_answer(struct sh_node *node, struct ac_call *call, const char *why)
 {
-	if (sh_node_is_presence(call)) {
+	if (call->operation == AC_OP_CLUSTER_PRESENCE) {
 		sh_node_presence(node, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		admission_status(node, call, why);
@@ -140,7 +135,7 @@ static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 	memcpy(why, admission->why, sizeof(why));
 	/* Respond to "presence" under the mutex: once it is released, a new node may open its store
 	 * and get its id. */
-	bool told = sh_node_is_presence(call) &&
+	bool told = call->operation == AC_OP_CLUSTER_PRESENCE &&
 		    (state == SH_ADMISSION_CLOSED ||
 			    (state == SH_ADMISSION_QUEUE && node->membership.is_checking_join));
 	if (state == SH_ADMISSION_QUEUE && !told) {
@@ -165,6 +160,7 @@ void sh_admission_take(struct sh_node *node, struct ac_call *chain)
 		chain->next = NULL;
 		chain->heap = NULL;
 		chain->out = (struct pr_answer){0};
+		ac_call_look_up(chain);
 		if (!admission_take_one(node, chain)) {
 			sh_node_submit(node, chain);
 		}

@@ -2,8 +2,9 @@
  * to the threads of their shards, in one list per thread. */
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "actors/module/crash_blame.h"
-#include "proto/call_kinds.h"
+#include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
@@ -60,14 +61,18 @@ static void make_command_id(struct ac_call *call)
 
 /* Validates the call, and sets its shard. Returns false, with an error in call->out, if the call is
  * rejected. */
-static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum pr_by by)
+static bool check_entity_call(struct sh_node *node, struct ac_call *call)
 {
-	if (by != PR_BY_ENTITY && by != PR_BY_CLUSTER) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field kind: %u is not known",
-			call->in.kind);
+	if (ac_call_server(call) == AC_BY_NOBODY) {
+		ac_operation_refuse(call);
 		return false;
 	}
-	if (call->in.kind != TROUPE__KIND__KIND_CLUSTER &&
+	if (ac_call_server(call) < AC_BY_ENTITY) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"this call of kind %u cannot be served here", call->in.kind);
+		return false;
+	}
+	if (ac_call_server(call) != AC_BY_COORDINATOR &&
 		!sh_calls_check(node->registry, node->shard_count, call)) {
 		return false;
 	}
@@ -79,13 +84,16 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND && call->in.command_id.size == 0) {
 		make_command_id(call);
 	}
-	ac_consumers_redirect_progress(node->registry, &call->in);
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
+	if (call->operation >= AC_OP_PROCESS_SKIP && call->operation <= AC_OP_PROCESS_READ) {
+		ac_consumers_redirect_progress(node->registry, &call->in);
+		ac_call_look_up(call);
+	}
+	if (ac_call_server(call) == AC_BY_COORDINATOR) {
 		call->in.type = call->in.id = rt_bytes_str("cluster");
-	} else if (ac_consumers_is_call(&call->in)) {
+	} else if (ac_call_server(call) == AC_BY_CONSUMERS) {
 		ac_consumers_address(node->registry, node->shard_count, &call->in);
 	}
-	sh_region_address(call, node->shard_count);
+	sh_region_place(call, node->shard_count);
 	/* Refuse a call that has crashed nodes here too, not only at the leader: after two leaders
 	 * have crashed on it, the shard may be unable to elect a third. */
 	return !ac_blame_refuses(call);
@@ -99,7 +107,7 @@ static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 		ac_registry_describe(node->registry, call);
 		return true;
 	}
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER && sh_node_is_presence(call)) {
+	if (call->operation == AC_OP_CLUSTER_PRESENCE) {
 		sh_node_presence(node, call);
 		return true;
 	}
@@ -160,44 +168,43 @@ static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 	return true;
 }
 
-static bool is_about_cluster(const struct ac_call *call, const char *name)
+/* Serves a call to a service about all shards. */
+static void node_calls_take_all(struct sh_node *node, struct ac_call *call)
 {
-	return call->in.kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(call->in.name, name);
+	const enum ac_server server = ac_call_server(call);
+	if (!sh_calls_check_feature(node->registry, call,
+		    server == AC_BY_RUNS ? TROUPE__CODE__CODE_NOT_FOUND
+					 : TROUPE__CODE__CODE_BAD_REQUEST)) {
+		sh_node_answered(node, call);
+	} else if (server == AC_BY_FIND) {
+		sh_node_answer_find(node, call);
+	} else if (server == AC_BY_TIMERS) {
+		sh_node_answer_timers(node, call);
+	} else if (server == AC_BY_SWEEPS) {
+		sh_node_answer_sweeps(node, call);
+	} else {
+		sh_node_answer_runs(node, call);
+	}
 }
 
-/* Serves the calls that the node handles itself. Returns false for a call to an entity or the
- * coordinator. */
-static bool node_calls_take(struct sh_node *node, struct ac_call *call)
+static void node_calls_scrub(struct sh_node *node, struct ac_call *call)
 {
-	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		sh_node_answer_status(node, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_TYPES || sh_node_is_releases(call)) {
-		sh_node_answer_catalog(node, call);
-	} else if (is_about_cluster(call, "hash")) {
-		sh_node_answer_hash(node, call);
-	} else if (is_about_cluster(call, "scrub")) {
-		sh_scrub_answer(node->scrub, call);
-	} else if (is_about_cluster(call, "usage")) {
-		sh_node_answer_usage(node, call);
-	} else if (is_about_cluster(call, "sweeps")) {
-		sh_node_answer_swept(node, call);
-	} else if (sh_node_is_sweeps(call)) {
-		sh_node_answer_sweeps(node, call);
-	} else if (is_about_cluster(call, "enter")) {
-		sh_node_answer_enter(node, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_ENTITIES) {
-		sh_node_answer_entities(node, call);
-	} else if (sh_node_is_find(call)) {
-		sh_node_answer_find(node, call);
-	} else if (sh_node_is_timers(call)) {
-		sh_node_answer_timers(node, call);
-	} else if (sh_node_is_runs(call)) {
-		sh_node_answer_runs(node, call);
-	} else {
-		return false;
-	}
-	return true;
+	sh_scrub_answer(node->scrub, call);
 }
+
+/* The operations of AC_BY_NODE, except those of answer_at_once. */
+static void (*const handlers[AC_OPERATIONS])(struct sh_node *node, struct ac_call *call) = {
+	[AC_OP_STATUS] = sh_node_answer_status,
+	[AC_OP_TYPES] = sh_node_answer_catalog,
+	[AC_OP_CATALOG_RELEASES] = sh_node_answer_catalog,
+	[AC_OP_CATALOG_DROP] = sh_node_answer_catalog,
+	[AC_OP_ENTITIES] = sh_node_answer_entities,
+	[AC_OP_CLUSTER_HASH] = sh_node_answer_hash,
+	[AC_OP_CLUSTER_SCRUB] = node_calls_scrub,
+	[AC_OP_CLUSTER_USAGE] = sh_node_answer_usage,
+	[AC_OP_CLUSTER_SWEEPS] = sh_node_answer_swept,
+	[AC_OP_CLUSTER_ENTER] = sh_node_answer_enter,
+};
 
 static uint32_t count_feeds(const struct ac_call *chain)
 {
@@ -224,6 +231,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		call->next = NULL;
 		call->heap = NULL;
 		call->out = (struct pr_answer){0};
+		ac_call_look_up(call);
 		if (hooks->follow != NULL) {
 			hooks->follow(hooks->arg, call);
 		}
@@ -231,17 +239,21 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 			sh_node_return(call);
 			continue;
 		}
-		enum pr_by by = pr_kind_of(call->in.kind)->by;
-		if (by == PR_BY_FEED) {
+		if (ac_call_server(call) == AC_BY_FEED) {
 			call->feed_reads = feeds;
 			call->post = (struct rt_post){.run = take_feed};
 			rt_thread_post(rt_system_thread(node->system, 0), &call->post);
 			continue;
 		}
-		if (node_calls_take(node, call)) {
+		if (ac_call_server(call) == AC_BY_NODE && handlers[call->operation] != NULL) {
+			handlers[call->operation](node, call);
 			continue;
 		}
-		if (!check_entity_call(node, call, by)) {
+		if (ac_call_is_to_all(call)) {
+			node_calls_take_all(node, call);
+			continue;
+		}
+		if (!check_entity_call(node, call)) {
 			sh_node_answered(node, call);
 			continue;
 		}

@@ -160,9 +160,7 @@ void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
 /* ---- services/releases.c ---- */
-bool sh_node_is_releases(const struct ac_call *call);
-/* Refreshes the catalog, and responds to an admitted call of kind TYPES or one for which
- * sh_node_is_releases is true. */
+/* Refreshes the catalog, and responds to an admitted call that lists types or releases, or drops releases. */
 void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_admission.c ---- */
@@ -173,8 +171,7 @@ void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const
 void sh_admission_take(struct sh_node *node, struct ac_call *chain);
 /* Writes the key by which other nodes know this node while it has no data. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
-/* Returns true for the call "presence" (presence.h), to which a node responds in any state. */
-bool sh_node_is_presence(const struct ac_call *call);
+/* Responds to the call "presence" (presence.h), which a node does in any state. */
 void sh_node_presence(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_invitation.c ---- */
@@ -216,12 +213,10 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
 void sh_node_answer_swept(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/timers.c ---- */
-bool sh_node_is_timers(const struct ac_call *call);
 /* Responds to an admitted call about the timers of all shards (AC_TIMERS_ALL). */
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/runs.c ---- */
-bool sh_node_is_runs(const struct ac_call *call);
 /* Responds to an admitted call about the runs of all shards (AC_RUNS_ALL). */
 void sh_node_answer_runs(struct sh_node *node, struct ac_call *call);
 
@@ -230,8 +225,7 @@ void sh_node_answer_runs(struct sh_node *node, struct ac_call *call);
 struct sh_sweeps *sh_sweeps_new(struct sh_node *node);
 void sh_sweeps_start(struct sh_sweeps *sweeps, struct sh_region *region);
 void sh_sweeps_stop(struct sh_sweeps *sweeps, struct sh_region *region);
-bool sh_node_is_sweeps(const struct ac_call *call);
-/* Responds to an admitted call for which sh_node_is_sweeps is true. */
+/* Responds to an admitted call about the sweeps of all shards (AC_SWEEPS_ALL). */
 void sh_node_answer_sweeps(struct sh_node *node, struct ac_call *call);
 
 /* ---- services/hash.c ---- */

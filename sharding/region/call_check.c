@@ -1,6 +1,7 @@
 /* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
 #include "actors/access/access.h"
 #include "actors/call/content_hash.h"
+#include "actors/call/sweep_calls.h"
 #include "actors/catalog/catalog.h"
 #include "actors/catalog/features.h"
 #include "actors/system/progress.h"
@@ -11,40 +12,58 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/hash.h"
 #include "sharding/cluster/cluster.h"
-#include "sharding/find/find.h"
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 #include "sharding/shard.h"
 
-/* The cluster's own entities live in the meta group, so they appear in no shard's feed. */
-static bool check_is_cluster(const struct ac_call *call)
-{
-	return call->in.kind == TROUPE__KIND__KIND_CLUSTER || ac_consumers_is_call(&call->in) ||
-	       ac_stored_in_meta_group(call->in.type);
-}
+#define FEATURE_RETRY_MS 100u
+#define RUNS_ARE_OFF                                                                         \
+	"the feature `runs` is still off; run `troupe cluster upgrade` once every node has " \
+	"version 0.15.0 or later"
 
-static bool check_names_shard(const struct ac_call *call)
+void sh_region_place(struct ac_call *call, uint32_t shard_count)
 {
-	return sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
-	       ac_timers_is_call(&call->in) || ac_sweeps_is_call(&call->in) ||
-	       ac_locks_is_call(&call->in) || ac_runs_is_call(&call->in);
+	const enum ac_server server = ac_call_server(call);
+	uint8_t at[PS_PID_MAX];
+	struct rt_bytes pid = ac_call_pid(call, at);
+	call->hash = rt_hash(pid.data, pid.size);
+	if (server == AC_BY_CONSUMERS) {
+		call->shard = ac_consumers_group_of(&call->in, shard_count);
+	} else if (server >= AC_BY_LOG) {
+		uint32_t log = sh_log_of(call->in.id, shard_count);
+		call->shard = log < shard_count ? log : shard_count;
+	} else if (server == AC_BY_COORDINATOR || ac_stored_in_meta_group(call->in.type)) {
+		call->shard =
+			shard_count; /* so the cluster's own entities are in no shard's feed */
+	} else {
+		call->shard = sh_shard_of_hash(call->hash, shard_count);
+	}
 }
 
 void sh_region_address(struct ac_call *call, uint32_t shard_count)
 {
-	uint8_t at[PS_PID_MAX];
-	struct rt_bytes pid = ac_call_pid(call, at);
-	call->hash = rt_hash(pid.data, pid.size);
-	if (check_is_cluster(call)) {
-		call->shard = ac_consumers_is_call(&call->in)
-				      ? ac_consumers_group_of(&call->in, shard_count)
-				      : shard_count;
-	} else if (check_names_shard(call)) {
-		uint32_t log = sh_log_of(call->in.id, shard_count);
-		call->shard = log < shard_count ? log : shard_count;
-	} else {
-		call->shard = sh_shard_of_hash(call->hash, shard_count);
+	ac_call_look_up(call);
+	sh_region_place(call, shard_count);
+}
+
+bool sh_calls_check_feature(const struct ac_registry *registry, struct ac_call *call, uint32_t code)
+{
+	static const enum ac_feature features[AC_OPERATIONS] = {
+#define AC_FEATURE_NONE                                  AC_FEATURES
+#define ROW(id, kinds, type, name, server, feature, ...) AC_FEATURE_##feature,
+#include "actors/call/operations.def"
+	};
+	const enum ac_feature feature = features[call->operation];
+	if (feature == AC_FEATURE_NONE || ac_feature_is_on(registry, feature)) {
+		return true;
 	}
+	ac_call_fail_retry(call, code,
+		code == TROUPE__CODE__CODE_UNAVAILABLE ? FEATURE_RETRY_MS : 0, "%s",
+		feature == AC_FEATURE_SWEEPS     ? AC_SWEEPS_ARE_OFF
+		: feature == AC_FEATURE_TOGETHER ? AC_TOGETHER_IS_OFF
+		: feature == AC_FEATURE_RUNS     ? RUNS_ARE_OFF
+						 : "this call needs `troupe cluster upgrade`");
+	return false;
 }
 
 /* Validates the call's depends_on. Returns an error message, or NULL if it is valid. */
@@ -102,8 +121,7 @@ static bool check_metadata(const struct ac_registry *registry, struct ac_call *c
 
 static rt_err check_part(const struct pr_part *part, struct rt_errinfo *info)
 {
-	const struct ac_call probe = {.in = pr_part_call(part)};
-	if (!ac_type_name_is_good(part->type) || check_is_cluster(&probe)) {
+	if (!ac_type_name_is_good(part->type) || ac_stored_in_meta_group(part->type)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"part %u: field type: needs the name of an application's aggregate",
 			part->index);
@@ -172,17 +190,16 @@ static bool check_is_for_sweeps(const struct ac_registry *registry, const struct
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
-	if (pr_together_is_call(&call->in) && !check_together(registry, call)) {
+	if (call->operation == AC_OP_TOGETHER && !check_together(registry, call)) {
 		return false;
 	}
-	if (!ac_type_name_is_good(call->in.type) && !check_names_shard(call) &&
-		!ac_consumers_is_call(&call->in) &&
+	if (!ac_type_name_is_good(call->in.type) && ac_call_server(call) < AC_BY_CONSUMERS &&
 		ac_registry_find(registry, call->in.type) == NULL) {
 		ac_call_no_type(call, true);
 	} else if (!ac_id_is_good(call->in.id)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_ID_NEEDS, PR_ID_MAX);
 	} else if (call->in.payload.size >
-		   (ac_runs_is_call(&call->in) ? AC_RUNS_PAYLOAD_MAX : PR_PAYLOAD_MAX)) {
+		   (ac_call_server(call) == AC_BY_RUNS ? AC_RUNS_PAYLOAD_MAX : PR_PAYLOAD_MAX)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"the payload has %zu bytes, a call takes %u at most", call->in.payload.size,
 			PR_PAYLOAD_MAX);

@@ -13,7 +13,6 @@
  * A call from another node is served, held while this node is about to serve, or else gets the
  * response "moved".
  */
-#include "actors/catalog/features.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"
@@ -123,7 +122,7 @@ static void calls_find(struct sh_group *group, struct ac_call *call)
 	struct sh_region *region = group->region;
 	if (call->shard < region->options.shard_count) {
 		sh_find_shard(&region->host, group->serve.committed, call,
-			sh_find_is_list(&call->in) ? calls_listed : ac_answer);
+			call->operation == AC_OP_FIND_LIST ? calls_listed : ac_answer);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			SH_FIND_TYPE ": the id must be a shard from 0 to %u, or " SH_FIND_ALL,
@@ -144,67 +143,50 @@ static void calls_timers(struct sh_group *group, struct ac_call *call)
 	}
 }
 
-static void calls_sweeps(struct sh_group *group, struct ac_call *call)
-{
-	struct sh_region *region = group->region;
-	if (region->host.proxies.closing ||
-		!ac_feature_is_on(region->host.codec.registry, AC_FEATURE_SWEEPS)) {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
-			region->host.proxies.closing ? "the node is shutting down"
-						     : AC_SWEEPS_ARE_OFF);
-		sh_calls_answer(region, call);
-	} else {
-		if (call->in.kind == TROUPE__KIND__KIND_COMMAND && region->options.runs != NULL) {
-			ac_runs_forget_errors(region->options.runs);
-		}
-		ac_sweeps_call(region->sweeps, &group->shard, call);
-	}
-}
-
-/* An older node forwards the call unchecked, so the leader checks the feature gate too. */
-static void calls_together(struct sh_group *group, struct ac_call *call)
-{
-	struct sh_region *region = group->region;
-	const bool is_new = pr_together_is_call(&call->in);
-	if (is_new &&
-		(region->host.proxies.closing ||
-			!ac_feature_is_on(region->host.codec.registry, AC_FEATURE_TOGETHER))) {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
-			region->host.proxies.closing ? "the node is shutting down"
-						     : AC_TOGETHER_IS_OFF);
-		sh_calls_answer(region, call);
-	} else {
-		ac_together_call(region->together, &group->shard, call);
-	}
-}
-
 /* Returns true unless the call must wait for a leadership transfer. A worker's reads of runs do not
  * wait, because its session serves other shards too. */
 static bool calls_pass_transfer(const struct sh_group *group, const struct ac_call *call)
 {
-	return group->transfer.to == 0 || (ac_runs_is_call(&call->in) && sh_calls_is_read(call)) ||
-	       ((ac_part_is_call(&call->in) || ac_locks_is_call(&call->in)) &&
+	return group->transfer.to == 0 ||
+	       (ac_call_server(call) == AC_BY_RUNS && sh_calls_is_read(call)) ||
+	       ((call->operation == AC_OP_PART || call->operation == AC_OP_LOCKS) &&
 		       sh_transfer_awaits_callers(group));
 }
 
+/* An older node forwards a call unchecked, so the leader checks the feature too. */
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
-		sh_coord_call(group->region, call);
-	} else if (sh_find_is_call(&call->in)) {
+	struct sh_region *region = group->region;
+	struct ac_runs *runs = region->options.runs;
+	const enum ac_server server = ac_call_server(call);
+	if (server == AC_BY_ENTITY) {
+		ac_shard_call(&group->shard, call);
+	} else if (region->host.proxies.closing &&
+		   (server == AC_BY_SWEEPS || call->operation == AC_OP_TOGETHER)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
+		sh_calls_answer(region, call);
+	} else if (!sh_calls_check_feature(
+			   region->host.codec.registry, call, TROUPE__CODE__CODE_UNAVAILABLE)) {
+		sh_calls_answer(region, call);
+	} else if (server == AC_BY_COORDINATOR) {
+		sh_coord_call(region, call);
+	} else if (server == AC_BY_FIND) {
 		calls_find(group, call);
-	} else if (ac_timers_is_call(&call->in)) {
+	} else if (server == AC_BY_TIMERS) {
 		calls_timers(group, call);
-	} else if (ac_runs_is_call(&call->in) && group->region->options.runs != NULL) {
-		ac_runs_call(group->region->options.runs, &group->shard, call);
-	} else if (ac_sweeps_is_call(&call->in)) {
-		calls_sweeps(group, call);
-	} else if (ac_together_is_call(&call->in)) {
-		calls_together(group, call);
-	} else if (ac_consumers_is_call(&call->in) && group->consumers != NULL) {
+	} else if (server == AC_BY_RUNS && runs != NULL) {
+		ac_runs_call(runs, &group->shard, call);
+	} else if (server == AC_BY_SWEEPS) {
+		if (!ac_call_has(call, AC_OP_IS_READ) && runs != NULL) {
+			ac_runs_forget_errors(runs);
+		}
+		ac_sweeps_call(region->sweeps, &group->shard, call);
+	} else if (server == AC_BY_TOGETHER || server == AC_BY_LOCKS) {
+		ac_together_call(region->together, &group->shard, call);
+	} else if (server == AC_BY_CONSUMERS && group->consumers != NULL) {
 		ac_consumers_call(group->consumers, call);
 	} else {
-		ac_shard_call(&group->shard, call);
+		ac_shard_call(&group->shard, call); /* The shard fails it: there is no such type. */
 	}
 }
 
@@ -251,11 +233,11 @@ static void calls_not_here(struct sh_group *group, struct ac_call *call)
 /* Handles a call that a non-leader can serve too. Returns false if the call still needs routing. */
 static bool calls_take_anywhere(struct sh_group *group, struct ac_call *call)
 {
-	if (ac_consumers_is_call(&call->in)) {
+	if (call->operation == AC_OP_CONSUMERS_LIST) {
 		return group->consumers != NULL && group->region->life < SH_CLOSING &&
 		       ac_consumers_list_all(group->consumers, call);
 	}
-	return sh_log_is_call(&call->in) && sh_log_take(group, call);
+	return ac_call_server(call) == AC_BY_LOG && sh_log_take(group, call);
 }
 
 void sh_calls_route(struct sh_region *region, struct ac_call *call)
@@ -266,10 +248,8 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	} else if (calls_take_anywhere(group, call)) {
 		/* The call has been handled. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
-		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&
-		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in) &&
-		   !ac_sweeps_is_call(&call->in) && !ac_locks_is_call(&call->in) &&
-		   !ac_runs_is_call(&call->in) && sh_serve_is_consistent(group)) {
+		   group->serve.unreadable_why[0] == '\0' && ac_call_server(call) == AC_BY_ENTITY &&
+		   sh_serve_is_consistent(group)) {
 		ac_shard_read(&group->shard, call);
 	} else if (group->serve.state == SH_SERVING && calls_pass_transfer(group, call)) {
 		calls_serve(group, call);

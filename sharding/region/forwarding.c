@@ -221,8 +221,9 @@ void sh_forwards_end_polls(struct sh_region *region)
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
 		const struct ac_call *call = region->forwards.slots[i].call;
 		if (call != NULL &&
-			(ac_timers_is_call(&call->in) || ac_runs_is_call(&call->in) ||
-				ac_consumers_is_call(&call->in)) &&
+			(ac_call_server(call) == AC_BY_TIMERS ||
+				ac_call_server(call) == AC_BY_RUNS ||
+				ac_call_server(call) == AC_BY_CONSUMERS) &&
 			sh_calls_is_read(call)) {
 			forwards_give_up(region, i, TROUPE__CODE__CODE_UNAVAILABLE,
 				"the node is shutting down");

@@ -151,10 +151,10 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 	const struct ps_sweep_status sweeps = ps_sweep_status_of(region->host.store, call->shard);
 	bool knows_sweeps = false;
 	bool serves = group->serve.state == SH_SERVING && group->transfer.to == 0;
-	bool ends = rt_bytes_is(call->in.name, SH_LOG_END);
-	bool reads = rt_bytes_is(call->in.name, SH_LOG_READ);
+	bool ends = call->operation == AC_OP_LOG_END;
+	bool reads = call->operation == AC_OP_LOG_READ;
 	call->out.shard = call->shard;
-	if (call->in.kind != TROUPE__KIND__KIND_QUERY || call->in.json || call->in.stale ||
+	if (call->in.json || call->in.stale ||
 		sh_log_of(call->in.id, region->options.shard_count) != call->shard ||
 		!(ends || (reads && log_span_of(call, &span, &knows_sweeps)))) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,

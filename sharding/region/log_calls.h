@@ -15,11 +15,6 @@
 #define SH_LOG_END  "End"
 #define SH_LOG_READ "Read"
 
-static inline bool sh_log_is_call(const struct pr_call *in)
-{
-	return rt_bytes_is(in->type, SH_LOG_TYPE);
-}
-
 /* Parses a log's id: a shard number, or "meta", which gives shard_count. Returns a number above
  * shard_count if there is no such log. */
 uint32_t sh_log_of(struct rt_bytes id, uint32_t shard_count);

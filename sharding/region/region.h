@@ -126,8 +126,14 @@ void sh_region_call(struct sh_region *region, struct ac_call *call);
 /* Validates the names and sizes in a call. Returns false, with the error set as the call's
  * response, if one is invalid. Does not check that the type exists; the region does that later. */
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call);
-/* Sets call->hash and call->shard from the call's type and id. The cluster's own entities map to
- * the meta group. */
+/* Returns false, with `code` and the fix as the call's response, if the call's operation needs a
+ * feature that is off. */
+bool sh_calls_check_feature(
+	const struct ac_registry *registry, struct ac_call *call, uint32_t code);
+/* Sets call->hash and call->shard from the call's operation, type and id. The cluster's own
+ * entities map to the meta group. */
+void sh_region_place(struct ac_call *call, uint32_t shard_count);
+/* Looks up the call's operation, and then calls sh_region_place. */
 void sh_region_address(struct ac_call *call, uint32_t shard_count);
 /* The question and result of sh_region_locate: which node a feed should read a shard from, when
  * this node's log does not (yet) reach the feed's offset. */

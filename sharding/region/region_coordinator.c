@@ -186,11 +186,7 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 {
 	struct pr_buffer text = {0};
 	uint64_t now_ms = sh_region_now_ms(region);
-	if (!rt_bytes_is(call->in.name, "status")) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field name: \"%.*s\" is not known; expected status, hash or usage",
-			(int)call->in.name.size, (const char *)call->in.name.data);
-	} else if (region->coord.coordinator == NULL) {
+	if (region->coord.coordinator == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is not in a cluster");
 	} else if (sh_coordinator_status(region->coord.coordinator, now_ms, &text) != RT_OK) {
 		pr_buffer_clear(&text);

@@ -12,6 +12,7 @@
 
 #include <sys/queue.h>
 
+#include "actors/call/operations.h"
 #include "actors/entity/shard.h"
 #include "actors/sweep/sweeps.h"
 #include "actors/timers/timers.h"
@@ -20,7 +21,6 @@
 #include "persistence/read/reader.h"
 #include "persistence/repair/health.h"
 #include "persistence/sweep/sweep.h"
-#include "proto/call_kinds.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/region/region.h"
 #include "sharding/replica/replica.h"
@@ -619,11 +619,12 @@ static inline bool sh_calls_has_address(const struct pr_call *in)
 {
 	return in->type.size <= PR_TYPE_MAX && in->id.size <= PR_ID_MAX;
 }
+/* Returns true for a read of an entity or a service, which is retried if its leader is lost. */
 static inline bool sh_calls_is_read(const struct ac_call *call)
 {
-	const struct pr_kind *kind = pr_kind_of(call->in.kind);
-	return kind->by == PR_BY_ENTITY && kind->reads;
+	return ac_call_has(call, AC_OP_IS_READ) && ac_call_server(call) != AC_BY_COORDINATOR;
 }
+
 static inline uint64_t sh_region_now_ms(const struct sh_region *region)
 {
 	return rt_thread_now_ms(region->host.thread);

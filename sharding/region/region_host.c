@@ -1,5 +1,6 @@
 /* region_host.c - the callbacks from entities to their region: a call is complete, a call must be
  * routed again, or a read needs confirmation that this node still leads. */
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"

@@ -2,7 +2,8 @@
  * responses. */
 #include <stdlib.h>
 
-#include "proto/call_kinds.h"
+#include "actors/call/operations.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "sharding/region/region_core.h"
 
@@ -66,15 +67,17 @@ static bool remote_check(const struct sh_region *region, struct ac_call *call)
 			"later");
 		return false;
 	}
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
-		return true;
-	}
-	if (pr_kind_of(call->in.kind)->by != PR_BY_ENTITY) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field kind: %u cannot be forwarded between nodes", call->in.kind);
+	if (ac_call_server(call) == AC_BY_NOBODY) {
+		ac_operation_refuse(call);
 		return false;
 	}
-	return sh_calls_check(region->host.codec.registry, region->options.shard_count, call);
+	if (ac_call_server(call) < AC_BY_ENTITY) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"this call of kind %u cannot be forwarded between nodes", call->in.kind);
+		return false;
+	}
+	return ac_call_server(call) == AC_BY_COORDINATOR ||
+	       sh_calls_check(region->host.codec.registry, region->options.shard_count, call);
 }
 
 void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes batch)
@@ -91,6 +94,7 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 			continue;
 		}
 		struct ac_call *call = remote_new(region, from, &in);
+		call->operation = probe.operation;
 		call->hash = probe.hash;
 		call->shard = probe.shard;
 		if (remote_check(region, call)) {

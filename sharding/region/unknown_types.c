@@ -2,9 +2,8 @@
  * just have declared the type at another node, so such a call gets NOT_FOUND only after a read of
  * the catalog that began after the call arrived. */
 #include "actors/catalog/declared.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
-#include "sharding/find/find.h"
-#include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 
 static void unknown_types_ask(struct sh_region *region);
@@ -14,7 +13,7 @@ static struct rt_bytes unknown_types_of(const struct sh_region *region, const st
 {
 	struct pr_parts parts;
 	struct rt_errinfo info;
-	if (pr_together_is_call(&call->in) &&
+	if (call->operation == AC_OP_TOGETHER &&
 		pr_parts_read(call->in.payload, 0, &parts, &info) == RT_OK) {
 		for (uint32_t i = 0; i < parts.count; i++) {
 			if (ac_registry_known(region->host.codec.registry, parts.at[i].type) ==
@@ -28,20 +27,17 @@ static struct rt_bytes unknown_types_of(const struct sh_region *region, const st
 
 static bool unknown_types_is_known(const struct sh_region *region, const struct ac_call *call)
 {
-	return ac_registry_known(region->host.codec.registry, unknown_types_of(region, call)) !=
-		       NULL ||
-	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
-	       ac_timers_is_call(&call->in) || ac_consumers_is_call(&call->in) ||
-	       ac_sweeps_is_call(&call->in) || ac_locks_is_call(&call->in) ||
-	       ac_runs_is_call(&call->in);
+	return ac_call_server(call) >= AC_BY_COORDINATOR ||
+	       ac_registry_known(region->host.codec.registry, unknown_types_of(region, call)) !=
+		       NULL;
 }
 
 /* Fails a call whose type is unknown. A step of a transaction is routed anyway, because only its
  * shard can decide the outcome. */
 static void unknown_types_give_up(struct sh_region *region, struct ac_call *call, bool sure)
 {
-	if (ac_part_is_call(&call->in) ||
-		(pr_together_is_call(&call->in) && unknown_types_is_known(region, call))) {
+	if (call->operation == AC_OP_PART ||
+		(call->operation == AC_OP_TOGETHER && unknown_types_is_known(region, call))) {
 		sh_calls_route(region, call);
 		return;
 	}
@@ -63,7 +59,7 @@ static void unknown_types_release(struct sh_region *region)
 			/* Skip types published during this loop, whose first calls were already
 			 * passed over. */
 			if (ac_registry_published_index(registry, call->in.type) < published &&
-				!pr_together_is_call(&call->in)) {
+				call->operation != AC_OP_TOGETHER) {
 				sh_calls_route(region, call);
 			} else {
 				ac_calls_add(lists[i], call);
@@ -110,7 +106,7 @@ static void unknown_types_ask(struct sh_region *region)
 void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_unknown_types *unknown_types = &region->unknown_types;
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER || unknown_types_is_known(region, call)) {
+	if (unknown_types_is_known(region, call)) {
 		if (unknown_types->asking) {
 			unknown_types_release(region);
 		}
@@ -129,7 +125,7 @@ void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *c
 		!rt_bytes_has_prefix(call->out.error, AC_NO_TYPE)) {
 		return;
 	}
-	if (ac_consumers_is_call(&call->in)) {
+	if (ac_call_server(call) == AC_BY_CONSUMERS) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"node %llu coordinates the cluster and does not know consumers: finish the "
 			"upgrade of the nodes",

@@ -211,7 +211,7 @@ static void entities_begin(void *arg, bool sure)
 	struct entities_page *page = arg;
 	const struct rt_bytes type = page->call->in.type;
 	const uint32_t shards = sh_node_shard_count(page->node);
-	if (!ac_type_name_is_good(type) || sh_find_is_internal(type) ||
+	if (!ac_type_name_is_good(type) || ac_type_is_internal(type) ||
 		!ac_registry_has_events(sh_node_registry(page->node), type)) {
 		ac_call_no_type(page->call, sure);
 		entities_end(page);

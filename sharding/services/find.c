@@ -42,11 +42,6 @@ struct step {
 	uint32_t begun, reads, in_flight;
 };
 
-bool sh_node_is_find(const struct ac_call *call)
-{
-	return sh_find_is_call(&call->in) && rt_bytes_is(call->in.id, SH_FIND_ALL);
-}
-
 /* ---- the response ---- */
 static Troupe__Find__Hit *part_head(const struct part *part)
 {

@@ -12,8 +12,7 @@
 
 #include "sharding/node/node.h"
 
-bool sh_node_is_find(const struct ac_call *call);
-/* Responds to an admitted call for which sh_node_is_find is true. */
+/* Responds to an admitted search of all shards (SH_FIND_ALL). */
 void sh_node_answer_find(struct sh_node *node, struct ac_call *call);
 
 #endif

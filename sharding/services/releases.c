@@ -20,14 +20,6 @@ struct request {
 	uint32_t dropped;
 };
 
-bool sh_node_is_releases(const struct ac_call *call)
-{
-	const struct pr_call *in = &call->in;
-	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
-	return rt_bytes_is(in->type, AC_CATALOG_TYPE) &&
-	       rt_bytes_is(in->name, command ? AC_CATALOG_DROP : AC_CATALOG_RELEASES);
-}
-
 static void request_end(struct request *request)
 {
 	sh_node_answered(request->node, request->call);

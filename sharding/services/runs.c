@@ -10,6 +10,7 @@
  */
 #include <stdio.h>
 
+#include "actors/call/operations.h"
 #include "actors/catalog/features.h"
 #include "actors/entity/reply.h"
 #include "actors/system/consumer_table.h"
@@ -65,11 +66,6 @@ struct listing {
 };
 
 static void listing_continue(struct listing *listing);
-
-bool sh_node_is_runs(const struct ac_call *call)
-{
-	return ac_runs_is_call(&call->in) && rt_bytes_is(call->in.id, AC_RUNS_ALL);
-}
 
 static char *listing_keep_text(struct listing *listing, const char *text, size_t size)
 {
@@ -387,17 +383,11 @@ static const char *listing_check_ask(const Troupe__Runs__Ask *ask)
 /* Parses and validates the query. Returns NULL, and fails the call, if it cannot be served. */
 static Troupe__Runs__Ask *listing_read_ask(const struct sh_node *node, struct ac_call *call)
 {
-	if (call->in.kind != TROUPE__KIND__KIND_QUERY || !rt_bytes_is(call->in.name, "Runs")) {
+	if (call->operation != AC_OP_RUNS_LIST) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field id: expected a shard from 0 to %u; only the query Runs takes "
 			"\"" AC_RUNS_ALL "\"",
 			node->shard_count - 1);
-		return NULL;
-	}
-	if (!ac_feature_is_on(node->registry, AC_FEATURE_RUNS)) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
-			"runs are not listed until all nodes run 0.15.0 or later; then run troupe "
-			"cluster upgrade");
 		return NULL;
 	}
 	Troupe__Runs__Ask *ask = ac_payload_unpack(call, &troupe__runs__ask__descriptor);

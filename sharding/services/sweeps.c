@@ -1,4 +1,5 @@
 /* sweeps.c - receives the calls to "$sweeps/all" (sweep_job.h), and stores the retention rules. */
+#include "actors/call/operations.h"
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
 #include "runtime/base/container.h"
@@ -134,52 +135,40 @@ static bool sweep_job_start(struct sh_sweep_job *job)
 	return true;
 }
 
-/* Returns false if there is no such query. */
-static bool sweep_job_ask(struct sh_sweep_job *job, struct rt_bytes name)
-{
-	if (rt_bytes_is(name, "Status")) {
-		sh_sweep_job_ask_shards(job);
-	} else if (rt_bytes_is(name, "Rules")) {
-		sh_sweep_job_read_rules(job);
-	} else if (rt_bytes_is(name, "Removals")) {
-		ac_request_table(&job->sweeps->port, &job->request, AC_OWNERS_ID, NULL,
-			sweep_job_take_owners, job);
-	} else {
-		return false;
-	}
-	return true;
-}
-
 static void sweeps_take_call(struct rt_thread *thread, struct rt_post *post)
 {
 	struct sh_node *node = sh_region_host(rt_thread_data(thread))->owner;
 	struct ac_call *call = RT_CONTAINER(post, struct ac_call, post);
 	struct sh_sweep_job *job = sh_sweep_job_new(node->sweeps, call);
-	const bool asks = call->in.kind == TROUPE__KIND__KIND_QUERY;
-	const bool orders = call->in.kind == TROUPE__KIND__KIND_COMMAND;
-	bool goes_on = false;
-	if (!ac_feature_is_on(node->registry, AC_FEATURE_SWEEPS)) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_SWEEPS_ARE_OFF);
-	} else if (orders &&
-		   (rt_bytes_is(call->in.name, "Start") || rt_bytes_is(call->in.name, "Rewrite"))) {
+	bool goes_on = true;
+	switch (call->operation) {
+	case AC_OP_SWEEPS_START:
+	case AC_OP_SWEEPS_REWRITE:
 		goes_on = sweep_job_start(job);
-	} else if (orders && rt_bytes_is(call->in.name, "Keep")) {
+		break;
+	case AC_OP_SWEEPS_KEEP:
 		goes_on = sweep_job_keep(job);
-	} else if (orders && rt_bytes_is(call->in.name, "Conclude")) {
+		break;
+	case AC_OP_SWEEPS_CONCLUDE:
 		goes_on = sh_sweep_job_conclude(job);
-	} else if (asks && sweep_job_ask(job, call->in.name)) {
-		goes_on = true;
-	} else {
+		break;
+	case AC_OP_SWEEPS_STATUS:
+		sh_sweep_job_ask_shards(job);
+		break;
+	case AC_OP_SWEEPS_RULES:
+		sh_sweep_job_read_rules(job);
+		break;
+	case AC_OP_SWEEPS_REMOVALS:
+		ac_request_table(&job->sweeps->port, &job->request, AC_OWNERS_ID, NULL,
+			sweep_job_take_owners, job);
+		break;
+	default: /* an operation of one shard */
 		ac_reply_unknown_name(call, AC_SWEEPS_TYPE);
+		goes_on = false;
 	}
 	if (!goes_on) {
 		sh_sweep_job_free(job);
 	}
-}
-
-bool sh_node_is_sweeps(const struct ac_call *call)
-{
-	return ac_sweeps_is_call(&call->in) && rt_bytes_is(call->in.id, AC_SWEEPS_ALL);
 }
 
 void sh_node_answer_sweeps(struct sh_node *node, struct ac_call *call)

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "actors/call/operations.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -30,11 +31,6 @@ struct fanout {
 	uint32_t count;
 	_Atomic uint32_t left;
 };
-
-bool sh_node_is_timers(const struct ac_call *call)
-{
-	return ac_timers_is_call(&call->in) && rt_bytes_is(call->in.id, AC_TIMERS_ALL);
-}
 
 static void fanout_part_read(struct part *part)
 {
@@ -112,7 +108,7 @@ static void fanout_answer(const struct fanout *fanout)
 		   all.changed + all.n_missed == 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no %seffect with the key %s",
-			rt_bytes_is(call->in.name, "Retry") ? "parked " : "", fanout->ask->key);
+			call->operation == AC_OP_TIMERS_RETRY ? "parked " : "", fanout->ask->key);
 	} else {
 		ac_timers_answer(call, &all, fanout->ask->limit);
 	}
@@ -153,12 +149,12 @@ static uint32_t fanout_shard_of(const struct sh_node *node, const char *entity)
 
 /* Returns true if a leader older than 0.8.0 would accept the call but ignore or misread a
  * filter. */
-static bool fanout_has_new_filters(const struct pr_call *in, const Troupe__Timers__Ask *ask)
+static bool fanout_has_new_filters(const struct ac_call *call, const Troupe__Timers__Ask *ask)
 {
-	if (rt_bytes_is(in->name, "Clear")) {
+	if (call->operation == AC_OP_TIMERS_CLEAR) {
 		return ask->all;
 	}
-	return rt_bytes_is(in->name, "Timers") &&
+	return call->operation == AC_OP_TIMERS_LIST &&
 	       ((ask->type[0] != '\0' && ask->n_commands == 0) ||
 		       (ask->name[0] != '\0' && ask->entity[0] == '\0'));
 }
@@ -168,7 +164,7 @@ static void fanout_send(struct fanout *fanout, uint32_t first)
 	const struct pr_call *in = &fanout->call->in;
 	char any[] = AC_TIMERS_ANY_STATE;
 	Troupe__Timers__Ask ask = *fanout->ask;
-	if (ask.state[0] == '\0' && fanout_has_new_filters(in, &ask)) {
+	if (ask.state[0] == '\0' && fanout_has_new_filters(fanout->call, &ask)) {
 		ask.state = any;
 	}
 	size_t size = fanout->count * sizeof(*fanout->parts);

@@ -1,5 +1,6 @@
 /* work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
  * other calls go to their session. */
+#include "actors/call/operations.h"
 #include "actors/catalog/shapes.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
@@ -167,22 +168,21 @@ static bool node_takes_workers(const struct sh_node *node)
 
 void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection)
 {
-	struct rt_bytes name = call->in.name;
+	ac_call_look_up(call);
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (!node_takes_workers(node)) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
 			"the node is not serving now; retry later");
 		sh_node_return(call);
-	} else if (rt_bytes_is(name, "work")) {
+	} else if (call->operation == AC_OP_WORK) {
 		ac_sessions_work(node->sessions, call);
-	} else if (rt_bytes_is(name, "hello")) {
+	} else if (call->operation == AC_OP_WORK_HELLO) {
 		greeting_begin(node, call, connection);
-	} else if (rt_bytes_is(name, "bye")) {
+	} else if (call->operation == AC_OP_WORK_BYE) {
 		ac_sessions_bye(node->sessions, call);
 	} else {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field name: expected hello, work or bye");
+		ac_operation_refuse(call);
 		sh_node_return(call);
 	}
 }

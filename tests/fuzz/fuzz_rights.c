@@ -47,7 +47,7 @@ static void calls_stay_within_their_right(struct rt_bytes batch)
 	for (struct pr_call call; pr_batch_next(&batch, &call) == 1;) {
 		char lacks[AC_PERMISSION_TEXT] = "";
 		uint8_t more[TD_FEED_FILTER_BYTES];
-		bool met = td_authorize_call(principal, &call, lacks);
+		bool met = td_authorize_call(principal, ac_operation_find(&call), &call, lacks);
 		RT_ASSERT(met || lacks[0] != '\0');
 		RT_ASSERT(!met || (call.kind != TROUPE__KIND__KIND_VIEW &&
 					  call.kind != TROUPE__KIND__KIND_STATUS));

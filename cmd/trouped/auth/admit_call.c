@@ -10,13 +10,11 @@
 
 #include "actors/call/command_sender.h"
 #include "actors/call/content_hash.h"
-#include "actors/call/sweep_calls.h"
-#include "actors/call/timer_calls.h"
+#include "actors/call/operations.h"
 #include "actors/call/together_calls.h"
 #include "actors/consumer/process/positional.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/trouped/auth/auth_core.h"
-#include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/queue.h"
@@ -92,11 +90,6 @@ void td_auth_charge(const struct td_caller *caller)
 	}
 }
 
-static bool admit_asks_who_calls(const struct pr_call *in)
-{
-	return in->kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(in->name, "caller");
-}
-
 /* Applies the rate limit; fails the call and returns false if the token is over it. This comes
  * before the permission check, which may parse the payload, so forbidden calls count too. A Poll
  * for runs is exempt, or a worker whose commands use up the rate would lose its lease. */
@@ -104,8 +97,7 @@ static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 {
 	struct td_principal *principal = caller->principal;
 	if (principal == NULL || principal->rate == 0 || caller->prepaid ||
-		call->in.kind == TROUPE__KIND__KIND_PING || admit_asks_who_calls(&call->in) ||
-		td_runs_is_query(&call->in, "Poll") ||
+		ac_call_server(call) == AC_BY_LISTENER || call->operation == AC_OP_RUNS_POLL ||
 		atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID ||
 		(call->out.retry_after_ms = admit_pace(principal)) == 0) {
 		return true;
@@ -116,33 +108,27 @@ static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 	return false;
 }
 
-static bool admit_is_consumers(const struct pr_call *in, const char *query)
-{
-	return in->kind == TROUPE__KIND__KIND_QUERY && ac_consumers_is_call(in) &&
-	       rt_bytes_is(in->name, query);
-}
-
 /* Reads of events have their own concurrency limit, so that waiting reads cannot block commands. */
-static bool admit_reads_events(const struct pr_call *in)
+static bool admit_reads_events(const struct ac_call *call)
 {
-	return pr_kind_of(in->kind)->waits == PR_WAITS_FOR_EVENTS ||
-	       admit_is_consumers(in, "Poll") || td_runs_is_query(in, "Poll");
+	return call->in.kind == TROUPE__KIND__KIND_EVENTS || ac_call_has(call, AC_OP_IS_POLL);
 }
 
-static uint32_t admit_limit(const struct td_principal *principal, const struct pr_call *in)
+static uint32_t admit_limit(const struct td_principal *principal, const struct ac_call *call)
 {
-	return admit_reads_events(in) ? principal->readers_max : principal->calls_max;
+	return admit_reads_events(call) ? principal->readers_max : principal->calls_max;
 }
 
-static _Atomic uint32_t *admit_in_flight(struct td_principal *principal, const struct pr_call *in)
+static _Atomic uint32_t *admit_in_flight(struct td_principal *principal, const struct ac_call *call)
 {
-	return admit_reads_events(in) ? &principal->readers : &principal->calls;
+	return admit_reads_events(call) ? &principal->readers : &principal->calls;
 }
 
-static void admit_leave(struct td_principal *principal, const struct pr_call *in)
+static void admit_leave(struct td_principal *principal, const struct ac_call *call)
 {
-	if (admit_limit(principal, in) != 0) {
-		atomic_fetch_sub_explicit(admit_in_flight(principal, in), 1, memory_order_relaxed);
+	if (admit_limit(principal, call) != 0) {
+		atomic_fetch_sub_explicit(
+			admit_in_flight(principal, call), 1, memory_order_relaxed);
 	}
 }
 
@@ -150,16 +136,16 @@ static void admit_leave(struct td_principal *principal, const struct pr_call *in
 static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 {
 	const char *name = principal->token->name;
-	uint32_t most = admit_limit(principal, &call->in);
-	bool reads = admit_reads_events(&call->in);
-	if (most == 0 || atomic_fetch_add_explicit(admit_in_flight(principal, &call->in), 1,
+	uint32_t most = admit_limit(principal, call);
+	bool reads = admit_reads_events(call);
+	if (most == 0 || atomic_fetch_add_explicit(admit_in_flight(principal, call), 1,
 				 memory_order_relaxed) < most) {
 		return true;
 	}
 	call->out.retry_after_ms = reads ? READER_RETRY_MS : RETRY_MS;
 	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the token %s may have %u %s at a time", name,
 		most, reads ? "readers" : "calls in flight");
-	admit_leave(principal, &call->in);
+	admit_leave(principal, call);
 	call->auth.limited = true;
 	return false;
 }
@@ -168,7 +154,7 @@ static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 static void admit_withhold(const struct td_principal *principal, struct ac_call *call)
 {
 	if (atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID &&
-		(pr_kind_of(call->in.kind)->reads || call->in.kind == TROUPE__KIND__KIND_WORK)) {
+		(ac_call_has(call, AC_OP_IS_READ) || call->in.kind == TROUPE__KIND__KIND_WORK)) {
 		ac_call_clear(call);
 		call->out = td_principal_denial(principal);
 	}
@@ -176,7 +162,7 @@ static void admit_withhold(const struct td_principal *principal, struct ac_call 
 
 static void admit_done(struct ac_call *call)
 {
-	admit_leave(call->auth.principal, &call->in);
+	admit_leave(call->auth.principal, call);
 	admit_withhold(call->auth.principal, call);
 	td_redact_answer(call->auth.principal, call);
 	call->done = call->auth.done;
@@ -197,7 +183,7 @@ static void wrapper_audited_done(struct ac_call *call)
 {
 	struct td_call_wrapper *wrapper = (struct td_call_wrapper *)call;
 	struct td_principal *principal = wrapper->caller.principal;
-	admit_leave(principal, &call->in);
+	admit_leave(principal, call);
 	td_audit_operation(principal->auth, &wrapper->caller, call);
 	call->done = wrapper_deliver;
 	if (call->out.code == TROUPE__CODE__CODE_OK && rt_bytes_is(call->in.type, AC_TOKENS_TYPE)) {
@@ -218,7 +204,7 @@ static void wrapper_reader_done(struct ac_call *call)
 		LIST_REMOVE(wrapper, place);
 	}
 	uv_mutex_unlock(&principal->auth->lock);
-	admit_leave(principal, &call->in);
+	admit_leave(principal, call);
 	if (!wanted) {
 		ac_call_clear(call);
 		free(wrapper);
@@ -259,7 +245,9 @@ static struct td_call_wrapper *wrapper_new(
 	*wrapper = (struct td_call_wrapper){.call = {.in = call->in,
 						    .deadline_ms = call->deadline_ms,
 						    .done = wrapper_audited_done,
-						    .out.call_id = call->in.call_id},
+						    .out.call_id = call->in.call_id,
+						    .auth.has_operation = true,
+						    .operation = call->operation},
 		.outer = call,
 		.caller = *caller};
 	return wrapper;
@@ -311,20 +299,19 @@ static struct ac_call *wrapper_removal(
 
 /* ---- the decision ---- */
 
-static bool admit_removes(const struct pr_call *in)
+static bool admit_may(struct td_auth *auth, const struct td_principal *principal,
+	enum ac_operation_id operation, const struct pr_call *in)
 {
-	return in->kind == TROUPE__KIND__KIND_COMMAND &&
-	       (ac_sweeps_is_call(in) || ac_delete_is_command(in->name));
+	if (principal == NULL) {
+		return !td_auth_required(auth) || td_authorize_is_public(operation);
+	}
+	return atomic_load_explicit(&principal->validity, memory_order_relaxed) == TD_VALID &&
+	       td_authorize_call(principal, operation, in, NULL);
 }
 
 bool td_auth_may(struct td_auth *auth, const struct td_caller *caller, const struct pr_call *in)
 {
-	const struct td_principal *principal = caller->principal;
-	if (principal == NULL) {
-		return !td_auth_required(auth) || td_authorize_is_public(in);
-	}
-	return atomic_load_explicit(&principal->validity, memory_order_relaxed) == TD_VALID &&
-	       td_authorize_call(principal, in, NULL);
+	return admit_may(auth, caller->principal, ac_operation_find(in), in);
 }
 
 void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct ac_call *call)
@@ -335,7 +322,8 @@ void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct a
 	} else {
 		char missing[AC_PERMISSION_TEXT] = "";
 		char text[AC_PERMISSION_TEXT];
-		(void)td_authorize_call(principal, &call->in, missing);
+		(void)td_authorize_call(
+			principal, ac_operation_find(&call->in), &call->in, missing);
 		td_audit_sanitize(rt_bytes_str(missing), text, sizeof(text));
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
 			"the token %s lacks the permission \"%s\"", principal->token->name, text);
@@ -343,23 +331,22 @@ void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct a
 	td_auth_audit_denied_call(auth, caller, &call->in, &call->out);
 }
 
-static bool admit_may_wait(const struct pr_call *in)
+static bool admit_may_wait(const struct ac_call *call)
 {
-	return admit_reads_events(in) || admit_is_consumers(in, "Wait") ||
-	       td_runs_is_query(in, "Result") ||
-	       (in->kind == TROUPE__KIND__KIND_VIEW && in->position.size > 0) ||
-	       (in->kind == TROUPE__KIND__KIND_QUERY && ac_timers_is_call(in) &&
-		       rt_bytes_is(in->name, "Take"));
+	return admit_reads_events(call) || ac_call_has(call, AC_OP_IS_WAITING) ||
+	       (call->operation == AC_OP_VIEW && call->in.position.size > 0);
 }
 
 /* Sets the caller's identity and feed permissions in a call to "$consumers". A consumer's session
  * belongs to the token that opened it (actors/consumer/consumers.h). */
-static void admit_name_session_owner(const struct td_principal *principal, struct pr_call *in)
+static void admit_name_session_owner(const struct td_principal *principal, struct ac_call *call)
 {
-	bool reads = admit_is_consumers(in, "Join") || admit_is_consumers(in, "Poll");
+	struct pr_call *in = &call->in;
+	bool reads =
+		call->operation == AC_OP_CONSUMERS_JOIN || call->operation == AC_OP_CONSUMERS_POLL;
 	in->by = principal != NULL ? principal->name : (struct rt_bytes){0};
 	in->position = principal != NULL && reads ? principal->feed_rights : (struct rt_bytes){0};
-	if (principal != NULL && admit_is_consumers(in, "Wait") &&
+	if (principal != NULL && call->operation == AC_OP_CONSUMERS_WAIT &&
 		!td_principal_covers(principal, AC_MAY_PROCESS, &in->id, 1)) {
 		in->position = rt_bytes_str(AC_CONSUMERS_NO_DETAILS);
 	}
@@ -369,9 +356,10 @@ static void admit_name_session_owner(const struct td_principal *principal, struc
  * whose commands are flagged only if they could be mistaken for a schedule's. A process manager's
  * commands are not flagged: all tokens that may run it share its command ids, which authorize.c has
  * checked. */
-static void admit_mark_sender(const struct td_principal *principal, struct pr_call *in)
+static void admit_mark_sender(const struct td_principal *principal, struct ac_call *call)
 {
-	in->permissions = principal != NULL && admit_is_consumers(in, "Join")
+	struct pr_call *in = &call->in;
+	in->permissions = principal != NULL && call->operation == AC_OP_CONSUMERS_JOIN
 				  ? td_authorize_runner(principal, in)
 				  : 0;
 	in->fingerprint = 0;
@@ -400,49 +388,57 @@ struct ac_call *td_auth_admit(
 {
 	struct td_principal *principal = caller->principal;
 	const struct pr_call *in = &call->in;
-	call->in.by = principal != NULL && !pr_kind_of(in->kind)->reads ? principal->name
-									: (struct rt_bytes){0};
-	if (ac_consumers_is_call(in)) {
-		admit_name_session_owner(principal, &call->in);
-	} else if (ac_runs_is_call(in)) {
-		td_runs_name_caller(principal, &call->in);
+	call->operation = (uint8_t)ac_operation_find(in);
+	call->in.by = principal != NULL && !ac_call_has(call, AC_OP_IS_READ) ? principal->name
+									     : (struct rt_bytes){0};
+	if (ac_call_server(call) == AC_BY_CONSUMERS) {
+		admit_name_session_owner(principal, call);
+	} else if (ac_call_server(call) == AC_BY_RUNS) {
+		td_runs_name_caller(principal, call);
 	}
 	call->auth.limited = false;
 	if (!admit_rate(caller, call)) {
 		/* admit_rate has set the response. */
-	} else if (!td_auth_may(auth, caller, in)) {
+	} else if (!admit_may(auth, principal, call->operation, in)) {
 		td_auth_deny(auth, caller, call);
-	} else if (ac_part_is_call(in)) {
+	} else if (ac_call_server(call) == AC_BY_NOBODY) {
+		ac_operation_refuse(call);
+	} else if (call->operation == AC_OP_PART) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"only nodes may send " AC_PART_COMMAND);
-	} else if (admit_asks_who_calls(in)) {
+	} else if (call->operation == AC_OP_CLUSTER_CALLER) {
 		struct pr_buffer text = {0};
 		td_auth_describe(auth, caller, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else if (principal == NULL || in->kind == TROUPE__KIND__KIND_PING) {
-		admit_mark_sender(principal, &call->in);
-		return auth != NULL && admit_removes(in) ? wrapper_removal(auth, caller, call)
-							 : call;
+		admit_mark_sender(principal, call);
+		if (auth != NULL && ac_call_has(call, AC_OP_IS_REMOVAL)) {
+			return wrapper_removal(auth, caller, call);
+		}
+		call->auth.has_operation = true;
+		return call;
 	} else if (admit_enter(principal, call)) {
-		admit_mark_sender(principal, &call->in);
-		struct ac_call *denying =
-			td_runs_is_query(in, "Send") ? admit_deny_commands(caller, call) : NULL;
+		admit_mark_sender(principal, call);
+		struct ac_call *denying = call->operation == AC_OP_RUNS_SEND
+						  ? admit_deny_commands(caller, call)
+						  : NULL;
 		if (denying != NULL) {
 			return denying;
 		}
-		if (td_authorize_is_audited(in)) {
+		if (td_audit_applies(call)) {
 			return &wrapper_new(caller, call, 0)->call;
 		}
-		if (admit_may_wait(in) && principal != auth->local) {
+		if (admit_may_wait(call) && principal != auth->local) {
 			return wrapper_reader(caller, call);
 		}
 		if (principal->calls_max != 0 || in->kind == TROUPE__KIND__KIND_WORK ||
 			(in->kind != TROUPE__KIND__KIND_COMMAND &&
-				td_redact_applies(principal, in))) {
+				td_redact_applies(principal, call))) {
 			call->auth.principal = principal;
 			call->auth.done = call->done;
 			call->done = admit_done;
 		}
+		call->auth.has_operation = true;
 		return call;
 	}
 	admit_answer(call);

@@ -20,27 +20,16 @@ enum {
 	TO_NODE_FLAGS
 };
 
-bool td_runs_is_query(const struct pr_call *in, const char *name)
+void td_runs_name_caller(const struct td_principal *principal, struct ac_call *call)
 {
-	return in->kind == TROUPE__KIND__KIND_QUERY && ac_runs_is_call(in) &&
-	       rt_bytes_is(in->name, name);
-}
-
-bool td_runs_is_ask(const struct pr_call *in)
-{
-	return td_runs_is_query(in, "Result") || td_runs_is_query(in, "Runs") ||
-	       (in->kind == TROUPE__KIND__KIND_COMMAND && ac_runs_is_call(in) &&
-		       (rt_bytes_is(in->name, "Cancel") || rt_bytes_is(in->name, "Skip") ||
-			       rt_bytes_is(in->name, "Continue")));
-}
-
-void td_runs_name_caller(const struct td_principal *principal, struct pr_call *in)
-{
+	struct pr_call *in = &call->in;
+	const uint8_t operation = call->operation;
 	in->by = principal != NULL ? principal->name : (struct rt_bytes){0};
 	in->position = (struct rt_bytes){0};
-	if (principal != NULL && (td_runs_is_query(in, "Open") || td_runs_is_query(in, "Poll"))) {
+	if (principal != NULL && (operation == AC_OP_RUNS_OPEN || operation == AC_OP_RUNS_POLL)) {
 		in->position = principal->feed_rights;
-	} else if (principal != NULL && td_runs_is_ask(in) &&
+	} else if (principal != NULL && operation >= AC_OP_RUNS_RESULT &&
+		   operation <= AC_OP_RUNS_CONTINUE &&
 		   !td_authorize_all_runs(principal, in, NULL)) {
 		in->position = principal->entity_rights;
 	}
@@ -70,20 +59,19 @@ void td_runs_check_send(
 {
 	struct rt_bytes rest = in->payload, message;
 	for (size_t i = 0; pr_item_next(&rest, SEND_MESSAGE, &message) == 1; i++) {
-		struct pr_call command = {.kind = TROUPE__KIND__KIND_COMMAND};
+		struct ac_call command = {.in.kind = TROUPE__KIND__KIND_COMMAND};
 		char missing[AC_PERMISSION_TEXT], text[AC_PERMISSION_TEXT];
-		if (!runs_read_command(message, &command)) {
+		if (!runs_read_command(message, &command.in)) {
 			continue;
 		}
 		td_auth_charge(caller);
-		if (td_authorize_call(caller->principal, &command, NULL)) {
-			if (td_authorize_is_audited(&command)) {
-				td_audit_operation(caller->principal->auth, caller,
-					&(struct ac_call){.in = command});
+		ac_call_look_up(&command);
+		if (td_authorize_call(caller->principal, command.operation, &command.in, missing)) {
+			if (td_audit_applies(&command)) {
+				td_audit_operation(caller->principal->auth, caller, &command);
 			}
 			continue;
 		}
-		(void)td_authorize_call(caller->principal, &command, missing);
 		td_audit_sanitize(rt_bytes_str(missing), text, sizeof(text));
 		const bool is_full = denials->size >= DENIALS_BYTES;
 		pr_buffer_printf(denials, "%zu%s %s\n", i, is_full ? "+" : "", text);
@@ -91,7 +79,7 @@ void td_runs_check_send(
 		char why[AC_PERMISSION_TEXT + 128];
 		(void)snprintf(why, sizeof(why), "the token %.64s lacks the permission \"%s\"",
 			caller->principal->token->name, text);
-		td_auth_audit_denied_call(caller->principal->auth, caller, &command,
+		td_auth_audit_denied_call(caller->principal->auth, caller, &command.in,
 			&(struct pr_answer){
 				.code = TROUPE__CODE__CODE_FORBIDDEN, .error = rt_bytes_str(why)});
 		if (is_full) {

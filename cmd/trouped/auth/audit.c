@@ -20,6 +20,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/cluster.h"
+#include "sharding/region/log_calls.h"
 
 #define REFUSALS_MS  1000u
 #define BUDGET_MAX   1000u /* entries; the budget refills by one each second */
@@ -86,8 +87,9 @@ static void audit_outcome(const struct pr_answer *answer, char out[OUTCOME_TEXT]
 	td_audit_sanitize(answer->error, out + at, OUTCOME_TEXT - at);
 }
 
-static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *in)
+static const ProtobufCMessageDescriptor *audit_message_of(const struct ac_call *call)
 {
+	const struct pr_call *in = &call->in;
 	const struct troupe_aggregate *all[] = {
 		&ac_tokens_aggregate, &sh_cluster_aggregate, &ac_progress_aggregate};
 	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
@@ -99,16 +101,16 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 			}
 		}
 	}
-	if (ac_sweeps_is_call(in)) {
-		return rt_bytes_is(in->name, "Keep")       ? &troupe__sweeps__rule__descriptor
-		       : rt_bytes_is(in->name, "Conclude") ? &troupe__sweeps__outcome__descriptor
-							   : &troupe__sweeps__start__descriptor;
-	}
-	return ac_delete_is_command(in->name) ? &troupe__sweeps__delete__descriptor
-	       : ac_timers_is_call(in)        ? &troupe__timers__ask__descriptor
-	       : td_runs_is_ask(in)           ? &troupe__runs__ask__descriptor
-	       : ac_consumers_is_call(in)     ? &troupe__consumers__ask__descriptor
-					      : NULL;
+	const enum ac_server server = ac_call_server(call);
+	return call->operation == AC_OP_DELETE            ? &troupe__sweeps__delete__descriptor
+	       : call->operation == AC_OP_SWEEPS_KEEP     ? &troupe__sweeps__rule__descriptor
+	       : call->operation == AC_OP_SWEEPS_CONCLUDE ? &troupe__sweeps__outcome__descriptor
+	       : server == AC_BY_SWEEPS                   ? &troupe__sweeps__start__descriptor
+	       : server == AC_BY_TIMERS                   ? &troupe__timers__ask__descriptor
+	       : server == AC_BY_CONSUMERS                ? &troupe__consumers__ask__descriptor
+	       : server == AC_BY_RUNS && call->operation <= AC_OP_RUNS_CONTINUE
+		       ? &troupe__runs__ask__descriptor
+		       : NULL;
 }
 
 /* Removes the fields with default values, because an operator's command about timers or consumers
@@ -172,12 +174,12 @@ static void audit_put_rewrite(const struct pr_call *in, struct pr_buffer *text)
 static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 {
 	const struct pr_call *in = &call->in;
-	const ProtobufCMessageDescriptor *message = audit_message_of(in);
+	const ProtobufCMessageDescriptor *message = audit_message_of(call);
 	bool adds = message == &troupe__access__add__descriptor;
 	struct rt_bytes said = adds ? call->out.payload : in->payload;
 	struct pr_buffer text = {0};
 	struct rt_errinfo info = {0};
-	if (ac_sweeps_is_call(in) && rt_bytes_is(in->name, "Rewrite")) {
+	if (call->operation == AC_OP_SWEEPS_REWRITE) {
 		audit_put_rewrite(in, &text);
 		said = rt_bytes_of(text.data, text.size);
 	} else if (in->kind == TROUPE__KIND__KIND_CLUSTER ||
@@ -188,8 +190,9 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	} else if (message != NULL && !in->json && said.size > 0) {
 		bool printed = pr_json_print(adds ? &troupe__access__token__descriptor : message,
 				       said, &text, &info) == RT_OK;
-		if (printed && (ac_timers_is_call(in) || ac_consumers_is_call(in) ||
-				       ac_runs_is_call(in))) {
+		const enum ac_server server = ac_call_server(call);
+		if (printed && (server == AC_BY_TIMERS || server == AC_BY_CONSUMERS ||
+				       server == AC_BY_RUNS)) {
 			audit_drop_defaults(&text);
 		}
 		said = rt_bytes_of(text.data, printed ? text.size : 0);
@@ -288,16 +291,35 @@ void td_auth_audit_denied_call(struct td_auth *auth, const struct td_caller *cal
 }
 
 /* Returns true if the call reports an incomplete erasure or redaction. */
-static bool audit_is_incomplete(const struct pr_call *in)
+static bool audit_is_incomplete(const struct ac_call *call)
 {
+	const struct pr_call *in = &call->in;
 	Troupe__Sweeps__Outcome *outcome =
-		audit_message_of(in) == &troupe__sweeps__outcome__descriptor && !in->json
+		call->operation == AC_OP_SWEEPS_CONCLUDE && !in->json
 			? pr_validate_unpack(
 				  &troupe__sweeps__outcome__descriptor, NULL, in->payload)
 			: NULL;
 	const bool is = outcome != NULL && outcome->n_left + outcome->unnamed > 0;
 	troupe__sweeps__outcome__free_unpacked(outcome, NULL);
 	return is;
+}
+
+/* Of a copy, an import and a backup, only the call that begins it is audited; the others would
+ * flood the audit log. An import begins each type with an empty call. */
+bool td_audit_applies(const struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	switch (call->operation) {
+	case AC_OP_COPY:
+		return in->expected <= 1;
+	case AC_OP_IMPORT:
+	case AC_OP_IMPORT_REACT:
+		return in->payload.size == 0 && in->expected == 0;
+	case AC_OP_LOG_END:
+		return rt_bytes_is(in->id, SH_LOG_META);
+	default:
+		return ac_call_has(call, AC_OP_IS_AUDITED);
+	}
 }
 
 /* The entry also goes to the node's own log at once, in case the cluster accepts no writes now, or
@@ -308,10 +330,10 @@ void td_audit_operation(
 	char from[64], what[TD_WHAT_TEXT], detail[DETAIL_TEXT], outcome[OUTCOME_TEXT];
 	if (call->out.repeated && call->out.code == TROUPE__CODE__CODE_OK) {
 		(void)snprintf(outcome, sizeof(outcome), "ok: a repeat");
-	} else if (call->out.code == TROUPE__CODE__CODE_OK && ac_sweeps_is_call(&call->in) &&
-		   rt_bytes_is(call->in.name, "Rewrite")) {
+	} else if (call->out.code == TROUPE__CODE__CODE_OK &&
+		   call->operation == AC_OP_SWEEPS_REWRITE) {
 		(void)snprintf(outcome, sizeof(outcome), "begun");
-	} else if (call->out.code == TROUPE__CODE__CODE_OK && audit_is_incomplete(&call->in)) {
+	} else if (call->out.code == TROUPE__CODE__CODE_OK && audit_is_incomplete(call)) {
 		(void)snprintf(outcome, sizeof(outcome), "not complete");
 	} else {
 		audit_outcome(&call->out, outcome);

@@ -5,7 +5,7 @@
  *   token_audit_client.c  that thread's calls to the cluster
  *   token_cache.c         the token cache, and when each token was last used
  *   authenticate.c        turns a token into a caller, and delays clients that guess tokens
- *   authorize.c           which permission each call needs
+ *   authorize.c           checks the permission that a call needs
  *   admit_call.c          rate and concurrency limits, and ending the reads of revoked tokens
  *   admit_runs.c          tells the engine of runs what a token may do
  *   fair_share.c          keeps one token from taking all connections, streams or buffers
@@ -25,6 +25,7 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/permissions.h"
+#include "actors/call/operations.h"
 #include "actors/system/run_rows.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/auth/fair_share.h"
@@ -191,10 +192,9 @@ void td_caller_address(const struct td_caller *caller, char *out, size_t capacit
 /* ---- authorize.c ---- */
 /* Returns true if the principal may make the call. Otherwise writes the missing permission to
  * `missing`, unless that is NULL. */
-bool td_authorize_call(const struct td_principal *principal, const struct pr_call *in,
-	char missing[AC_PERMISSION_TEXT]);
-bool td_authorize_is_public(const struct pr_call *in); /* true if the call needs no token at all */
-bool td_authorize_is_audited(const struct pr_call *in);
+bool td_authorize_call(const struct td_principal *principal, enum ac_operation_id operation,
+	const struct pr_call *in, char missing[AC_PERMISSION_TEXT]);
+bool td_authorize_is_public(enum ac_operation_id operation); /* true if it needs no token at all */
 /* Returns true if the principal may see or change every run of the process manager that the call's
  * Ask names. `missing` is as for td_authorize_call. */
 bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
@@ -213,11 +213,8 @@ bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb
 void td_readers_end(struct td_auth *auth);
 
 /* ---- admit_runs.c ---- */
-bool td_runs_is_query(const struct pr_call *in, const char *name);
-/* Returns true for the calls with which clients and operators read and change runs. */
-bool td_runs_is_ask(const struct pr_call *in);
 /* Sets `by` and `position` as actors/consumer/runs/runs.h describes. `principal` may be NULL. */
-void td_runs_name_caller(const struct td_principal *principal, struct pr_call *in);
+void td_runs_name_caller(const struct td_principal *principal, struct ac_call *call);
 /* Checks the commands in a Send, and counts them against the token's rate limit. Adds a line to
  * `denials` for each command that the token may not send. */
 void td_runs_check_send(
@@ -238,13 +235,15 @@ void td_feed_filter_page(const struct td_principal *principal, struct ac_call *c
 
 /* ---- redact_status.c ---- */
 /* Returns true if the response to this call must go through td_redact_answer. */
-bool td_redact_applies(const struct td_principal *principal, const struct pr_call *in);
+bool td_redact_applies(const struct td_principal *principal, const struct ac_call *call);
 void td_redact_answer(const struct td_principal *principal, struct ac_call *call);
 
 /* ---- audit.c ---- */
 /* Copies a caller's text in a form that is safe to store and display: valid UTF-8, without control
  * characters or tokens, and truncated to `capacity`. */
 void td_audit_sanitize(struct rt_bytes text, char *out, size_t capacity);
+/* Returns true if the call gets an entry in the audit log. */
+bool td_audit_applies(const struct ac_call *call);
 /* Records an operator's completed call, with its outcome, in the node's log and the audit log. */
 void td_audit_operation(
 	struct td_auth *auth, const struct td_caller *caller, const struct ac_call *call);

@@ -304,32 +304,25 @@ static bool redact_is_admin(const struct td_principal *principal)
 	return principal == NULL || principal->all == (1u << AC_VERBS) - 1;
 }
 
-bool td_redact_applies(const struct td_principal *principal, const struct pr_call *in)
+bool td_redact_applies(const struct td_principal *principal, const struct ac_call *call)
 {
-	if (in->kind == TROUPE__KIND__KIND_PROJECTION) {
-		return !redact_is_admin(principal) &&
-		       (rt_bytes_is(in->name, "list") || rt_bytes_is(in->name, "status"));
-	}
-	if (in->kind == TROUPE__KIND__KIND_COMMAND || redact_is_admin(principal)) {
-		return false;
-	}
-	if (ac_consumers_is_call(in)) {
-		/* A node without the write role (permission `gate`) gets the full list. It caches
-		 * the list, and redacts it for its own callers. */
-		return rt_bytes_is(in->name, "List") &&
-		       !td_principal_has(principal->some, AC_MAY_GATE);
-	}
-	return rt_bytes_is(in->type, AC_CATALOG_TYPE) && rt_bytes_is(in->name, AC_CATALOG_RELEASES);
+	/* A node without the write role (permission `gate`) gets the full list of consumers. It caches
+	 * the list, and redacts it for its own callers. */
+	const uint8_t operation = call->operation;
+	return !redact_is_admin(principal) &&
+	       (operation == AC_OP_PROJECTION_LIST || operation == AC_OP_PROJECTION_STATUS ||
+		       operation == AC_OP_CATALOG_RELEASES ||
+		       (operation == AC_OP_CONSUMERS_LIST &&
+			       !td_principal_has(principal->some, AC_MAY_GATE)));
 }
 
 void td_redact_answer(const struct td_principal *principal, struct ac_call *call)
 {
-	const struct pr_call *in = &call->in;
 	struct pr_buffer text = {0};
-	if (call->out.code != TROUPE__CODE__CODE_OK || !td_redact_applies(principal, in)) {
+	if (call->out.code != TROUPE__CODE__CODE_OK || !td_redact_applies(principal, call)) {
 		return;
 	}
-	if (in->kind != TROUPE__KIND__KIND_PROJECTION && ac_consumers_is_call(in) && !in->json) {
+	if (call->operation == AC_OP_CONSUMERS_LIST && !call->in.json) {
 		redact_listing(principal, call);
 		return;
 	}

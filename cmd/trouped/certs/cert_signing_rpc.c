@@ -2,6 +2,7 @@
  * (sign a certificate), and adds the field "tls" to the status. */
 #include <jansson.h>
 
+#include "actors/call/operations.h"
 #include "cmd/trouped/certs/certs_core.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
@@ -105,8 +106,8 @@ static void cert_rpc_certify(struct td_certs *certs, struct ac_call *call)
 
 bool td_certs_answer(struct td_certs *certs, struct ac_call *call)
 {
-	bool certify = rt_bytes_is(call->in.name, "certify");
-	if (!certify && !rt_bytes_is(call->in.name, "authority")) {
+	bool certify = call->operation == AC_OP_CLUSTER_CERTIFY;
+	if (!certify && call->operation != AC_OP_CLUSTER_AUTHORITY) {
 		return false;
 	}
 	if (certs == NULL) {

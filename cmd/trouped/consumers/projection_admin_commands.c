@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
 #include "proto/troupe.pb-c.h"
@@ -145,7 +146,7 @@ static void verbs_for_workers(
 	}
 	if (verb->replies) {
 		verbs_answer_reply(call);
-	} else if (rt_bytes_is(call->in.name, "remove")) {
+	} else if (call->operation == AC_OP_PROJECTION_REMOVE) {
 		json_decref(verbs_projections(consumers, name, true)); /* updates the cache */
 		verbs_answer(call, json_pack("{s:s}", "removed", name));
 	} else {
@@ -193,16 +194,17 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 	json_t *args = json_loadb((const char *)call->in.payload.data, call->in.payload.size,
 		JSON_REJECT_DUPLICATES, NULL);
 	const char *name = json_string_value(json_object_get(args, "projection"));
+	ac_call_look_up(call);
 	if (late) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT,
 			"timed out while queued after other operations on projections");
-	} else if (rt_bytes_is(call->in.name, "list")) {
+	} else if (call->operation == AC_OP_PROJECTION_LIST) {
 		verbs_list(consumers, call);
 	} else if (verbs_is_for_workers(consumers, name)) {
 		verbs_for_workers(consumers, name, args, call);
 	} else if (consumers->options.views == NULL) {
 		td_consumers_fail_without_views(call);
-	} else if (rt_bytes_is(call->in.name, "remove") && name != NULL &&
+	} else if (call->operation == AC_OP_PROJECTION_REMOVE && name != NULL &&
 		   verbs_views_have(consumers, name)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the projection %s runs in this node, and only a worker's projection can "

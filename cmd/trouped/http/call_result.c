@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "actors/call/timer_calls.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"
@@ -192,8 +193,8 @@ void td_answer_decode(struct td_request *request)
 		request->parked = parked_in(out->payload);
 	}
 	/* These system types return a Listing, which the route parses and which has no position. */
-	bool lists = ac_timers_is_call(&request->call.in) || ac_runs_is_call(&request->call.in) ||
-		     rt_bytes_equal(request->call.in.type, rt_bytes_str(AC_CONSUMERS_TYPE));
+	const enum ac_server server = ac_call_server(&request->call);
+	bool lists = server == AC_BY_TIMERS || server == AC_BY_RUNS || server == AC_BY_CONSUMERS;
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {
 		answer->json = rt_arena_copy(&request->arena, out->payload.data, out->payload.size);
 		answer->json_size = out->payload.size;

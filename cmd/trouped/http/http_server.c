@@ -8,14 +8,13 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "actors/system/consumer_table.h"
-#include "actors/system/run_rows.h"
+#include "actors/call/operations.h"
 #include "cmd/applications.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/route_groups.h"
 #include "cmd/trouped/http/upload.h"
-#include "proto/call_kinds.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
@@ -84,7 +83,8 @@ static bool http_server_forward(const struct td_client *client, struct ac_call *
 	}
 	/* Not forwarded: a session would get this node's token, which may read more than the
 	 * caller's. */
-	if ((ac_consumers_is_call(in) && !rt_bytes_is(in->name, "List")) || ac_runs_is_call(in)) {
+	if ((ac_call_server(call) == AC_BY_CONSUMERS && call->operation != AC_OP_CONSUMERS_LIST) ||
+		ac_call_server(call) == AC_BY_RUNS) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			"this node only serves views; call %.*s at a node that has the events",
 			RT_BYTES_ARG(in->type));
@@ -98,7 +98,7 @@ static bool http_server_forward(const struct td_client *client, struct ac_call *
 static void http_server_pass_on(struct td_http_server *server, struct ac_call *call)
 {
 	const struct td_http_server_options *options = &server->options;
-	if (options->node != NULL && pr_kind_of(call->in.kind)->by != PR_BY_VIEWS) {
+	if (options->node != NULL && ac_call_server(call) != AC_BY_VIEWS) {
 		call->next = NULL;
 		sh_node_submit(options->node, call);
 	} else if (!http_server_forward(&options->client, call)) {

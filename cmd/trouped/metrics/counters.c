@@ -7,17 +7,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "actors/call/timer_calls.h"
 #include "actors/catalog/declared.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/trouped/metrics/metrics_core.h"
-#include "proto/call_kinds.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-/* The number of kinds of call. The last entry of pr_kinds stands for all unknown kinds. */
-#define KINDS        (sizeof(pr_kinds) / sizeof(pr_kinds[0]))
+/* The number of kinds of call, and one more for all unknown kinds. */
+#define KINDS        (TROUPE__KIND__KIND_ENTITIES + 2u)
 #define TYPED_KINDS  (TROUPE__KIND__KIND_STATE + 1u) /* the kinds that address an entity */
 #define TYPES        (AC_TYPES_MAX + AC_PUBLISHED_MAX)
 #define CODES        32u
@@ -199,11 +200,10 @@ void td_thread_counters_refusal(
 
 /* Long polls for effects and for consumers' events are not counted: they wait by design, and would
  * look like slow queries. */
-static bool counters_is_uncounted(const struct pr_call *in)
+static bool counters_is_uncounted(const struct ac_call *call)
 {
-	return in->type.size > 0 && in->type.data[0] == '$' &&
-	       ((ac_timers_is_call(in) && !rt_bytes_is(in->id, AC_TIMERS_ALL)) ||
-		       rt_bytes_is(in->type, AC_CONSUMERS_TYPE));
+	return ac_call_server(call) == AC_BY_CONSUMERS ||
+	       (ac_call_server(call) == AC_BY_TIMERS && !ac_call_is_to_all(call));
 }
 
 void td_thread_counters_calls(struct td_thread_counters *thread_counters,
@@ -211,7 +211,7 @@ void td_thread_counters_calls(struct td_thread_counters *thread_counters,
 {
 	for (uint32_t first = 0, end = 0; first < count; first = end) {
 		const struct pr_call *in = &calls[first].in;
-		if (counters_is_uncounted(in)) {
+		if (counters_is_uncounted(&calls[first])) {
 			end++;
 			continue;
 		}

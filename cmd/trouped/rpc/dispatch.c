@@ -4,11 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "cmd/trouped/rpc/admission.h"
 #include "cmd/trouped/status_names.h"
-#include "proto/call_kinds.h"
 #include "proto/json.h"
 #include "proto/status_fields.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -195,16 +196,11 @@ static void dispatch_status_done(struct ac_call *call)
 /* Returns true if the call is handled here, without going to the node or the views. */
 static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *call)
 {
-	const struct pr_kind *kind = pr_kind_of(call->in.kind);
-	if (kind->by == PR_BY_LISTENER) {
+	const enum ac_server server = ac_call_server(call);
+	if (server == AC_BY_LISTENER) {
 		return true;
 	}
-	if (kind->by == PR_BY_NOBODY) {
-		call->out.code = TROUPE__CODE__CODE_BAD_REQUEST;
-		call->out.error = rt_bytes_str("field kind: no such kind of call");
-		return true;
-	}
-	if (kind->by == PR_BY_VIEWS && message->server->options.views.take == NULL) {
+	if (server == AC_BY_VIEWS && message->server->options.views.take == NULL) {
 		call->out.code = TROUPE__CODE__CODE_UNAVAILABLE;
 		call->out.error = rt_bytes_str("this node has the write role only; ask one that "
 					       "runs projections");
@@ -212,8 +208,8 @@ static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *
 		call->out.lasting = true;
 		return true;
 	}
-	return (kind->waits == PR_WAITS_FOR_EVENTS ||
-		       (kind->waits == PR_WAITS_FOR_POSITION && call->in.position.size > 0)) &&
+	return (call->in.kind == TROUPE__KIND__KIND_EVENTS || server == AC_BY_FEED ||
+		       (server == AC_BY_VIEWS && call->in.position.size > 0)) &&
 	       td_admission_reject_poll(message, call);
 }
 
@@ -236,9 +232,9 @@ static void dispatch_submit(struct td_message *message)
 		}
 		if (dispatch_answer_at_once(message, call)) {
 			call->done(call);
-		} else if (options->node == NULL || pr_kind_of(call->in.kind)->by == PR_BY_VIEWS) {
+		} else if (options->node == NULL || ac_call_server(call) == AC_BY_VIEWS) {
 			options->views.take(options->views.arg, call);
-		} else if (call->in.kind == TROUPE__KIND__KIND_WORK) {
+		} else if (ac_call_server(call) == AC_BY_SESSION) {
 			message->peer->is_worker = true;
 			sh_node_work(options->node, call, message->peer->id);
 		} else {

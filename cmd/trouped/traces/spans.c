@@ -5,15 +5,13 @@
 #include <time.h>
 #include <troupe/client.h>
 
-#include "actors/system/progress.h"
+#include "actors/call/operations.h"
 #include "cmd/trouped/traces/export.h"
 #include "cmd/trouped/traces/otlp_encode.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/random.h"
-
-#define OWN_TYPES "troupe."
 
 /* The span of a call in flight, and the call's fields to restore when it completes. */
 struct followed {
@@ -150,9 +148,7 @@ static void spans_call_done(struct ac_call *call)
 static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&
-	       in->type.size > 0 && in->type.data[0] != '$' &&
-	       !(in->type.size > strlen(OWN_TYPES) && rt_bytes_has_prefix(in->type, OWN_TYPES)) &&
-	       !rt_bytes_is(in->type, AC_PROGRESS_TYPE);
+	       in->type.size > 0 && !ac_type_is_internal(in->type);
 }
 
 void td_traces_follow(struct td_traces *traces, struct ac_call *call)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/call/operations.h"
 #include "actors/timers/timers.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/shardbed.h"
@@ -87,6 +88,7 @@ static void commit(void)
 
 static void call_timers(struct bed *bed, void *call)
 {
+	ac_call_look_up(call);
 	ac_timers_call(bed->shard.timers, call);
 }
 

@@ -1,0 +1,96 @@
+/*
+ * operations.h - everything that a call can ask for. Each operation has one row in operations.def,
+ * which says who serves it, whether it only reads, which feature and permission it needs, and
+ * whether it is audited. A call's row is looked up when the call enters the node, and all layers
+ * then use `call->operation`. A call without a row of its own is refused there.
+ *
+ * The layers that know features and permissions expand those two columns themselves
+ * (sharding/region/call_check.c, cmd/trouped/auth/authorize.c).
+ *
+ * Threads: any thread.
+ */
+#ifndef ACTORS_CALL_OPERATIONS_H
+#define ACTORS_CALL_OPERATIONS_H
+
+#include "actors/call/call.h"
+
+enum ac_operation_id {
+#define ROW(id, ...) AC_OP_##id,
+#include "actors/call/operations.def"
+#undef ROW
+	AC_OPERATIONS
+};
+
+/* Who serves an operation. Nodes forward only the calls from AC_BY_ENTITY on to a leader. */
+enum ac_server {
+	AC_BY_NOBODY,      /* there is no such operation */
+	AC_BY_LISTENER,    /* the RPC or HTTP server that received the call */
+	AC_BY_NODE,        /* the contacted node, which may ask others */
+	AC_BY_FEED,        /* the contacted node, from the events of all shards */
+	AC_BY_SESSION,     /* the contacted node, for a worker's session */
+	AC_BY_VIEWS,       /* a node that keeps views */
+	AC_BY_ENTITY,      /* the entity, at the leader of its shard */
+	AC_BY_TOGETHER,    /* that leader's transactions */
+	AC_BY_COORDINATOR, /* the leader of the meta group */
+	AC_BY_CONSUMERS,   /* the leader of the consumer's home shard */
+	/* The id of a call to the following services is the number of a shard. */
+	AC_BY_LOG,
+	AC_BY_LOCKS,
+	/* The following also take the id "all", for which the contacted node asks the shards. */
+	AC_BY_FIND,
+	AC_BY_TIMERS,
+	AC_BY_SWEEPS,
+	AC_BY_RUNS
+};
+
+enum ac_operation_flag {
+	AC_OP_IS_READ = 1,    /* changes nothing, so it is safe to retry */
+	AC_OP_IS_AUDITED = 2, /* AUDITED: logged if the caller has a token */
+	AC_OP_IS_REMOVAL = 4, /* REMOVES: cannot be undone, so it is logged without a token too */
+	AC_OP_IS_WAITING = 8, /* WAITS: may wait long, so it ends when its token does */
+	AC_OP_IS_POLL = 16,   /* POLLS: waits for events, and counts as one of a token's readers */
+	AC_OP_IS_TO_ALL = 32, /* TO_ALL: with any id but "all" it is internal, and needs `admin` */
+	AC_OP_IS_NOT_FOUND = 64, /* NOT_FOUND: AC_BY_NOBODY refuses with that, not BAD_REQUEST */
+};
+
+struct ac_operation {
+	struct rt_bytes type, name; /* `data` is NULL if the row matches any */
+	uint32_t kinds;             /* a bit for each Troupe__Kind that the row matches */
+	enum ac_server server;
+	uint32_t flags;
+};
+extern const struct ac_operation ac_operations[AC_OPERATIONS];
+
+/* Returns true for Troupe's own types and services, which a `*` in a permission does not cover. */
+bool ac_type_is_internal(struct rt_bytes type);
+/* Returns the row of a call. A call to an application's entity needs no search. */
+enum ac_operation_id ac_operation_find(const struct pr_call *in);
+/* Sets the response to a call whose server is AC_BY_NOBODY. */
+void ac_operation_refuse(struct ac_call *call);
+
+/* Sets call->operation, unless admission has just done so. */
+static inline void ac_call_look_up(struct ac_call *call)
+{
+	if (!call->auth.has_operation) {
+		call->operation = (uint8_t)ac_operation_find(&call->in);
+	}
+	call->auth.has_operation = false; /* The owner may reuse the call for another operation. */
+}
+
+static inline enum ac_server ac_call_server(const struct ac_call *call)
+{
+	return ac_operations[call->operation].server;
+}
+
+static inline bool ac_call_has(const struct ac_call *call, enum ac_operation_flag flag)
+{
+	return (ac_operations[call->operation].flags & flag) != 0;
+}
+
+/* Returns true if the call asks a service about all shards. */
+static inline bool ac_call_is_to_all(const struct ac_call *call)
+{
+	return ac_call_server(call) >= AC_BY_FIND && rt_bytes_is(call->in.id, "all");
+}
+
+#endif
