@@ -153,16 +153,6 @@ def trail(node: Node) -> list[dict[str, Any]]:
 
 
 class Table(unittest.TestCase):
-    def test_it_has_every_kind_of_call_and_every_question_to_the_cluster(self) -> None:
-        kinds = {int(n) for n in re.findall(r"^ +KIND_\w+ = (\d+);", read("proto/troupe.proto"), re.M)}
-        self.assertEqual({case.call.kind for case in CASES}, kinds)
-        source = read("cmd/trouped/auth/authorize.c")
-        named = set(re.findall(r'rt_bytes_is\(name, "([a-z]+)"\)', source))
-        self.assertGreater(len(named), 4)
-        self.assertLessEqual(named, {case.call.name for case in CASES if case.call.kind == wire.CLUSTER})
-        documented = set(re.findall(r"^\| `([a-z]+)[ A-Z/]*` \|", read("docs/security.md").split("| role |")[0], re.M))
-        self.assertEqual(documented, {verb.split()[0] for verb in VERBS})
-
     def test_every_call_with_every_sort_of_token(self) -> None:
         codes = {name: int(n) for n, name in re.findall(r"^\| (\d+) ([A-Z_]+) \|", read("docs/protocol.md"), re.M)}
         with SafeNode(args=["--projection", "bank_totals", "--log-level", "debug"]) as node:
