@@ -1,5 +1,6 @@
 /* Which groups keep a node from being ready. The node has an empty replica, and hears of leaders. */
 /* Threads: one. */
+#include "proto/troupe.pb-c.h"
 #include "sharding/region/region_core.h"
 #include "tests/support/replicabed.h"
 

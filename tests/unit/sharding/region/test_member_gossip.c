@@ -1,6 +1,7 @@
 /* Nodes without a coordinator tell each other who the members are. The regions have no groups. */
 #include <string.h>
 
+#include "proto/troupe.pb-c.h"
 #include "sharding/cluster/reports.h"
 #include "sharding/region/region_core.h"
 #include "tests/support/sim_threads.h"

@@ -1,5 +1,6 @@
 /* The steps of a group from the members it has to those it is to have. */
 /* Threads: one. */
+#include "proto/troupe.pb-c.h"
 #include "sharding/region/region_core.h"
 #include "tests/support/test.h"
 
