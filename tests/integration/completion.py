@@ -83,6 +83,12 @@ class Offers(unittest.TestCase):
         self.expect("troupe describe --context shop acc", "account", TROUPE_URL=nobody)
         self.expect(f"troupe describe --url {NODE.url} acc", "account", TROUPE_URL=nobody)
 
+    def test_a_node_with_tokens_gives_names_only_for_a_token(self):
+        node = self.enterContext(Node(args=["--shards", "1", "--tokens", "required"]))
+        token = run("token", "add", "tab", "--role", "read", "--data", node.data).stdout.strip()
+        self.expect("troupe describe acc", "account", TROUPE_URL=node.url, TROUPE_TOKEN=token)
+        self.assertEqual(self.offered("troupe describe acc", TROUPE_URL=node.url), [])
+
     def test_a_node_that_does_not_respond_gives_nothing(self):
         with socket.create_server(("127.0.0.1", 0)) as deaf:
             url = "tcp://127.0.0.1:%d" % deaf.getsockname()[1]
