@@ -99,7 +99,7 @@ def commands(helps: Helps, notes: Notes) -> Iterator[str]:
 
 def roff_text(markdown: str) -> str:
     def link(found: re.Match[str]) -> str:
-        return f"`{found[1]}`" if found[1].endswith("(1)") else f"{found[1]} (docs/{found[2]})"
+        return f"`{found[1]}`" if found[1].endswith("(1)") else f"{found[1]} (docs/{found[2].partition('#')[0]})"
 
     text = roff_escape(re.sub(r"\[([^][`]+)\]\(([^)]+)\)", link, markdown))
     return re.sub(r"`([^`]*)`", r"\\fB\1\\fR", text)

@@ -74,6 +74,7 @@ class Offers(unittest.TestCase):
         for command in "view", "projection pause", "consumer status":
             self.expect(f"troupe {command} acc", "account_list")
         self.expect("troupe process pause tr", "transfers")
+        self.assertEqual(self.offered("troupe process pause acc"), [])
 
     def test_the_words_before_the_cursor_name_the_connection(self):
         nobody = f"ipc://{HOME}/nobody"
@@ -85,7 +86,7 @@ class Offers(unittest.TestCase):
 
     def test_a_node_with_tokens_gives_names_only_for_a_token(self):
         node = self.enterContext(Node(args=["--shards", "1", "--tokens", "required"]))
-        token = run("token", "add", "tab", "--role", "read", "--data", node.data).stdout.strip()
+        token = run("token", "add", "tab", "--preset", "read", "--data", node.data).stdout.strip()
         self.expect("troupe describe acc", "account", TROUPE_URL=node.url, TROUPE_TOKEN=token)
         self.assertEqual(self.offered("troupe describe acc", TROUPE_URL=node.url), [])
 
