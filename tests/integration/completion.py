@@ -57,6 +57,7 @@ class Offers(unittest.TestCase):
         self.expect("troupe schedule add --missed ", "once", "skip")
         self.expect("troupe rehearse -- python ", "FILES")
         self.expect("/usr/bin/trouped --shards 1 --tls-c", "--tls-ca", "--tls-cert")
+        self.assertNotIn("--", self.offered("trouped -"))
         self.expect("trouped --tokens ", "optional", "required")
         self.expect("trouped --data ", "FILES")
         for line in "troupe work --pat", "trouped --work", "troupe init python ", "troupe nonsense ", "troupe", "":

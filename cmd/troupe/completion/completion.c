@@ -208,7 +208,7 @@ static void completion_offer_value(
 	}
 }
 
-/* Offers the name of an option of either program, unless it is an old name. If the word is the
+/* Offers the name of an option of either program, unless it is empty or old. If the word is the
  * option's value, offers the values instead and returns true. */
 static bool completion_offer_option(
 	struct completion *c, const char *name, const char *value, const char *help)
@@ -220,7 +220,7 @@ static bool completion_offer_option(
 		(c->option[size] == '\0' || (c->option[size] == '=' && c->option == c->word));
 	if (is_value && c->part[0] != '-') {
 		completion_offer_value(c, value, option, c->options.words[0]);
-	} else if (c->word[0] == '-' && !completion_begins(help, "old")) {
+	} else if (c->word[0] == '-' && name[0] != '\0' && !completion_begins(help, "old")) {
 		completion_offer(c, option, size, "", help);
 	}
 	return is_value;

@@ -13,7 +13,5 @@ function __troupe_complete
     $program __complete $words "$plain" 2>/dev/null
     test $status = 10; and complete --do-complete "'' $last"
 end
-for program in troupe trouped
-    complete --command $program --erase
-    complete --command $program --no-files --arguments '(__troupe_complete)'
-end
+complete --command troupe --command trouped --erase
+complete --command troupe --command trouped --no-files --arguments '(__troupe_complete)'

@@ -27,7 +27,7 @@
 static const struct td_setting *config_find(const char *name, size_t size)
 {
 	for (size_t i = 0; i < td_setting_count; i++) {
-		if (strlen(td_settings[i].name) == size &&
+		if (size > 0 && strlen(td_settings[i].name) == size &&
 			strncasecmp(td_settings[i].name, name, size) == 0) {
 			return &td_settings[i];
 		}
@@ -40,7 +40,8 @@ static struct cmd_hint config_suggest(const char *name, bool in_file)
 	const char *names[TD_SETTINGS_MAX + 1];
 	size_t count = 0;
 	for (size_t i = 0; i < td_setting_count; i++) {
-		if (!in_file || td_settings[i].usage != TD_FLAG_ONLY) {
+		const enum td_setting_usage usage = td_settings[i].usage;
+		if (usage != TD_HEADING && (!in_file || usage != TD_FLAG_ONLY)) {
 			names[count++] = td_settings[i].name;
 		}
 	}

@@ -5,22 +5,6 @@
 #include "cmd/trouped/config/config.h"
 #include "cmd/trouped/config/config_table.h"
 
-/* The headings of --help, each with the first setting under it. */
-static const struct {
-	const char *title, *first;
-} groups[] = {
-	{"Applications", "module"},
-	{"Storage", "data"},
-	{"Resources", "threads"},
-	{"Network", "rpc"},
-	{"Cluster", "join"},
-	{"Security and TLS", "tls"},
-	{"Views", "view"},
-	{"Effects", "effects-allow"},
-	{"Observability", "log-level"},
-	{"General", "config"},
-};
-
 /* Prints a text setting, in quotes if it would otherwise be read back differently. */
 static void config_print_text(const struct td_setting *setting, const char *text, FILE *to)
 {
@@ -91,13 +75,12 @@ void td_config_help(FILE *to)
 	      "commands, queries and views. It runs alone, or in a cluster with --join.\n",
 		to);
 	for (size_t i = 0; i < td_setting_count; i++) {
-		for (size_t k = 0; k < sizeof(groups) / sizeof(groups[0]); k++) {
-			if (strcmp(groups[k].first, td_settings[i].name) == 0) {
-				fprintf(to, "\n%s:\n", groups[k].title);
-			}
+		const struct td_setting *row = &td_settings[i];
+		if (row->usage == TD_HEADING) {
+			fprintf(to, "\n%s:\n", row->help);
+		} else {
+			cmd_option_help(to, 30, row->name, row->value, row->help);
 		}
-		cmd_option_help(
-			to, 30, td_settings[i].name, td_settings[i].value, td_settings[i].help);
 	}
 	fputs("\n" CMD_DURATION_HELP
 	      "The file of --config has `name = value` lines with the names of these options.\n"

@@ -5,7 +5,9 @@
 #include "cmd/trouped/config/config.h"
 
 #define AT(field) offsetof(struct td_config, field)
+#define HEADING   .name = "", .kind = TD_SWITCH, .usage = TD_HEADING
 const struct td_setting td_settings[] = {
+	{HEADING, .help = "Applications"},
 	{"module", TD_LIST, TD_ANYWHERE, AT(modules), 0, 0, "FILE",
 		"load a shared object with aggregates and projections at startup; repeatable"},
 	{"examples", TD_YES_NO, TD_ANYWHERE, AT(examples), 0, 0, "yes|no",
@@ -14,7 +16,7 @@ const struct td_setting td_settings[] = {
 		"what this node does: write (serve commands), view (run projections), effects "
 		"(send HTTP requests) (default: write; also view if --view, --projection or "
 		"--feed is set; also effects if --effects-allow is set)"},
-
+	{HEADING, .help = "Storage"},
 	{"data", TD_TEXT, TD_ANYWHERE, AT(data), 0, 0, "DIR",
 		"data directory (default: ./troupe-data)"},
 	{"create", TD_YES_NO, TD_ANYWHERE, AT(create), 0, 0, "yes|no",
@@ -32,7 +34,7 @@ const struct td_setting td_settings[] = {
 		"the size of the largest index)"},
 	{"scrub-every", TD_SECONDS, TD_ANYWHERE, AT(node.scrub_s), 0, 400000000, "DURATION",
 		"verify all stored data in the background this often; 0 for never (default: 7d)"},
-
+	{HEADING, .help = "Resources"},
 	{"threads", TD_NUMBER, TD_ANYWHERE, AT(node.threads), 0, 256, "N",
 		"threads that run the shards (default: 0, meaning cores - 1)"},
 	{"workers", TD_NUMBER, TD_OLD_NAME, AT(node.threads), 0, 256, "N", "old name of --threads"},
@@ -41,7 +43,7 @@ const struct td_setting td_settings[] = {
 		"available memory)"},
 	{"passivate", TD_SECONDS, TD_ANYWHERE, AT(node.passivate_s), 1, 4000000, "DURATION",
 		"unload an entity after it has been idle this long (default: 120s)"},
-
+	{HEADING, .help = "Network"},
 	{"rpc", TD_LIST, TD_ANYWHERE, AT(rpc), 0, 0, "URL",
 		"listen for RPC clients on this tcp, tls+tcp, ws or ipc URL; repeatable "
 		"(default: tcp://127.0.0.1:7470)"},
@@ -63,7 +65,7 @@ const struct td_setting td_settings[] = {
 	{"general-routes", TD_YES_NO, TD_ANYWHERE, AT(general_routes), 0, 0, "yes|no",
 		"serve the generic HTTP API and the web UI; with no, serve only the "
 		"applications' routes, /health and /openapi.json (default: yes)"},
-
+	{HEADING, .help = "Cluster"},
 	{"join", TD_COMMAS, TD_ANYWHERE, AT(join), 0, 0, "URL,...",
 		"join the cluster of the nodes at these RPC URLs; repeatable"},
 	{"name", TD_TEXT, TD_ANYWHERE, AT(name), 0, 0, "NAME",
@@ -88,7 +90,7 @@ const struct td_setting td_settings[] = {
 		"Raft election timeout; use the same on all nodes (default: 1s)"},
 	{"heartbeat-ms", TD_MILLIS, TD_ANYWHERE, AT(node.heartbeat_ms), 1, 30000, "DURATION",
 		"Raft heartbeat interval (default: a fifth of --election-ms)"},
-
+	{HEADING, .help = "Security and TLS"},
 	{"tls", TD_TEXT, TD_ANYWHERE, AT(security.tls), 0, 0, "auto",
 		"enable TLS with certificates that the cluster's own CA issues and renews "
 		"(default: no TLS)"},
@@ -121,7 +123,7 @@ const struct td_setting td_settings[] = {
 		"(default: none)"},
 	{"insecure-listen-anywhere", TD_SWITCH, TD_ANYWHERE, AT(listen_anywhere), 0, 0, NULL,
 		"let other machines connect without TLS or a token"},
-
+	{HEADING, .help = "Views"},
 	{"view", TD_TEXT, TD_ANYWHERE, AT(view), 0, 0, "URL",
 		"database for views: sqlite:DIR or postgresql://... (default: sqlite:DATA/views)"},
 	{"projection", TD_WORDS, TD_ANYWHERE, AT(projections), 0, 0, "NAME",
@@ -129,7 +131,7 @@ const struct td_setting td_settings[] = {
 	{"feed", TD_COMMAS, TD_ANYWHERE, AT(feed), 0, 0, "URL,...",
 		"RPC URLs of the nodes that projections read events from; a node without the "
 		"write role also leases effects there (default: this node)"},
-
+	{HEADING, .help = "Effects"},
 	{"effects-allow", TD_LIST, TD_ANYWHERE, AT(effects.allow), 0, 0, "HOST[:PORT],...",
 		"hosts that effects and outlets may connect to: names, *.DOMAIN, IP addresses or "
 		"networks; ports 80 and 443 unless a port is given (default: none)"},
@@ -139,7 +141,7 @@ const struct td_setting td_settings[] = {
 		"PEM file of the CAs that verify destinations (default: the system's)"},
 	{"effects-limit", TD_NUMBER, TD_ANYWHERE, AT(effects.limit), 1, 256, "N",
 		"maximum requests in flight from this node to one destination (default: 16)"},
-
+	{HEADING, .help = "Observability"},
 	{"log-level", TD_LEVEL, TD_ANYWHERE, AT(log_level), 0, 0, "LEVEL",
 		"debug, info, warn, error or off (default: info)"},
 	{"otlp", TD_TEXT, TD_ANYWHERE, AT(otlp), 0, 0, "URL",
@@ -148,7 +150,7 @@ const struct td_setting td_settings[] = {
 	{"otlp-sample", TD_NUMBER, TD_ANYWHERE, AT(otlp_sample), 0, 1000000000, "N",
 		"start a trace for one in N requests that have no traceparent (default: 0, "
 		"meaning never)"},
-
+	{HEADING, .help = "General"},
 	{"config", TD_TEXT, TD_FLAG_ONLY, AT(file), 0, 0, "FILE",
 		"read settings from a file; options on the command line override it"},
 	{"ephemeral", TD_SWITCH, TD_FLAG_ONLY, AT(ephemeral), 0, 0, NULL,
@@ -159,6 +161,5 @@ const struct td_setting td_settings[] = {
 	{"help", TD_SWITCH, TD_FLAG_ONLY, AT(help), 0, 0, NULL, "print this help and exit"},
 	{"version", TD_SWITCH, TD_FLAG_ONLY, AT(version), 0, 0, NULL, "print the version and exit"},
 };
-#undef AT
 const size_t td_setting_count = sizeof(td_settings) / sizeof(td_settings[0]);
 _Static_assert(sizeof(td_settings) / sizeof(td_settings[0]) <= TD_SETTINGS_MAX, "raise the limit");

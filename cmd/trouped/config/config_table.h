@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TD_SETTINGS_MAX 64u
+#define TD_SETTINGS_MAX 80u
 
 enum td_setting_kind {
 	TD_TEXT,
@@ -26,6 +26,7 @@ enum td_setting_kind {
 enum td_setting_usage {
 	TD_ANYWHERE,  /* on the command line or in the file */
 	TD_FLAG_ONLY, /* on the command line only */
+	TD_HEADING,   /* no setting: `help` is the heading of the rows below it in --help */
 	TD_OLD_NAME   /* another name for the setting in the row above */
 };
 
