@@ -48,8 +48,9 @@ def options(section: str) -> list[Option]:
 
 
 def prose(text: str) -> str:
-    """Turns plain text into Markdown: words that have markup characters, and options, become code."""
-    code = r"(`[^`]*`|(?<![\w-])--[a-z][a-z-]*|[^\s(`]*[*<{$\[\\][^\s`]*?(?=[.,;:)]*(?:\s|$)))"
+    """Turns plain text into Markdown: options, quotations and words with markup characters become code."""
+    code = (r"(`[^`]*`|(?<!\S)'[^']*'|\{\{[^}]*}}|(?<![\w-])--[a-z][a-z-]*|"
+            r"[^\s(`]*[*<{$\[\\][^\s`]*?(?=[.,;:)]*(?:\s|$)))")
     return re.sub(code, lambda word: f"`{word[0].strip('`')}`", " ".join(text.split()))
 
 
