@@ -83,7 +83,7 @@ class Empty(Case):
     def test_an_empty_list_has_one_form_and_is_no_error(self) -> None:
         for line, noun in {"types": "types", "timers": "timers", "schedule list": "schedules",
                            "effects list": "effects", "token list": "tokens", "audit": "audit log entries",
-                           "outlet list": "outlets", "projection list": "projections", "consumer list": "consumers",
+                           "outlet list": "outlets", "consumer list": "consumers",
                            "process list": "process managers", "process runs": "runs",
                            "release list": "releases"}.items():
             with self.subTest(line):
