@@ -264,7 +264,8 @@ static struct tr_formatted status_bytes(const json_t *object, const char *name)
 	return tr_format_bytes(cmd_count_of(object, name));
 }
 
-static void status_add_storage(struct tr_table *table, const json_t *status, const json_t *store)
+static void status_add_disk_and_backup(
+	struct tr_table *table, const json_t *status, const json_t *store)
 {
 	const bool bad = cmd_flag_of(store, PR_FIELD(spaceLow)) ||
 			 cmd_flag_of(store, PR_FIELD(sick)) || cmd_flag_of(store, PR_FIELD(failed));
@@ -308,7 +309,7 @@ static void status_add_summary(struct pr_buffer *out, const json_t *status, cons
 			status_bytes(memory, PR_FIELD(limitBytes)).text);
 	}
 	if (store != NULL) {
-		status_add_storage(&table, status, store);
+		status_add_disk_and_backup(&table, status, store);
 	}
 	tr_table_end(&table, out);
 }

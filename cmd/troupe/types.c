@@ -10,7 +10,7 @@
 
 #define FIELD_TYPE_CHARS 512u
 
-static const char *field_type(const Troupe__FieldType *field, char out[FIELD_TYPE_CHARS])
+static const char *types_field_text(const Troupe__FieldType *field, char out[FIELD_TYPE_CHARS])
 {
 	snprintf(out, FIELD_TYPE_CHARS, "%s%s%s%s%s", field->optional ? "optional " : "",
 		field->repeated ? "repeated " : "", field->map ? "map of " : "", field->type,
@@ -37,7 +37,7 @@ static void add_fields(
 	for (size_t i = 0; i < count; i++) {
 		tr_add_json_string(line, i > 0 ? "," : "", fields[i]->name);
 		char type[FIELD_TYPE_CHARS];
-		tr_add_json_string(line, ":", field_type(fields[i], type));
+		tr_add_json_string(line, ":", types_field_text(fields[i], type));
 	}
 	pr_buffer_str(line, "}");
 }
@@ -107,7 +107,7 @@ static void types_add_fields(struct pr_buffer *out, Troupe__FieldType *const *fi
 	char type[FIELD_TYPE_CHARS];
 	for (size_t i = 0; i < count; i++) {
 		pr_buffer_printf(out, "%s%s: %s", i > 0 ? ", " : "", fields[i]->name,
-			field_type(fields[i], type));
+			types_field_text(fields[i], type));
 	}
 }
 

@@ -26,7 +26,7 @@ static const struct {
 /* Appends the JSON with the usual names. The text is copied, not parsed and printed, so that the
  * old fields keep their order and their digits. */
 /* NOLINTNEXTLINE(misc-no-recursion): only "tries" contains a renamed field, and that is a string */
-static void names_add(struct rt_bytes json, struct pr_buffer *out)
+static void status_names_copy(struct rt_bytes json, struct pr_buffer *out)
 {
 	size_t copied = 0;
 	for (size_t at = 0; at < json.size; at++) {
@@ -56,7 +56,7 @@ static void names_add(struct rt_bytes json, struct pr_buffer *out)
 		copied = at + 1;
 		if (usual != NULL) {
 			pr_json_key(out, usual);
-			names_add(value, out);
+			status_names_copy(value, out);
 		}
 	}
 	pr_buffer_add(out, rt_bytes_chars(json) + copied, json.size - copied);
@@ -65,7 +65,7 @@ static void names_add(struct rt_bytes json, struct pr_buffer *out)
 void td_status_add_names(struct pr_buffer *status)
 {
 	struct pr_buffer named = {.failed = status->failed};
-	names_add(rt_bytes_of(status->data, status->size), &named);
+	status_names_copy(rt_bytes_of(status->data, status->size), &named);
 	pr_buffer_clear(status);
 	*status = named;
 }

@@ -133,7 +133,8 @@ class Filled(Case):
                          set(self.IDS))
 
     def test_types_leaves_out_those_of_the_cluster(self) -> None:
-        self.assertNotRegex(self.shown("types"), r"(?m)^(process|cluster|troupe\.\w+) ")
+        names = re.findall(r"(?m)^\S+", self.shown("types"))
+        self.assertEqual({"account", "process", "cluster", "troupe.audit"} & set(names), {"account"})
         self.assertIn('{"type":"process"', self.piped("types"))
 
     def test_colour_is_only_for_terminals_that_want_it(self) -> None:
