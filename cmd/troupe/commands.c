@@ -11,7 +11,7 @@ const struct tr_command tr_commands[] = {
 		"Up to 8 commands that are joined by + take effect all or none. Each may end\n"
 		"with expect=SEQ.\n",
 		"troupe send account/alice Deposit '{\"amount\": 1000000}'\n"
-		"troupe send account/alice Withdraw '{\"amount\": 5}' + \\\n"
+		"troupe send account/alice WithdrawAtm '{\"amount\": 5}' + \\\n"
 		"  account/bob Deposit '{\"amount\": 5}'\n",
 		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_SEND, tr_send},
 	{"query", "TYPE/ID QUERY [JSON]", "send a read-only query to an entity",
@@ -379,7 +379,7 @@ const struct tr_command tr_commands[] = {
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
 	{"projection abort", "NAME", "cancel a rebuild and keep the current view", "",
-		"troupe projection abort account_list\n", 1, 1,
+		"troupe projection abort sales\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection swap-back", "NAME", "switch back to the view from before the last rebuild", "",
 		"troupe projection swap-back account_list\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
@@ -575,8 +575,8 @@ const struct tr_command tr_commands[] = {
 		"the environment name, if it responds within 2 seconds.\n",
 		"troupe completion bash > troupe.bash\n", 1, 1, 0, tr_completion},
 	{"version", "", "print the version", "", "troupe version\n", 0, 0, 0, NULL},
-	{"help", "[COMMAND]", "explain a command", "", "troupe help cluster drain\n", 0, 2, 0,
-		NULL},
+	{"help", "[COMMAND]", "explain a command", "With all, explains every command.\n",
+		"troupe help cluster drain\n", 0, 2, 0, NULL},
 	{0},
 };
 

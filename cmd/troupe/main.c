@@ -32,6 +32,13 @@ static enum tr_exit cli_help(const struct tr_options *options)
 		tr_help(stdout);
 		return TR_DONE;
 	}
+	if (strcmp(options->words[0], "all") == 0) {
+		for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
+			tr_command_help(c, stdout);
+			putchar('\n');
+		}
+		return TR_DONE;
+	}
 	snprintf(name, sizeof(name), "%s%s%s", options->words[0],
 		options->word_count > 1 ? " " : "",
 		options->word_count > 1 ? options->words[1] : "");

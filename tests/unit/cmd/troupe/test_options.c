@@ -354,10 +354,72 @@ static void the_help_lists_every_command_once_under_a_heading(void **state)
 	free(text);
 }
 
+/* Parses the first call of troupe in an example, splitting its words as a shell does. */
+static rt_err read_example(const char *example)
+{
+	static char text[512];
+	static const char *words[TR_WORDS_MAX];
+	size_t count = 0;
+	snprintf(text, sizeof(text), "%s", strstr(example, "troupe ") + strlen("troupe "));
+	for (char *at = text; strchr("|>&", *(at += strspn(at, " \\\n"))) == NULL;) {
+		const bool quoted = *at == '\'';
+		words[count++] = at += quoted;
+		at += strcspn(at, quoted ? "'" : " \n");
+		*at++ = '\0';
+	}
+	words[count] = NULL;
+	return read_args(words);
+}
+
+static void every_example_is_a_valid_call_of_its_command(void **state)
+{
+	(void)state;
+	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
+		for (const char *at = c->examples; *at != '\0';) {
+			const char *end = strchr(at, '\n') + 1;
+			while (*end == ' ') {
+				end = strchr(end, '\n') + 1;
+			}
+			char *example = strndup(at, (size_t)(end - at));
+			const char *piped = strstr(example, "| troupe ");
+			if (read_example(piped != NULL ? piped : example) != RT_OK ||
+				options.command != c) {
+				fail_msg("%s: %s", example, info.text);
+			}
+			free(example);
+			at = end;
+		}
+	}
+}
+
+static void aliases_and_plurals_name_commands(void **state)
+{
+	(void)state;
+	for (const struct tr_alias *a = tr_aliases; a->name != NULL; a++) {
+		assert_non_null(tr_command_find(a->name));
+		assert_string_equal(tr_command_find(a->name)->name, a->command);
+	}
+	static const char *const lines[][6] = {{"timers", "timers", "list"},
+		{"timers", "timers", "a/b"}, {"process list", "processes"},
+		{"effects drop", "effect", "remove", "k"},
+		{"token revoke", "tokens", "--url", "u", "remove", NULL},
+		{"entities", "entities", "status"}, {"state", "entities", "status", "a/b"},
+		{"cluster status", "nodes"}};
+	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+		(void)read_args(lines[i] + 1);
+		assert_string_equal(options.command->name, lines[i][0]);
+	}
+	assert_err(READ("process"), RT_E_INVAL);
+	assert_err(READ("timer", "lsit"), RT_E_INVAL);
+	assert_says("unknown command \"timer lsit\"; did you mean timer list?");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(mixes_words_and_flags),
+		cmocka_unit_test(every_example_is_a_valid_call_of_its_command),
+		cmocka_unit_test(aliases_and_plurals_name_commands),
 		cmocka_unit_test(every_duration_means_the_same_with_a_unit_as_in_seconds),
 		cmocka_unit_test(reads_the_filters_of_a_feed),
 		cmocka_unit_test(takes_the_url_from_flag_environment_or_default),
