@@ -22,6 +22,7 @@ def helps():
     found = {"troupe": output(troupe(), "--help"), "trouped": output(trouped(), "--help")}
     for name in re.findall(r"^  ([a-z-]+(?: [a-z-]+)?)(?= )", found["troupe"], re.M):
         found["troupe " + name] = output(troupe(), *name.split(), "--help")
+        found |= dict.fromkeys(re.findall(r"^Alias: (.*)", found["troupe " + name], re.M), found["troupe " + name])
     return found
 
 
