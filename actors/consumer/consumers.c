@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "actors/call/operations.h"
 #include "actors/catalog/features.h"
 #include "actors/consumer/survey.h"
 #include "actors/entity/reply.h"
@@ -19,33 +20,29 @@
 #define UNCLAIMED_MS 60000u /* a consumer whose first Join never completed is freed after this */
 
 struct ac_consumer_verb {
-	const char *name;
-	uint32_t kind;
 	const ProtobufCMessageDescriptor *payload;
 	bool (*handle)(struct ac_consumer_waiter *waiter);
 };
 
-#define QUERY   TROUPE__KIND__KIND_QUERY
-#define COMMAND TROUPE__KIND__KIND_COMMAND
-static const struct ac_consumer_verb verbs[] = {
-	{"Step", QUERY, &troupe__consumers__step__descriptor, ac_consumer_step},
-	{"Poll", QUERY, &troupe__consumers__poll__descriptor, ac_consumer_poll},
-	{"Report", QUERY, &troupe__consumers__report__descriptor, ac_consumer_report},
-	{"Record", QUERY, &troupe__consumers__record__descriptor, ac_consumer_record},
-	{"Wait", QUERY, &troupe__consumers__wait__descriptor, ac_consumer_wait},
-	{"Join", QUERY, &troupe__consumers__join__descriptor, ac_consumer_join},
-	{"List", QUERY, &troupe__consumers__ask__descriptor, ac_consumer_list},
-	{"Pause", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_pause},
-	{"Resume", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_resume},
-	{"Skip", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_skip},
-	{"Continue", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_continue},
-	{"Remove", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_remove},
-	{"Start", COMMAND, &troupe__consumers__ask__descriptor, ac_front_start},
-	{"Offsets", QUERY, &troupe__process__offsets__descriptor, ac_front_offsets},
-	{"", TROUPE__KIND__KIND_STATE, &troupe__read_state__descriptor, ac_front_offsets},
-	{AC_CONSUMERS_STORE_SKIP, COMMAND, &troupe__process__skip__descriptor, ac_front_store_skip},
-	{"Add", COMMAND, &troupe__consumers__ask__descriptor, ac_outlet_add},
-	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_action}};
+static const struct ac_consumer_verb verbs[AC_OPERATIONS] = {
+	[AC_OP_CONSUMERS_STEP] = {&troupe__consumers__step__descriptor, ac_consumer_step},
+	[AC_OP_CONSUMERS_POLL] = {&troupe__consumers__poll__descriptor, ac_consumer_poll},
+	[AC_OP_CONSUMERS_REPORT] = {&troupe__consumers__report__descriptor, ac_consumer_report},
+	[AC_OP_CONSUMERS_RECORD] = {&troupe__consumers__record__descriptor, ac_consumer_record},
+	[AC_OP_CONSUMERS_WAIT] = {&troupe__consumers__wait__descriptor, ac_consumer_wait},
+	[AC_OP_CONSUMERS_JOIN] = {&troupe__consumers__join__descriptor, ac_consumer_join},
+	[AC_OP_CONSUMERS_LIST] = {&troupe__consumers__ask__descriptor, ac_consumer_list},
+	[AC_OP_CONSUMERS_PAUSE] = {&troupe__consumers__ask__descriptor, ac_consumer_pause},
+	[AC_OP_CONSUMERS_RESUME] = {&troupe__consumers__ask__descriptor, ac_consumer_resume},
+	[AC_OP_CONSUMERS_SKIP] = {&troupe__consumers__ask__descriptor, ac_consumer_skip},
+	[AC_OP_CONSUMERS_CONTINUE] = {&troupe__consumers__ask__descriptor, ac_consumer_continue},
+	[AC_OP_CONSUMERS_REMOVE] = {&troupe__consumers__ask__descriptor, ac_consumer_remove},
+	[AC_OP_CONSUMERS_START] = {&troupe__consumers__ask__descriptor, ac_front_start},
+	[AC_OP_CONSUMERS_OFFSETS] = {&troupe__process__offsets__descriptor, ac_front_offsets},
+	[AC_OP_CONSUMERS_STATE] = {&troupe__read_state__descriptor, ac_front_offsets},
+	[AC_OP_CONSUMERS_STORE_SKIP] = {&troupe__process__skip__descriptor, ac_front_store_skip},
+	[AC_OP_CONSUMERS_ADD] = {&troupe__consumers__ask__descriptor, ac_outlet_add},
+	[AC_OP_CONSUMERS_ORDER] = {&troupe__consumers__ask__descriptor, ac_consumer_action}};
 
 /* ---- responses and error texts ---- */
 
@@ -148,10 +145,11 @@ uint32_t ac_consumers_home_of(struct rt_bytes name, uint32_t shard_count)
 }
 
 void ac_consumers_address(
-	const struct ac_registry *registry, uint32_t shard_count, struct pr_call *in)
+	const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
+	struct pr_call *in = &call->in;
 	const bool lists_all =
-		rt_bytes_is(in->name, "List") && rt_bytes_is(in->id, AC_CONSUMERS_ALL);
+		call->operation == AC_OP_CONSUMERS_LIST && rt_bytes_is(in->id, AC_CONSUMERS_ALL);
 	if (in->after < AC_CONSUMERS_GROUP_0 && !lists_all &&
 		ac_feature_is_on(registry, AC_FEATURE_RUNS)) {
 		in->after = AC_CONSUMERS_GROUP_0 + ac_consumers_home_of(in->id, shard_count);
@@ -177,10 +175,10 @@ static void waiter_finish(struct ac_consumer_waiter *waiter)
 /* Fails a waiting call. A command that has begun gets UNKNOWN, since it may still take effect. */
 static void waiter_give_up(struct ac_consumer_waiter *waiter, const char *why)
 {
-	bool begun = waiter->verb->kind == COMMAND && waiter->stage > 0;
+	bool begun = !ac_call_has(waiter->call, AC_OP_IS_READ) && waiter->stage > 0;
 	(void)ac_consumers_fail(waiter->call,
-		begun ? TROUPE__CODE__CODE_UNKNOWN : TROUPE__CODE__CODE_UNAVAILABLE, "%s of %s: %s",
-		waiter->verb->name, waiter->name, why);
+		begun ? TROUPE__CODE__CODE_UNKNOWN : TROUPE__CODE__CODE_UNAVAILABLE,
+		"%.*s of %s: %s", RT_BYTES_ARG(waiter->call->in.name), waiter->name, why);
 }
 
 static void waiter_unlink(struct ac_consumer_waiter *waiter)
@@ -208,7 +206,8 @@ void ac_consumers_give_up(struct ac_consumers *host)
 static bool waiter_try(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_verb *verb = waiter->verb;
-	const bool fresh = verb->kind == COMMAND || verb->handle == ac_consumer_join;
+	const bool fresh = (ac_operations[verb - verbs].flags & AC_OP_IS_READ) == 0 ||
+			   verb->handle == ac_consumer_join;
 	if (waiter->finished || (ac_claims_are_current(waiter, fresh) && verb->handle(waiter))) {
 		return true;
 	}
@@ -224,18 +223,6 @@ static bool waiter_try(struct ac_consumer_waiter *waiter)
 	return true;
 }
 
-/* Returns the verb that the call names. Fails the call and returns NULL if there is none. */
-static const struct ac_consumer_verb *consumers_verb_of(struct ac_call *call)
-{
-	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
-		if (call->in.kind == verbs[i].kind && rt_bytes_is(call->in.name, verbs[i].name)) {
-			return &verbs[i];
-		}
-	}
-	ac_reply_unknown_name(call, AC_CONSUMERS_TYPE);
-	return NULL;
-}
-
 void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 {
 	if (!host->leading || !ac_handover_admits(host, call)) {
@@ -245,8 +232,8 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 		ac_consumers_answer(host, call);
 		return;
 	}
-	const struct ac_consumer_verb *verb = consumers_verb_of(call);
-	void *message = verb != NULL ? ac_payload_unpack(call, verb->payload) : NULL;
+	const struct ac_consumer_verb *verb = &verbs[call->operation];
+	void *message = ac_payload_unpack(call, verb->payload);
 	if (message == NULL) {
 		ac_consumers_answer(host, call);
 		return;

@@ -70,8 +70,8 @@ void ac_consumers_redirect_progress(const struct ac_registry *registry, struct p
 /* Chooses the group for a call that this node has received from a client or has made itself; see
  * ac_consumers_group_of. Any thread may call this. */
 void ac_consumers_address(
-	const struct ac_registry *registry, uint32_t shard_count, struct pr_call *in);
-/* If the call lists the consumers of all home shards, takes it and returns true. The meta group's
+	const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call);
+/* If the List is for the consumers of all home shards, takes it and returns true. The meta group's
  * instance handles such calls on every node, whether it leads or not. */
 bool ac_consumers_list_all(struct ac_consumers *host, struct ac_call *call);
 

@@ -193,8 +193,7 @@ static bool progress_needs_checkpoints(const struct pr_call *in, bool is_skip)
 
 void ac_consumers_redirect_progress(const struct ac_registry *registry, struct pr_call *in)
 {
-	if (!rt_bytes_is(in->type, AC_PROGRESS_TYPE) || in->stale ||
-		!ac_feature_is_on(registry, AC_FEATURE_RUNS)) {
+	if (in->stale || !ac_feature_is_on(registry, AC_FEATURE_RUNS)) {
 		return;
 	}
 	const bool is_skip =

@@ -13,6 +13,7 @@
  * Failure: both waits are bounded. After a timeout the home shard starts from the last saved
  *          position, as after a crash.
  */
+#include "actors/call/operations.h"
 #include "actors/catalog/features.h"
 #include "actors/consumer/consumers_core.h"
 
@@ -41,10 +42,10 @@ bool ac_handover_admits(const struct ac_consumers *host, const struct ac_call *c
 		return handover_is_on(host) &&
 		       (ac_consumers_home_of(in->id, host->options.shard_count) ==
 				       host->options.shard->index ||
-			       rt_bytes_is(in->name, "List"));
+			       call->operation == AC_OP_CONSUMERS_LIST);
 	}
 	return !handover_is_on(host) ||
-	       (rt_bytes_is(in->name, "Report") && handover_has_sessions(host, in->id));
+	       (call->operation == AC_OP_CONSUMERS_REPORT && handover_has_sessions(host, in->id));
 }
 
 /* ---- in the meta group ---- */

@@ -245,9 +245,7 @@ static void list_job_take_registry(void *owner, const struct ac_call *call)
 
 bool ac_consumers_list_all(struct ac_consumers *host, struct ac_call *call)
 {
-	if (ac_consumers_is_home(host) || call->in.kind != TROUPE__KIND__KIND_QUERY ||
-		!rt_bytes_is(call->in.name, "List") ||
-		!rt_bytes_is(call->in.id, AC_CONSUMERS_ALL) ||
+	if (ac_consumers_is_home(host) || !rt_bytes_is(call->in.id, AC_CONSUMERS_ALL) ||
 		!ac_feature_is_on(host->options.registry, AC_FEATURE_RUNS)) {
 		return false;
 	}

@@ -91,7 +91,7 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call)
 	if (ac_call_server(call) == AC_BY_COORDINATOR) {
 		call->in.type = call->in.id = rt_bytes_str("cluster");
 	} else if (ac_call_server(call) == AC_BY_CONSUMERS) {
-		ac_consumers_address(node->registry, node->shard_count, &call->in);
+		ac_consumers_address(node->registry, node->shard_count, call);
 	}
 	sh_region_place(call, node->shard_count);
 	/* Refuse a call that has crashed nodes here too, not only at the leader: after two leaders

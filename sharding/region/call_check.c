@@ -1,25 +1,19 @@
 /* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
-#include "actors/access/access.h"
 #include "actors/call/content_hash.h"
 #include "actors/call/sweep_calls.h"
-#include "actors/catalog/catalog.h"
 #include "actors/catalog/features.h"
-#include "actors/system/progress.h"
+#include "actors/consumer/process/gate.h"
 #include "actors/system/removal_log.h"
 #include "actors/system/stored_state.h"
 #include "proto/metadata.h"
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/hash.h"
-#include "sharding/cluster/cluster.h"
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 #include "sharding/shard.h"
 
 #define FEATURE_RETRY_MS 100u
-#define RUNS_ARE_OFF                                                                         \
-	"the feature `runs` is still off; run `troupe cluster upgrade` once every node has " \
-	"version 0.15.0 or later"
 
 void sh_region_place(struct ac_call *call, uint32_t shard_count)
 {
@@ -61,7 +55,7 @@ bool sh_calls_check_feature(const struct ac_registry *registry, struct ac_call *
 		code == TROUPE__CODE__CODE_UNAVAILABLE ? FEATURE_RETRY_MS : 0, "%s",
 		feature == AC_FEATURE_SWEEPS     ? AC_SWEEPS_ARE_OFF
 		: feature == AC_FEATURE_TOGETHER ? AC_TOGETHER_IS_OFF
-		: feature == AC_FEATURE_RUNS     ? RUNS_ARE_OFF
+		: feature == AC_FEATURE_RUNS     ? "the process manager " AC_GATE_WAITS
 						 : "this call needs `troupe cluster upgrade`");
 	return false;
 }

@@ -11,7 +11,6 @@
 #include <stdio.h>
 
 #include "actors/call/operations.h"
-#include "actors/catalog/features.h"
 #include "actors/entity/reply.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"

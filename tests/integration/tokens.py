@@ -279,6 +279,10 @@ class OneNode(unittest.TestCase):
             answer = client.send_batch([add(entity, command)])[0]
             self.assertRegex(answer.error, "^field entity: expected|has no command", entity)
 
+    def test_no_read_of_the_catalog_lists_releases_without_the_permission(self) -> None:
+        answer, = self.client("curious", "audit").send_batch([call(wire.STATE, "$catalog", "types", "Releases")])
+        self.assertEqual(answer.code, wire.NOT_FOUND)
+
     def test_one_refused_call_leaves_the_others_of_its_message_alone(self) -> None:
         answers = self.client("mixed", "command account/mixed-*").send_batch(
             [wire.command("account", id_, "Open") for id_ in ("mixed-1", "foreign", "mixed-2")])

@@ -1,5 +1,6 @@
 /* asks.c - queues the calls that cannot get a response at once, and handles the calls about the
  * runs of one record: Wait, Result, Cancel, Skip and Continue. */
+#include "actors/call/operations.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 #include "runtime/base/log.h"
@@ -342,7 +343,7 @@ static bool ask_time_out(struct ac_ask *ask, struct ac_run *run)
 	}
 	if (run == NULL) {
 		ac_call_fail(ask->call, TROUPE__CODE__CODE_TIMEOUT, "%s",
-			rt_bytes_is(ask->call->in.name, "Result")
+			ask->call->operation == AC_OP_RUNS_RESULT
 				? "the process manager has not read this event yet"
 				: "which it has not read yet");
 		return true;
@@ -472,8 +473,7 @@ static bool ask_has_shown_risk(const struct ac_run *run)
 
 static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 {
-	const struct rt_bytes name = ask->call->in.name;
-	if (rt_bytes_is(name, "Skip")) {
+	if (ask->call->operation == AC_OP_RUNS_SKIP) {
 		rt_log(RT_LOG_WARN, "runs", "%s skips %u:%llu, %.*s event %llu (%s)",
 			ask->manager->name, ask->shard->index, (unsigned long long)run->offset,
 			RT_BYTES_ARG(run->entity->pid), (unsigned long long)run->head.seq,
@@ -488,14 +488,14 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
 		const bool accepts =
 			run->head.erased ? ask_has_shown_risk(run) : ask_may_continue(run);
-		run->head.continued =
-			run->head.continued || (rt_bytes_is(name, "Continue") && accepts);
+		run->head.continued = run->head.continued ||
+				      (ask->call->operation == AC_OP_RUNS_CONTINUE && accepts);
 		if (run->head.held && ask->call->in.position.size == 0) {
 			/* only operators may lift a hold */
 			run->head.held = false;
 			ac_run_recover(run);
 		}
-		if (rt_bytes_is(name, "Cancel")) {
+		if (ask->call->operation == AC_OP_RUNS_CANCEL) {
 			ask_cancel(run);
 		}
 		ac_run_changed(run, true);
@@ -522,13 +522,13 @@ static bool ask_has_difference(struct ac_ask *ask, const struct ac_partition *pa
 
 bool ac_ask_change(struct ac_ask *ask)
 {
-	const bool skips = rt_bytes_is(ask->call->in.name, "Skip");
+	const bool skips = ask->call->operation == AC_OP_RUNS_SKIP;
 	struct ac_partition *partition = ask_find_runs(ask, AC_MAY_COMMAND);
 	uint32_t count = 0;
 	if (partition == NULL || ac_partition_is_reading(partition, ask->offset)) {
 		return false;
 	}
-	if (ask->stage == 0 && rt_bytes_is(ask->call->in.name, "Continue") &&
+	if (ask->stage == 0 && ask->call->operation == AC_OP_RUNS_CONTINUE &&
 		!ask_has_difference(ask, partition)) {
 		return true;
 	}

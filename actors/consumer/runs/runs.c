@@ -1,8 +1,8 @@
 /* runs.c - the life cycle of a thread's engine, the dispatch of its calls, and its loop. */
 #include <stdio.h>
 
+#include "actors/call/operations.h"
 #include "actors/catalog/features.h"
-#include "actors/consumer/process/gate.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"
 #include "proto/utf8.h"
@@ -225,50 +225,40 @@ static void runs_tick(struct rt_thread *thread, struct rt_timer *timer)
 
 /* ---- calls ---- */
 
-#define QUERY   TROUPE__KIND__KIND_QUERY
-#define COMMAND TROUPE__KIND__KIND_COMMAND
-static const struct {
-	const char *name;
-	uint32_t kind;
+static const struct runs_verb {
 	void (*serve)(struct ac_run_shard *shard, struct ac_call *call);
 	const ProtobufCMessageDescriptor *payload;
 	bool (*handle)(struct ac_ask *ask);
-} verbs[] = {{"Send", QUERY, ac_run_session_send, NULL, NULL},
-	{"Poll", QUERY, ac_run_session_poll, NULL, NULL},
-	{"Borrow", QUERY, ac_lender_borrow, NULL, NULL},
-	{"Watch", COMMAND, NULL, &troupe__runs__watch__descriptor, ac_watches_store},
-	{"Wake", COMMAND, NULL, &troupe__runs__wake__descriptor, ac_wait_wake},
-	{"Remembers", QUERY, NULL, &troupe__runs__remembers__descriptor, ac_ask_remembers},
-	{"Open", QUERY, NULL, &troupe__runs__open__descriptor, ac_run_session_open},
-	{"Wait", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_wait},
-	{"Result", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_result},
-	{"Runs", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_list},
-	{"Status", QUERY, NULL, &troupe__runs__ask__descriptor, ac_ask_status},
-	{"Start", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_start},
-	{"Cancel", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change},
-	{"Skip", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change},
-	{"Continue", COMMAND, NULL, &troupe__runs__ask__descriptor, ac_ask_change}};
+} verbs[AC_OPERATIONS] = {[AC_OP_RUNS_SEND] = {ac_run_session_send, NULL, NULL},
+	[AC_OP_RUNS_POLL] = {ac_run_session_poll, NULL, NULL},
+	[AC_OP_RUNS_BORROW] = {ac_lender_borrow, NULL, NULL},
+	[AC_OP_RUNS_WATCH] = {NULL, &troupe__runs__watch__descriptor, ac_watches_store},
+	[AC_OP_RUNS_WAKE] = {NULL, &troupe__runs__wake__descriptor, ac_wait_wake},
+	[AC_OP_RUNS_REMEMBERS] = {NULL, &troupe__runs__remembers__descriptor, ac_ask_remembers},
+	[AC_OP_RUNS_OPEN] = {NULL, &troupe__runs__open__descriptor, ac_run_session_open},
+	[AC_OP_RUNS_WAIT] = {NULL, &troupe__runs__ask__descriptor, ac_ask_wait},
+	[AC_OP_RUNS_RESULT] = {NULL, &troupe__runs__ask__descriptor, ac_ask_result},
+	[AC_OP_RUNS_LIST] = {NULL, &troupe__runs__ask__descriptor, ac_ask_list},
+	[AC_OP_RUNS_STATUS] = {NULL, &troupe__runs__ask__descriptor, ac_ask_status},
+	[AC_OP_RUNS_START] = {NULL, &troupe__runs__ask__descriptor, ac_ask_start},
+	[AC_OP_RUNS_CANCEL] = {NULL, &troupe__runs__ask__descriptor, ac_ask_change},
+	[AC_OP_RUNS_SKIP] = {NULL, &troupe__runs__ask__descriptor, ac_ask_change},
+	[AC_OP_RUNS_CONTINUE] = {NULL, &troupe__runs__ask__descriptor, ac_ask_change}};
 
 /* Returns false if the call has failed, in which case the caller must send its response. */
 static bool runs_dispatch(struct ac_run_shard *shard, struct ac_call *call)
 {
-	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
-		if (call->in.kind != verbs[i].kind || !rt_bytes_is(call->in.name, verbs[i].name)) {
-			continue;
-		}
-		if (verbs[i].serve != NULL) {
-			verbs[i].serve(shard, call);
-			return true;
-		}
-		void *message = ac_payload_unpack(call, verbs[i].payload);
-		if (message != NULL) {
-			runs_check_clock(shard->runs);
-			ac_ask_add(shard, call, message, verbs[i].handle);
-		}
-		return message != NULL;
+	const struct runs_verb *verb = &verbs[call->operation];
+	if (verb->serve != NULL) {
+		verb->serve(shard, call);
+		return true;
 	}
-	ac_reply_unknown_name(call, AC_RUNS_TYPE);
-	return false;
+	void *message = ac_payload_unpack(call, verb->payload);
+	if (message != NULL) {
+		runs_check_clock(shard->runs);
+		ac_ask_add(shard, call, message, verb->handle);
+	}
+	return message != NULL;
 }
 
 void ac_runs_call(struct ac_runs *runs, struct ac_shard *shard, struct ac_call *call)
@@ -281,9 +271,6 @@ void ac_runs_call(struct ac_runs *runs, struct ac_shard *shard, struct ac_call *
 	} else if (runs->is_stopped) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 			"the node is shutting down");
-	} else if (!ac_feature_is_on(runs->options.registry, AC_FEATURE_RUNS)) {
-		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
-			"the process manager " AC_GATE_WAITS);
 	} else if (runs_dispatch(runs->shards[shard->index], call)) {
 		return;
 	}

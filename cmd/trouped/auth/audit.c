@@ -7,8 +7,6 @@
 #include <stdio.h>
 
 #include "actors/call/sweep_calls.h"
-#include "actors/call/timer_calls.h"
-#include "actors/system/consumer_table.h"
 #include "actors/system/progress.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"

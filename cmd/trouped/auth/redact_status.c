@@ -9,7 +9,6 @@
  */
 #include <jansson.h>
 
-#include "actors/catalog/catalog.h"
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/trouped/auth/auth_core.h"
