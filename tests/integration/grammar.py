@@ -103,7 +103,7 @@ class Help(unittest.TestCase):
 
     def test_every_list_has_the_same_form_when_it_is_empty(self) -> None:
         home = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
-        node = self.enterContext(Node(args=["--shards", "1", "--examples", "no"]))
+        node = self.enterContext(Node(args="--shards 1 --examples no --roles write,view --projection none".split()))
         lists = {name for name, text in helps().items() if re.search(r"(?m)^(Usage|Alias): troupe \S+ list\b", text)}
         lists -= {"cluster status", "backup list"}  # A cluster has a node, and a path without backups is an error.
         of_a_type = {"entities": "entities counter", "events": "events counter/none"}
