@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Upgrades three nodes of an old release one by one, under load, with a saga in a Python worker and one in a C module.
 
-    rolling_upgrade.py OLD_TROUPED [--coordinator first|last] [--package old|new] [--pause SECONDS]
+    rolling_upgrade.py OLD_TROUPED [--coordinator first|last] [--package old|new] [--pause SECONDS] [--rate N]
 
 Each event makes each saga send a command to an entity of its own, which guards against nothing. The script counts the
 lost and the doubled commands, and prints how long they came after their events. It runs no `troupe cluster upgrade`.
@@ -24,13 +24,14 @@ from node import ROOT, trouped, until  # noqa: E402
 from troupe_client import OK, RetryingClient, command  # noqa: E402
 from work_module import BUILT, ROUGH, module  # noqa: E402
 
-BATCH, BATCH_SECONDS = 10, .05
+BATCH_SECONDS = .2
+SOURCES = 200
 WORKER = '''
 import sys, time, troupe
 
 @troupe.process("rough", name="pass_on", tag="echo")
 async def pass_on(event, send, step):
-    for saga in "python", await step("name", str, "python2"):
+    for saga in "python", await step("name", lambda: "python2"):
         await send(f"{saga}-{event.data['to']}", troupe.Command.json("rough", "Do", {}))
 
 @troupe.subscription("rough", name="watch", tag="echo")
@@ -46,9 +47,10 @@ class RollingUpgrade(cluster.ClusterTest):
     def load(self) -> None:
         with RetryingClient(self.url, deadline_s=120) as client:
             while not self.stop.wait(BATCH_SECONDS):
-                targets = [f"t{len(self.sent) + i}" for i in range(BATCH)]
-                answers = client.send_batch([command("rough", f"source-{i}", "Do", {"to": to}, command_id=to.encode())
-                                             for i, to in enumerate(targets)])
+                targets = [f"t{len(self.sent) + i}" for i in range(round(options.rate * BATCH_SECONDS))]
+                answers = client.send_batch([
+                    command("rough", f"source-{int(to[1:]) % SOURCES}", "Do", {"to": to}, command_id=to.encode())
+                    for to in targets])
                 self.sent.update({to: answer.code for to, answer in zip(targets, answers)})
 
     def start_worker(self) -> None:
@@ -63,11 +65,10 @@ class RollingUpgrade(cluster.ClusterTest):
         self.addCleanup(worker.kill)
 
     def events(self) -> list[Any]:
-        found, position = [], ""
-        while (page := self.client.feed(position, type="rough")).events or page.more:
-            found += page.events
-            position = page.position
-        return found
+        while (page := self.client.feed(self.position, type="rough")).events or page.more:
+            self.found += page.events
+            self.position = page.position
+        return self.found
 
     def delivered(self) -> dict[str, float]:
         with open(self.directory + "/delivered") as lines:
@@ -79,6 +80,8 @@ class RollingUpgrade(cluster.ClusterTest):
         os.environ["TROUPED"] = new
         self.client = self.enterContext(RetryingClient(self.url, deadline_s=120))
         self.sent: dict[str, int] = {}
+        self.found: list[Any] = []
+        self.position = ""
         self.stop, loader = threading.Event(), threading.Thread(target=self.load)
         self.start_worker()
         loader.start()
@@ -104,7 +107,10 @@ class RollingUpgrade(cluster.ClusterTest):
     def judge(self) -> None:
         sagas = {"C": [""], "Python": ["python-", "python2-"]}
         wanted = {prefix + to for prefixes in sagas.values() for prefix in prefixes for to in self.sent}
-        self.wait_for(lambda events: wanted <= {event.id for event in events}, self.events)
+        before = -1
+        while before < len(self.found):  # A command is lost only if the sagas make no more progress.
+            before = len(self.found)
+            self.wait_for(lambda events: wanted <= {event.id for event in events}, self.events)
         time.sleep(options.pause)  # A doubled command may come later.
         times = collections.defaultdict(list)
         for event in self.events():
@@ -126,6 +132,7 @@ if __name__ == "__main__":
     parser.add_argument("--coordinator", choices=("first", "last"), default="first")
     parser.add_argument("--package", choices=("old", "new"), default="old")
     parser.add_argument("--pause", type=float, default=5, help="before each node, and after the last")
+    parser.add_argument("--rate", type=int, default=200, help="events a second")
     options = parser.parse_args()
     with BUILT:
         unittest.main(argv=sys.argv[:1])
