@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/catalog/example_names.h"
 #include "actors/catalog/personal.h"
 #include "cmd/event_browser/application.h"
 #include "cmd/examples/account/account.pb-c.h"
@@ -25,19 +26,10 @@ static const struct troupe_application *const examples_all[] = {
 rt_err cmd_applications_add(struct ac_registry *registry, bool examples, struct rt_errinfo *info)
 {
 	for (size_t i = 0; examples && examples_all[i] != NULL; i++) {
-		RT_TRY(ac_registry_add_application(registry, examples_all[i], info));
+		RT_TRY(ac_registry_add_example(registry, examples_all[i], info));
 	}
 	RT_TRY(examples ? ac_registry_add_personal(registry, account_personal, info) : RT_OK);
 	return ac_registry_add_application(registry, &browser_application, info);
-}
-
-bool cmd_applications_is_example(const struct troupe_application *application)
-{
-	size_t i = 0;
-	while (examples_all[i] != NULL && examples_all[i] != application) {
-		i++;
-	}
-	return examples_all[i] != NULL;
 }
 
 rt_err cmd_applications_load(

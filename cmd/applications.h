@@ -16,8 +16,6 @@
  * household, flight and notes are left out, so that users can take these names. */
 RT_NODISCARD rt_err cmd_applications_add(
 	struct ac_registry *registry, bool examples, struct rt_errinfo *info);
-/* Returns true if the application is one of the built-in examples. */
-bool cmd_applications_is_example(const struct troupe_application *application);
 /* Loads a module, as ac_registry_load does. If one of its names is taken (RT_E_EXISTS) while the
  * examples are enabled, the error text also suggests --examples no. */
 RT_NODISCARD rt_err cmd_applications_load(

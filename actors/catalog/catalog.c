@@ -174,12 +174,15 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	struct rt_errinfo info = {.text = "the entry is malformed"};
 	Troupe__Work__Type *declared =
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
-	rt_err err = RT_E_CORRUPT;
+	const uint32_t example =
+		declared != NULL && declared->catalog != NULL ? declared->catalog->example : 0;
+	const bool is_only_name = example == AC_EXAMPLE_FREE || example == AC_EXAMPLE_RESERVED;
+	rt_err err = is_only_name ? RT_E_EXISTS : RT_E_CORRUPT;
 	if (declared != NULL && stub != 0) {
 		err = ac_catalog_declare_stub(registry, declared, stub, &entry.type, &info);
 		entry.stub = err == RT_OK;
 	}
-	if (declared != NULL && !entry.stub) {
+	if (declared != NULL && !entry.stub && !is_only_name) {
 		err = ac_registry_declare(registry, declared, &entry.type, &info);
 	}
 	entry.dropped = err == RT_OK && declared->catalog != NULL && declared->catalog->dropped;
@@ -203,6 +206,10 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 		if (by != NULL) {
 			entry.by = RT_MUST(strdup(by));
 		}
+	}
+	/* This follows the publication, so that other threads always find a type of this name. */
+	if (is_only_name || (entry.shown && example == AC_EXAMPLE_TAKEN)) {
+		ac_example_enter(registry, declared->name, (enum ac_example_state)example);
 	}
 	free(catalog->sums);
 	catalog->sums = NULL;
@@ -250,6 +257,7 @@ bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_cat
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	if (!same) {
 		catalog_forget(catalog);
+		ac_example_enter(registry, NULL, AC_EXAMPLE_FREE);
 	}
 	bool again = !same || (head.more && catalog->count != read->had);
 	if (!again && !stale && read->ticket > catalog->served) {

@@ -101,6 +101,7 @@ rt_err ac_catalog_declare_stub(const struct ac_registry *registry,
 	stub.protobuf = declared->protobuf;
 	stub.snapshot_version = declared->snapshot_version;
 	stub.code = code;
+	stub.catalog = declared->catalog;
 	stub.messages = &shapes;
 	stub.n_messages = 1;
 	stub.n_events = declared->n_events;

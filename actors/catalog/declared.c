@@ -203,13 +203,13 @@ static rt_err declared_add(const struct ac_registry *registry,
 			"type \"%s\": the name must match [a-z][a-z0-9_-]{0,31}", name);
 	}
 	const struct ac_type *own = ac_registry_find(registry, rt_bytes_str(name));
-	if (own != NULL) {
-		return rt_errinfo_set(info, RT_E_EXISTS, "type %s: the name is taken by %s%s%s",
-			name, own->from != NULL ? "the application " : "Troupe itself",
-			own->from != NULL ? own->from : "",
-			own->from != NULL
-				? " in the node (trouped --examples no leaves out the examples)"
-				: "");
+	const bool takes_example = ac_example_state_of_type(registry, own) != AC_EXAMPLE_NONE &&
+				   declaration->catalog != NULL &&
+				   declaration->catalog->example == AC_EXAMPLE_TAKEN;
+	if (own != NULL && !takes_example) {
+		return rt_errinfo_set(info, RT_E_EXISTS, "type %s: the name is taken by %s%s", name,
+			own->from != NULL ? "the application " : "Troupe itself",
+			own->from != NULL ? own->from : "");
 	}
 	struct declared_type *one = RT_MUST(calloc(1, sizeof(*one)));
 	rt_arena_init(&one->arena, 2048, 0);

@@ -11,6 +11,7 @@
 #define ACTORS_CATALOG_DECLARED_CORE_H
 
 #include "actors/catalog/declared.h"
+#include "actors/catalog/example_names.h"
 #include "proto/json.h"
 #include "runtime/base/arena.h"
 
@@ -36,6 +37,10 @@ struct ac_type {
 	 * borrowed. */
 	char **never_alone;
 	size_t never_alone_count, never_alone_cap;
+	/* The state of an example's type (example_names.c), and when the catalog last set it. */
+	_Atomic enum ac_example_state example;
+	_Atomic uint64_t entered_ms;
+	_Atomic bool has_events;
 };
 
 struct ac_registry {
@@ -50,6 +55,7 @@ struct ac_registry {
 	uint64_t budget_bytes;
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;
+	uint32_t examples_end; /* no type from this index on is an example's */
 	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
 	uint32_t projection_count;
 	const struct troupe_application *applications[AC_APPLICATIONS_MAX];

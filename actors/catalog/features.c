@@ -21,6 +21,7 @@ static const struct {
 	[AC_FEATURE_IMPORT] = {"import", 5, "0.14.0"},
 	[AC_FEATURE_RUNS] = {"runs", 6, "0.15.0"},
 	[AC_FEATURE_REMOVALS] = {"log-of-removals", 7, "0.16.0"},
+	[AC_FEATURE_EXAMPLE_NAMES] = {"example-names", 8, "0.19.0"},
 };
 
 uint32_t ac_features_level(const struct ac_registry *registry)

@@ -21,7 +21,7 @@
 #include "actors/catalog/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 7u
+#define AC_FEATURE_LEVEL 8u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -52,6 +52,9 @@ enum ac_feature {
 	/* Removals are logged permanently, and the meta group's log is swept. This is gated because
 	 * an older node would patch metadata differently, and cannot read the new events. */
 	AC_FEATURE_REMOVALS,
+	/* A worker may take the type name of an example. This is gated because an older node would
+	 * go on serving the example under that name. */
+	AC_FEATURE_EXAMPLE_NAMES,
 	AC_FEATURES
 };
 

@@ -341,7 +341,8 @@ static const struct ac_type *registry_find_in(
 {
 	for (const struct ac_type *type = types; type < types + count; type++) {
 		if (type->name_size == name.size &&
-			memcmp(type->aggregate->name, name.data, name.size) == 0) {
+			memcmp(type->aggregate->name, name.data, name.size) == 0 &&
+			type->example != AC_EXAMPLE_TAKEN) {
 			return type;
 		}
 	}

@@ -81,8 +81,9 @@ const struct ac_release *ac_release_current(
 bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_type *type)
 {
 	struct rt_bytes name = rt_bytes_str(type->aggregate->name);
-	return type->declaration != NULL && ac_release_newest(registry, name) != NULL &&
-	       ac_release_current(registry, name) == NULL;
+	return type->declaration == NULL ? type->example == AC_EXAMPLE_TAKEN
+					 : ac_release_newest(registry, name) != NULL &&
+						   ac_release_current(registry, name) == NULL;
 }
 
 /* ---- checking what a release can read ---- */

@@ -43,8 +43,8 @@ const struct ac_release *ac_release_newest(
  * none. A new release must be able to read everything that this release reads. */
 const struct ac_release *ac_release_current(
 	const struct ac_registry *registry, struct rt_bytes name);
-/* Returns true if this is a worker's type whose releases have all been dropped. Lists of types
- * leave such a type out. */
+/* Returns true if this is a worker's type whose releases have all been dropped, or an example's
+ * type that a worker has taken. Lists of types leave such a type out. */
 bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_type *type);
 
 /* The result of checking whether a release reads a message. */

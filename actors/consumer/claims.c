@@ -396,8 +396,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	} else if (ac_consumers_in_node(host, name) != NULL) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the name \"%s\" belongs to a process manager that the nodes run "
-			"themselves. Give this one another name, or start the nodes without that "
-			"module",
+			"themselves. Give this one another name, or start the nodes without its "
+			"module (trouped --examples no leaves out the examples)",
 			name);
 		return NULL;
 	}

@@ -1,7 +1,9 @@
 /* catalog_mark.c - writes, stores and checks a shard's catalog mark. */
 #include "actors/entity/catalog_mark.h"
 
+#include "actors/catalog/example_names.h"
 #include "persistence/key.h"
+#include "proto/troupe.pb-c.h"
 
 /* A row's key is this prefix with its NUL, then the shard as a u16. Its value is a u64. */
 static const char prefix[] = "catalog-mark";
@@ -37,8 +39,9 @@ rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info)
 uint64_t ac_catalog_mark_next(const struct ac_shard *shard)
 {
 	uint64_t count = ac_catalog_count(shard->host->codec.registry);
-	return shard->catalog_term != shard->term || count != shard->catalog_need.entries ? count
-											  : 0;
+	bool is_new = shard->catalog_term != shard->term || count != shard->catalog_need.entries;
+	/* A copy that is behind must not lower the mark. */
+	return is_new && ac_catalog_mark_is_reached(shard) ? count : 0;
 }
 
 rt_err ac_catalog_mark_note(
@@ -59,4 +62,22 @@ rt_err ac_catalog_mark_note(
 bool ac_catalog_mark_is_reached(const struct ac_shard *shard)
 {
 	return ac_catalog_meets(shard->host->codec.registry, shard->catalog_need);
+}
+
+void ac_catalog_mark_fence(struct ac_shard *shard, struct ac_call *call)
+{
+	const struct ps_record fence = {.term = shard->term,
+		.kind = PS_KIND_NOOP,
+		.time_ms = ac_host_wall_ms(shard->host),
+		.catalog_mark = call->in.payload.size == 8 ? ps_get_u64(call->in.payload.data) : 0};
+	if (ac_example_has_events(shard->host->codec.registry, call->in.type)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT, "the type has events");
+		ac_answer(shard->host, call);
+	} else if (ac_shard_append(shard, &fence, NULL) == 0) {
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 100, "no memory for the record");
+		ac_answer(shard->host, call);
+	} else {
+		call->out.code = TROUPE__CODE__CODE_OK;
+		ac_shard_hold(shard, AC_PENDING_RECORD, shard->tail, NULL, call);
+	}
 }

@@ -24,5 +24,8 @@ RT_NODISCARD rt_err ac_catalog_mark_note(
 	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
 /* Returns true if this node knows every release that has written to its replica of the shard. */
 bool ac_catalog_mark_is_reached(const struct ac_shard *shard);
+/* Serves the command AC_EXAMPLE_FENCE (example_names.h). Responds once the fence is committed, or
+ * with CONFLICT if this node has stored an event of the type. */
+void ac_catalog_mark_fence(struct ac_shard *shard, struct ac_call *call);
 
 #endif

@@ -483,6 +483,9 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		ac_answer(host, call);
 		return;
 	}
+	if (ac_shard_refuses_example(entity->shard, entity->type, call)) {
+		return;
+	}
 	call->out.code = TROUPE__CODE__CODE_OK;
 	if (entity->proxy != NULL && !ac_proxy_has_capacity(entity->proxy, call)) {
 		ac_calls_add_first(&entity->waiting, call);

@@ -231,5 +231,9 @@ void ac_stream_cut(struct ac_shard *shard, const char *why);
  * attempt, or has the command handled as new. `offset` is that of the newest record with this id,
  * or 0 to search on disk. */
 void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset);
+/* Returns true, and responds to the call, if `type` is an example's and a worker may have taken its
+ * name (example_names.h). */
+bool ac_shard_refuses_example(
+	struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);
 
 #endif

@@ -7,6 +7,7 @@
 #include "actors/call/call.h"
 #include "actors/call/sweep_calls.h"
 #include "actors/catalog/declared.h"
+#include "actors/catalog/example_names.h"
 #include "persistence/key.h"
 #include "persistence/together.h"
 #include "runtime/base/assert.h"
@@ -63,7 +64,8 @@ static struct ac_version *versions_place_of(
 static void versions_grow(struct ac_versions *versions)
 {
 	uint32_t size = versions->table == NULL ? 64 : (versions->mask + 1) * 2;
-	struct ac_versions bigger = {.mask = size - 1, .count = versions->count};
+	struct ac_versions bigger = *versions;
+	bigger.mask = size - 1;
 	bigger.table = RT_MUST(calloc(size, sizeof(*bigger.table)));
 	for (uint32_t i = 0; versions->table != NULL && i <= versions->mask; i++) {
 		const struct ac_version *old = &versions->table[i];
@@ -125,6 +127,19 @@ static rt_err versions_readable(
 		       : rt_errinfo_wrap(info, err, "aggregate %.*s", RT_BYTES_ARG(name->type));
 }
 
+/* Returns true if a worker wrote the event under an example's name. Such an event gets no row: the
+ * node could crash before it has stored the catalog's entry, and would then refuse to start. */
+static bool versions_note_example(
+	const struct ac_registry *registry, struct rt_bytes type, rt_err readable)
+{
+	if (registry == NULL) {
+		return false;
+	}
+	const enum ac_example_state state = ac_example_state(registry, type);
+	ac_example_note_events(registry, type);
+	return state == AC_EXAMPLE_TAKEN || (readable != RT_OK && state > AC_EXAMPLE_FREE);
+}
+
 /* Adds the row for a new version. `registry` is NULL for this node's events, which it can read. */
 static rt_err versions_note(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
@@ -141,10 +156,12 @@ static rt_err versions_note(struct ac_versions *versions, struct ps_round *round
 		return RT_OK;
 	}
 	rt_err found = registry == NULL ? RT_OK : versions_readable(registry, name, info);
+	const bool is_workers = versions_note_example(versions->registry, name->type, found);
+	found = is_workers ? RT_OK : found;
 	if (is_known) {
 		return found;
 	}
-	RT_TRY(ps_round_add_meta(round, key, rt_bytes_of("", 1)));
+	RT_TRY(is_workers ? RT_OK : ps_round_add_meta(round, key, rt_bytes_of("", 1)));
 	versions_remember(versions, key, hash, found == RT_OK);
 	return found;
 }
@@ -242,6 +259,7 @@ static bool versions_check_row(void *arg, struct rt_bytes key, struct rt_bytes v
 		return false;
 	}
 	name.version = ps_get_u32(key.data);
+	ac_example_note_events(check->registry, name.type);
 	if (ac_registry_known(check->registry, name.type) == NULL) {
 		ac_registry_note_stored(check->registry, name.type);
 		versions_warn_unknown_type(check, name.type);

@@ -25,6 +25,7 @@ struct ac_version;
 struct ac_versions {
 	struct ac_version *table; /* open-addressing hash table */
 	uint32_t mask, count;
+	const struct ac_registry *registry; /* is told which examples have events; may be NULL */
 };
 void ac_versions_done(struct ac_versions *versions);
 

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "actors/catalog/example_names.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/lock.h"
@@ -22,6 +23,7 @@
 void ac_host_init(struct ac_host *host)
 {
 	ac_codec_init(&host->codec, host->codec.registry);
+	host->versions.registry = host->codec.registry;
 	TAILQ_INIT(&host->uses);
 	ac_proxies_init(&host->proxies);
 }
@@ -190,11 +192,24 @@ bool ac_call_reads_store(const struct ac_call *call)
 	       call->in.kind == TROUPE__KIND__KIND_STATE;
 }
 
+bool ac_shard_refuses_example(
+	struct ac_shard *shard, const struct ac_type *type, struct ac_call *call)
+{
+	bool refuses = ac_example_refuses(
+		ac_example_state_of_type(shard->host->codec.registry, type), call);
+	if (refuses) {
+		ac_answer(shard->host, call);
+	}
+	return refuses;
+}
+
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call)
 {
 	const struct ac_type *type = ac_registry_known(shard->host->codec.registry, call->in.type);
 	RT_ASSERT(type != NULL); /* sh_calls_check has rejected unknown types. */
-	ac_stream_call(shard, type, call);
+	if (!ac_shard_refuses_example(shard, type, call)) {
+		ac_stream_call(shard, type, call);
+	}
 }
 
 static void not_served(struct ac_shard *shard, struct ac_call *call)
@@ -234,6 +249,10 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	if (shard->hold.is_on && ac_hold_take(shard, call)) {
 		return;
 	}
+	if (rt_bytes_is(call->in.by, AC_CATALOG_TYPE)) {
+		ac_catalog_mark_fence(shard, call);
+		return;
+	}
 	if (shard->lock_count > 0 && ac_lock_take(shard, call)) {
 		return;
 	}
@@ -246,7 +265,12 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	uint8_t at[PS_PID_MAX];
 	struct rt_bytes pid = ac_call_pid(call, at);
 	struct ac_entity *entity = ac_entity_find(shard, call->hash, pid);
-	if (entity == NULL) {
+	/* An example's empty entity may be left from before a worker took the type. */
+	if (entity == NULL ||
+		(entity->type != type && entity->proxy == NULL && ac_entity_passivate(entity))) {
+		if (ac_shard_refuses_example(shard, type, call)) {
+			return;
+		}
 		entity = ac_entity_get(shard, type, call);
 	}
 	if (entity == NULL) {

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "actors/catalog/example_names.h"
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
 #include "cmd/trouped/config/listen_addresses.h"
@@ -129,7 +130,8 @@ static const struct troupe_aggregate *first_type(const struct ac_registry *regis
 {
 	for (uint32_t i = 0; i < ac_registry_count(registry); i++) {
 		const struct ac_type *type = ac_registry_at(registry, i);
-		if (ac_type_application(type) != NULL) {
+		if (ac_type_application(type) != NULL &&
+			!ac_example_is_taken(registry, ac_type_aggregate(type)->name)) {
 			return ac_type_aggregate(type);
 		}
 	}

@@ -44,12 +44,29 @@ rt_err sh_catalog_rows_load(
 	return RT_OK;
 }
 
+static struct rt_bytes catalog_rows_key(uint8_t key[sizeof(prefix) + 8], uint64_t seq)
+{
+	memcpy(key, prefix, sizeof(prefix));
+	ps_put_u64(key + sizeof(prefix), seq);
+	return rt_bytes_of(key, sizeof(prefix) + 8);
+}
+
 static void catalog_rows_keep(void *arg, uint64_t seq, struct rt_bytes entry)
 {
 	uint8_t key[sizeof(prefix) + 8];
-	memcpy(key, prefix, sizeof(prefix));
-	ps_put_u64(key + sizeof(prefix), seq);
-	sh_region_put_meta(arg, rt_bytes_of(key, sizeof(key)), entry);
+	sh_region_put_meta(arg, catalog_rows_key(key, seq), entry);
+}
+
+rt_err sh_catalog_rows_restore(
+	struct ps_store *store, struct ps_record record, struct rt_errinfo *info)
+{
+	uint8_t key[sizeof(prefix) + 8];
+	struct ps_event event;
+	if (!rt_bytes_is(record.pid, PID) || !ps_record_next_event(&record.events, &event)) {
+		return RT_OK;
+	}
+	const struct ps_meta_row row = {catalog_rows_key(key, record.first_seq), event.payload};
+	return ps_store_append(store, NULL, 0, &row, 1, info);
 }
 
 void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *registry)

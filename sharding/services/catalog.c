@@ -14,6 +14,7 @@
  */
 #include <stdio.h>
 
+#include "actors/catalog/example_names.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -58,6 +59,7 @@ struct catalog_job {
 	const struct ac_type *drop;    /* a release to drop */
 	const struct ac_type *retire;  /* a release whose snapshots are to be retired */
 	uint32_t retirements;
+	uint64_t fenced_at; /* the catalog's length when the last complete fences began */
 	const Troupe__Work__Hello *hello;
 	struct sh_check check; /* the most recent check */
 	const struct ac_release *checked_against;
@@ -181,17 +183,14 @@ static void catalog_job_written(struct ac_call *call)
 	}
 }
 
-static void catalog_job_write(struct catalog_job *job, const struct ac_type *type)
+static void catalog_job_append(
+	struct catalog_job *job, Troupe__Work__Type declared, Troupe__Work__CatalogEntry entry)
 {
-	Troupe__Work__Type declared = *ac_type_declaration(type);
-	Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
 	char by[PR_NAME_MAX + 1];
 	snprintf(by, sizeof(by), "%.*s", (int)job->by.size,
 		job->by.size > 0 ? (const char *)job->by.data : "");
 	entry.by = by;
 	entry.time_ms = rt_clock_wall_ms();
-	entry.dropped = type == job->drop;
-	entry.retirements = job->retirements;
 	declared.catalog = &entry;
 	rt_bytes_free(job->payload);
 	job->payload = pr_pack(&declared.base);
@@ -200,6 +199,62 @@ static void catalog_job_write(struct catalog_job *job, const struct ac_type *typ
 		.payload = job->payload,
 		.expected = job->entries + 1};
 	catalog_job_call(job, in, catalog_job_written);
+}
+
+static void catalog_job_write(struct catalog_job *job, const struct ac_type *type)
+{
+	Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
+	entry.dropped = type == job->drop;
+	entry.retirements = job->retirements;
+	if (ac_example_state(job->node->registry, catalog_name_of(type)) != AC_EXAMPLE_NONE) {
+		entry.example = AC_EXAMPLE_TAKEN;
+	}
+	catalog_job_append(job, *ac_type_declaration(type), entry);
+}
+
+/* ---- taking an example's name (example_names.h) ---- */
+static void catalog_job_write_name(
+	struct catalog_job *job, const char *name, enum ac_example_state state)
+{
+	Troupe__Work__Type declared = TROUPE__WORK__TYPE__INIT;
+	Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
+	declared.name = (char *)(uintptr_t)name;
+	entry.example = state;
+	job->stale = false;
+	catalog_job_append(job, declared, entry);
+}
+
+static void catalog_job_fenced(void *arg, enum sh_check_result result, const char *text)
+{
+	struct catalog_job *job = arg;
+	job->fenced_at = result == SH_CHECK_CLEAN ? job->entries : 0;
+	if (result == SH_CHECK_FOUND) {
+		ac_example_note_events(job->node->registry, catalog_name_of(job->types[0]));
+	}
+	if (result == SH_CHECK_FAILED) {
+		catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE, text);
+	} else {
+		catalog_job_read(job);
+	}
+}
+
+/* Enters the job's next type, or takes the next step toward its name. */
+static void catalog_job_enter(struct catalog_job *job)
+{
+	const struct ac_type *type = job->types[0];
+	const enum ac_example_state state =
+		ac_example_state(job->node->registry, catalog_name_of(type));
+	if (state == AC_EXAMPLE_FREE || state == AC_EXAMPLE_UNSURE) {
+		catalog_job_write_name(job, ac_type_aggregate(type)->name, AC_EXAMPLE_RESERVED);
+	} else if (state == AC_EXAMPLE_RESERVED && job->fenced_at != job->entries) {
+		sh_release_check(job->node, &(struct sh_check){.goal = SH_CHECK_FENCE,
+						    .reader = type,
+						    .mark = job->entries,
+						    .done = catalog_job_fenced,
+						    .arg = job});
+	} else {
+		catalog_job_write(job, type);
+	}
 }
 
 /* ---- the check of a new release ---- */
@@ -302,7 +357,8 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 		.arg = job};
 	if (before != NULL) {
 		check.before = before;
-	} else if (ac_registry_has_events(job->node->registry, catalog_name_of(type))) {
+	} else if (ac_registry_has_events(job->node->registry, catalog_name_of(type)) &&
+		   ac_registry_find(job->node->registry, catalog_name_of(type)) == NULL) {
 		check.goal = SH_CHECK_ENCODING;
 	} else {
 		check.goal = SH_CHECK_ANY;
@@ -415,12 +471,17 @@ static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 	return AC_CATALOG_SHOWN;
 }
 
-/* Returns false, and ends the job, if the types would exceed a limit of the catalog. */
+/* Returns false, and ends the job, if an example keeps one of the names, or the types would exceed
+ * a limit of the catalog. */
 static bool catalog_job_fits(struct catalog_job *job)
 {
 	struct rt_errinfo info = {0};
-	if (ac_catalog_admit(job->node->registry, job->types, job->count, job->by, &info) !=
-		RT_OK) {
+	rt_err err = ac_catalog_admit(job->node->registry, job->types, job->count, job->by, &info);
+	for (size_t i = 0; err == RT_OK && i < job->count; i++) {
+		err = ac_example_check(
+			job->node->registry, ac_type_aggregate(job->types[i])->name, &info);
+	}
+	if (err != RT_OK) {
 		catalog_job_end(job, TROUPE__CODE__CODE_BAD_REQUEST, info.text);
 		return false;
 	}
@@ -474,7 +535,7 @@ static void catalog_job_declare(struct catalog_job *job)
 			return;
 		}
 		if (job->writing) {
-			catalog_job_write(job, job->types[0]);
+			catalog_job_enter(job);
 			return;
 		}
 		job->types++;
@@ -527,6 +588,8 @@ static void catalog_job_has_read(struct ac_call *call)
 	RT_ASSERT(rt_thread_self() == thread); /* the thread of the call's shard */
 	sh_catalog_rows_save(rt_thread_data(thread), node->registry);
 	catalog_job_remember(job);
+	job->entries = ac_catalog_count(node->registry);
+	const char *reserved = ac_example_to_free(node->registry);
 	if (again) {
 		catalog_job_read(job);
 	} else if (job->drop != NULL && catalog_job_is_entered(job, job->drop, true)) {
@@ -536,6 +599,8 @@ static void catalog_job_has_read(struct ac_call *call)
 		catalog_job_write(job, job->show);
 	} else if (catalog_job_may_retire(job)) {
 		catalog_job_write(job, job->retire);
+	} else if (reserved != NULL) {
+		catalog_job_write_name(job, reserved, AC_EXAMPLE_FREE);
 	} else {
 		catalog_job_declare(job);
 	}

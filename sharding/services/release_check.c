@@ -5,7 +5,10 @@
 #include <inttypes.h>
 
 #include "actors/call/timer_calls.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/example_names.h"
 #include "actors/module/codec.h"
+#include "persistence/key.h"
 #include "proto/event_page.h"
 #include "proto/pack.h"
 #include "proto/timers.pb-c.h"
@@ -13,6 +16,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_calls.h"
+#include "sharding/shard.h"
 
 #define SEARCH_MS     20000u
 #define CALL_MS       1500u /* timeout of each call; shorter than a shutdown waits */
@@ -36,6 +40,8 @@ struct search {
 	uint64_t end_ms;
 	struct rt_bytes payload; /* payload of the current call; malloc'd */
 	size_t listing;
+	uint32_t fenced; /* number of shards that were asked for a fence */
+	char pid[PR_TYPE_MAX + 16];
 	/* Messages that the new release may misread; `events` is indexed like the events of
 	 * `before`. */
 	bool events[MESSAGES_MAX];
@@ -60,12 +66,12 @@ static void search_fail(struct search *search, struct rt_bytes why)
 	search_end(search, SH_CHECK_FAILED);
 }
 
-/* `request` may point into the previous response, so it is packed before the call is cleared. */
-static void search_call(struct search *search, struct pr_call in, const ProtobufCMessage *request,
+/* Takes ownership of `payload`, which is malloc'd. */
+static void search_call(struct search *search, struct pr_call in, struct rt_bytes payload,
 	void (*done)(struct ac_call *call))
 {
 	rt_bytes_free(search->payload);
-	in.payload = search->payload = pr_pack(request);
+	in.payload = search->payload = payload;
 	ac_call_clear(&search->call);
 	search->call = (struct ac_call){
 		.in = in, .done = done, .deadline_ms = rt_clock_now_ms() + CALL_MS};
@@ -111,7 +117,7 @@ static void search_list(struct search *search, char *after)
 		.type = rt_bytes_str(AC_TIMERS_TYPE),
 		.id = rt_bytes_str(AC_TIMERS_ALL),
 		.name = rt_bytes_str(listings[search->listing].query)};
-	search_call(search, in, &ask.base, search_listed);
+	search_call(search, in, pr_pack(&ask.base), search_listed);
 }
 
 static bool search_item(struct search *search, const Troupe__Timers__Item *item)
@@ -169,7 +175,7 @@ static void search_page(struct search *search, struct rt_bytes position)
 		strndup(position.size > 0 ? (const char *)position.data : "", position.size));
 	read.type = search->declared->name;
 	read.limit = search->check.goal == SH_CHECK_MISREAD ? 0 : 1;
-	search_call(search, (struct pr_call){.kind = TROUPE__KIND__KIND_FEED}, &read.base,
+	search_call(search, (struct pr_call){.kind = TROUPE__KIND__KIND_FEED}, pr_pack(&read.base),
 		search_paged);
 	free(read.position);
 }
@@ -272,18 +278,51 @@ static void search_find_suspects(struct search *search)
 	}
 }
 
+/* ---- fences ---- */
+static void search_fence(struct ac_call *call)
+{
+	struct search *search = (struct search *)call;
+	const uint32_t shards = sh_node_shard_count(search->node);
+	const char *type = search->declared->name;
+	uint8_t mark[8];
+	if (call->out.code == TROUPE__CODE__CODE_CONFLICT) {
+		search_end(search, SH_CHECK_FOUND);
+	} else if (call->out.code != TROUPE__CODE__CODE_OK) {
+		search_fail(search, call->out.error);
+	} else if (search->fenced == shards) {
+		search_end(search, SH_CHECK_CLEAN);
+	} else {
+		uint32_t id = 0;
+		do {
+			snprintf(search->pid, sizeof(search->pid), "%s|%u", type, id++);
+		} while (sh_shard_of(rt_bytes_str(search->pid), shards) != search->fenced);
+		search->fenced++;
+		ps_put_u64(mark, search->check.mark);
+		const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
+			.type = rt_bytes_str(type),
+			.id = rt_bytes_str(search->pid + strlen(type) + 1),
+			.name = rt_bytes_str(AC_EXAMPLE_FENCE),
+			.by = rt_bytes_str(AC_CATALOG_TYPE)};
+		search_call(
+			search, in, rt_bytes_dup(rt_bytes_of(mark, sizeof(mark))), search_fence);
+	}
+}
+
 void sh_release_check(struct sh_node *node, const struct sh_check *check)
 {
 	struct search *search = RT_MUST(aligned_alloc(_Alignof(struct search), sizeof(*search)));
 	*search = (struct search){.node = node,
 		.check = *check,
-		.declared = ac_type_declaration(
-			check->goal == SH_CHECK_ENCODING ? check->reader : check->before),
+		.declared =
+			ac_type_declaration(check->before != NULL ? check->before : check->reader),
 		.end_ms = rt_clock_now_ms() + SEARCH_MS};
 	if (check->goal == SH_CHECK_MISREAD) {
 		search_find_suspects(search);
 	}
-	if (check->goal != SH_CHECK_MISREAD || search->event_count > 0) {
+	if (check->goal == SH_CHECK_FENCE) {
+		search->call.out.code = TROUPE__CODE__CODE_OK;
+		search_fence(&search->call);
+	} else if (check->goal != SH_CHECK_MISREAD || search->event_count > 0) {
 		search_page(search, rt_bytes_str(""));
 	} else {
 		search_list(search, NULL);

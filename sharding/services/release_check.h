@@ -22,7 +22,10 @@ enum sh_check_goal {
 	/* Test whether the type's first event is in another encoding (JSON or protobuf) than
 	 * `reader` uses. */
 	SH_CHECK_ENCODING,
-	SH_CHECK_ANY /* find any event of the type of `before` */
+	SH_CHECK_ANY, /* find any event of the type of `before` */
+	/* Fence every shard against the example whose name `reader` takes (example_names.h), or find
+	 * a shard whose leader has events of the type. */
+	SH_CHECK_FENCE
 };
 
 enum sh_check_result {
@@ -34,6 +37,7 @@ enum sh_check_result {
 struct sh_check {
 	enum sh_check_goal goal;
 	const struct ac_type *reader, *before;
+	uint64_t mark; /* the catalog mark of the fences */
 	/* Programming language for which to word the advice, borrowed until `done`; NULL for no
 	 * advice. */
 	const char *language;

@@ -3,6 +3,7 @@
 #include "actors/call/owners.h"
 #include "actors/catalog/module_declaration.h"
 #include "actors/catalog/personal.h"
+#include "actors/catalog/releases.h"
 #include "actors/entity/reply.h"
 #include "actors/sweep/requests.h"
 #include "actors/system/removal_log.h"
@@ -189,7 +190,8 @@ static void marks_store_next(struct sh_sweep_job *job)
 		Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
 		row.key = sh_sweep_job_copy(job, rt_bytes_str(ac_type_aggregate(type)->name));
 		row.value = marks_merge_stored(job, type);
-		if (row.value.len > 0 && !job->start.dry_run) {
+		if (row.value.len > 0 && !job->start.dry_run &&
+			!ac_release_all_dropped(registry, type)) {
 			ac_request_table(&job->sweeps->port, &job->request, AC_MARKS_ID, &row.base,
 				marks_stored, job);
 			return;

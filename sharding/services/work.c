@@ -1,6 +1,7 @@
 /* work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
  * other calls go to their session. */
 #include "actors/call/operations.h"
+#include "actors/catalog/example_names.h"
 #include "actors/catalog/shapes.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
@@ -126,8 +127,13 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 	}
 	for (size_t i = 0; i < hello->n_types; i++) {
 		RT_TRY(greeting_check_name(greeting->node->registry, hello->types[i]->name, info));
-		RT_TRY(ac_registry_hold(greeting->node->registry, hello->types[i],
-			greeting->call->in.by, &greeting->types[i], info));
+		/* The catalog's job decides whether the type may take an example's name. */
+		Troupe__Work__Type declared = *hello->types[i];
+		Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
+		entry.example = AC_EXAMPLE_TAKEN;
+		declared.catalog = &entry;
+		RT_TRY(ac_registry_hold(greeting->node->registry, &declared, greeting->call->in.by,
+			&greeting->types[i], info));
 		for (size_t k = 0; k < i; k++) {
 			if (strcmp(hello->types[k]->name, hello->types[i]->name) == 0) {
 				return rt_errinfo_set(info, RT_E_INVAL,

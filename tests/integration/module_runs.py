@@ -226,7 +226,7 @@ class AfterAnOldNode(Case):
         self.deploy("rough/added rough/first")
         self.finish("a")
         self.assertEqual([self.count(id) for id in ("first", "added", "last")], [1, 1, 1])
-        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals"])
+        self.assertEqual(self.client.status()["features"]["off"], ["log-of-removals", "example-names"])
 
     def test_only_process_managers_wait_until_the_last_old_node_is_gone(self) -> None:
         def cluster(name: str, **fields: Any) -> None:

@@ -9,8 +9,10 @@ import unittest
 import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+sys.path.insert(1, os.path.join(sys.path[0], "..", "client"))
 from browser import Browser  # noqa: E402
 from node import Node  # noqa: E402
+from troupe_worker import Counter, Session  # noqa: E402
 from web import Web  # noqa: E402
 
 PAGES = ["", "console.html", "schedule.html", "notes.html", "bank.html", "calculator.html", "routes.html"]
@@ -98,6 +100,21 @@ class PagesTest(unittest.TestCase):
                 self.assertEqual({web.get(path).status for path in ("/bank", "/notes.html", "/gantt.js")}, {404})
         self.open("")
         self.browser.until_text("#applications", "Notes")
+
+    def test_the_users_application_and_the_gravest_alert_come_first(self):
+        def first(page, selector):
+            self.browser.open("http://%s:%d/%s" % (*node.http, page))
+            self.browser.until("return document.querySelector(arguments[0]) !== null", selector)
+            return self.browser.run("return document.querySelector(arguments[0]).textContent", selector)
+
+        with Node(args=["--shards", "1"]) as node, Web(node) as web:
+            Session(node.url, Counter(), types=[dict(Counter.declaration, name="zebra")]).link.close()
+            self.assertEqual(first("console#send", "select option"), "zebra")
+            self.assertEqual(first("routes", "#routes h2"), "zebra")
+            self.assertEqual(first("", "#own strong"), "zebra")
+            web.post("/v1/zebra/z/Add", {"n": 1})  # No worker serves it.
+            self.browser.until_text("#alert", "zebra")
+            self.browser.open("about:blank")
 
     def test_shows_the_nodes_and_their_views(self):
         self.open("")

@@ -14,6 +14,7 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
 import cluster  # noqa: E402
 import troupe_client as wire  # noqa: E402
 from cli import REFUSED, USAGE, run_troupe  # noqa: E402
+from troupe_worker import Counter, Session  # noqa: E402
 
 OLD_STORE = os.path.join(HERE, "..", "compat", "d7cc8208", "stores", "killed.tar.gz")
 MISMATCH = "features of Troupe 0.8.0, which version 0.7.0 or older lacks"
@@ -101,7 +102,7 @@ class Gate(cluster.ClusterTest):
         self.assertIn("troupe cluster upgrade", run_troupe("import", url=self.url, stdin=line).err)
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.14.0", "feature_level": 5}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 5})
-        self.wait_for(lambda features: features["off"] == ["runs", "log-of-removals"], lambda: self.features(first))
+        self.wait_for(lambda features: features["level"] == 5, lambda: self.features(first))
         self.call(*subscribe)
 
         # A leader of 0.14.0 would drive no runs of process managers.
@@ -109,12 +110,18 @@ class Gate(cluster.ClusterTest):
                       str(self.send("cluster/cluster", "Upgrade", {"feature_level": 6}, code=REFUSED)))
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.15.0", "feature_level": 6}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 6})
-        self.wait_for(lambda features: features["off"] == ["log-of-removals"], lambda: self.features(first))
+        self.wait_for(lambda features: features["level"] == 6, lambda: self.features(first))
 
         # A replica of 0.15.0 would not apply the changes of metadata in a patch.
         self.assertIn("troupe cluster upgrade", run_troupe("sweep", "--free", "account/a", url=self.url).err)
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.16.0", "feature_level": 7}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 7})
+
+        # A node of 0.18.0 would go on serving the example under a name that a worker has taken.
+        with self.assertRaisesRegex(wire.CallFailed, "built-in example household, until .*troupe cluster upgrade"):
+            Session(first.url, Counter(), types=[dict(Counter.declaration, name="household")])
+        self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.19.0", "feature_level": 8}})
+        self.send("cluster/cluster", "Upgrade", {"feature_level": 8})
         self.assertEqual(self.wait_for(lambda features: features["off"] == [], lambda: self.features(first))["off"], [])
 
     def test_a_new_cluster_has_all_features_and_shows_the_version_of_each_member(self) -> None:
@@ -123,7 +130,7 @@ class Gate(cluster.ClusterTest):
         printed = run_troupe("--version").out
         for member in self.wait_status(lambda status: len(status["nodes"]) == 2, "two members")["nodes"]:
             self.assertIn("%(version)s (commit %(commit)s, store format %(storeFormat)d)" % member, printed)
-        self.assertIn(MISMATCH.replace("0.8.0", "0.16.0"),
+        self.assertIn(MISMATCH.replace("0.8.0", "0.19.0"),
                       str(self.send("cluster/cluster", "Join", {"key": "old"}, code=REFUSED)))
         self.call("cluster", "upgrade")
 

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/example_names.h"
 #include "actors/consumer/process/runner_core.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
@@ -112,6 +114,10 @@ static void process_take_event(
 	if (!ac_projection_event_is(event, process->types, process->tag)) {
 		return;
 	}
+	if (ac_example_is_taken(runner->options.registry, event->type)) {
+		ac_process_moved(runner); /* Sweeps wait for the checkpoint to pass this event. */
+		return;
+	}
 	if (ac_job_queue_newest(&runner->job_queue, event) != NULL) {
 		ac_process_add_job(runner, ac_job_new(event));
 		return;
@@ -196,7 +202,9 @@ static void process_polled(void *owner, const struct ac_call *call)
 			poll->from[i] = UINT64_MAX;
 		}
 	}
-	if (call->out.code != TROUPE__CODE__CODE_OK) {
+	/* While the catalog is behind, an event under an example's name may be a worker's. */
+	if (call->out.code != TROUPE__CODE__CODE_OK ||
+		ac_catalog_is_behind(runner->options.registry)) {
 		runner->poll_ms = ac_process_now_ms(runner) + ASK_AGAIN_MS;
 	} else if (!process_take_page(runner, &page, poll, call->out.payload, &moved)) {
 		rt_log(RT_LOG_ERROR, "process", "%s: the event feed returned a malformed page",
@@ -258,7 +266,8 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 	const struct ps_record *record)
 {
 	struct ac_shard_cursor *cursor = &runner->cursors[shard];
-	if (cursor->read + 1 != offset || !process_is_free(runner, cursor) || runner->stopped) {
+	if (cursor->read + 1 != offset || !process_is_free(runner, cursor) || runner->stopped ||
+		ac_catalog_is_behind(runner->options.registry)) {
 		return; /* The record is read from the feed later. */
 	}
 	ac_committed_begin(&runner->committed, shard, offset, record);

@@ -1,5 +1,6 @@
 /* runner_commands.c - runs the jobs of each entity one after the other, sends their commands, and
  * retries commands with backoff. */
+#include "actors/catalog/example_names.h"
 #include "actors/consumer/process/runner_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/backoff.h"
@@ -148,6 +149,15 @@ void ac_process_send_out(struct ac_process_runner *runner)
 	while ((call = ac_calls_take(&runner->jobs.fresh)) != NULL) {
 		if (((struct ac_job_command *)call)->job->dropped) {
 			ac_process_release_job(((struct ac_job_command *)call)->job);
+			continue;
+		}
+		/* An example sends nothing to a type that a worker has taken from it. */
+		const enum ac_example_state target =
+			ac_example_state(runner->options.registry, call->in.type);
+		if (ac_example_refuses(target, call)) {
+			call->out.code = target == AC_EXAMPLE_TAKEN ? TROUPE__CODE__CODE_REFUSED
+								    : call->out.code;
+			ac_process_command_answered(call);
 			continue;
 		}
 		call->deadline_ms = deadline;

@@ -46,8 +46,9 @@ static bool apply_wants(
 	if (!ac_projection_event_is(event, projection->types, projection->tag)) {
 		return false;
 	}
-	/* If the projection lists its types, they are all loaded, or it would not have started. */
-	return projection->raw || ac_projection_types_at(projection->types, 0) != NULL ||
+	/* Even a type that the projection lists is no longer loaded once a worker has taken it from
+	 * an example. */
+	return projection->raw ||
 	       ac_registry_find(apply->codec.registry, rt_bytes_str(event->type)) != NULL;
 }
 

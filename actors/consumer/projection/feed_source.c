@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/example_names.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -233,6 +235,29 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 		snprintf(error, 320,
 			"a page of the feed is malformed, or comes from another cluster");
 		return TROUPE_E_PROTOCOL;
+	}
+	return TROUPE_OK;
+}
+
+/* A node that stores events of the type learns from their logs whether its catalog is behind. For
+ * other nodes one fetch is enough, because a type that has events keeps its owner. */
+int ac_projection_source_check_examples(struct ac_projection_source *source,
+	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320])
+{
+	bool fetched = false;
+	for (size_t i = 0; i < page->count; i++) {
+		const struct rt_bytes type = rt_bytes_str(page->events[i].type);
+		const enum ac_example_state state = ac_example_state(registry, type);
+		if (state == AC_EXAMPLE_NONE || state == AC_EXAMPLE_TAKEN ||
+			(state == AC_EXAMPLE_FREE && ac_example_has_events(registry, type))) {
+			continue;
+		}
+		fetched = fetched || ac_catalog_fetch(registry, source->client);
+		if (!fetched) {
+			snprintf(error, 320, "the catalog of workers' types cannot be read");
+			return TROUPE_UNAVAILABLE;
+		}
+		ac_example_note_events(registry, type);
 	}
 	return TROUPE_OK;
 }

@@ -21,6 +21,7 @@
 #include <troupe/client.h>
 #include <uv.h>
 
+#include "actors/catalog/registry.h"
 #include "actors/consumer/feed/feed_request.h"
 #include "actors/consumer/feed/page.h"
 #include "runtime/base/err.h"
@@ -101,5 +102,9 @@ RT_NODISCARD rt_err ac_projection_source_cluster(struct ac_projection_source *so
 /* Fetches the cluster's number of shards into *out. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info);
+/* Fetches the catalog if the page has an event under an example's name that may be a worker's
+ * (example_names.h). Returns a client code, and the reason in `error`. Blocks. */
+int ac_projection_source_check_examples(struct ac_projection_source *source,
+	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320]);
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/example_names.h"
 #include "actors/consumer/feed/event.h"
 #include "actors/consumer/projection/model_core.h"
 #include "actors/module/crash_blame.h"
@@ -83,7 +84,8 @@ static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 	while (good && page->at < page->count &&
 		(page->at < end || model_same_record(&events[page->at - 1], &events[page->at]))) {
 		const struct ac_projection_event *event = &events[page->at++];
-		if (event->offset > model->status.reached[event->shard]) {
+		if (event->offset > model->status.reached[event->shard] &&
+			!ac_example_is_taken(model->codec.registry, event->type)) {
 			good = apply_one(model, event);
 			*out_applied += good;
 		}
@@ -226,6 +228,10 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 	const uint64_t *upto = model->page.upto;
 	char error[320];
 	int code = ac_projection_source_take_page(model->source, lane, count, &model->page, error);
+	if (code == TROUPE_OK) {
+		code = ac_projection_source_check_examples(
+			model->source, model->codec.registry, &model->page, error);
+	}
 	if (code == TROUPE_GONE) {
 		model_reset(model);
 		return false;
@@ -360,7 +366,8 @@ static rt_err model_check(const struct ac_model_options *options, struct rt_erri
 			model->name == NULL ? "" : model->name);
 	}
 	for (size_t i = 0; model->types[i] != NULL; i++) {
-		if (ac_registry_find(options->registry, rt_bytes_str(model->types[i])) == NULL) {
+		if (ac_registry_find(options->registry, rt_bytes_str(model->types[i])) == NULL &&
+			!ac_example_is_taken(options->registry, model->types[i])) {
 			return rt_errinfo_set(info, RT_E_NOTFOUND,
 				"model %.60s: there is no aggregate type %.60s here", model->name,
 				model->types[i]);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/example_names.h"
 #include "actors/consumer/feed/event.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -461,7 +462,7 @@ static rt_err check_types(const struct ac_projection_options *options, struct rt
 	const struct troupe_projection *projection = options->projection;
 	const char *type;
 	for (size_t i = 0; (type = ac_projection_types_at(projection->types, i)) != NULL; i++) {
-		if (!projection->raw &&
+		if (!projection->raw && !ac_example_is_taken(options->registry, type) &&
 			ac_registry_find(options->registry, rt_bytes_str(type)) == NULL) {
 			return rt_errinfo_set(info, RT_E_NOTFOUND,
 				"projection %s: the aggregate type %s is not loaded here; for the "

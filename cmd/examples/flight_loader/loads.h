@@ -18,6 +18,8 @@
 
 #include "runtime/base/err.h"
 
+#define TD_LOADS_APPLICATION "flight" /* the example that the routes send commands to */
+
 struct td_loads;
 struct td_upload_route;
 

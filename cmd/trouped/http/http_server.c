@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "actors/call/operations.h"
-#include "cmd/applications.h"
+#include "actors/catalog/example_names.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/route_groups.h"
@@ -225,8 +225,10 @@ static rt_err add_applications(struct td_http_server *server, struct rt_errinfo 
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_application *application =
 			ac_registry_application_at(registry, i);
-		uint32_t group = cmd_applications_is_example(application) ? TD_GROUP_EXAMPLES
-									  : TD_GROUP_APPLICATION;
+		uint32_t group = ac_example_state_of_application(registry, application->name) !=
+						 AC_EXAMPLE_NONE
+					 ? TD_GROUP_EXAMPLES
+					 : TD_GROUP_APPLICATION;
 		const struct troupe_route *route =
 			(server->groups & group) != 0 ? application->routes : NULL;
 		for (; route != NULL && route->method != NULL; route++) {

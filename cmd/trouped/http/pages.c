@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cmd/applications.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/route_groups.h"
 #include "runtime/base/hash.h"
@@ -31,6 +30,8 @@ struct page {
 };
 static const struct page pages[] = {
 #define PAGE(number, path) {path, td_page_##number, td_page_end_##number},
+#include "actors/catalog/declared.h"
+#include "actors/catalog/example_names.h"
 #include "cmd/trouped/http/pages.inc"
 #undef PAGE
 	{NULL, NULL, NULL},
@@ -55,12 +56,10 @@ static const char *pages_type_of(const char *name)
  * fail. */
 bool td_pages_have_examples(const struct td_http_server *server)
 {
+	/* The examples are added first. */
 	const struct ac_registry *registry = server->options.registry;
-	bool have = false;
-	for (uint32_t i = 0; !have && i < ac_registry_application_count(registry); i++) {
-		have = cmd_applications_is_example(ac_registry_application_at(registry, i));
-	}
-	return have;
+	return ac_example_state_of_type(registry, ac_registry_known_at(registry, 0)) !=
+	       AC_EXAMPLE_NONE;
 }
 
 static const struct page *pages_find(const char *path)

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "cmd/applications.h"
 #include "cmd/suggest.h"
 
 /* The group names, in the order of their bits in enum td_group. */
@@ -52,4 +53,11 @@ void td_groups_print(uint32_t groups, struct pr_buffer *out)
 		}
 	}
 	pr_buffer_str(out, "]");
+}
+
+enum ac_example_state td_route_example_state(
+	const struct ac_registry *registry, const struct td_route *route)
+{
+	return ac_example_state_of_application(
+		registry, route->upload != NULL ? TD_LOADS_APPLICATION : route->application);
 }

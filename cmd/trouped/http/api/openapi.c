@@ -299,7 +299,8 @@ static void add_route(struct document *document, const struct td_route *at, cons
 		out, rt_bytes_str(at->application != NULL ? at->application : "troupe"));
 	pr_buffer_str(out, "],\"summary\":");
 	pr_buffer_json_string(out, rt_bytes_str(route->about != NULL ? route->about : ""));
-	if (td_openapi_is_example(document->registry, at->application)) {
+	if (ac_example_state_of_application(document->registry, at->application) !=
+		AC_EXAMPLE_NONE) {
 		pr_buffer_str(out, ",\"x-troupe-source\":\"example\"");
 	}
 	if (at->builtin != NULL && at->builtin->deprecated) {
@@ -332,7 +333,7 @@ void td_openapi_show(struct td_request *request)
 		.arena = &request->arena,
 		.guarded = td_auth_required(request->server->options.auth)};
 	struct pr_buffer *text = &document.text;
-	const char *path = "";
+	const struct td_route *first = NULL; /* the first route with the current path */
 	struct pr_buffer typed = {0};
 	bool general = (request->server->groups & TD_GROUP_V1) != 0;
 	if (td_v1_fetch_types(request, general ? "" : NULL)) {
@@ -345,15 +346,18 @@ void td_openapi_show(struct td_request *request)
 	/* The router is sorted, so the routes with the same path are adjacent. */
 	for (uint32_t i = 0; i < td_router_count(router); i++) {
 		const struct td_route *route = td_router_at(router, i);
-		if (i > 0 && is_same_path(td_router_at(router, i - 1), route)) {
+		if (td_route_example_state(document.registry, route) == AC_EXAMPLE_TAKEN) {
+			continue;
+		}
+		if (first != NULL && is_same_path(first, route)) {
 			pr_buffer_str(text, ",");
 		} else {
-			path = route->route->path;
-			pr_buffer_str(text, i > 0 ? "},\n" : "\n");
-			pr_buffer_json_string(text, rt_bytes_str(path));
+			pr_buffer_str(text, first != NULL ? "},\n" : "\n");
+			first = route;
+			pr_buffer_json_string(text, rt_bytes_str(route->route->path));
 			pr_buffer_str(text, ":{");
 		}
-		add_route(&document, route, path);
+		add_route(&document, route, first->route->path);
 	}
 	pr_buffer_str(text, "}");
 	if (general) {

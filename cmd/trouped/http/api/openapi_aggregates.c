@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "actors/catalog/catalog.h"
+#include "actors/catalog/example_names.h"
 #include "actors/catalog/releases.h"
 #include "actors/system/progress.h"
-#include "cmd/applications.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/api/openapi_schemas.h"
 #include "runtime/base/array.h"
@@ -481,18 +481,6 @@ static void openapi_type_move_members(json_t *object, struct pr_buffer *out)
 	json_decref(object);
 }
 
-bool td_openapi_is_example(const struct ac_registry *registry, const char *application)
-{
-	for (uint32_t i = 0; application != NULL && i < ac_registry_application_count(registry);
-		i++) {
-		const struct troupe_application *one = ac_registry_application_at(registry, i);
-		if (strcmp(one->name, application) == 0 && cmd_applications_is_example(one)) {
-			return true;
-		}
-	}
-	return false;
-}
-
 /* Returns where the type is defined, so that the web UI can list the user's own types first. */
 static const char *openapi_type_source(
 	const struct ac_registry *registry, const struct ac_type *type)
@@ -501,7 +489,7 @@ static const char *openapi_type_source(
 	if (ac_type_declaration(type) != NULL) {
 		return "worker";
 	}
-	if (td_openapi_is_example(registry, ac_type_application(type))) {
+	if (ac_example_state_of_type(registry, type) != AC_EXAMPLE_NONE) {
 		return "example";
 	}
 	bool own = aggregate == &sh_cluster_aggregate || aggregate == &ac_progress_aggregate ||

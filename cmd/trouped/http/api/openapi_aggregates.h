@@ -23,7 +23,5 @@ extern const char *const td_openapi_auth_statuses[];
  * `guarded` is true if the node requires tokens. */
 void td_openapi_print_aggregates(const struct ac_registry *registry, const struct td_router *router,
 	bool guarded, struct pr_buffer *paths, struct pr_buffer *schemas);
-/* Returns true if the named application is one of the built-in examples. Returns false for NULL. */
-bool td_openapi_is_example(const struct ac_registry *registry, const char *application);
 
 #endif

@@ -12,8 +12,8 @@ export async function learnOwnTypes() {
 	ownTypes = [...types].filter(([, [{operation}]]) => operation["x-troupe-source"] === "module").map(([name]) => name);
 }
 
-const consumersOf = ({consumers = []}) =>
-	consumers.filter((one) => inWorkers(one) || one.types.some((type) => ownTypes.includes(type)));
+export const isOwn = (one) => inWorkers(one) || (one.types ?? []).some((type) => ownTypes.includes(type));
+const consumersOf = ({consumers = []}) => consumers.filter(isOwn);
 
 export const hasApplication = ({status = {}} = node) =>
 	ownTypes.length > 0 || status.workerTypes?.length > 0 || consumersOf(status).length > 0;

@@ -2,6 +2,7 @@
 // with its actions and parked events.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
+import {isOwn} from "/console-app.js";
 import {details, inWorkers, isRunning, lagOf, stoppedAt} from "/console-consumers.js";
 import {EXACT, badge, button, cancelled, cardTitle, code, every, facts, field, form, getPrintable, lasting, link, moment, options,
 	outcome, pathOf, plural, post, redraw, roughly} from "/console-shared.js";
@@ -54,7 +55,7 @@ export function showProjections(place, parameters, signal) {
 	place.append(el("h1", null, "Projections"));
 	follow(place, (all) => {
 		const needs = (one) => Number(!isWell(one) || one.parked > 0);
-		all.sort((a, b) => needs(b) - needs(a) || a.name.localeCompare(b.name));
+		all.sort((a, b) => needs(b) - needs(a) || isOwn(b) - isOwn(a) || a.name.localeCompare(b.name));
 		none.hidden = all.length > 0;
 		showList(list, all.map(({name, database}) => ({name, database})), (which) =>
 			el("li", null, el("a", {class: "card", href: link("projection", which)})));

@@ -63,7 +63,8 @@ export async function describe() {
 			types.set(type, [...types.get(type) ?? [], {name, command: verb === "send", operation}]);
 		}
 	}
-	return {schemas, types: new Map([...types].sort(([a], [b]) => a.localeCompare(b)))};
+	const isExample = ([{operation}]) => operation["x-troupe-source"] === "example";
+	return {schemas, types: new Map([...types].sort(([a, one], [b, other]) => isExample(one) - isExample(other) || a.localeCompare(b)))};
 }
 
 // ---- URLs ----

@@ -28,13 +28,18 @@ function viewRow(view) {
 
 async function showState() {
 	try {
-		const [status, cluster] = await Promise.all([ask("GET", "/v1/status"), ask("GET", "/v1/cluster")]);
+		const status = await ask("GET", "/v1/status");
+		const [gravest, ...others] = status.attention ?? [];
+		at("alert").hidden = !gravest;
+		at("alert").textContent = others.length > 0 ? `The gravest of ${count(others.length + 1)} alerts: ${gravest}` : gravest ?? "";
+		const cluster = await ask("GET", "/v1/cluster");
 		const silent = cluster.nodes.filter((node) => !node.reachable).length;
 		at("state").textContent = silent === 0
 			? `${count(cluster.shards)} shards, ${count(status.store.records)} records written here since it started.`
 			: `${silent} of ${cluster.nodes.length} nodes cannot be reached.`;
 		at("nodes").replaceChildren(...cluster.nodes.map(nodeRow));
-		at("views").replaceChildren(...(status.consumers ?? []).filter(({kind}) => kind === "projection").map(viewRow));
+		at("views").replaceChildren(...(status.consumers ?? []).filter(({kind}) => kind === "projection")
+			.sort((a, b) => (b.runsIn === "worker") - (a.runsIn === "worker")).map(viewRow));
 	} catch (error) {
 		at("state").textContent = error.message;
 	}

@@ -28,14 +28,15 @@ function row(path, method, route) {
 
 showWhatIsThere(paths);
 const lists = new Map();
+const ranks = new Map(); // The user's applications come first, then the examples, then what every node has.
 for (const [path, methods] of Object.entries(paths)) {
 	for (const [method, route] of Object.entries(methods).filter(([, one]) => !one.deprecated)) {
 		const [name] = route.tags;
 		lists.set(name, [...lists.get(name) ?? [], row(path, method, route)]);
+		ranks.set(name, name === "troupe" ? 2 : Number(route["x-troupe-source"] === "example"));
 	}
 }
-// What every application has comes last.
-const names = [...lists.keys()].sort((a, b) => (a === "troupe") - (b === "troupe") || (a < b ? -1 : 1));
+const names = [...lists.keys()].sort((a, b) => ranks.get(a) - ranks.get(b) || (a < b ? -1 : 1));
 at("routes").append(...names.flatMap((name) => [
 	el("h2", {id: name}, name === "troupe" ? "built-in routes" : name),
 	el("ul", {class: "list routes"}, ...lists.get(name)),

@@ -1,0 +1,144 @@
+/* example_names.c - keeps the state of each example's type name, as the catalog sets it. */
+#include "actors/catalog/example_names.h"
+
+#include "actors/call/call.h"
+#include "actors/catalog/catalog.h"
+#include "actors/catalog/declared_core.h"
+#include "actors/catalog/features.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/clock.h"
+
+#define RESERVATION_MS 30000u /* after this, a takeover counts as abandoned */
+
+rt_err ac_registry_add_example(struct ac_registry *registry,
+	const struct troupe_application *application, struct rt_errinfo *info)
+{
+	uint32_t i = registry->count;
+	RT_TRY(ac_registry_add_application(registry, application, info));
+	for (; i < registry->count; i++) {
+		/* The aggregate of process managers' checkpoints is added without a `from`. */
+		if (registry->types[i].from != NULL) {
+			registry->types[i].example = AC_EXAMPLE_FREE;
+			registry->examples_end = i + 1;
+		}
+	}
+	return RT_OK;
+}
+
+/* The result is not const, because the example's fields are atomic and change at run time. */
+static struct ac_type *example_named(const struct ac_registry *registry, struct rt_bytes name)
+{
+	for (uint32_t i = 0; i < registry->examples_end; i++) {
+		const struct ac_type *type = &registry->types[i];
+		if (type->name_size == name.size && rt_bytes_is(name, type->aggregate->name)) {
+			return (struct ac_type *)(uintptr_t)type;
+		}
+	}
+	return NULL;
+}
+
+enum ac_example_state ac_example_state_of_type(
+	const struct ac_registry *registry, const struct ac_type *type)
+{
+	if (type == NULL || type->example == AC_EXAMPLE_NONE) {
+		return AC_EXAMPLE_NONE;
+	}
+	/* Read the state last: the catalog sets it before it stops being behind. */
+	const bool is_behind = ac_catalog_is_behind(registry);
+	const enum ac_example_state state = type->example;
+	return state == AC_EXAMPLE_FREE && is_behind ? AC_EXAMPLE_UNSURE : state;
+}
+
+enum ac_example_state ac_example_state(const struct ac_registry *registry, struct rt_bytes type)
+{
+	return ac_example_state_of_type(registry, example_named(registry, type));
+}
+
+bool ac_example_is_taken(const struct ac_registry *registry, const char *type)
+{
+	return ac_example_state(registry, rt_bytes_str(type)) == AC_EXAMPLE_TAKEN;
+}
+
+enum ac_example_state ac_example_state_of_application(
+	const struct ac_registry *registry, const char *name)
+{
+	enum ac_example_state highest = AC_EXAMPLE_NONE;
+	for (uint32_t i = 0; name != NULL && i < registry->examples_end; i++) {
+		const enum ac_example_state state =
+			ac_example_state_of_type(registry, &registry->types[i]);
+		if (state > highest && strcmp(registry->types[i].from, name) == 0) {
+			highest = state;
+		}
+	}
+	return highest;
+}
+
+bool ac_example_refuses(enum ac_example_state state, struct ac_call *call)
+{
+	if (state <= AC_EXAMPLE_FREE) {
+		return false;
+	}
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
+		"a worker %s the type %.*s from the built-in example",
+		state == AC_EXAMPLE_TAKEN ? "has taken" : "may be taking",
+		RT_BYTES_ARG(call->in.type));
+	return true;
+}
+
+void ac_example_note_events(const struct ac_registry *registry, struct rt_bytes type)
+{
+	struct ac_type *example = example_named(registry, type);
+	if (example != NULL) {
+		example->has_events = true;
+	}
+}
+
+bool ac_example_has_events(const struct ac_registry *registry, struct rt_bytes type)
+{
+	const struct ac_type *example = example_named(registry, type);
+	return example != NULL && example->has_events;
+}
+
+rt_err ac_example_check(
+	const struct ac_registry *registry, const char *type, struct rt_errinfo *info)
+{
+	const struct ac_type *example = ac_registry_find(registry, rt_bytes_str(type));
+	if (example == NULL ||
+		(!example->has_events && ac_feature_is_on(registry, AC_FEATURE_EXAMPLE_NAMES))) {
+		return RT_OK;
+	}
+	return rt_errinfo_set(info, RT_E_EXISTS,
+		"type %s: the name is taken by the built-in example %s, %s (trouped --examples no "
+		"leaves out the examples)",
+		type, example->from,
+		example->has_events
+			? "which has stored events of this type. Give the type another "
+			  "name, or use a new data directory"
+			: "until all nodes are upgraded and `troupe cluster upgrade` has run");
+}
+
+const char *ac_example_to_free(const struct ac_registry *registry)
+{
+	for (uint32_t i = 0; i < registry->examples_end; i++) {
+		const struct ac_type *type = &registry->types[i];
+		if (type->example == AC_EXAMPLE_RESERVED &&
+			(type->has_events ||
+				rt_clock_now_ms() > type->entered_ms + RESERVATION_MS)) {
+			return type->aggregate->name;
+		}
+	}
+	return NULL;
+}
+
+void ac_example_enter(
+	const struct ac_registry *registry, const char *type, enum ac_example_state state)
+{
+	for (uint32_t i = 0; i < registry->examples_end; i++) {
+		struct ac_type *example = (struct ac_type *)(uintptr_t)&registry->types[i];
+		if (example->example != AC_EXAMPLE_NONE && example->example != AC_EXAMPLE_TAKEN &&
+			(type == NULL || strcmp(example->aggregate->name, type) == 0)) {
+			example->entered_ms = rt_clock_now_ms();
+			example->example = state;
+		}
+	}
+}

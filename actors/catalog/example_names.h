@@ -1,0 +1,63 @@
+/*
+ * example_names.h - lets a worker take the type name of a built-in example, if that type has no
+ * events.
+ *
+ * The example's first command may race with the worker's declaration, so a takeover has three steps:
+ *
+ *   1. A catalog entry *reserves* the name. A node that knows this serves no call of the type.
+ *   2. Each shard's leader appends a *fence*: a record whose catalog mark (catalog_mark.h) covers
+ *      the reservation. A leader that has stored an event of the type refuses. A node whose catalog
+ *      is behind a mark serves no example either, so no later leader can write such an event.
+ *   3. The declaration is entered as TAKEN, unless the catalog has changed since the fences began.
+ *
+ * From then on the name is an ordinary worker's type, and the example's routes are gone. If a
+ * leader refuses, or the takeover is abandoned, another entry frees the name again.
+ *
+ * Threads: any thread, once the registry has been filled.
+ */
+#ifndef ACTORS_CATALOG_EXAMPLE_NAMES_H
+#define ACTORS_CATALOG_EXAMPLE_NAMES_H
+
+#include "actors/catalog/registry.h"
+
+/* The command that writes a fence. It is addressed to any entity of the type in the shard, its `by`
+ * is AC_CATALOG_TYPE, and its payload is the mark as a big-endian u64. */
+#define AC_EXAMPLE_FENCE "$Fence"
+
+/* The values are stored in CatalogEntry.example (work.proto). */
+enum ac_example_state {
+	AC_EXAMPLE_NONE = 0,   /* the name is not an example's */
+	AC_EXAMPLE_FREE = 1,   /* the example serves the type */
+	AC_EXAMPLE_UNSURE = 2, /* free in this node's catalog, but that is behind; never stored */
+	AC_EXAMPLE_RESERVED = 3,
+	AC_EXAMPLE_TAKEN = 4 /* final */
+};
+
+/* Adds an application like ac_registry_add_application, as an example. */
+RT_NODISCARD rt_err ac_registry_add_example(struct ac_registry *registry,
+	const struct troupe_application *application, struct rt_errinfo *info);
+
+enum ac_example_state ac_example_state(const struct ac_registry *registry, struct rt_bytes type);
+bool ac_example_is_taken(const struct ac_registry *registry, const char *type);
+enum ac_example_state ac_example_state_of_type(
+	const struct ac_registry *registry, const struct ac_type *type);
+/* Returns the highest state among the types of the named application, which may be NULL. */
+enum ac_example_state ac_example_state_of_application(
+	const struct ac_registry *registry, const char *name);
+/* Returns true, and fails the call, if an example in this state must not serve or send it. */
+bool ac_example_refuses(enum ac_example_state state, struct ac_call *call);
+
+/* Notes that the type may have events. Does nothing unless the type is an example's. */
+void ac_example_note_events(const struct ac_registry *registry, struct rt_bytes type);
+bool ac_example_has_events(const struct ac_registry *registry, struct rt_bytes type);
+/* Returns RT_E_EXISTS, with the remedy in `info`, if an example keeps this name from workers. */
+RT_NODISCARD rt_err ac_example_check(
+	const struct ac_registry *registry, const char *type, struct rt_errinfo *info);
+/* Returns a reserved name that should be freed, because its type has events or its takeover has
+ * stalled. Returns NULL if there is none. */
+const char *ac_example_to_free(const struct ac_registry *registry);
+/* Applies a catalog entry. A `type` of NULL stands for all types. */
+void ac_example_enter(
+	const struct ac_registry *registry, const char *type, enum ac_example_state state);
+
+#endif
