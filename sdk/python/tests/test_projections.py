@@ -48,6 +48,16 @@ class WithSqlite(Projected):
                 self.sql("UPDATE seen SET version = -1")
                 await asyncio.to_thread(seen.rebuild)
 
+    def test_the_cause_wait_has_two_names(self) -> None:
+        def receive(events: list[Stored[Added]]) -> None:
+            pass
+
+        for make in functools.partial(self.seen, 1), lambda **given: troupe.subscription(Tally, **given)(receive):
+            waits = [make(**given)._cause_wait for given in ({}, {"cause_wait": 0}, {"patience": 2})]
+            self.assertEqual(waits, [5, 0, 2])
+            self.assertRaisesRegex(ValueError, "cause_wait: expected 0 or more", make, cause_wait=-1)
+            self.assertRaisesRegex(TypeError, "only one", make, cause_wait=1, patience=1)
+
     async def test_wait_says_why_it_has_stopped_and_nothing_recovers_meanwhile(self) -> None:
         by_shard = {position.shard: n for n, position in enumerate(await self.add(*range(20)))}
         first, second, healthy = list(by_shard.values())[:3]

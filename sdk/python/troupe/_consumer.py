@@ -79,10 +79,15 @@ def check_version(version: int) -> None:
         raise ValueError(f"version: expected a whole number of at least 1, found {version!r:.80}")
 
 
-def check_patience(seconds: float) -> float:
-    """Returns the wait for a missing cause, limited to what a node accepts."""
+def check_cause_wait(cause_wait: float | None, patience: float | None) -> float:
+    """Returns the wait for a missing cause, given under either of its names, limited to what a node accepts."""
+    if cause_wait is not None and patience is not None:
+        raise TypeError("`patience` is the older name of `cause_wait`; give only one of them")
+    name, seconds = ("cause_wait", cause_wait) if patience is None else ("patience", patience)
+    if seconds is None:
+        return 5
     if not seconds >= 0:
-        raise ValueError(f"patience: expected 0 or more seconds, found {seconds}")
+        raise ValueError(f"{name}: expected 0 or more seconds, found {seconds}")
     return min(seconds, 86_400)
 
 

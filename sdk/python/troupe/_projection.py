@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Literal
 
-from ._consumer import Delivery, Start, check_patience, check_version, consumer_name, start_fields
+from ._consumer import Delivery, Start, check_cause_wait, check_version, consumer_name, start_fields
 from ._database import borrow, check_connect, open_connection
 from ._delete import Changed
 from ._errors import Gone, Timeout
@@ -24,10 +24,10 @@ from ._tables import Tables
 class Projection:
     """A projection, created by `@projection`. Pass it to `run`. Its methods also work outside the worker process."""
 
-    def __init__(self, definition: Definition, connect: Any, patience: float, parks: bool, start: Start) -> None:
+    def __init__(self, definition: Definition, connect: Any, cause_wait: float, parks: bool, start: Start) -> None:
         self.name = definition.name
         self._definition, self._interest, self._function = definition, definition.interest, definition.function
-        self._connect, self._patience, self._parks, self._start = connect, patience, parks, start
+        self._connect, self._cause_wait, self._parks, self._start = connect, cause_wait, parks, start
 
     def _open(self) -> contextlib.closing[Tables]:
         return contextlib.closing(Tables(self._definition, open_connection(self._connect)))
@@ -116,7 +116,8 @@ def _check_function(function: Callable[..., object]) -> None:
 
 
 def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequence[str] = (),
-               reset: str | Sequence[str] = (), name: str = "", tag: str = "", patience: float = 5, version: int = 1,
+               reset: str | Sequence[str] = (), name: str = "", tag: str = "", version: int = 1,
+               cause_wait: float | None = None, patience: float | None = None,
                tables: str | Sequence[str] = (), on_error: Literal["stop", "park"] = "stop", start: Start = "beginning",
                parallel: bool = False, forget: Callable[[Stored[None], Any], object] | None = None,
                changed: Callable[[Stored[Changed], Any], object] | None = None,
@@ -136,7 +137,8 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     - `version`: increase it to fill new tables beside the live tables, and then swap them in.
     - `on_error`: "stop" halts at an event that keeps failing; "park" sets the event aside as a dead letter.
     - `start`: where new tables start: "beginning", "now" or a datetime.
-    - `patience`: how many seconds an event waits for an event that it depends on, if that event does not exist.
+    - `cause_wait`: how many seconds an event waits for a cause that does not exist (default: 5).
+    - `patience`: the older name of `cause_wait`.
     - `parallel`: lets several workers write to PostgreSQL at once. The function must then not do a read-modify-write on
       a row that events of other entities also change.
     - `forget`: a function `(deleted, db)` that removes the rows of the deleted entity `deleted.type`/`deleted.id`.
@@ -150,7 +152,7 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     check_version(version)
     if on_error not in ("stop", "park"):
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
-    patience = check_patience(patience)
+    cause_wait = check_cause_wait(cause_wait, patience)
     for handler in forget, changed:
         if handler is not None:
             _check_function(handler)
@@ -159,5 +161,5 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
         _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
                                 schema, source_of(function), version, parallel, forget, changed)
-        return Projection(definition, connect, patience, on_error == "park", start)
+        return Projection(definition, connect, cause_wait, on_error == "park", start)
     return make

@@ -83,7 +83,7 @@ def _text(error: BaseException) -> str:
 
 
 def _which(arguments: Json) -> list[int] | None:
-    """The one parked event that an order names."""
+    """The one parked event that an instruction names."""
     if not arguments.keys() & {"shard", "offset", "index"}:
         return None
     which = [arguments.get("shard"), arguments.get("offset"), arguments.get("index", 0)]
@@ -153,7 +153,7 @@ class _Session(Consumer):
                 + wire.number(4, claim["version"]) + wire.text(5, source) + wire.text(6, self._runner.code) + start
                 + wire.text(13, plan.database) + wire.number(14, plan.generation["generation"])
                 + wire.number(15, self._rebuilding) + wire.text(16, position)
-                + wire.number(17, max(1, round(projection._patience * 1000))) + wire.number(18, projection._parks)
+                + wire.number(17, max(1, round(projection._cause_wait * 1000))) + wire.number(18, projection._parks)
                 + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated)
                 + wire.number(24, bool(foreign)) + wire.number(25, projection._definition.forget is not None)
                 + wire.number(26, projection._definition.changed is not None))

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from . import _unawaited as unawaited
-from ._consumer import Start, check_patience, check_version, start_fields
+from ._consumer import Start, check_cause_wait, check_version, start_fields
 from ._delete import CHANGED, DELETED, Changed
 from ._feed import Interest, Source
 from ._results import Stored
@@ -32,7 +32,7 @@ class Subscription:
     _version: int
     _start: Start
     _batch: int
-    _patience: float
+    _cause_wait: float
 
     def _batches(self, events: Iterable[Stored[bytes]]) -> Iterator[Batch]:
         """Divides the events that the functions want into calls, in their order."""
@@ -99,7 +99,8 @@ def _check_function(function: Any, role: str, parameter: str) -> None:
 
 
 def subscription(source: Source, *sources: Source, name: str = "", tag: str = "", version: int = 1,
-                 start: Start = "beginning", batch: int = 500, patience: float = 5,
+                 start: Start = "beginning", batch: int = 500,
+                 cause_wait: float | None = None, patience: float | None = None,
                  forget: Callable[[Stored[None]], object] | None = None,
                  changed: Callable[[Stored[Changed]], object] | None = None,
                  ) -> Callable[[Callable[[list[Stored[Any]]], object]], Subscription]:
@@ -114,7 +115,8 @@ def subscription(source: Source, *sources: Source, name: str = "", tag: str = ""
     - `version`: increase it to receive all events again, from `start`.
     - `start`: where a new subscription starts: "beginning", "now" or a datetime.
     - `batch`: the most events in one call, up to 2,000.
-    - `patience`: how many seconds an event waits for an event that it depends on, if that event does not exist.
+    - `cause_wait`: how many seconds an event waits for a cause that does not exist (default: 5).
+    - `patience`: the older name of `cause_wait`.
     - `forget`: a function `(deleted)` that removes the deleted entity `deleted.type`/`deleted.id` from the store.
     - `changed`: a function `(notice)` that clears what was erased or redacted in the entity `notice.id`.
     """
@@ -122,7 +124,7 @@ def subscription(source: Source, *sources: Source, name: str = "", tag: str = ""
         raise TypeError(f"{source.__name__}: name the types that it follows, as in @subscription(Order)")
     start_fields(start)
     check_version(version)
-    patience = check_patience(patience)
+    cause_wait = check_cause_wait(cause_wait, patience)
     if type(batch) is not int or not 1 <= batch <= BATCH_MAX:
         raise ValueError(f"batch: expected a whole number from 1 to {BATCH_MAX}, found {batch!r:.80}")
     notices: dict[str, Callable[[Any], object]] = {}
@@ -140,5 +142,5 @@ def subscription(source: Source, *sources: Source, name: str = "", tag: str = ""
             raise ValueError(f'name: expected 1 to 64 ASCII letters, digits, "_", "." or "-", other than "all", found '
                              f"{known_as!r:.80}")
         interest = Interest([source, *sources], tag, function, batched=True)
-        return Subscription(known_as, interest, function, notices, version, start, batch, patience)
+        return Subscription(known_as, interest, function, notices, version, start, batch, cause_wait)
     return make

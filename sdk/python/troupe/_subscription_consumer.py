@@ -57,7 +57,7 @@ class SubscriptionConsumer(Consumer):
         return (wire.number(1, 1) + b"".join(wire.text(2, name) for name in one._interest.models)
                 + wire.text(3, one._interest.tag) + wire.number(4, one._version)
                 + wire.text(5, source_of(one._function)) + wire.text(6, self._code) + start_fields(one._start)
-                + wire.number(17, max(1, round(one._patience * 1000))) + wire.number(25, DELETED in one._notices)
+                + wire.number(17, max(1, round(one._cause_wait * 1000))) + wire.number(25, DELETED in one._notices)
                 + wire.number(26, CHANGED in one._notices) + wire.number(27, 1) + wire.number(28, one._batch))
 
     def check_joined(self, joined: bytes) -> None:
