@@ -144,7 +144,7 @@ static const char *permissions_parse(
 		out->verb++;
 	}
 	if (out->verb == AC_VERBS) {
-		return "no such permission or role";
+		return "no such permission or preset";
 	}
 	const struct verb *verb = &verbs[out->verb];
 	if (count == 1) {
@@ -207,18 +207,17 @@ rt_err ac_permission_normalize(
 	}
 	if (role != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the role %s takes no target; to limit access, give permissions such as "
+			"the preset %s takes no target; to limit access, give permissions such as "
 			"\"command order/*\", \"query order/*\" or \"feed order\"",
 			role->name);
 	}
 	const char *wrong = permissions_parse(words, count, &permission);
 	if (permission.verb >= AC_MAY_JOIN) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"no such permission or role; permissions begin with command, query, "
+			"no such permission or preset; permissions begin with command, query, "
 			"events, feed, view, work, projection, process, status, cluster, timers, "
-			"audit, tokens, backup, erase or gate, and roles are read, write, operate, "
-			"admin, "
-			"view-node and effects");
+			"audit, tokens, backup, erase or gate, and presets are read, write, "
+			"operate, admin, view-node and effects");
 	}
 	if (wrong != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s; for example: %s", wrong,

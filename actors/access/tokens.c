@@ -175,7 +175,7 @@ static bool tokens_read_permissions(
 	}
 	if (add->n_rights == 0 || add->n_rights > AC_TOKEN_PERMISSIONS_MAX) {
 		return troupe_refuse(out,
-			"a token must have 1 to %u roles and permissions, but has %zu",
+			"a token must have 1 to %u presets and permissions, but has %zu",
 			AC_TOKEN_PERMISSIONS_MAX, add->n_rights);
 	}
 	for (size_t i = 0; i < add->n_rights; i++) {

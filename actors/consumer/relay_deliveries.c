@@ -119,7 +119,7 @@ static void relay_fail_busy(struct ac_call *call, const char *why)
 
 static void op_give_up(struct ac_relay *relay, struct op *op)
 {
-	relay_fail_busy(op->call, "the journal, or for the other steps of the run");
+	relay_fail_busy(op->call, "the stored operations, or for the other steps of the run");
 	op_answer(relay, op);
 }
 

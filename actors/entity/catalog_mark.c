@@ -29,8 +29,8 @@ rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info)
 		shard->catalog_need =
 			ac_catalog_need(shard->host->codec.registry, ps_get_u64(value.data));
 	} else {
-		err = rt_errinfo_set(info, RT_E_CORRUPT, "the catalog mark of shard %u is corrupt",
-			shard->index);
+		err = rt_errinfo_set(info, RT_E_CORRUPT,
+			"the catalog marker of shard %u is corrupt", shard->index);
 	}
 	rt_bytes_free(value);
 	return err;

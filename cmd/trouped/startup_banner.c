@@ -195,7 +195,7 @@ static void print_next(const struct td_banner *banner, FILE *to)
 	}
 	fprintf(to, "In another terminal on this machine, no token is needed:\n");
 	print_local(config,
-		config->join.count == 0 ? "token add admin --role admin" : "cluster status", to);
+		config->join.count == 0 ? "token add admin --preset admin" : "cluster status", to);
 	if (config->security.encrypts) {
 		print_local(config, "cluster invite", to);
 	}
@@ -323,7 +323,7 @@ void td_banner_print_insecure(
 		"token:\n\n",
 		why);
 	exposed_print_line(config, argv, to);
-	print_local(config, "token add admin --role admin", to);
+	print_local(config, "token add admin --preset admin", to);
 	if (config->join.count > 0) {
 		fprintf(to, "\nTo join a secured cluster, use the line that `troupe cluster "
 			    "invite` prints on one of its nodes.");

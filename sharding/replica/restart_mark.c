@@ -234,7 +234,7 @@ rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info)
 		rt_bytes_free(old);
 		if (err != RT_OK) {
 			return rt_errinfo_set(
-				info, err, "shard %u: cannot read the restart mark", group);
+				info, err, "shard %u: cannot read the restart marker", group);
 		}
 		err = ps_store_append(store, NULL, 0, &row, 1, info);
 		rt_bytes_free(row.value);

@@ -62,15 +62,15 @@ static rt_err read_mark(
 	}
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(
-			info, err, "shard %u: cannot read the restart mark", replica->shard);
+			info, err, "shard %u: cannot read the restart marker", replica->shard);
 	}
 	err = sh_mark_decode(row, out);
 	rt_bytes_free(row);
 	if (err == RT_E_CORRUPT) {
-		return restore_corrupt(info, replica, "the restart mark is damaged");
+		return restore_corrupt(info, replica, "the restart marker is damaged");
 	}
 	return err == RT_OK ? RT_OK
-			    : rt_errinfo_set(info, err, "shard %u: cannot read the restart mark",
+			    : rt_errinfo_set(info, err, "shard %u: cannot read the restart marker",
 				      replica->shard);
 }
 
@@ -221,7 +221,7 @@ static rt_err restore_normal(struct sh_replica *replica, const struct sh_mark *m
 	}
 	if (err != RT_OK) {
 		return rt_errinfo_set(info, err,
-			"shard %u: the restart mark contradicts the stored Raft term and vote",
+			"shard %u: the restart marker contradicts the stored Raft term and vote",
 			replica->shard);
 	}
 	replica->marked = mark->mark;

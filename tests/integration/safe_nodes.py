@@ -59,7 +59,7 @@ class Alone(SafeCluster):
         self.assertEqual(said["fingerprint"], "sha256:" + digest.strip().replace(":", "").lower())
         self.assertEqual(said["pem"], read(node.file("ca.pem")))
         self.assertIn(said["fingerprint"], node.screen)
-        self.assertIn("troupe token add admin --role admin", node.screen)
+        self.assertIn("troupe token add admin --preset admin", node.screen)
         self.assertEqual({name: os.stat(node.file(name)).st_mode & 0o077 != 0 for name in os.listdir(node.file(""))},
                          {"ca.pem": True, "authority.pem": False, "node.pem": False, "identity.pem": False})
         for purpose in ("sslserver", "sslclient"):

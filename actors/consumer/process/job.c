@@ -187,7 +187,7 @@ static const char *job_check(const struct troupe_orders *orders, const char *typ
 		return "a process manager's command must have a type, id, name and message";
 	}
 	return orders->job != NULL && orders->job->count == AC_JOB_COMMANDS_MAX
-		       ? "more than 1000 orders for one event"
+		       ? "more than 1000 commands for one event"
 		       : NULL;
 }
 

@@ -201,8 +201,8 @@ bool ac_journal_flush(struct ac_journal *journal)
 void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call)
 {
 	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-		"cannot reach the process manager's journal for event %s: %s", journal->cause,
-		journal->why);
+		"cannot reach the process manager's stored operations for event %s: %s",
+		journal->cause, journal->why);
 }
 
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,

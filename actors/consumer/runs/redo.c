@@ -159,9 +159,9 @@ static void redo_differ(struct ac_run *run, const char *what)
 	const uint32_t shard = run->partition->shard->index;
 	const unsigned long long offset = run->offset;
 	ac_run_halt(run, true,
-		"a recovery has lost a part of this run's journal. The run had sent a command "
-		"then, "
-		"which has taken effect, and now it has %s instead. Check its entities. Then "
+		"a recovery has lost a part of this run's stored operations. The run had sent a "
+		"command then, which has taken effect, and now it has %s instead. Check its "
+		"entities. Then "
 		"accept both: "
 		"troupe process continue %s %u:%llu, or leave out the rest: troupe process skip %s "
 		"%u:%llu",

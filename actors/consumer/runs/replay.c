@@ -195,8 +195,8 @@ static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *b
 	if (run->head.erased) {
 		ac_run_halt(run, true,
 			AC_RUN_HAS_STAND_INS
-			", and to continue could repeat what it has done: it has %s where its "
-			"journal has %s. Unless earlier code gets past that, do the rest by hand, "
+			", and to continue could repeat what it has done: it has %s where it "
+			"had stored %s. Unless earlier code gets past that, do the rest by hand, "
 			"and end it: troupe process skip %s %u:%llu",
 			added, missing, name, shard, offset);
 		return;

@@ -298,7 +298,7 @@ static bool run_is_admitted(struct ac_run *run, struct ac_run_session *session)
 	char *error = NULL;
 	if (run->page.size == 0 || run->is_damaged) {
 		ac_run_halt(run, false, "%s is no longer in the store",
-			run->is_damaged ? "a part of its journal" : "its event");
+			run->is_damaged ? "one of its operations" : "its event");
 	} else if (!ac_runs_may(session->permissions, AC_MAY_FEED, run->entity->pid)) {
 		ac_run_halt(run, false, "the token %.*s lacks the permission \"feed %.*s/%.*s\"",
 			RT_BYTES_ARG(session->by), RT_BYTES_ARG(run->trigger.type),

@@ -215,15 +215,15 @@ static void worker_rules_say_stopped(
 		advice = advice != NULL ? advice : strstr(w->error.text, "; skip or cancel");
 		td_alert_list_add(out, w->kind,
 			"%s has stopped%s (%.*s)%s; check the run's entities, and then end it with "
-			"troupe process skip, or let it go on with its journal as it is: troupe "
-			"process continue %s %s",
+			"troupe process skip, or let it go on with its operations as they are: "
+			"troupe process continue %s %s",
 			w->who, w->at,
 			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
 			w->error.text, w->runs, w->name.text, place);
 	} else if (rt_bytes_has_prefix(rt_bytes_str(w->error.text), AC_RUN_HAS_STAND_INS)) {
 		td_alert_list_add(out, w->kind,
 			"%s has stopped%s (" AC_RUN_HAS_STAND_INS
-			", and no longer fits its journal)%s; "
+			", and no longer fits its stored operations)%s; "
 			"do the rest by hand, and end it: troupe process skip %s %s",
 			w->who, w->at, w->runs, w->name.text, place);
 	} else if (cmd_flag_of(one, PR_FIELD(differs))) {

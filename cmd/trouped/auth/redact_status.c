@@ -200,7 +200,7 @@ static json_t *redact_sentence(const struct td_principal *principal, json_t *ale
 		return json_string(cmd_text_of(alert, PR_FIELD(text)));
 	}
 	return json_sprintf(
-		"%s; for details, use a token with the role operate: troupe status", summary);
+		"%s; for details, use a token with the preset operate: troupe status", summary);
 }
 
 /* Rebuilds "attention" and "troubles" from the redacted alerts, without duplicate sentences. */

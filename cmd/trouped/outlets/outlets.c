@@ -271,8 +271,8 @@ static void outlet_on_joined(void *arg, const struct pr_answer *answer)
 		troupe__consumers__joined__free_unpacked(joined, NULL);
 	}
 	if (answer->code == TROUPE__CODE__CODE_FORBIDDEN) {
-		outlet_log(
-			outlet, "cannot run the outlet: this node's token lacks the role effects");
+		outlet_log(outlet,
+			"cannot run the outlet: this node's token lacks the preset effects");
 	}
 	if (!outlet->in_session && answer->code != TROUPE__CODE__CODE_UNAVAILABLE) {
 		outlet->retry_ms = uv_now(outlet->outlets->loop) + LIST_MS;

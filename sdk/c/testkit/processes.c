@@ -192,8 +192,8 @@ static struct rt_bytes order_pack_parts(
 	const int count = (int)ac_parts_unpack(order->payload, calls);
 	const bool has_parts = !outcome->refused && outcome->parts != NULL;
 	if (outcome->refused && outcome->refused_part >= count) {
-		tk_fail("refused_part is %d, but the order has %d parts", outcome->refused_part,
-			count);
+		tk_fail("refused_part is %d, but the transaction has %d parts",
+			outcome->refused_part, count);
 	}
 	for (int i = 0; i < count; i++) {
 		const struct troupe_outcome *part = has_parts ? &outcome->parts[i] : outcome;

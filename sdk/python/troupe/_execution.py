@@ -50,7 +50,7 @@ class Port(Protocol):
         ...
 
     def send_from_step(self, request: CommandRequest, command_id: bytes) -> Awaitable[Any]:
-        """Sends a command that is not in the journal, once."""
+        """Sends a command that is not a stored operation, once."""
 
 
 class Operation(SerialFuture):

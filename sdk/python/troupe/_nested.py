@@ -1,7 +1,7 @@
 """Handles `send` and `step` inside a step's function.
 
 A `Run` refuses both. The form (event, send, step) allows them with a warning. They are then a part of the attempt, and
-not in the journal, because a replay skips the function of a recorded step. Their ids derive from the step's key, so a
+not operations, because a replay skips the function of a recorded step. Their ids derive from the step's key, so a
 command takes effect once, however many attempts send it.
 """
 from __future__ import annotations
@@ -35,7 +35,7 @@ def start_nested(execution: Execution, request: Request, outer: Attempt) -> asyn
             or isinstance(request, StepRequest) and request.options is not NO_OPTIONS):
         outer.defect = RuntimeError(f"{problem}, where a replay would skip it; {remedy}")
         raise outer.defect
-    execution.process._warn_once("nested", f"{problem}, so it is not in the journal; {remedy}")
+    execution.process._warn_once("nested", f"{problem}, so it is not a stored operation; {remedy}")
     # The payload is left out, since it may differ between attempts.
     what = str(request)
     counts = outer.nested_counts = outer.nested_counts or Counter()

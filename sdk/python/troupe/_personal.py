@@ -23,7 +23,7 @@ class Personal:
 
         address: Annotated[str, Personal("customer", by="customer_id")]
 
-    - `subject`: the kind of person. A mark outlasts the release that has it.
+    - `subject`: the kind of person. A marker outlasts the release that has it.
     - `by`: the field with the person's id, beside the marked one or else in the entity's latest event that has it.
       Without it, the entity's id is the person's.
     - `stand_in`: the value that replaces the whole field. A `str`, or a list of them, needs none.
@@ -101,7 +101,7 @@ class _Search:
 
 
 def marks_of_metadata(keys: Mapping[str, Personal]) -> list[Mark]:
-    """The marks of the option `personal_metadata` of an aggregate."""
+    """The markers of the option `personal_metadata` of an aggregate."""
     if not isinstance(keys, Mapping) or not all(isinstance(one, Personal) for one in keys.values()):
         raise TypeError('expected personal_metadata={"key": Personal(...)}')
     return [{"event": "$metadata", **_mark(one, key, one.by, json.dumps)} for key, one in keys.items()]

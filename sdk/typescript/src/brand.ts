@@ -1,4 +1,4 @@
-// Marks by which several loaded copies of the package recognize each other's classes and objects.
+// Markers by which several loaded copies of the package recognize each other's classes and objects.
 
 /** An object with this property is digested (digest.ts) as the value of the property. */
 export const DIGESTED = Symbol.for("troupe.digested");

@@ -3,7 +3,7 @@ import { show } from "./schema.js";
 
 /** Says whose personal data a field of an event is. */
 export interface Personal {
-  /** The kind of person, such as "customer". A mark outlasts the release that has it. */
+  /** The kind of person, such as "customer". A marker outlasts the release that has it. */
   subject: string;
   /**
    * The field with the person's id, beside the marked one or else in the entity's latest event that has it. Without

@@ -19,7 +19,7 @@ export interface ProcessOptions {
    */
   start?: Start | undefined;
   /**
-   * How long the cluster keeps the result or failure of a run, and its journal. With this option every returned value
+   * How long the cluster keeps the result or failure of a run, and its operations. With this option every returned value
    * is a result; 0 keeps none. Default: a day for a result, and seven for a failure.
    */
   keepMs?: number | undefined;

@@ -42,7 +42,7 @@ interface Plan {
 /** The projections of each worker, by database and name. */
 const claimed = new WeakMap<AbortSignal, Map<string, Projection>>();
 
-/** The one parked event that an order names. */
+/** The one parked event that an instruction names. */
 function whichOf({ shard, offset, index }: Record<string, number | undefined>): number[] | undefined {
   if ((shard ?? offset ?? index) === undefined) return undefined;
   return [whole("shard", shard ?? NaN), whole("offset", offset ?? NaN), whole("index", index)];

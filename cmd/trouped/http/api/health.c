@@ -113,7 +113,8 @@ static bool health_fail_halted(struct td_request *request, const json_t *status)
 					td_auth_may_see_process(&request->identity.caller,
 						cmd_text_of(process, PR_FIELD(name)))
 						? cmd_text_of(process, PR_FIELD(halted))
-						: "the reason needs a token with the role operate");
+						: "the reason needs a token with the preset "
+						  "operate");
 				return true;
 			}
 		}

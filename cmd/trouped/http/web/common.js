@@ -275,7 +275,7 @@ function askForToken() {
 	onSubmit(form, wrong, () => signIn(token.value));
 	showInstead(el("h1", null, "Sign in"),
 		el("p", null, "This node needs a token. An administrator creates one with:"),
-		el("pre", {tabindex: 0}, "troupe token add NAME --role read"),
+		el("pre", {tabindex: 0}, "troupe token add NAME --preset read"),
 		form, wrong);
 	return token;
 }

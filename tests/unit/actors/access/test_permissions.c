@@ -31,11 +31,11 @@ static void a_right_has_one_spelling(void **unused)
 static void what_is_no_right_is_told_why(void **unused)
 {
 	static const char *const wrong[][2] = {
-		{"", "no such permission or role"},
-		{"commands order", "no such permission or role"},
-		{"join", "no such permission or role"},
+		{"", "no such permission or preset"},
+		{"commands order", "no such permission or preset"},
+		{"join", "no such permission or preset"},
 		{"command", "lacks its target"},
-		{"write order/*", "the role write takes no target"},
+		{"write order/*", "the preset write takes no target"},
 		{"status order", "too many words"},
 		{"feed order Placed", "too many words"},
 		{"command order/* Place Cancel", "too many words"},

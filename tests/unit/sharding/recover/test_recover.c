@@ -354,7 +354,7 @@ static void names_the_shard_that_is_damaged(void **state)
 	struct sh_recovered done;
 	write_mark(store, 2, rt_bytes_str("no mark"));
 	assert_err(sh_recover(store, true, &done, &info), RT_E_CORRUPT);
-	assert_string_equal(info.text, "shard 2: the restart mark is damaged");
+	assert_string_equal(info.text, "shard 2: the restart marker is damaged");
 	ps_store_close(store);
 	end(&done);
 }

@@ -335,7 +335,7 @@ static void no_row_no_guess(void **state)
 	(void)state;
 	bed->row_fails = "raft";
 	assert_err(replicabed_try_open(bed, &info), RT_E_IO);
-	assert_non_null(strstr(info.text, "shard 7: cannot read the restart mark: planted"));
+	assert_non_null(strstr(info.text, "shard 7: cannot read the restart marker: planted"));
 	bed->row_fails = NULL;
 	replicabed_open(bed);
 	replicabed_free(bed);

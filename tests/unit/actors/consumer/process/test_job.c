@@ -184,7 +184,7 @@ static void orders_nothing_when_it_orders_too_much(void **state)
 	wanted = AC_JOB_COMMANDS_MAX + 1;
 	assert_err(ac_job_react(&jobs, &opened, &job, &info), RT_E_INVAL);
 	assert_string_equal(info.text,
-		"account/a event 1 (AccountOpened): more than 1000 orders for one event");
+		"account/a event 1 (AccountOpened): more than 1000 commands for one event");
 	assert_int_equal(jobs.fresh.count, 0);
 	ac_job_free(job);
 }

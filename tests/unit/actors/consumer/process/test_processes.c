@@ -325,7 +325,7 @@ static void one_that_stands_still_is_told_to_skip(void **state)
 	must(&t, "account/p", "Deposit", "{\"amount\":3}");
 	must(&t, "account/p", "Deposit", "{\"amount\":1001}");
 	must(&t, "account/p", "Deposit", "{\"amount\":4}");
-	wait_status(&t, "more than 1000 orders for one event", &status);
+	wait_status(&t, "more than 1000 commands for one event", &status);
 	read_place(&status, &shard, &offset);
 	snprintf(command, sizeof(command), "troupe process skip fans %u:%llu", shard, offset);
 	/* The first thing that the status says. */
