@@ -103,6 +103,7 @@ def roff_text(markdown: str) -> str:
         return f"`{found[1]}`" if found[1].endswith("(1)") else f"{found[1]} (docs/{found[2].partition('#')[0]})"
 
     text = roff_escape(re.sub(r"\[([^][`]+)\]\(([^)]+)\)", link, markdown))
+    text = text.replace(',"', r',\:"')  # A long JSON object may wrap between its members.
     return re.sub(r"`([^`]*)`", r"\\fB\1\\fR", text)
 
 

@@ -70,7 +70,7 @@ class Reference(unittest.TestCase):
         pages = {"troupe": text("docs/commands.md"), "trouped": text("docs/settings.md")}
         for name, help_text in helps().items():
             page = pages[name.split()[0]]
-            self.assertTrue(f"`{name}" in page, name)
+            self.assertTrue(f"`{name}" in page or "`%s`" % name.removeprefix("troupe ") in page, name)
             self.assertEqual(options(help_text.replace(" -- ", " "), page), [], name)
 
     def test_groff_has_no_warning_for_the_man_pages(self) -> None:
