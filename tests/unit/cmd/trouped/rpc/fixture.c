@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
 
 struct fixture rpc_fixture_open(struct td_rpc_server_options options)
@@ -76,7 +77,7 @@ void send_calls(nng_socket socket, uint32_t count, uint32_t kind, struct rt_byte
 	size_t size = 0;
 	struct pr_call call = {.type = rt_bytes_str("account"),
 		.id = rt_bytes_str("x"),
-		.name = rt_bytes_str("Deposit"),
+		.name = rt_bytes_str(kind == TROUPE__KIND__KIND_PROJECTION ? "list" : "Deposit"),
 		.kind = kind,
 		.payload = payload};
 	for (uint32_t i = 0; i < count; i++) {
