@@ -84,6 +84,7 @@ class RollingUpgrade(cluster.ClusterTest):
         self.position = ""
         self.stop, loader = threading.Event(), threading.Thread(target=self.load)
         self.start_worker()
+        until(self, lambda: any(one["name"] == "watch" for one in self.client.status().get("consumers", [])))
         loader.start()
         self.addCleanup(self.stop.set)
         until(self, lambda: os.path.exists(self.directory + "/delivered"))
