@@ -9,21 +9,15 @@
 #include "cmd/trouped/alerts/status_probe.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
-#include "proto/client/monotonic.h"
-#include "proto/client/thread.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 
 struct td_metrics {
 	struct td_metrics_options options;
-	pthread_t thread;
-	bool runs;
-
-	pthread_mutex_t lock;
-	pthread_cond_t changed;
-	struct ac_calls waiting[TD_METRICS_FORMS];
-	bool ending;
+	struct rt_background thread;
+	struct ac_calls waiting[TD_METRICS_FORMS]; /* guarded by thread.lock */
 
 	/* Only the metrics thread uses these fields. */
 	struct td_status_probe probe;
@@ -195,38 +189,37 @@ static bool metrics_are_wanted(const struct td_metrics *metrics)
 	return wanted;
 }
 
-static void *metrics_run(void *arg)
+static void metrics_run(void *arg)
 {
 	struct td_metrics *metrics = arg;
 	pthread_setname_np(pthread_self(), "metrics");
-	pthread_mutex_lock(&metrics->lock);
-	while (!metrics->ending || metrics_are_wanted(metrics)) {
+	uv_mutex_lock(&metrics->thread.lock);
+	while (!metrics->thread.stopping || metrics_are_wanted(metrics)) {
 		uint64_t now_ms = rt_clock_now_ms();
 		if (!metrics_are_wanted(metrics) && now_ms < metrics->charts.due_ms) {
-			pr_wait_ms(
-				&metrics->changed, &metrics->lock, metrics->charts.due_ms - now_ms);
+			(void)uv_cond_timedwait(&metrics->thread.wake, &metrics->thread.lock,
+				(metrics->charts.due_ms - now_ms) * RT_NS_PER_MS);
 			continue;
 		}
 		struct ac_calls calls[TD_METRICS_FORMS];
 		memcpy(calls, metrics->waiting, sizeof(calls));
 		memset(metrics->waiting, 0, sizeof(calls));
-		pthread_mutex_unlock(&metrics->lock);
+		uv_mutex_unlock(&metrics->thread.lock);
 		metrics_serve(metrics, calls);
-		pthread_mutex_lock(&metrics->lock);
+		uv_mutex_lock(&metrics->thread.lock);
 	}
-	pthread_mutex_unlock(&metrics->lock);
-	return NULL;
+	uv_mutex_unlock(&metrics->thread.lock);
 }
 
 void td_metrics_ask(struct td_metrics *metrics, enum td_metrics_form form, struct ac_call *call)
 {
-	pthread_mutex_lock(&metrics->lock);
-	bool ending = metrics->ending;
+	uv_mutex_lock(&metrics->thread.lock);
+	bool ending = metrics->thread.stopping;
 	if (!ending) {
 		ac_calls_add(&metrics->waiting[form], call);
-		pthread_cond_broadcast(&metrics->changed);
+		uv_cond_signal(&metrics->thread.wake);
 	}
-	pthread_mutex_unlock(&metrics->lock);
+	uv_mutex_unlock(&metrics->thread.lock);
 	if (ending) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 		call->done(call);
@@ -240,12 +233,11 @@ rt_err td_metrics_open(
 	struct td_metrics *metrics = RT_MUST(calloc(1, sizeof(*metrics)));
 	metrics->options = *options;
 	metrics->started_ms = rt_clock_wall_ms();
-	pr_wait_init(&metrics->lock, &metrics->changed);
+	rt_background_init(&metrics->thread);
 	td_status_probe_init(&metrics->probe);
 	td_usage_open(&metrics->files);
 	td_charts_init(&metrics->charts, rt_clock_now_ms());
-	metrics->runs = pthread_create(&metrics->thread, NULL, metrics_run, metrics) == 0;
-	if (!metrics->runs) {
+	if (!rt_background_start(&metrics->thread, metrics_run, metrics)) {
 		td_metrics_free(metrics);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the metrics thread");
 	}
@@ -255,11 +247,9 @@ rt_err td_metrics_open(
 
 void td_metrics_stop(struct td_metrics *metrics)
 {
-	if (metrics == NULL || !metrics->runs) {
-		return;
+	if (metrics != NULL) {
+		rt_background_stop(&metrics->thread);
 	}
-	pr_thread_stop(metrics->thread, &metrics->lock, &metrics->changed, &metrics->ending);
-	metrics->runs = false;
 }
 
 void td_metrics_free(struct td_metrics *metrics)
@@ -271,7 +261,6 @@ void td_metrics_free(struct td_metrics *metrics)
 	td_status_probe_done(&metrics->probe);
 	json_decref(metrics->last);
 	td_usage_close(&metrics->files);
-	pthread_cond_destroy(&metrics->changed);
-	pthread_mutex_destroy(&metrics->lock);
+	rt_background_done(&metrics->thread);
 	free(metrics);
 }
