@@ -63,17 +63,7 @@ static void make_command_id(struct ac_call *call)
  * rejected. */
 static bool check_entity_call(struct sh_node *node, struct ac_call *call)
 {
-	if (ac_call_server(call) == AC_BY_NOBODY) {
-		ac_operation_refuse(call);
-		return false;
-	}
-	if (ac_call_server(call) < AC_BY_ENTITY) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"this call of kind %u cannot be served here", call->in.kind);
-		return false;
-	}
-	if (ac_call_server(call) != AC_BY_COORDINATOR &&
-		!sh_calls_check(node->registry, node->shard_count, call)) {
+	if (!sh_calls_check(node->registry, node->shard_count, call)) {
 		return false;
 	}
 	if (call->in.kind != TROUPE__KIND__KIND_EVENTS && call->owner != &node->catalog &&

@@ -160,7 +160,7 @@ void sh_catalog_retire(void *node, const struct ac_type *type, uint32_t count);
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
 /* ---- services/releases.c ---- */
-/* Refreshes the catalog, and responds to an admitted call that lists types or releases, or drops releases. */
+/* Refreshes the catalog, and responds to an admitted call about types or releases. */
 void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_admission.c ---- */

@@ -183,17 +183,25 @@ static bool check_is_for_sweeps(const struct ac_registry *registry, const struct
 
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
+	const enum ac_server server = ac_call_server(call);
 	const char *wrong = check_depends(call, shard_count);
 	if (call->operation == AC_OP_TOGETHER && !check_together(registry, call)) {
 		return false;
 	}
-	if (!ac_type_name_is_good(call->in.type) && ac_call_server(call) < AC_BY_CONSUMERS &&
-		ac_registry_find(registry, call->in.type) == NULL) {
+	if (server == AC_BY_NOBODY) {
+		ac_operation_refuse(call);
+	} else if (server < AC_BY_ENTITY) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"this call of kind %u cannot be served here", call->in.kind);
+	} else if (server == AC_BY_COORDINATOR) {
+		return true;
+	} else if (!ac_type_name_is_good(call->in.type) && server < AC_BY_CONSUMERS &&
+		   ac_registry_find(registry, call->in.type) == NULL) {
 		ac_call_no_type(call, true);
 	} else if (!ac_id_is_good(call->in.id)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_ID_NEEDS, PR_ID_MAX);
 	} else if (call->in.payload.size >
-		   (ac_call_server(call) == AC_BY_RUNS ? AC_RUNS_PAYLOAD_MAX : PR_PAYLOAD_MAX)) {
+		   (server == AC_BY_RUNS ? AC_RUNS_PAYLOAD_MAX : PR_PAYLOAD_MAX)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"the payload has %zu bytes, a call takes %u at most", call->in.payload.size,
 			PR_PAYLOAD_MAX);

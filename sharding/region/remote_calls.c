@@ -2,7 +2,6 @@
  * responses. */
 #include <stdlib.h>
 
-#include "actors/call/operations.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "sharding/region/region_core.h"
@@ -67,17 +66,7 @@ static bool remote_check(const struct sh_region *region, struct ac_call *call)
 			"later");
 		return false;
 	}
-	if (ac_call_server(call) == AC_BY_NOBODY) {
-		ac_operation_refuse(call);
-		return false;
-	}
-	if (ac_call_server(call) < AC_BY_ENTITY) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"this call of kind %u cannot be forwarded between nodes", call->in.kind);
-		return false;
-	}
-	return ac_call_server(call) == AC_BY_COORDINATOR ||
-	       sh_calls_check(region->host.codec.registry, region->options.shard_count, call);
+	return sh_calls_check(region->host.codec.registry, region->options.shard_count, call);
 }
 
 void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes batch)

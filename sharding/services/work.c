@@ -185,11 +185,9 @@ void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connectio
 		ac_sessions_work(node->sessions, call);
 	} else if (call->operation == AC_OP_WORK_HELLO) {
 		greeting_begin(node, call, connection);
-	} else if (call->operation == AC_OP_WORK_BYE) {
-		ac_sessions_bye(node->sessions, call);
 	} else {
-		ac_operation_refuse(call);
-		sh_node_return(call);
+		RT_ASSERT(call->operation == AC_OP_WORK_BYE);
+		ac_sessions_bye(node->sessions, call);
 	}
 }
 

@@ -507,20 +507,20 @@ static bool authorize_hello(const struct check *check)
 
 /* ---- the column `permission` ---- */
 
+#define PUBLIC           .rule = authorize_anybody, .is_public = true
+#define INVITED          .rule = authorize_anybody
+#define TOKEN            .rule = authorize_token
+#define ADMIN            .rule = authorize_admin
+#define MAY(word)        .verb = AC_MAY_##word, .other_verbs = 0
+#define RULE(word, name) .rule = authorize_##name, .verb = AC_MAY_##word, .other_verbs = 0
+#define OR(word)         | 1u << AC_MAY_##word
+
 static const struct {
-	bool (*rule)(
-		const struct check *check); /* NULL if any permission with the verb is enough */
+	bool (*rule)(const struct check *check); /* NULL for MAY */
 	enum ac_verb verb;
 	uint32_t other_verbs; /* a bit for each verb of which any permission is enough too */
 	bool is_public;
 } permissions[AC_OPERATIONS] = {
-#define PUBLIC                                                         .rule = authorize_anybody, .is_public = true
-#define INVITED                                                        .rule = authorize_anybody
-#define TOKEN                                                          .rule = authorize_token
-#define ADMIN                                                          .rule = authorize_admin
-#define MAY(word)                                                      .verb = AC_MAY_##word, .other_verbs = 0
-#define RULE(word, name)                                               .rule = authorize_##name, .verb = AC_MAY_##word, .other_verbs = 0
-#define OR(word)                                                       | 1u << AC_MAY_##word
 #define ROW(id, kinds, type, name, server, feature, flags, permission) {permission},
 #include "actors/call/operations.def"
 };

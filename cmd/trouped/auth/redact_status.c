@@ -305,8 +305,8 @@ static bool redact_is_admin(const struct td_principal *principal)
 
 bool td_redact_applies(const struct td_principal *principal, const struct ac_call *call)
 {
-	/* A node without the write role (permission `gate`) gets the full list of consumers. It caches
-	 * the list, and redacts it for its own callers. */
+	/* A node without the write role (permission `gate`) gets the full list of consumers. It
+	 * caches the list, and redacts it for its own callers. */
 	const uint8_t operation = call->operation;
 	return !redact_is_admin(principal) &&
 	       (operation == AC_OP_PROJECTION_LIST || operation == AC_OP_PROJECTION_STATUS ||

@@ -1,6 +1,6 @@
 /* projection_admin_commands.c - executes the verbs of `troupe projection`
- * (actors/consumer/projection/projections.h) for the projections of workers, and passes the others on to the
- * node's views. A worker's projection hides a projection of the same name in the node. */
+ * (actors/consumer/projection/projections.h) for the projections of workers, and passes the others
+ * on to the node's views. A worker's projection hides one of the same name in the node. */
 #include <stdlib.h>
 #include <string.h>
 
