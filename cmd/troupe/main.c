@@ -67,9 +67,11 @@ static enum tr_exit cli_run(struct tr_options *options)
 		if (code != TR_DONE) {
 			return code;
 		}
-		/* --follow already waits for changes, and never returns. */
-		return options->watch && !options->follow ? tr_watch(options)
-							  : command->run(options);
+		/* The parser accepts any option before the command's name, so --watch may come
+		 * with a command that changes data. --follow already waits for changes. */
+		const bool repeats =
+			options->watch && (command->flags & TR_FLAG_WATCH) != 0 && !options->follow;
+		return repeats ? tr_watch(options) : command->run(options);
 	}
 	if (strcmp(command->name, "version") == 0) {
 		sh_version_print("troupe");

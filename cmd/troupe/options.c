@@ -189,7 +189,11 @@ static int take_noun(struct tr_options *options, int count, const char *const *w
 		options->command = both;
 		return 2;
 	}
-	if (is_noun && (alone == NULL || tr_name_verb(first, words[0]) != NULL)) {
+	/* Options are checked only against a known command, so wait for a verb only if the word
+	 * begins other names exactly: "backup" does, but "timers" does not. */
+	const size_t size = strlen(words[0]);
+	if (is_noun &&
+		(alone == NULL || (strncmp(first, words[0], size) == 0 && first[size] == ' '))) {
 		options->group = words[0];
 	} else {
 		options->command = alone;

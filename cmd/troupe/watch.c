@@ -116,19 +116,21 @@ enum tr_exit tr_watch(const struct tr_options *options)
 	/* Without events, poll reports only that the reader has gone. */
 	struct pollfd output = {.fd = STDOUT_FILENO};
 	enum tr_exit code;
-	bool ends;
+	bool ends, first = true;
 	watch_catch_leaving(draws);
 	if (draws) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(HIDE_CURSOR "\033[2J"));
 	}
 	do {
-		const uint64_t failures = tr_client_failures();
 		code = draws ? watch_draw(options, &content) : options->command->run(options);
 		if (!draws && !options->json && code == TR_DONE) {
 			putchar('\n');
 		}
-		/* What a node does not know yet may still come, but wrong arguments stay wrong. */
-		ends = code == TR_DENIED || (code == TR_USAGE && tr_client_failures() == failures);
+		/* Wrong arguments show in the first run. Other errors may pass: a name that the
+		 * node does not know yet, or a CA file that is being replaced. */
+		ends = code == TR_DENIED ||
+		       (code == TR_USAGE && first && tr_client_failures() == 0);
+		first = false;
 	} while (
 		!ends && fflush(stdout) == 0 && !ferror(stdout) && poll(&output, 1, EVERY_MS) <= 0);
 	if (draws) {

@@ -177,6 +177,7 @@ class Filled(Case):
         self.assertRegex(text, r"(?s)\033\[H\033\[1mID.*\033\[H\033\[1mID.*\033\[\?25h")
         self.assertEqual(run_troupe("timers", "account/ann", "--clear-all", "--watch", url=self.node.url).code, USAGE)
         self.assertEqual(run_troupe("events", "no-slash", "--watch", url=self.node.url).code, USAGE)
+        self.assertEqual(self.piped("--watch", "send", "account/ann", "Deposit", '{"amount": 1}').count("\n"), 1)
 
 
 class Worked(unittest.TestCase):

@@ -410,6 +410,7 @@ static void aliases_and_plurals_name_commands(void **state)
 		assert_string_equal(options.command->name, lines[i][0]);
 	}
 	assert_err(READ("process"), RT_E_INVAL);
+	assert_err(READ("timers", "--dry-run", "--type", "t", "--clear-all"), RT_E_INVAL);
 	assert_err(READ("timer", "lsit"), RT_E_INVAL);
 	assert_says("unknown command \"timer lsit\"; did you mean timer list?");
 }
