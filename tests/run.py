@@ -142,6 +142,7 @@ def main():
     os.chdir(processes.ROOT)
     # No test needs the machine's own CAs, and Node.js would spend 0.1 s on reading them at each start.
     os.environ.pop("NODE_EXTRA_CA_CERTS", None)
+    os.environ["TROUPE_CONTEXT"] = "none"  # No test may call the cluster of a developer's selected context.
     os.makedirs(processes.LOGS, exist_ok=True)
     processes.exit_on_signals()
     if args.test is not None:

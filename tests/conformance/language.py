@@ -58,7 +58,7 @@ def environment(tree: Path, scratch: Path) -> dict[str, str]:
     env = {name: value for name, value in os.environ.items()
            if not name.startswith("TROUPE") and name != "PYTHONDONTWRITEBYTECODE"}
     return {**env, "TROUPE": str(tree / "build/release/cmd/troupe/troupe"), "TROUPE_TREE": str(tree),
-            "PYTHON": sys.executable, "PYTHONPYCACHEPREFIX": str(scratch / "pycache")}
+            "PYTHON": sys.executable, "PYTHONPYCACHEPREFIX": str(scratch / "pycache"), "TROUPE_CONTEXT": "none"}
 
 
 class Release:

@@ -200,7 +200,7 @@ class Reader:
         self.test, self.home, self.staying = test, home, []
         environment = {name: value for name, value in os.environ.items()
                        if not name.lower().startswith(("troupe", "make", "mflags")) and "proxy" not in name.lower()}
-        environment.update(HOME=home, PATH=":".join([*programs, environment["PATH"]]))
+        environment.update(HOME=home, TROUPE_CONTEXT="none", PATH=":".join([*programs, environment["PATH"]]))
         with open(os.path.join(home, ".curlrc"), "w") as file:
             file.write("no-progress-meter\nfail-with-body\n")
         self.shell = subprocess.Popen(["bash", "--norc"], cwd=place, env=environment, text=True,
