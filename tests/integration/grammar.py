@@ -17,7 +17,7 @@ import sys
 import tempfile
 import unittest
 from datetime import datetime, timezone
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from cli import DONE, REFUSED, USAGE, Result, run_troupe  # noqa: E402
@@ -25,6 +25,7 @@ from node import ROOT, Node, let_the_clock_move, troupe, trouped, until, well_kn
 from safe import SafeNode  # noqa: E402
 from terminal import Counter, Worker, on_screen  # noqa: E402
 from work_module import module  # noqa: E402
+from troupe_client import OK, REPEATABLE, TroupeClient  # noqa: E402
 
 FIXTURES = os.path.join(ROOT, "tests", "fixtures")
 DENIED = 4
@@ -43,6 +44,7 @@ def examples(name: str) -> list[str]:
 
 class Shell(unittest.TestCase):
     """A user's shell in an empty directory, which is the home directory too."""
+    client: TroupeClient  # prepares and awaits states, which is much cheaper than a start of troupe
 
     def setUp(self) -> None:
         self.home = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
@@ -87,7 +89,18 @@ class Shell(unittest.TestCase):
                 process.send_signal(signal.SIGTERM)
 
     def consumer(self, name: str) -> dict[str, Any]:
-        return next((one for one in self.sh("troupe status").answer["consumers"] if one["name"] == name), {})
+        return next((one for one in self.client.status()["consumers"] if one["name"] == name), {})
+
+    def send(self, entity: str, command: str, **fields: Any) -> str:
+        """Returns the position of the event."""
+        command_id = os.urandom(8).hex()
+
+        def attempt() -> Any:
+            answer = self.client.command(*entity.split("/"), command, fields, command_id=command_id)
+            return answer.code not in REPEATABLE and answer
+        answer = until(self, attempt)
+        self.assertEqual(answer.code, OK, answer)
+        return "%d:%d" % (answer.shard, answer.offset)
 
     def wait_for(self, name: str, state: str) -> None:
         until(self, lambda: self.consumer(name).get("state") == state)
@@ -163,23 +176,20 @@ class Examples(Shell):
             while self.left[name]:
                 self.example(name, at=at)
 
-    def endless(self, name: str, shows: str, meanwhile: str = "true") -> None:
+    def endless(self, name: str, shows: str, meanwhile: Callable[[], Any] = lambda: True) -> None:
         with self.running(self.take(name)) as output:
-            until(self, lambda: self.sh(meanwhile) and shows in output())
+            until(self, lambda: meanwhile() and shows in output())
 
     def mark_time(self) -> None:
         let_the_clock_move()
         self.ours["2026-11-29T12:00:00Z"] = datetime.now(timezone.utc).isoformat(timespec="milliseconds")
         let_the_clock_move()
 
-    def send(self, words: str) -> str:
-        return "%(shard)d:%(offset)d" % self.sh("troupe send " + words).answer
-
     def test_every_example_runs(self) -> None:
         self.all_of("version", "help", "init", "completion")
         os.mkdir(self.path("backup"))
         with SafeNode(data=self.path("troupe-data"), args=["--shards", "2", "--roles", "write,view"]) as node, \
-                socket.create_server(("127.0.0.1", 0)) as receiver:
+                socket.create_server(("127.0.0.1", 0)) as receiver, node.local() as self.client:
             receiver.settimeout(60)
             address = "127.0.0.1:%d" % receiver.getsockname()[1]
             self.ours |= {"tcp://10.0.0.2:7470": node.url, "tcp://old:7470": node.url, "tls+tcp://n1:7470": node.url,
@@ -217,27 +227,31 @@ class Examples(Shell):
 
     def entities(self, receiver: socket.socket) -> None:
         for name in "alice", "bob", "ann":
-            self.send("account/%s Open" % name)
+            self.send("account/" + name, "Open")
         self.all_of("send", "query", "entities")
         self.mark_time()
         self.all_of("state")
         self.endless("events", '"seq":3')
-        self.endless("feed", "Deposited", "troupe send account/bob Deposit '{\"amount\": 1}'")
+        self.endless("feed", "Deposited", lambda: self.send("account/bob", "Deposit", amount=1))
         with self.running(self.take("queue")):
             receiver.accept()[0].close()
         self.all_of("events", "feed")
 
     def views(self) -> None:
-        self.all_of("view", at=self.send("account/alice Deposit '{\"amount\": 1}'"))
+        self.all_of("view", at=self.send("account/alice", "Deposit", amount=1))
         self.endless("projection list", "account_list")
         self.all_of("projection status", "projection pause", "projection resume", "consumer list", "consumer status",
                     "consumer pause", "consumer resume", "projection rebuild", "projection swap-back",
                     "projection drop-old", "projection parked", "projection reset")
 
     def place(self, id_: int, item: str, state: str, process: str = "checkout") -> str:
-        at = self.send("order/%d Place '{\"item\": \"%s\"}'" % (id_, item))
-        until(self, lambda: '"state":"%s","reason"' % state in self.sh(
-            "troupe process runs %s %s" % (process, at), code=None).out)
+        at = self.send("order/%d" % id_, "Place", item=item)
+        shard, offset = at.split(":")
+
+        def runs() -> Any:
+            answer = self.client.query("$runs", shard, "Runs", {"process": process, "offset": int(offset)})
+            return answer.payload.get("runs", []) if answer.code == OK else []
+        until(self, lambda: any(run["state"] == state for run in runs()))
         return at
 
     def sagas(self) -> None:
@@ -262,14 +276,14 @@ class Examples(Shell):
         self.all_of("process remove")
 
     def timers_and_outlets(self) -> None:
-        self.send("cart/17 Add '{\"text\": \"1\"}'")
+        self.send("cart/17", "Add", text="1")
         self.all_of("timer remove", "timers", "schedule add", "schedule list", "schedule next", "schedule pause",
                     "schedule resume", "schedule run", "schedule remove", "effects list", "effects retry",
                     "effects drop", "outlet add", "outlet list", "outlet status", "outlet pause", "outlet resume")
         self.all_of("outlet skip", "outlet take-over", "outlet remove", "consumer remove")
 
     def worker_projection(self) -> None:
-        at = self.send("cart/18 Add '{\"text\": \"no number\"}'")
+        at = self.send("cart/18", "Add", text="no number")
         self.wait_for("sales", "stopped")
         self.sh("troupe projection rebuild sales")  # The rebuild stops at the same event.
         self.all_of("projection abort", "projection skip")
@@ -281,7 +295,7 @@ class Examples(Shell):
         self.all_of("import")
         shutil.copy(module("docs/tutorial"), self.path("shop.so"))
         with self.running(self.take("work")):
-            until(self, lambda: "todo" in self.sh("troupe types").out)
+            until(self, lambda: "todo" in str(self.client.status().get("workerTypes")))
             self.all_of("rehearse")
 
     def backups(self) -> None:
@@ -293,8 +307,8 @@ class Examples(Shell):
         self.all_of("restore", "backup")
 
     def removing(self) -> None:
-        self.send("customer/42 Register '{\"name\": \"Ann\"}'")
-        self.send("account/ann Deposit '{\"amount\": 1, \"ref\": \"secret\"}'")
+        self.send("customer/42", "Register", name="Ann")
+        self.send("account/ann", "Deposit", amount=1, ref="secret")
         self.all_of("erase", "redact", "delete", "keep", "sweep", "sweep status")
 
     def loads(self) -> None:
@@ -325,8 +339,9 @@ class Verbs(Shell):
         super().setUp()
         self.node = self.enterContext(Node(args=["--shards", "2", "--roles", "write,view"]))
         self.env["TROUPE_URL"] = self.node.url
+        self.client = self.enterContext(TroupeClient(self.node.host, self.node.port))
         self.wait_for("account_list", "running")
-        self.at = "%(shard)d:%(offset)d" % self.sh("troupe send account/a Open").answer
+        self.at = self.send("account/a", "Open")
 
     def test_nouns_and_values_mean_the_same_everywhere(self) -> None:
         for line, count in {"events account/a --from beginning": 1, "feed --type account --from begin": 1,
@@ -337,7 +352,7 @@ class Verbs(Shell):
         self.sh("troupe entities list", USAGE, '"list"')  # As before the alias, this names a type.
         self.sh("troupe backup add && test -d add")
         with self.running("troupe events account/a --from end --follow") as output:
-            until(self, lambda: self.sh("troupe send account/a Deposit '{\"amount\": 1}'") and "Deposited" in output())
+            until(self, lambda: self.send("account/a", "Deposit", amount=1) and "Deposited" in output())
             self.assertNotIn("Opened", output())
 
     def test_consumer_finds_the_kind_and_does_not_guess(self) -> None:
