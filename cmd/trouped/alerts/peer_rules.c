@@ -165,8 +165,8 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 	if (one->dead) {
 		td_alert_list_add(out, TD_NODE_DOWN,
 			"The node %s has been unreachable for so long that it counts as dead; "
-			"start it, or if it is gone for good, remove it and let a new node join: "
-			"troupe cluster remove %s",
+			"run systemctl start trouped on its machine, or only if it is gone for "
+			"good, remove it and let a new node join: troupe cluster remove %s",
 			one->name, one->word);
 	} else {
 		td_alert_list_add(out, TD_NODE_DOWN,
