@@ -1,8 +1,6 @@
 /* commands.c - the table of subcommands: the arguments, options, help text and function of each. */
 #include "cmd/troupe/commands.h"
 
-#include "cmd/troupe/projection/consumers.h"
-
 const struct tr_command tr_commands[] = {
 	{"send", "TYPE/ID COMMAND [JSON] [+ ...]", "send a command, or several together",
 		"JSON holds the command's fields (default: {}); - reads it from standard input.\n"
@@ -71,8 +69,8 @@ const struct tr_command tr_commands[] = {
 		"troupe outlet add crm --to https://crm.example/events --event Placed,Closed\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_OUTLET | TR_FLAG_JSON, tr_outlet_add},
 	{"outlet list", "", "list the outlets with their state and lag",
-		"DONE counts the events since the coordinator last moved. WAITING counts only\n"
-		"the events that have been read ahead.\n",
+		"DONE counts the events since its home shard last changed leader. WAITING counts\n"
+		"only the events that have been read ahead.\n",
 		"troupe outlet list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_WATCH,
 		tr_outlet},
 	{"outlet status", "NAME", "show an outlet's settings, nodes and position", "",
@@ -313,11 +311,11 @@ const struct tr_command tr_commands[] = {
 	{"consumer list", "", "list projections, subscriptions, process managers, outlets",
 		"Lists the consumers of all workers, and those inside the node that you call.\n",
 		"troupe consumer list\n", 0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON,
-		tr_consumer_list},
+		tr_consumer_show},
 	{"consumer status", "NAME", "show the details of a consumer",
 		"If consumers of several kinds have the name, write KIND/NAME: outlet/orders.\n",
 		"troupe consumer status account_list\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_consumer_status},
+		TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_consumer_show},
 	{"consumer pause", "NAME", "pause a consumer until it is resumed",
 		"A consumer is a projection, a subscription, a process manager or an outlet.\n",
 		"troupe consumer pause account_list\n", 1, 1,

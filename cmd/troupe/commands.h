@@ -27,7 +27,7 @@ enum tr_exit tr_work(const struct tr_options *options);
 enum tr_exit tr_rehearse(const struct tr_options *given);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
-enum tr_exit tr_process_status(const struct tr_options *given);
+enum tr_exit tr_process_status(const struct tr_options *options);
 /* Runs `process` pause, resume, skip, continue or remove, as the command's second word says. */
 enum tr_exit tr_process_control(const struct tr_options *options);
 enum tr_exit tr_process_start(const struct tr_options *options);
@@ -37,6 +37,8 @@ enum tr_exit tr_process_cancel(const struct tr_options *options);
 enum tr_exit tr_outlet_add(const struct tr_options *options);
 /* Runs any other subcommand of `outlet`. */
 enum tr_exit tr_outlet(const struct tr_options *options);
+/* Runs `consumer` list or status. */
+enum tr_exit tr_consumer_show(const struct tr_options *options);
 /* Runs `consumer` pause, resume, skip or remove. */
 enum tr_exit tr_consumer_control(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);

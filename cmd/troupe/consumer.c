@@ -1,11 +1,134 @@
-/* consumer.c - troupe consumer pause, resume, skip and remove: finds the consumer's kind, and runs
- * the command of that kind. */
+/* consumer.c - troupe consumer: shows the consumers of all kinds, from a node's status. To change
+ * one, it finds the consumer's kind and runs the command of that kind. */
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
+#include "cmd/troupe/access/escape.h"
+#include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/projection/consumers.h"
-#include "cmd/troupe/terminal.h"
+#include "cmd/troupe/format.h"
+#include "cmd/troupe/projection/table.h"
+#include "cmd/troupe/table.h"
 #include "proto/status_fields.h"
+
+static const struct tr_column consumer_columns[] = {{"CONSUMER", 0, 0}, {"KIND", 0, 0},
+	{"STATE", 0, TR_COLUMN_STATE}, {"DONE", 0, TR_COLUMN_RIGHT | TR_COLUMN_SPARE},
+	{"WAITING", 0, TR_COLUMN_RIGHT}, {"LAG", 0, TR_COLUMN_RIGHT},
+	{"PARKED", 0, TR_COLUMN_RIGHT | TR_COLUMN_SPARE}, {"RUNS IN", 0, TR_COLUMN_SPARE}, {0}};
+
+/* Returns "process", "projection", "subscription" or "outlet". */
+static const char *consumer_kind(const json_t *consumer)
+{
+	return cmd_text_is(consumer, PR_FIELD(database), "subscription")
+		       ? "subscription"
+		       : cmd_text_of(consumer, PR_FIELD(kind));
+}
+
+static void consumer_add_row(struct tr_table *table, const json_t *one, bool details)
+{
+	const size_t owners = json_array_size(json_object_get(one, PR_FIELD(owners)));
+	const bool outlet = cmd_text_is(one, PR_FIELD(kind), "outlet");
+	const uint64_t lag_ms = cmd_count_of(one, PR_FIELD(lagMs));
+	tr_table_cell(table, "%s%s", cmd_text_of(one, PR_FIELD(name)),
+		cmd_flag_of(one, PR_FIELD(rebuilding)) ? " (rebuild)" : "");
+	tr_table_text(table, consumer_kind(one));
+	tr_table_text(table, outlet && cmd_text_is(one, PR_FIELD(state), "no worker")
+				     ? "no node"
+				     : cmd_text_of(one, PR_FIELD(state)));
+	tr_table_count(table, cmd_count_of(one, PR_FIELD(done)));
+	tr_table_text(
+		table, json_is_integer(json_object_get(one, PR_FIELD(lagEvents)))
+			       ? tr_format_integer(cmd_count_of(one, PR_FIELD(lagEvents))).text
+			       : "-");
+	tr_table_text(table, lag_ms > 0 ? tr_format_span(lag_ms).text : "-");
+	tr_table_count(table, cmd_count_of(one, PR_FIELD(parked)));
+	tr_table_style(table, cmd_count_of(one, PR_FIELD(parked)) > 0 ? TR_RED : TR_PLAIN);
+	if (cmd_text_is(one, PR_FIELD(runsIn), "node")) {
+		tr_table_text(table, "this node");
+	} else {
+		tr_table_cell(table, "%zu %s%s", owners, outlet ? "node" : "worker",
+			owners == 1 ? "" : "s");
+	}
+	if (!details && !cmd_text_is(one, PR_FIELD(state), "running") &&
+		!cmd_text_is(one, PR_FIELD(error), "")) {
+		tr_escape_printf(tr_table_below(table), "  %s", cmd_text_of(one, PR_FIELD(error)));
+		pr_buffer_str(tr_table_below(table), "\n");
+	}
+}
+
+static void consumer_add_details(struct pr_buffer *out, const json_t *one)
+{
+	static const char *const members[][2] = {{"types", PR_FIELD(types)}, {"tag", PR_FIELD(tag)},
+		{"database", PR_FIELD(database)}, {"sends to", "url"},
+		{"halted runs", PR_FIELD(halted)}, {"retrying runs", PR_FIELD(retrying)},
+		{"waiting runs", PR_FIELD(waiting)}, {"stopped at", PR_FIELD(stoppedEvent)},
+		{"error", PR_FIELD(error)}, {"position", PR_FIELD(position)}};
+	for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+		const json_t *value = json_object_get(one, members[i][1]);
+		if (json_array_size(value) > 0 || json_string_length(value) > 0 ||
+			json_integer_value(value) > 0) {
+			pr_buffer_printf(out, "  %-15s", members[i][0]);
+			tr_add_json_value(out, value);
+			pr_buffer_str(out, "\n");
+		}
+	}
+	tr_owners_add(json_object_get(one, PR_FIELD(owners)), "  worker         ", out);
+}
+
+/* Returns true if `word` is the consumer's NAME or KIND/NAME. */
+static bool consumer_is(const json_t *one, const char *word)
+{
+	const char *kind = consumer_kind(one);
+	const size_t size = strlen(kind);
+	const bool has_kind = strncmp(word, kind, size) == 0 && word[size] == '/';
+	return cmd_text_is(one, PR_FIELD(name), has_kind ? word + size + 1 : word);
+}
+
+/* Shows the consumers that `word` names with their details, or all consumers if it is NULL. */
+static enum tr_exit consumers_show(const struct tr_options *options, const char *word)
+{
+	struct tr_table table = {.columns = consumer_columns, .noun = "consumers"};
+	struct troupe_answer answer;
+	enum tr_exit code = tr_client_call_once(options, &tr_status_call, &answer);
+	json_t *status = cmd_json_parse(answer.payload, answer.payload_size), *one;
+	size_t i, shown = 0;
+	json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
+	{
+		if (word != NULL && !consumer_is(one, word)) {
+			continue;
+		}
+		shown++;
+		if (!tr_is_for_people(options)) {
+			(void)json_dumpf(one, stdout, JSON_COMPACT);
+			putchar('\n');
+			continue;
+		}
+		consumer_add_row(&table, one, word != NULL);
+		if (word != NULL) {
+			consumer_add_details(tr_table_below(&table), one);
+		}
+	}
+	if (code == TR_DONE && word != NULL && shown == 0) {
+		code = TR_FAIL(
+			TR_USAGE, "there is no consumer \"%s\"; see troupe consumer list", word);
+	} else if (code == TR_DONE && tr_is_for_people(options)) {
+		tr_table_print(&table);
+	}
+	json_decref(status);
+	troupe_answer_free(&answer);
+	return code;
+}
+
+enum tr_exit tr_consumer_show(const struct tr_options *options)
+{
+	return consumers_show(options, options->words[0]);
+}
+
+enum tr_exit tr_process_status(const struct tr_options *options)
+{
+	char name[2 * PR_ID_MAX];
+	snprintf(name, sizeof(name), "process/%s", options->words[0]);
+	return consumers_show(options, name);
+}
 
 /* Adds the consumers that NAME or KIND/NAME means to `kinds`, by their kind. Takes only the node's
  * own consumers from a status, because its list of the others is a cache. */
@@ -19,12 +142,9 @@ static enum tr_exit consumer_add_kinds(
 	size_t i;
 	json_array_foreach(json_object_get(list, PR_FIELD(consumers)), i, one)
 	{
-		const char *kind = tr_consumer_kind(one), *name = options->words[0];
-		const size_t size = strlen(kind);
-		name += strncmp(name, kind, size) == 0 && name[size] == '/' ? size + 1 : 0;
-		if (cmd_text_is(one, PR_FIELD(name), name) &&
+		if (consumer_is(one, options->words[0]) &&
 			!cmd_text_is(one, PR_FIELD(runsIn), "worker")) {
-			json_object_set(kinds, kind, one);
+			json_object_set(kinds, consumer_kind(one), one);
 		}
 	}
 	json_decref(list);
@@ -75,13 +195,4 @@ enum tr_exit tr_consumer_control(const struct tr_options *options)
 	}
 	json_decref(kinds);
 	return code;
-}
-
-enum tr_exit tr_process_status(const struct tr_options *given)
-{
-	struct tr_options options = *given;
-	char name[2 * PR_ID_MAX];
-	snprintf(name, sizeof(name), "process/%s", given->words[0]);
-	options.words[0] = name;
-	return tr_consumer_status(&options);
 }

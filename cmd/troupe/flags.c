@@ -8,8 +8,7 @@
 const struct tr_flag tr_flags[] = {
 	{"url", TR_TEXT, AT(url), TR_FLAG_CLIENT | TR_FLAG_WORK, "URL,...",
 		"the node to call, or several nodes of a cluster (default: $TROUPE_URL, else the "
-		"context, else "
-		"the node of ./troupe-data if its local socket answers, else "
+		"context, else the node of ./troupe-data if its local socket answers, else "
 		"tcp://127.0.0.1:7470)"},
 	{"context", TR_TEXT, AT(endpoint.context), TR_FLAG_CLIENT | TR_FLAG_WORK, "NAME",
 		"use this saved connection (default: $TROUPE_CONTEXT, else the selected one)"},
@@ -45,8 +44,7 @@ const struct tr_flag tr_flags[] = {
 		"and a position for feed and queue (default: beginning)"},
 	{"from", TR_TEXT, AT(from), TR_FLAG_AUDIT, "FROM",
 		"where to start: beginning, end (new entries only), an entry's number, a time, or "
-		"an "
-		"age such as 2h (default: beginning)"},
+		"an age such as 2h (default: beginning)"},
 	{"limit", TR_NUMBER, AT(limit), TR_FLAG_LIMIT, "N", "stop after N events"},
 	{"backwards", TR_SWITCH, AT(backwards), TR_FLAG_BACKWARDS, NULL,
 		"print the newest event first, or with --from that event, and then older ones"},

@@ -7,7 +7,6 @@
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/projection/consumers.h"
 #include "cmd/troupe/table.h"
 #include "cmd/troupe/watch.h"
 
@@ -119,10 +118,10 @@ static void cli_view_explain_workers(const struct tr_options *options)
 	{
 		if (cmd_text_is(one, PR_FIELD(name), options->words[0]) &&
 			cmd_text_is(one, PR_FIELD(runsIn), "worker") &&
-			strcmp(tr_consumer_kind(one), "projection") == 0) {
+			cmd_text_is(one, PR_FIELD(kind), "projection") &&
+			!cmd_text_is(one, PR_FIELD(database), "subscription")) {
 			tr_terminal_error("the projection %s runs in workers, so its tables are in "
-					  "the workers' "
-					  "database; query that database instead",
+					  "the workers' database; query that database instead",
 				options->words[0]);
 			break;
 		}

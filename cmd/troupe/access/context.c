@@ -29,8 +29,7 @@ static rt_err context_path(const char *name, char out[PATH_MAX], struct rt_errin
 				    strlen(name) > 48 || strcmp(name, NONE) == 0)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"a context's name has 1 to 48 letters, digits, dots, dashes and "
-			"underscores, "
-			"and is not \"" NONE "\"");
+			"underscores, and is not \"" NONE "\"");
 	}
 	snprintf(file, sizeof(file), name != NULL ? "contexts/%s" ENDING : "contexts/%s",
 		name != NULL ? name : "selected");
