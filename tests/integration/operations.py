@@ -110,6 +110,8 @@ class Operations(unittest.TestCase):
                         if row.server == "NOBODY":
                             code = wire.NOT_FOUND if "NOT_FOUND" in row.flags else wire.BAD_REQUEST
                             self.assertEqual(answer.code, code, answer)
+                        elif row.id == "FENCE":  # It exists only for the catalog's own calls.
+                            self.assertEqual(answer.code, wire.NOT_FOUND, answer)
                         elif row.name != "NULL":
                             self.assertNotRegex(answer.error, "has no (command|query)|is not known;|cannot be served")
 
