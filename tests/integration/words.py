@@ -20,9 +20,8 @@ def output(*words):
 def helps():
     """What the programs say of themselves, and of each of their commands."""
     found = {"troupe": output(troupe(), "--help"), "trouped": output(trouped(), "--help")}
-    for name in re.findall(r"^  ([a-z-]+(?: [a-z-]+)?)(?= )", found["troupe"], re.M):
-        found["troupe " + name] = output(troupe(), *name.split(), "--help")
-        found |= dict.fromkeys(re.findall(r"^Alias: (.*)", found["troupe " + name], re.M), found["troupe " + name])
+    for page in re.split(r"(?m)^(?=Usage: )", output(troupe(), "help", "all"))[1:]:
+        found |= dict.fromkeys(re.findall(r"(?m)^(?:Usage|Alias): (troupe [a-z-]+(?: [a-z-]+)?)\s", page), page)
     return found
 
 
