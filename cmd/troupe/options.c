@@ -254,6 +254,10 @@ static rt_err options_check(struct tr_options *options, struct rt_errinfo *info)
 	if (command == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s needs a subcommand", options->group);
 	}
+	/* An option before the command's name is not checked, but this one must not be ignored. */
+	if (options->dry_run && tr_flag_find("dry-run", strlen("dry-run"), command) == NULL) {
+		return unknown_flag("--dry-run", strlen("dry-run"), command, info);
+	}
 	if (options->word_count < command->words_min) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "%s needs %s", command->name, command->words);

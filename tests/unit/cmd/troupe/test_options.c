@@ -411,6 +411,9 @@ static void aliases_and_plurals_name_commands(void **state)
 	}
 	assert_err(READ("process"), RT_E_INVAL);
 	assert_err(READ("timers", "--dry-run", "--type", "t", "--clear-all"), RT_E_INVAL);
+	assert_err(READ("consumer", "--dry-run", "remove", "orders"), RT_E_INVAL);
+	assert_says("consumer remove has no option --dry-run");
+	assert_err(READ("--dry-run", "sweep"), RT_OK);
 	assert_err(READ("timer", "lsit"), RT_E_INVAL);
 	assert_says("unknown command \"timer lsit\"; did you mean timer list?");
 }
