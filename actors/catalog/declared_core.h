@@ -56,6 +56,10 @@ struct ac_registry {
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;
 	uint32_t examples_end; /* no type from this index on is an example's */
+	/* Takeovers of examples' names (example_names.c): the ticket of the newest fence's need, the
+	 * last entry that took a name, and whether any name is reserved. */
+	_Atomic uint64_t fence_ticket, taken_at;
+	_Atomic bool has_reserved;
 	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
 	uint32_t projection_count;
 	const struct troupe_application *applications[AC_APPLICATIONS_MAX];

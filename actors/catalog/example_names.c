@@ -1,11 +1,10 @@
 /* example_names.c - keeps the state of each example's type name, as the catalog sets it. */
 #include "actors/catalog/example_names.h"
 
-#include "actors/call/call.h"
-#include "actors/catalog/catalog.h"
+#include <stdatomic.h>
+
 #include "actors/catalog/declared_core.h"
 #include "actors/catalog/features.h"
-#include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
 #define RESERVATION_MS 30000u /* after this, a takeover counts as abandoned */
@@ -37,6 +36,12 @@ static struct ac_type *example_named(const struct ac_registry *registry, struct 
 	return NULL;
 }
 
+static bool example_is_behind_fence(const struct ac_registry *registry)
+{
+	const struct ac_catalog_need need = {UINT64_MAX, registry->fence_ticket};
+	return need.ticket != 0 && !ac_catalog_meets(registry, need);
+}
+
 enum ac_example_state ac_example_state_of_type(
 	const struct ac_registry *registry, const struct ac_type *type)
 {
@@ -44,7 +49,7 @@ enum ac_example_state ac_example_state_of_type(
 		return AC_EXAMPLE_NONE;
 	}
 	/* Read the state last: the catalog sets it before it stops being behind. */
-	const bool is_behind = ac_catalog_is_behind(registry);
+	const bool is_behind = example_is_behind_fence(registry);
 	const enum ac_example_state state = type->example;
 	return state == AC_EXAMPLE_FREE && is_behind ? AC_EXAMPLE_UNSURE : state;
 }
@@ -73,16 +78,22 @@ enum ac_example_state ac_example_state_of_application(
 	return highest;
 }
 
-bool ac_example_refuses(enum ac_example_state state, struct ac_call *call)
+bool ac_example_is_changing(const struct ac_registry *registry)
 {
-	if (state <= AC_EXAMPLE_FREE) {
-		return false;
+	return example_is_behind_fence(registry) || registry->has_reserved;
+}
+
+void ac_example_note_fence(const struct ac_registry *registry, struct ac_catalog_need need)
+{
+	_Atomic uint64_t *newest = &((struct ac_registry *)(uintptr_t)registry)->fence_ticket;
+	uint64_t seen = *newest;
+	while (seen < need.ticket && !atomic_compare_exchange_weak(newest, &seen, need.ticket)) {
 	}
-	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
-		"a worker %s the type %.*s from the built-in example",
-		state == AC_EXAMPLE_TAKEN ? "has taken" : "may be taking",
-		RT_BYTES_ARG(call->in.type));
-	return true;
+}
+
+uint64_t ac_example_taken_at(const struct ac_registry *registry)
+{
+	return registry->taken_at;
 }
 
 void ac_example_note_events(const struct ac_registry *registry, struct rt_bytes type)
@@ -117,13 +128,12 @@ rt_err ac_example_check(
 			: "until all nodes are upgraded and `troupe cluster upgrade` has run");
 }
 
-const char *ac_example_to_free(const struct ac_registry *registry)
+const char *ac_example_to_free(const struct ac_registry *registry, uint64_t now_ms)
 {
 	for (uint32_t i = 0; i < registry->examples_end; i++) {
 		const struct ac_type *type = &registry->types[i];
 		if (type->example == AC_EXAMPLE_RESERVED &&
-			(type->has_events ||
-				rt_clock_now_ms() > type->entered_ms + RESERVATION_MS)) {
+			(type->has_events || now_ms > type->entered_ms + RESERVATION_MS)) {
 			return type->aggregate->name;
 		}
 	}
@@ -133,12 +143,19 @@ const char *ac_example_to_free(const struct ac_registry *registry)
 void ac_example_enter(
 	const struct ac_registry *registry, const char *type, enum ac_example_state state)
 {
+	struct ac_registry *changed = (struct ac_registry *)(uintptr_t)registry;
+	bool has_reserved = false;
 	for (uint32_t i = 0; i < registry->examples_end; i++) {
-		struct ac_type *example = (struct ac_type *)(uintptr_t)&registry->types[i];
+		struct ac_type *example = &changed->types[i];
 		if (example->example != AC_EXAMPLE_NONE && example->example != AC_EXAMPLE_TAKEN &&
 			(type == NULL || strcmp(example->aggregate->name, type) == 0)) {
 			example->entered_ms = rt_clock_now_ms();
 			example->example = state;
+			if (state == AC_EXAMPLE_TAKEN) {
+				changed->taken_at = ac_catalog_count(registry) + 1;
+			}
 		}
+		has_reserved = has_reserved || example->example == AC_EXAMPLE_RESERVED;
 	}
+	changed->has_reserved = has_reserved;
 }

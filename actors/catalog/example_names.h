@@ -7,28 +7,35 @@
  *   1. A catalog entry *reserves* the name. A node that knows this serves no call of the type.
  *   2. Each shard's leader appends a *fence*: a record whose catalog mark (catalog_mark.h) covers
  *      the reservation. A leader that has stored an event of the type refuses. A node whose catalog
- *      is behind a mark serves no example either, so no later leader can write such an event.
+ *      is behind a fence serves no example either, so no later leader can write such an event.
  *   3. The declaration is entered as TAKEN, unless the catalog has changed since the fences began.
  *
  * From then on the name is an ordinary worker's type, and the example's routes are gone. If a
  * leader refuses, or the takeover is abandoned, another entry frees the name again.
+ *
+ * A node may not have heard of the takeover yet, and calls may be in flight. So the examples mark
+ * their calls (AC_EXAMPLE_ONLY), and a shard's leader passes no such call to the worker.
  *
  * Threads: any thread, once the registry has been filled.
  */
 #ifndef ACTORS_CATALOG_EXAMPLE_NAMES_H
 #define ACTORS_CATALOG_EXAMPLE_NAMES_H
 
-#include "actors/catalog/registry.h"
+#include "actors/catalog/catalog.h"
 
 /* The command that writes a fence. It is addressed to any entity of the type in the shard, its `by`
  * is AC_CATALOG_TYPE, and its payload is the mark as a big-endian u64. */
 #define AC_EXAMPLE_FENCE "$Fence"
+/* An example marks its commands with this `after`, and its queries with this `content`. Otherwise
+ * these fields mean nothing in such calls, so older nodes ignore them. */
+#define AC_EXAMPLE_ONLY  UINT64_MAX
+#define AC_EXAMPLE_QUERY UINT32_MAX
 
 /* The values are stored in CatalogEntry.example (work.proto). */
 enum ac_example_state {
 	AC_EXAMPLE_NONE = 0,   /* the name is not an example's */
 	AC_EXAMPLE_FREE = 1,   /* the example serves the type */
-	AC_EXAMPLE_UNSURE = 2, /* free in this node's catalog, but that is behind; never stored */
+	AC_EXAMPLE_UNSURE = 2, /* free in a catalog that is behind a fence; never stored */
 	AC_EXAMPLE_RESERVED = 3,
 	AC_EXAMPLE_TAKEN = 4 /* final */
 };
@@ -44,8 +51,12 @@ enum ac_example_state ac_example_state_of_type(
 /* Returns the highest state among the types of the named application, which may be NULL. */
 enum ac_example_state ac_example_state_of_application(
 	const struct ac_registry *registry, const char *name);
-/* Returns true, and fails the call, if an example in this state must not serve or send it. */
-bool ac_example_refuses(enum ac_example_state state, struct ac_call *call);
+/* Returns true if some example is UNSURE or RESERVED. Its events may then be a worker's. */
+bool ac_example_is_changing(const struct ac_registry *registry);
+/* Makes the free examples UNSURE until the catalog has met the need of a stored fence. */
+void ac_example_note_fence(const struct ac_registry *registry, struct ac_catalog_need need);
+/* Returns the number of the last catalog entry that took a name, or 0. */
+uint64_t ac_example_taken_at(const struct ac_registry *registry);
 
 /* Notes that the type may have events. Does nothing unless the type is an example's. */
 void ac_example_note_events(const struct ac_registry *registry, struct rt_bytes type);
@@ -55,8 +66,8 @@ RT_NODISCARD rt_err ac_example_check(
 	const struct ac_registry *registry, const char *type, struct rt_errinfo *info);
 /* Returns a reserved name that should be freed, because its type has events or its takeover has
  * stalled. Returns NULL if there is none. */
-const char *ac_example_to_free(const struct ac_registry *registry);
-/* Applies a catalog entry. A `type` of NULL stands for all types. */
+const char *ac_example_to_free(const struct ac_registry *registry, uint64_t now_ms);
+/* Applies the catalog's next entry, under its lock. A `type` of NULL stands for all types. */
 void ac_example_enter(
 	const struct ac_registry *registry, const char *type, enum ac_example_state state);
 

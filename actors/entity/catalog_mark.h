@@ -24,6 +24,9 @@ RT_NODISCARD rt_err ac_catalog_mark_note(
 	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
 /* Returns true if this node knows every release that has written to its replica of the shard. */
 bool ac_catalog_mark_is_reached(const struct ac_shard *shard);
+/* Appends a fence if the shard's log does not show that an example's name has been taken: a restore
+ * or a recovery may have cut the log before its fence. Call it when this node begins to lead. */
+void ac_catalog_mark_lead(struct ac_shard *shard);
 /* Serves the command AC_EXAMPLE_FENCE (example_names.h). Responds once the fence is committed, or
  * with CONFLICT if this node has stored an event of the type. */
 void ac_catalog_mark_fence(struct ac_shard *shard, struct ac_call *call);

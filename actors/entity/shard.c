@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "actors/call/operations.h"
 #include "actors/catalog/example_names.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/hold.h"
@@ -195,12 +196,27 @@ bool ac_call_reads_store(const struct ac_call *call)
 bool ac_shard_refuses_example(
 	struct ac_shard *shard, const struct ac_type *type, struct ac_call *call)
 {
-	bool refuses = ac_example_refuses(
-		ac_example_state_of_type(shard->host->codec.registry, type), call);
-	if (refuses) {
-		ac_answer(shard->host, call);
+	const struct ac_registry *registry = shard->host->codec.registry;
+	const bool is_marked = call->in.kind == TROUPE__KIND__KIND_QUERY
+				       ? call->in.content == AC_EXAMPLE_QUERY
+				       : call->in.after == AC_EXAMPLE_ONLY;
+	if (is_marked && ac_type_declaration(type) != NULL &&
+		ac_example_state(registry, call->in.type) == AC_EXAMPLE_TAKEN) {
+		/* A process manager would retry anything but a refusal forever. */
+		ac_call_fail(call,
+			call->in.settled ? TROUPE__CODE__CODE_REFUSED
+					 : TROUPE__CODE__CODE_NOT_FOUND,
+			"a worker has taken the type %.*s from the built-in example",
+			RT_BYTES_ARG(call->in.type));
+	} else if (ac_example_state_of_type(registry, type) > AC_EXAMPLE_FREE) {
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
+			"a worker may be taking the type %.*s from the built-in example",
+			RT_BYTES_ARG(call->in.type));
+	} else {
+		return false;
 	}
-	return refuses;
+	ac_answer(shard->host, call);
+	return true;
 }
 
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call)
@@ -249,7 +265,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	if (shard->hold.is_on && ac_hold_take(shard, call)) {
 		return;
 	}
-	if (rt_bytes_is(call->in.by, AC_CATALOG_TYPE)) {
+	if (call->operation == AC_OP_FENCE && rt_bytes_is(call->in.by, AC_CATALOG_TYPE)) {
 		ac_catalog_mark_fence(shard, call);
 		return;
 	}

@@ -297,6 +297,7 @@ void ac_part_begin_first(struct ac_together *together, struct ac_shard *shard, s
 				       .depends_on = in->depends_on,
 				       .by = in->by,
 				       .metadata = in->metadata,
+				       .after = in->after,
 				       .settled = in->settled,
 				       .content = in->content,
 				       .permissions = in->permissions,

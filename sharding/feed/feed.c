@@ -145,17 +145,21 @@ void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 	}
 }
 
+static void piece_fail(const struct sh_feed_piece *piece)
+{
+	piece->request->call->out.retry_after_ms = piece->has_missed ? 0 : 100;
+	sh_feed_fail(piece->request,
+		piece->has_missed ? TROUPE__CODE__CODE_GONE : TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+		piece->info.text);
+}
+
 static void pieces_read(struct sh_feed_request *request)
 {
 	struct ac_page *page = &request->pieces[0].page;
 	for (uint32_t i = 0; i < request->piece_count; i++) {
 		struct sh_feed_piece *piece = &request->pieces[i];
 		if (piece->err != RT_OK) {
-			request->call->out.retry_after_ms = piece->has_missed ? 0 : 100;
-			sh_feed_fail(request,
-				piece->has_missed ? TROUPE__CODE__CODE_GONE
-						  : TROUPE__CODE__CODE_UNAVAILABLE,
-				"%s", piece->info.text);
+			piece_fail(piece);
 			return;
 		}
 		if (i > 0) {
@@ -303,8 +307,12 @@ void sh_feed_read_on(struct sh_feed_request *request)
 	ac_count(&request->feed->spot, 1);
 	request->slice = request->max_bytes;
 	sh_feed_read(&piece);
-	RT_ASSERT(piece.err == RT_OK);
-	sh_feed_was_read(request, &piece.page);
+	if (piece.err == RT_OK) {
+		sh_feed_was_read(request, &piece.page);
+	} else {
+		ac_page_done(&piece.page);
+		piece_fail(&piece);
+	}
 }
 
 void sh_feed_continue(struct sh_feed_request *request)

@@ -1,4 +1,5 @@
 /* feed_read.c - reads records from memory (the tails) and from the logs into a page. */
+#include "actors/catalog/example_names.h"
 #include "actors/system/removal_log.h"
 #include "persistence/sweep/sweep.h"
 #include "sharding/feed/feed_core.h"
@@ -8,8 +9,9 @@
 struct shard_read {
 	struct sh_feed_piece *piece;
 	uint32_t shard;
-	size_t stop;    /* page size at which to move on to the next shard */
-	uint64_t needs; /* the newest sweep that a placeholder needs; set only with since_ms */
+	size_t stop;      /* page size at which to move on to the next shard */
+	uint64_t needs;   /* the newest sweep that a placeholder needs; set only with since_ms */
+	bool is_changing; /* ac_example_is_changing, after the records were committed */
 };
 
 static bool has_enough(const struct shard_read *read)
@@ -35,6 +37,16 @@ static rt_err feed_read_note_placeholder(
 	return RT_OK;
 }
 
+/* Returns true if this node cannot tell yet whether an example or a worker wrote the record. */
+static bool feed_read_is_unsure(const struct shard_read *read, const struct ps_record *record)
+{
+	struct rt_bytes type, id;
+	ac_pid_split(record->pid, &type, &id);
+	const enum ac_example_state state =
+		ac_example_state(read->piece->request->feed->options.host->codec.registry, type);
+	return state == AC_EXAMPLE_UNSURE || state == AC_EXAMPLE_RESERVED;
+}
+
 static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_feed_piece *piece = read->piece;
@@ -46,6 +58,9 @@ static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, str
 	}
 	if (!sh_filter_matches(filter, &record)) {
 		return RT_OK;
+	}
+	if (read->is_changing && feed_read_is_unsure(read, &record)) {
+		return RT_E_AGAIN;
 	}
 	struct ac_page_row row = {
 		.shard = read->shard, .offset = offset, .record = &record, .tag = filter->tag};
@@ -66,9 +81,10 @@ static bool feed_read_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	piece->scanned++;
 	piece->err = feed_read_add_record(read, offset, bytes);
 	if (piece->err != RT_OK) {
-		piece->err = rt_errinfo_set(&piece->info, piece->err,
-			"shard %u: offset %llu: the log record is damaged", read->shard,
-			(unsigned long long)offset);
+		piece->err = rt_errinfo_set(&piece->info, piece->err, "shard %u: offset %llu: %s",
+			read->shard, (unsigned long long)offset,
+			piece->err == RT_E_AGAIN ? "a worker may be taking the type of an example"
+						 : "the log record is damaged");
 		return false;
 	}
 	piece->request->position[read->shard] = offset;
@@ -178,8 +194,11 @@ static bool feed_read_log(struct shard_read *read, uint64_t upto)
 
 static void read_shard(struct sh_feed_piece *piece, uint32_t shard, uint64_t upto)
 {
-	struct shard_read read = {
-		.piece = piece, .shard = shard, .stop = piece->page.size + piece->request->slice};
+	struct shard_read read = {.piece = piece,
+		.shard = shard,
+		.stop = piece->page.size + piece->request->slice,
+		.is_changing =
+			ac_example_is_changing(piece->request->feed->options.host->codec.registry)};
 	const uint64_t from = piece->request->position[shard] + 1;
 	bool moved = true;
 	while (moved && piece->request->position[shard] < upto && !has_enough(&read)) {

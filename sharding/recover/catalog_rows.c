@@ -57,18 +57,6 @@ static void catalog_rows_keep(void *arg, uint64_t seq, struct rt_bytes entry)
 	sh_region_put_meta(arg, catalog_rows_key(key, seq), entry);
 }
 
-rt_err sh_catalog_rows_restore(
-	struct ps_store *store, struct ps_record record, struct rt_errinfo *info)
-{
-	uint8_t key[sizeof(prefix) + 8];
-	struct ps_event event;
-	if (!rt_bytes_is(record.pid, PID) || !ps_record_next_event(&record.events, &event)) {
-		return RT_OK;
-	}
-	const struct ps_meta_row row = {catalog_rows_key(key, record.first_seq), event.payload};
-	return ps_store_append(store, NULL, 0, &row, 1, info);
-}
-
 void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *registry)
 {
 	ac_catalog_save(registry, catalog_rows_keep, region);
@@ -85,8 +73,22 @@ static bool catalog_rows_take_record(void *arg, uint64_t offset, struct rt_bytes
 	return !entry || ac_catalog_take(arg, record.first_seq, event.payload);
 }
 
+struct catalog_recovery {
+	struct ps_store *store;
+	struct sh_meta_log *log;
+	struct rt_errinfo *info;
+	uint64_t rows; /* number of entries that the store has as rows */
+	rt_err err;
+};
+
 static void catalog_rows_add_record(void *arg, uint64_t seq, struct rt_bytes entry)
 {
+	struct catalog_recovery *to = arg;
+	uint8_t key[sizeof(prefix) + 8];
+	const struct ps_meta_row row = {catalog_rows_key(key, seq), entry};
+	if (to->err == RT_OK && seq > to->rows + (entry.size == 0)) {
+		to->err = ps_store_append(to->store, NULL, 0, &row, 1, to->info);
+	}
 	const struct ps_event_out event = {
 		.manifest = rt_bytes_str(AC_CATALOG_EVENT), .version = 1, .payload = entry};
 	const struct ps_record record = {.kind = PS_KIND_COMMAND,
@@ -95,7 +97,7 @@ static void catalog_rows_add_record(void *arg, uint64_t seq, struct rt_bytes ent
 		.first_seq = seq,
 		.event_count = 1};
 	if (entry.size > 0) {
-		sh_meta_log_add(arg, record, &event);
+		sh_meta_log_add(to->log, record, &event);
 	}
 }
 
@@ -104,11 +106,13 @@ rt_err sh_catalog_rows_records(
 {
 	struct ac_registry *registry = ac_registry_new();
 	rt_err err = catalog_rows_scan(store, registry, info);
+	struct catalog_recovery to = {store, log, info, ac_catalog_count(registry), RT_OK};
 	if (err == RT_OK) {
 		err = sh_meta_log_read(store, catalog_rows_take_record, registry, info);
 	}
 	if (err == RT_OK) {
-		ac_catalog_save(registry, catalog_rows_add_record, log);
+		ac_catalog_save(registry, catalog_rows_add_record, &to);
+		err = to.err;
 	}
 	ac_registry_free(registry);
 	return err;

@@ -18,13 +18,9 @@ RT_NODISCARD rt_err sh_catalog_rows_load(
 /* Adds the catalog's unsaved entries to the region's next write. Call it on the thread that owns
  * the meta group. */
 void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *registry);
-/* Writes the row for a record of the meta group, if it is a catalog entry, into a store that is
- * being restored. Without the rows, the first start would give workers' types to the examples. */
-RT_NODISCARD rt_err sh_catalog_rows_restore(
-	struct ps_store *store, struct ps_record record, struct rt_errinfo *info);
 
 /* Appends the catalog, from the rows and from the meta group's old log, to the new log of a
- * recovery. */
+ * recovery. Completes the rows too, or the next start could give workers' types to the examples. */
 RT_NODISCARD rt_err sh_catalog_rows_records(
 	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info);
 

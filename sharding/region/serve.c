@@ -11,6 +11,7 @@
  */
 #include <stdio.h>
 
+#include "actors/entity/catalog_mark.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
@@ -209,6 +210,7 @@ static void serve_begin(struct sh_group *group)
 	} else {
 		ac_together_lead(region->together, &group->shard);
 		ac_timers_lead(group->shard.timers);
+		ac_catalog_mark_lead(&group->shard);
 	}
 	if (serve_runs(group) != NULL) {
 		ac_runs_lead(serve_runs(group), &group->shard, &sh_runs_port);

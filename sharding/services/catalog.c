@@ -589,7 +589,7 @@ static void catalog_job_has_read(struct ac_call *call)
 	sh_catalog_rows_save(rt_thread_data(thread), node->registry);
 	catalog_job_remember(job);
 	job->entries = ac_catalog_count(node->registry);
-	const char *reserved = ac_example_to_free(node->registry);
+	const char *reserved = ac_example_to_free(node->registry, rt_clock_now_ms());
 	if (again) {
 		catalog_job_read(job);
 	} else if (job->drop != NULL && catalog_job_is_entered(job, job->drop, true)) {

@@ -93,6 +93,33 @@ class OneNode(unittest.TestCase):
         rejected = until(self, lambda: run_troupe("events", "calculator_commands/c", url=node.url).lines[1:])
         self.assertIn("from the built-in example", rejected[0]["data"]["reason"])
 
+    def test_the_worker_gets_no_call_that_a_late_node_sends_for_the_example(self) -> None:
+        node = self.enterContext(Node(args=["--shards", "1"]))
+        worker = Worker(node.url, Counter(), types=[counter("account")])
+        self.addCleanup(worker.close)
+        command = wire.command("account", "a", "Add", {"n": 1})
+        with wire.RetryingClient(node.url) as client:
+            self.assertEqual(client.send_batch([command._replace(after=2**64 - 1)])[0].code, wire.NOT_FOUND)
+            self.assertEqual(client.send_batch([command])[0].seq, 1)
+
+    def test_a_log_that_was_cut_before_its_fence_gets_another(self) -> None:
+        def rows() -> int:
+            kinds = run_troupe("verify", folder + "/data", "--kinds").lines
+            return sum(kind["count"] for kind in kinds if kind["name"] == "catalog-mark")
+
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        node = self.enterContext(Node(args=["--shards", "1"]))
+        sent = run_troupe("send", "household/h", "PickupGroceries", '{"items":["a"],"shop":"b"}', url=node.url).answer
+        catalog.declare(node, counter("account"))
+        self.assertEqual(run_troupe("backup", folder + "/backup", url=node.url).code, DONE)
+        self.assertEqual(run_troupe("restore", folder + "/backup", "--data", folder + "/data",
+                                    "--at", f"0:{sent['offset']}").code, DONE)
+        self.assertEqual(rows(), 0)
+        with Node(data=folder + "/data") as restored, wire.RetryingClient(restored.url) as client:
+            self.assertEqual(client.command("household", "i", "PickupGroceries", {"items": ["a"], "shop": "b"}).code,
+                             wire.OK)
+        self.assertEqual(rows(), 2)  # the mark, and the fence
+
 
 class Cluster(cluster.ClusterTest):
     def test_events_on_another_node_keep_the_name_and_a_race_has_one_winner(self) -> None:

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/catalog/catalog.h"
 #include "actors/catalog/example_names.h"
 #include "actors/consumer/process/runner_core.h"
 #include "proto/position.h"
@@ -202,9 +201,7 @@ static void process_polled(void *owner, const struct ac_call *call)
 			poll->from[i] = UINT64_MAX;
 		}
 	}
-	/* While the catalog is behind, an event under an example's name may be a worker's. */
-	if (call->out.code != TROUPE__CODE__CODE_OK ||
-		ac_catalog_is_behind(runner->options.registry)) {
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
 		runner->poll_ms = ac_process_now_ms(runner) + ASK_AGAIN_MS;
 	} else if (!process_take_page(runner, &page, poll, call->out.payload, &moved)) {
 		rt_log(RT_LOG_ERROR, "process", "%s: the event feed returned a malformed page",
@@ -267,7 +264,7 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 {
 	struct ac_shard_cursor *cursor = &runner->cursors[shard];
 	if (cursor->read + 1 != offset || !process_is_free(runner, cursor) || runner->stopped ||
-		ac_catalog_is_behind(runner->options.registry)) {
+		ac_example_is_changing(runner->options.registry)) {
 		return; /* The record is read from the feed later. */
 	}
 	ac_committed_begin(&runner->committed, shard, offset, record);

@@ -151,15 +151,7 @@ void ac_process_send_out(struct ac_process_runner *runner)
 			ac_process_release_job(((struct ac_job_command *)call)->job);
 			continue;
 		}
-		/* An example sends nothing to a type that a worker has taken from it. */
-		const enum ac_example_state target =
-			ac_example_state(runner->options.registry, call->in.type);
-		if (ac_example_refuses(target, call)) {
-			call->out.code = target == AC_EXAMPLE_TAKEN ? TROUPE__CODE__CODE_REFUSED
-								    : call->out.code;
-			ac_process_command_answered(call);
-			continue;
-		}
+		call->in.after = AC_EXAMPLE_ONLY; /* Modules' process managers use runs. */
 		call->deadline_ms = deadline;
 		ac_calls_add(&due, call);
 	}

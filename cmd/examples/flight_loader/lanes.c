@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/example_names.h"
 #include "proto/client/monotonic.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
@@ -51,6 +52,7 @@ static void lanes_go_on(void *arg, const struct troupe_answer *answer)
 		run->code == TROUPE_OK && lanes->next(lanes->arg, lane->index, answer, &message);
 	if (more) {
 		pthread_mutex_unlock(&run->lock);
+		message.call.after = AC_EXAMPLE_ONLY;
 		int code = troupe_client_submit(lanes->client, &message.call, lanes_go_on, lane);
 		if (code == TROUPE_OK) {
 			return;

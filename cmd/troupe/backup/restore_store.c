@@ -7,7 +7,6 @@
 #include "cmd/troupe/backup/open_locks.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
-#include "sharding/recover/catalog_rows.h"
 #include "sharding/replica/restart_mark.h"
 
 #define SAY_EVERY (1u << 20) /* records between progress messages */
@@ -55,10 +54,6 @@ static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes
 	struct tr_stored stored = {.shard = own, .offset = offset, .bytes = bytes};
 	bool known = offset <= cut->backup->parts[cut->part].ends[own].first_asked;
 	restoring->err = tr_stored_decode(&stored, restoring->info);
-	if (restoring->err == RT_OK) {
-		restoring->err =
-			sh_catalog_rows_restore(restoring->store, stored.record, restoring->info);
-	}
 	if (restoring->err == RT_OK) {
 		restoring->terms[own] = stored.record.term;
 		bytes = tr_orders_rewind_progress(

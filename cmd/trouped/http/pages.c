@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/catalog/declared.h"
+#include "actors/catalog/example_names.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/route_groups.h"
 #include "runtime/base/hash.h"
@@ -30,8 +32,6 @@ struct page {
 };
 static const struct page pages[] = {
 #define PAGE(number, path) {path, td_page_##number, td_page_end_##number},
-#include "actors/catalog/declared.h"
-#include "actors/catalog/example_names.h"
 #include "cmd/trouped/http/pages.inc"
 #undef PAGE
 	{NULL, NULL, NULL},

@@ -14,6 +14,7 @@
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/preconditions.h"
+#include "cmd/trouped/http/route_groups.h"
 #include "cmd/trouped/http/route_parts.h"
 #include "cmd/trouped/http/sse.h"
 #include "proto/together.h"
@@ -105,6 +106,11 @@ static struct rt_bytes request_metadata(const struct td_request *request)
 								     : rt_bytes_str(header);
 }
 
+static enum ac_example_state request_example_state(const struct td_request *request)
+{
+	return td_route_example_state(request->server->options.registry, request->match.route);
+}
+
 static void request_call(struct td_request *request, uint32_t kind)
 {
 	const struct troupe_http *http = &request->http;
@@ -134,6 +140,10 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->metadata = request_metadata(request);
 	} else if (kind == TROUPE__KIND__KIND_VIEW) {
 		in->position = request->positions.must_see;
+	}
+	if (request_example_state(request) != AC_EXAMPLE_NONE) {
+		in->after = kind == TROUPE__KIND__KIND_COMMAND ? AC_EXAMPLE_ONLY : 0;
+		in->content = kind == TROUPE__KIND__KIND_QUERY ? AC_EXAMPLE_QUERY : in->content;
 	}
 	const struct td_builtin_route *builtin = request->match.route->builtin;
 	if (builtin != NULL && builtin->handle == td_health_ready) {
@@ -176,7 +186,12 @@ static void request_run_step(struct td_request *request)
 {
 	const struct td_route *route = request->match.route;
 	struct troupe_http *http = &request->http;
-	if (request->shows_events) {
+	if (request_example_state(request) == AC_EXAMPLE_TAKEN) {
+		ac_exchange_begin(http);
+		troupe_http_fail(http, 404,
+			"this built-in example is off, because a worker has taken one of its "
+			"types");
+	} else if (request->shows_events) {
 		td_v1_page(request);
 	} else if (route->upload != NULL) {
 		td_files_serve(request);

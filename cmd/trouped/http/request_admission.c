@@ -9,7 +9,6 @@
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/pages.h"
 #include "cmd/trouped/http/preconditions.h"
-#include "cmd/trouped/http/route_groups.h"
 #include "cmd/trouped/http/sse.h"
 #include "cmd/trouped/http/token_limits.h"
 
@@ -134,19 +133,8 @@ static bool find_route(struct td_request *request, const char *method, const cha
 		td_router_find(
 			request->server->router, NULL, method, "/routes", &request->arena, match);
 	}
-	const struct ac_registry *registry = request->server->options.registry;
-	const enum ac_example_state example =
-		match->route != NULL ? td_route_example_state(registry, match->route)
-				     : AC_EXAMPLE_NONE;
 	if (match->malformed) {
 		td_request_fail(request, 400, "the path is malformed");
-	} else if (example == AC_EXAMPLE_TAKEN) {
-		td_request_fail(request, 404,
-			"this built-in example is off, because a worker has taken one of its "
-			"types");
-	} else if (example > AC_EXAMPLE_FREE) {
-		td_request_fail(request, 503,
-			"a worker may be taking a type of this built-in example; retry");
 	} else if (match->route == NULL && match->allow[0] != '\0') {
 		troupe_http_header(&request->http, "Allow", match->allow);
 		troupe_http_fail(

@@ -217,7 +217,8 @@ static void *views_poll_head(void *arg)
 		pthread_mutex_unlock(&views->lock);
 		/* td_views_stop joins this thread before it closes the projections. */
 		ac_projections_refresh_head(projections);
-		if (views->options.client.remote != NULL) {
+		if (views->options.client.remote != NULL &&
+			ac_registry_published_count(views->options.registry) > 0) {
 			(void)ac_catalog_fetch(
 				views->options.registry, views->options.client.remote);
 		}

@@ -3,10 +3,13 @@
 
 #include "actors/call/call.h"
 #include "actors/catalog/catalog.h"
+#include "actors/catalog/example_names.h"
 #include "actors/module/codec.h"
 #include "cmd/examples/account/account.h"
+#include "cmd/examples/account/application.h"
 #include "proto/event_page.h"
 #include "proto/validate.h"
+#include "runtime/base/clock.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 
@@ -264,6 +267,45 @@ static void a_need_is_met_by_the_entries_or_by_a_later_read_from_the_coordinator
 	assert_true(ac_catalog_meets(registry, next));
 }
 
+static void assert_account(enum ac_example_state state, bool is_changing)
+{
+	assert_int_equal(ac_example_state(registry, rt_bytes_str("account")), state);
+	assert_int_equal(ac_example_is_changing(registry), is_changing);
+}
+
+static void only_a_fence_makes_an_example_wait_for_the_catalog(void **state)
+{
+	(void)state;
+	assert_ok(ac_registry_add_example(registry, &account_application, &info));
+	const struct ac_catalog_need need = ac_catalog_need(registry, 1);
+	assert_account(AC_EXAMPLE_FREE, false);
+	ac_example_note_fence(registry, need);
+	assert_account(AC_EXAMPLE_UNSURE, true);
+	const struct ac_catalog_read read = ac_catalog_read_begin(registry);
+	assert_false(ac_catalog_read_end(registry, &read, rt_bytes_str(""), false));
+	assert_account(AC_EXAMPLE_FREE, false);
+}
+
+static void an_abandoned_reservation_is_freed_but_a_taken_name_is_not(void **state)
+{
+	(void)state;
+	const uint64_t began_ms = rt_clock_now_ms();
+	assert_ok(ac_registry_add_example(registry, &account_application, &info));
+	enter("{'name':'account','catalog':{'example':3}}");
+	assert_account(AC_EXAMPLE_RESERVED, true);
+	assert_null(ac_example_to_free(registry, began_ms + 29000));
+	assert_string_equal(ac_example_to_free(registry, rt_clock_now_ms() + 31000), "account");
+	enter("{'name':'account','catalog':{'example':1}}");
+	assert_account(AC_EXAMPLE_FREE, false);
+
+	enter("{'name':'account','catalog':{'example':3}}");
+	enter("{'name':'account','catalog':{'example':4}}");
+	enter("{'name':'account','catalog':{'example':1}}");
+	assert_account(AC_EXAMPLE_TAKEN, false);
+	assert_int_equal(ac_example_taken_at(registry), 4);
+	assert_null(ac_example_to_free(registry, UINT64_MAX));
+}
+
 static struct rt_bytes mutate(struct rt_random *random, struct rt_bytes from, uint8_t *to)
 {
 	memcpy(to, from.data, from.size);
@@ -345,6 +387,8 @@ int main(void)
 		CASE(events_that_were_ever_declared_stay_readable),
 		CASE(a_copy_of_another_past_is_read_anew),
 		CASE(a_need_is_met_by_the_entries_or_by_a_later_read_from_the_coordinator),
+		CASE(only_a_fence_makes_an_example_wait_for_the_catalog),
+		CASE(an_abandoned_reservation_is_freed_but_a_taken_name_is_not),
 		CASE(a_damaged_declaration_is_refused_or_works),
 	};
 	return cmocka_run_group_tests_name("actors/declared", tests, NULL, NULL);
