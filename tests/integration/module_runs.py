@@ -18,6 +18,7 @@ sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
 from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient, TroupeClient  # noqa: E402
 
 HALF_DONE = ROOT + "/tests/fixtures/half-done-0.14.0.tar.gz"
+LONG_WAIT = ROOT + "/tests/fixtures/long-wait-0.14.0.tar.gz"
 
 
 def tearDownModule() -> None:
@@ -254,6 +255,30 @@ class AfterAnOldNode(Case):
         until(self, lambda: self.count("last") == 2)
         until(self, lambda: join("ship").code == OK)
         until(self, lambda: waits not in str(self.client.status()))
+
+
+class AfterALongWait(Case):
+    """0.14.0 has sent rough/first a command for each of eight events, seconds apart, and has finished none of them.
+    Then that entity's shard, one of two, has stored over a million records, which a sweep has removed."""
+
+    def test_what_the_old_node_may_have_sent_is_left_to_the_operator(self) -> None:
+        def reasons() -> list[str]:
+            lines = [str(run) for run in self.troupe("process", "runs", "echo").lines]
+            return [text for line in lines for text in ("may have begun", "may have taken effect") if text in line]
+
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        with tarfile.open(LONG_WAIT) as archive:
+            archive.extractall(home)
+        self.open("rough/first", data=home + "/data")
+        self.finish("new")
+        before = 9  # The ninth event is older.
+        until(self, lambda: len(reasons()) + self.count("first") - before >= 8)
+        self.assertEqual(self.count("first"), before)
+        # A run halts if its entries of "$journal" were in the busy shard. The others are held for their target.
+        halted = reasons().count("may have begun")
+        self.assertIn(halted, range(1, 8))
+        self.troupe("process", "continue", "echo", "all")
+        until(self, lambda: (self.count("first"), len(reasons())) == (before + halted, 8 - halted))
 
 
 if __name__ == "__main__":

@@ -7,22 +7,25 @@
  * function repeats it. An adopted run's commands are still checked against "$journal", in case the
  * old sender is alive.
  *
- * The entries of "$journal" expire like command ids, and a process manager may wait for long (gate.h).
- * So a command that the old sender may have sent is *in doubt* since its event's time, and is
- * repeated only while its target would recognize it (commands.c). That applies to the commands in
- * "$journal", and to all commands for the first events after the old sender's checkpoint.
+ * The entries of "$journal" expire like command ids, and a process manager may wait for long
+ * (process/gate.h). Nothing else tells how far the old sender got beyond its checkpoint. So a run
+ * halts if its entries may have expired since its event's time. Its commands are *in doubt* since
+ * that time too, and are sent only while their targets would recognize a repeat (commands.c).
  */
+#include <stdio.h>
+
 #include "actors/consumer/process/journal.h"
 #include "actors/consumer/runs/runs_core.h"
+#include "actors/system/journal_type.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 
-#define RETRY_MS   100u
-#define UNSAVED_MS 2000u /* twice the interval at which old senders saved their checkpoints */
+#define RETRY_MS 100u
 
 struct ac_adoption {
 	struct ac_journal journal; /* must be first */
 	struct ac_request_port port;
+	struct ac_request *request;
 	struct ac_run *run; /* NULL once the run has ended or been freed */
 };
 
@@ -124,11 +127,25 @@ static void adoption_copy(struct ac_run *run, struct ac_journal *journal)
 	run->is_adopted = true;
 }
 
+static void adoption_halt(struct ac_run *run)
+{
+	const char *name = run->partition->manager->name;
+	const uint32_t shard = run->partition->shard->index;
+	const unsigned long long offset = run->offset;
+	ac_run_halt(run, true,
+		"an older node or worker may have begun this event, so long ago that a repeat "
+		"would not be recognized. Check its targets. Then handle it: troupe process "
+		"continue %s %u:%llu, or leave it out: troupe process skip %s %u:%llu",
+		name, shard, offset, name, shard, offset);
+}
+
 static void adoption_answered(struct ac_journal *journal)
 {
 	struct ac_adoption *adoption = (struct ac_adoption *)journal;
 	struct ac_run *run = adoption->run;
-	if (run != NULL && journal->failure != 0) {
+	if (run != NULL && journal->failure == TROUPE__CODE__CODE_REFUSED) {
+		adoption_halt(run);
+	} else if (run != NULL && journal->failure != 0) {
 		run->retry_ms = ac_runs_now_ms(ac_run_engine(run)) + RETRY_MS;
 		ac_run_note_error(run, rt_bytes_str(journal->why));
 	} else if (run != NULL && adoption_read(journal)) {
@@ -145,23 +162,27 @@ static void adoption_answered(struct ac_journal *journal)
 	free(adoption);
 }
 
+static void adoption_checked(void *owner, const struct ac_call *call)
+{
+	struct ac_journal *journal = owner;
+	journal->failure = call->out.code;
+	snprintf(journal->why, sizeof(journal->why), "%.*s", RT_BYTES_ARG(call->out.error));
+	adoption_answered(journal);
+}
+
 bool ac_adoption_is_done(struct ac_run *run)
 {
-	const struct ac_runs *runs = ac_run_engine(run);
+	struct ac_runs *runs = ac_run_engine(run);
 	Troupe__Rows__Checkpoint *checkpoint = &run->partition->checkpoint;
 	uint8_t id[AC_RUN_COMMAND_ID];
 	if (!checkpoint->handled && !run->partition->manager->registration->fresh) {
 		checkpoint->adopted = run->partition->shard->shard->committed;
-		if (run->partition->unsaved_ms == 0 &&
-			run->partition->manager->progress->n_offsets > 0) {
-			run->partition->unsaved_ms = run->head.time_ms + UNSAVED_MS;
-		}
 	}
 	if (run->offset > checkpoint->adopted || run->is_adopted || run->op_count > 0) {
 		return true;
 	}
 	run->head.adopted = true;
-	struct ac_adoption *adoption = run->adoption = RT_MUST(malloc(sizeof(*adoption)));
+	struct ac_adoption *adoption = run->adoption = RT_MUST(calloc(1, sizeof(*adoption)));
 	adoption->run = run;
 	adoption->port = (struct ac_request_port){.thread = runs->options.thread,
 		.submit = runs->options.submit,
@@ -169,17 +190,36 @@ bool ac_adoption_is_done(struct ac_run *run)
 	run->partition->manager->adoptions++;
 	ac_command_id(run, 0, id);
 	ac_journal_init(&adoption->journal, &adoption->port, id, adoption_answered);
-	(void)adoption_read(&adoption->journal);
-	(void)ac_journal_flush(&adoption->journal);
+	if (ac_adoption_is_in_doubt(run)) {
+		const struct pr_call journal = {.type = rt_bytes_str(AC_JOURNAL_TYPE),
+			.id = rt_bytes_str(adoption->journal.entity)};
+		ac_command_ask_remembers(runs, &adoption->request, &journal, run->head.time_ms,
+			adoption_checked, adoption);
+	} else {
+		adoption_answered(&adoption->journal);
+	}
 	return false;
+}
+
+/* A new process manager is adopted too, but only an old sender leaves offsets in process/NAME. */
+bool ac_adoption_is_in_doubt(const struct ac_run *run)
+{
+	const Troupe__Process__Progress *progress = run->partition->manager->progress;
+	return run->head.adopted && !run->head.continued && progress != NULL &&
+	       progress->n_offsets > 0;
 }
 
 void ac_adoption_drop(struct ac_run *run)
 {
-	if (run->adoption != NULL) {
+	struct ac_adoption *adoption = run->adoption;
+	if (adoption != NULL) {
 		run->partition->manager->adoptions--;
-		run->adoption->run = NULL;
+		adoption->run = NULL;
 		run->adoption = NULL;
+		if (adoption->request != NULL) { /* Nothing of "$journal" is being read yet. */
+			ac_request_cancel(&adoption->request);
+			free(adoption);
+		}
 	}
 }
 

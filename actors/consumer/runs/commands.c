@@ -136,7 +136,9 @@ static bool edge_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct edge_read *read = arg;
 	struct ps_record record;
 	(void)offset;
-	if (ps_record_peek(bytes, &record) == RT_OK && record.time_ms != 0) {
+	/* The times in Raft's own records are from a monotonic clock. */
+	if (ps_record_peek(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND &&
+		record.time_ms != 0) {
 		read->time_ms = record.time_ms;
 	}
 	return read->time_ms == UINT64_MAX;
@@ -179,6 +181,18 @@ bool ac_ask_remembers(struct ac_ask *ask)
 			ask->shard->index);
 	}
 	return true;
+}
+
+void ac_command_ask_remembers(struct ac_runs *runs, struct ac_request **slot,
+	const struct pr_call *in, uint64_t since_ms, ac_request_done *done, void *owner)
+{
+	uint8_t at[PS_PID_MAX];
+	const struct rt_bytes pid = ac_call_pid(&(struct ac_call){.in = *in}, at);
+	Troupe__Runs__Remembers remembers = TROUPE__RUNS__REMEMBERS__INIT;
+	remembers.since_ms = since_ms;
+	ac_runs_request(runs, slot,
+		runs->port->shard_of(rt_hash(pid.data, pid.size), runs->options.shard_count),
+		&remembers.base, done, owner);
 }
 
 static void command_confirmed(void *owner, const struct ac_call *call)
@@ -230,14 +244,9 @@ static bool command_may_repeat(struct ac_op *op)
 	if (!ac_type_name_is_good(target.in.type) || !ac_id_is_good(target.in.id)) {
 		return true; /* The target is invalid, so the command never reached an entity. */
 	}
-	uint8_t at[PS_PID_MAX];
-	const struct rt_bytes pid = ac_call_pid(&target, at);
-	Troupe__Runs__Remembers remembers = TROUPE__RUNS__REMEMBERS__INIT;
-	remembers.since_ms = op->doubt_ms;
 	op->sent_ms = ac_runs_now_ms(runs);
-	ac_runs_request(runs, &op->request,
-		runs->port->shard_of(rt_hash(pid.data, pid.size), runs->options.shard_count),
-		&remembers.base, command_confirmed, op);
+	ac_command_ask_remembers(
+		runs, &op->request, &target.in, op->doubt_ms, command_confirmed, op);
 	return false;
 }
 

@@ -311,8 +311,9 @@ static void replay_add(struct ac_run *run, struct ac_claim *claim)
 		return;
 	}
 	row->time_ms = time->wall_ms;
-	if (row->kind == AC_OP(COMMAND) && run->head.adopted &&
-		run->head.time_ms < run->partition->unsaved_ms) {
+	/* Nodes before 0.7.0 sent commands without "$journal", and had no other operations. */
+	if (row->kind == AC_OP(COMMAND) && run->op_count == run->commands &&
+		ac_adoption_is_in_doubt(run)) {
 		row->time_ms = op->doubt_ms = run->head.time_ms;
 	}
 	row->slot = row->kind == AC_OP(COMMAND) ? run->next_slot : 0;

@@ -217,6 +217,10 @@ void ac_command_run(struct ac_op *op);
 void ac_command_send(struct ac_op *op, ac_request_done *done);
 /* Copies a command's final response into its row, but does not set the field `outcome`. */
 void ac_command_take_response(struct ac_op *op, const struct pr_answer *out);
+/* Asks the shard of the call's entity whether it remembers all command ids since `since_ms`. The
+ * response is REFUSED if it may not. */
+void ac_command_ask_remembers(struct ac_runs *runs, struct ac_request **slot,
+	const struct pr_call *in, uint64_t since_ms, ac_request_done *done, void *owner);
 bool ac_ask_remembers(struct ac_ask *ask);
 void ac_step_run(struct ac_op *op);
 /* Handles the worker's ATTEMPTED message, which has an attempt's result or error. */
@@ -335,6 +339,8 @@ bool ac_ask_start(struct ac_ask *ask);
 /* ---- adoption.c ---- */
 /* Returns false while the run's earlier operations are being read from "$journal". */
 bool ac_adoption_is_done(struct ac_run *run);
+/* Returns true if an old sender may have begun the run, and no operator has accepted that. */
+bool ac_adoption_is_in_doubt(const struct ac_run *run);
 void ac_adoption_drop(struct ac_run *run);
 /* Loads the table of the events that the engine before `runs` finished beyond its checkpoint. */
 void ac_adoption_take_finished(struct ac_manager *manager, const Troupe__Consumer__Table *table);

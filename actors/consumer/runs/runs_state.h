@@ -220,8 +220,6 @@ struct ac_partition {
 	uint64_t settled;  /* offset of the last record that a Status call has flushed */
 	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
 	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
-	/* An old sender may have handled the events before this time (adoption.c); or 0. */
-	uint64_t unsaved_ms;
 	/* The read position in each queue. Rows before it belong to runs that are in memory. */
 	struct ps_due fronts[AC_RUN_QUEUE_ENDED + 1];
 
