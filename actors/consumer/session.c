@@ -255,7 +255,8 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	return consumer->start == NULL;
 }
 
-/* Responds to the Join of a process manager. A worker that does not speak runs.proto gets a session here, which is relayed to the engines (relay.h). */
+/* Responds to the Join of a process manager. A worker that does not speak runs.proto gets a session
+ * here, which is relayed to the engines (relay.h). */
 static void join_reply_for_engines(
 	struct ac_consumer *consumer, struct ac_consumer_waiter *waiter, uint32_t release)
 {

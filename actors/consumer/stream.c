@@ -21,7 +21,7 @@
 #define PAGE_BYTES        (512u * 1024u)
 #define OUTLET_PAGE_BYTES (2u << 20)    /* larger pages need fewer seeks to catch up */
 #define SMALL_PAGE_BYTES  (16u * 1024u) /* while STREAM_BYTES or NODE_BYTES is exceeded */
-/* The long poll is short, because the position moves past filtered-out events only when it returns. */
+/* The long poll is short: the position moves past filtered-out events only when it returns. */
 #define WAIT_MS           250u
 #define HURRY_MS          5u
 #define RETRY_MS          100u

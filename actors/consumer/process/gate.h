@@ -1,9 +1,10 @@
 /*
  * gate.h - turns the feature `runs` on without an operator's command.
  *
- * The process managers of workers and modules wait while the feature is off. So whoever has one asks
- * the entity "cluster" for the feature's level, which that entity refuses while any member is older
- * than 0.15.0. Nobody asks in a cluster without such process managers, which can still roll back.
+ * The process managers of workers and modules wait while the feature is off. So whoever has one
+ * asks the entity "cluster" for the feature's level, which that entity refuses while any member is
+ * older than 0.15.0. Nobody asks in a cluster without such process managers, which can still roll
+ * back.
  */
 #ifndef ACTORS_CONSUMER_PROCESS_GATE_H
 #define ACTORS_CONSUMER_PROCESS_GATE_H

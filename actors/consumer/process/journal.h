@@ -1,6 +1,7 @@
 /*
  * journal.h - a process manager's journal for one event: the commands and steps that it has begun,
- * as stored in the built-in aggregate "$journal". Nodes before 0.19.0 wrote it while the feature `runs` was off, and runs/adoption.c takes it over. Today only positional.h adds commands.
+ * as stored in the built-in aggregate "$journal". Nodes before 0.19.0 wrote it while the feature
+ * `runs` was off, and runs/adoption.c takes it over. Today only positional.h adds commands.
  *
  * Slot n identifies the command that has the number n in its id. The slot is written before the
  * command is sent, and never changes, so an id stands for one command whatever code runs later. An

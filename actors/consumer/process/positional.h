@@ -2,13 +2,14 @@
  * positional.h - checks the commands of "positional" process managers against the journal as they
  * enter a node.
  *
- * Process managers of SDK packages before 0.7.0, and runs that were adopted from them, number their commands by position
- * and know nothing of the journal. Each such command is written to its journal slot before it goes
- * on. If the slot holds a different command, the call fails with UNAVAILABLE and a description of
- * the difference: sending it would be mistaken for a retry of the other command, or would repeat a
- * command under a new id. After `troupe process continue`, the command gets the id of a slot that
- * matches. A command whose id came from a Step call finds its own entry or, if the journal of a run
- * has it instead (proto/runs.proto), carries a mark that exempts it from the check.
+ * Process managers of SDK packages before 0.7.0, and runs that were adopted from them, number their
+ * commands by position and know nothing of the journal. Each such command is written to its journal
+ * slot before it goes on. If the slot holds a different command, the call fails with UNAVAILABLE
+ * and a description of the difference: sending it would be mistaken for a retry of the other
+ * command, or would repeat a command under a new id. After `troupe process continue`, the command
+ * gets the id of a slot that matches. A command whose id came from a Step call finds its own entry
+ * or, if the journal of a run has it instead (proto/runs.proto), carries a mark that exempts it
+ * from the check.
  *
  * Order:   the commands for one event go on in the order in which they arrived.
  * Limits:  the checker holds only calls that the node has admitted.

@@ -1,5 +1,6 @@
 /*
- * processes.h - the built-in process managers (sagas) of one shard thread. They store no operations of their runs, and so work whether the feature `runs` is on or off.
+ * processes.h - the built-in process managers (sagas) of one shard thread. They store no operations
+ * of their runs, and so work whether the feature `runs` is on or off.
  *
  * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
  *          everything else on that thread.
