@@ -176,7 +176,10 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	const uint32_t example =
 		declared != NULL && declared->catalog != NULL ? declared->catalog->example : 0;
-	const bool is_only_name = example == AC_EXAMPLE_FREE || example == AC_EXAMPLE_RESERVED;
+	/* A recovery that may have lost a takeover takes all names, in an entry without a name. */
+	const bool takes_all = example == AC_EXAMPLE_TAKEN && declared->name[0] == '\0';
+	const bool is_only_name =
+		takes_all || example == AC_EXAMPLE_FREE || example == AC_EXAMPLE_RESERVED;
 	rt_err err = is_only_name ? RT_E_EXISTS : RT_E_CORRUPT;
 	if (declared != NULL && stub != 0) {
 		err = ac_catalog_declare_stub(registry, declared, stub, &entry.type, &info);
@@ -209,7 +212,8 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	}
 	/* This follows the publication, so that other threads always find a type of this name. */
 	if (is_only_name || (entry.shown && example == AC_EXAMPLE_TAKEN)) {
-		ac_example_enter(registry, declared->name, (enum ac_example_state)example);
+		ac_example_enter(registry, takes_all ? NULL : declared->name,
+			(enum ac_example_state)example);
 	}
 	free(catalog->sums);
 	catalog->sums = NULL;

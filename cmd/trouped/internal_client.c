@@ -77,6 +77,7 @@ static void internal_client_send(
 		.command_id_size = has_id ? in->command_id.size : 0,
 		.json = in->json,
 		.expected = -1,
+		.after = in->kind == TROUPE__KIND__KIND_FEED ? in->after : 0, /* AC_EXAMPLE_ONLY */
 		.timeout_ms =
 			call->deadline_ms > now_ms ? (uint32_t)(call->deadline_ms - now_ms) : 1};
 	int code = troupe_client_submit(client->remote, &passed, answered, call);

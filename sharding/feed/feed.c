@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/example_names.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -54,10 +55,30 @@ static void feed_end(struct sh_feed_request *request)
 	ac_answer(feed->options.host, call);
 }
 
+/* Fails the read of an example's stream, and returns true, if a worker may have written the page.
+ * Other nodes' parts of the page have already told this node whether its catalog is behind. */
+static bool feed_refuses_example(struct sh_feed_request *request)
+{
+	const struct ac_registry *registry = request->feed->options.host->codec.registry;
+	const bool is_behind = ac_catalog_is_behind(registry);
+	const enum ac_example_state state = ac_example_state(registry, request->filter.type);
+	if (state == AC_EXAMPLE_FREE && !is_behind) {
+		return false;
+	}
+	sh_feed_fail(request,
+		state == AC_EXAMPLE_TAKEN ? TROUPE__CODE__CODE_NOT_FOUND
+					  : TROUPE__CODE__CODE_UNAVAILABLE,
+		"a worker may have taken the type of this built-in example");
+	return true;
+}
+
 void sh_feed_send(struct sh_feed_request *request)
 {
 	uint32_t shards = request->feed->options.shard_count;
 	struct ac_page *page = &request->page;
+	if (request->call->in.after == AC_EXAMPLE_ONLY && feed_refuses_example(request)) {
+		return;
+	}
 	page->position = RT_MUST(malloc(PR_POSITION_MAX(shards)));
 	pr_position_print_marked(
 		request->position, request->marked ? request->marks : NULL, shards, page->position);

@@ -2,9 +2,12 @@
  * for a recovery. */
 #include "sharding/recover/catalog_rows.h"
 
+#include "actors/catalog/example_names.h"
 #include "persistence/key.h"
+#include "proto/pack.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/log.h"
 
 #define PID AC_CATALOG_TYPE "|" AC_CATALOG_ID
 
@@ -101,6 +104,47 @@ static void catalog_rows_add_record(void *arg, uint64_t seq, struct rt_bytes ent
 	}
 }
 
+/* The prefix of the rows of actors/entity/catalog_mark.c. A fence's key has three more bytes. */
+static const char mark_prefix[] = "catalog-mark";
+
+struct catalog_marks {
+	uint64_t highest;
+	bool has_fence;
+};
+
+static bool catalog_rows_take_mark(void *arg, struct rt_bytes key, struct rt_bytes value)
+{
+	struct catalog_marks *marks = arg;
+	const uint64_t mark = value.size == sizeof(mark) ? ps_get_u64(value.data) : 0;
+	marks->highest = mark > marks->highest ? mark : marks->highest;
+	marks->has_fence = marks->has_fence || key.size == sizeof(mark_prefix) + 3;
+	return true;
+}
+
+/* If the shards have a fence and are ahead of the catalog, a worker may have written under an
+ * example's name. Nothing tells under which, so the examples lose all their names. */
+static rt_err catalog_rows_end_examples(
+	struct ps_store *store, const struct ac_registry *registry, struct rt_errinfo *info)
+{
+	struct catalog_marks marks = {0};
+	const uint64_t count = ac_catalog_count(registry);
+	RT_TRY(ps_store_meta_scan(store, rt_bytes_of(mark_prefix, sizeof(mark_prefix)),
+		catalog_rows_take_mark, &marks, info));
+	if (marks.has_fence && marks.highest > count) {
+		Troupe__Work__Type all = TROUPE__WORK__TYPE__INIT;
+		Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
+		entry.example = AC_EXAMPLE_TAKEN;
+		all.catalog = &entry;
+		const struct rt_bytes packed = pr_pack(&all.base);
+		(void)ac_catalog_take(registry, count + 1, packed);
+		rt_bytes_free(packed);
+		rt_log(RT_LOG_WARN, "recover",
+			"a worker may have taken an example's type name, and this node's catalog "
+			"is incomplete: the built-in examples are off in the new cluster");
+	}
+	return RT_OK;
+}
+
 rt_err sh_catalog_rows_records(
 	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info)
 {
@@ -110,6 +154,7 @@ rt_err sh_catalog_rows_records(
 	if (err == RT_OK) {
 		err = sh_meta_log_read(store, catalog_rows_take_record, registry, info);
 	}
+	err = err == RT_OK ? catalog_rows_end_examples(store, registry, info) : err;
 	if (err == RT_OK) {
 		ac_catalog_save(registry, catalog_rows_add_record, &to);
 		err = to.err;

@@ -12,6 +12,7 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
 
 import catalog  # noqa: E402
 import cluster  # noqa: E402
+import gateway  # noqa: E402
 import troupe_client as wire  # noqa: E402
 from cli import DONE, run_troupe  # noqa: E402
 from node import Node, until  # noqa: E402
@@ -101,6 +102,20 @@ class OneNode(unittest.TestCase):
         with wire.RetryingClient(node.url) as client:
             self.assertEqual(client.send_batch([command._replace(after=2**64 - 1)])[0].code, wire.NOT_FOUND)
             self.assertEqual(client.send_batch([command])[0].seq, 1)
+
+    def test_an_open_stream_of_the_example_ends_before_a_workers_event(self) -> None:
+        node = self.enterContext(Node(args=["--shards", "1"]))
+        views = self.enterContext(Node(args=["--roles", "view", "--feed", node.url]))
+        streams = [self.enterContext(gateway.Events(each, "/commands/stream")) for each in (node, views)]
+        for stream in streams:
+            self.assertEqual(stream.response.readline(), b"retry: 1000\n")
+        declaration = dict(catalog.program(name="calculator_commands"),
+                           events=[{"name": "CommandSubmitted", "message": "M"}])
+        catalog.echoed(node, declaration, "POST", "/v1/calculator_commands/c/Set", {"n": 1})
+        for stream in streams:
+            self.assertIsNone(next(iter(stream), None))
+        for each in (node, views):  # A crash would end the stream too.
+            self.assertEqual(run_troupe("status", url=each.url).code, DONE)
 
     def test_a_log_that_was_cut_before_its_fence_gets_another(self) -> None:
         def rows() -> int:

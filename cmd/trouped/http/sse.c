@@ -9,6 +9,7 @@
 #include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/http_core.h"
+#include "cmd/trouped/http/route_groups.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -68,6 +69,10 @@ void td_sse_fetch(struct td_request *request)
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
 		.json = feed->show == NULL,
 		.payload = rt_bytes_of(stream->payload, size)};
+	if (td_route_example_state(request->server->options.registry, request->match.route) !=
+		AC_EXAMPLE_NONE) {
+		request->call.in.after = AC_EXAMPLE_ONLY;
+	}
 	td_request_call(request, STREAM_WAIT_MS + TD_DEADLINE_MS);
 }
 

@@ -2,10 +2,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/catalog/example_names.h"
 #include "actors/system/progress.h"
 #include "actors/system/progress.pb-c.h"
 #include "cmd/examples/account/account.h"
+#include "cmd/examples/account/application.h"
 #include "proto/troupe.pb-c.h"
+#include "sharding/recover/catalog_rows.h"
 #include "sharding/recover/recover.h"
 #include "sharding/recover/recover_access.h"
 #include "sharding/recover/recover_positions.h"
@@ -111,6 +114,37 @@ static void a_vote_that_was_lost_is_done_without(void **state)
 	ps_store_close(store);
 	then_serves();
 	end(&done);
+}
+
+/* Stores a catalog mark of 1, recovers, and returns the example's state at the next start. */
+static enum ac_example_state example_after_recovery(struct ps_store *store, struct rt_bytes key)
+{
+	const struct ps_meta_row row = {key, rt_bytes_of("\0\0\0\0\0\0\0\1", 8)};
+	struct sh_recovered done;
+	assert_err(ps_store_append(store, NULL, 0, &row, 1, NULL), RT_OK);
+	assert_err(sh_recover(store, false, &done, NULL), RT_OK);
+	free(done.missing);
+	struct ac_registry *registry = ac_registry_new();
+	assert_err(ac_registry_add_example(registry, &account_application, NULL), RT_OK);
+	assert_err(sh_catalog_rows_load(store, registry, NULL), RT_OK);
+	const enum ac_example_state example = ac_example_state(registry, rt_bytes_str("account"));
+	ac_registry_free(registry);
+	return example;
+}
+
+static void a_fence_beyond_the_catalog_ends_the_examples(void **state)
+{
+	(void)state;
+	static const char fence[] = "catalog-mark\0\0\0f"; /* Without the f, it is a plain mark. */
+	for (size_t is_fence = 0; is_fence < 2; is_fence++) {
+		struct ps_store *store = given_data();
+		assert_int_equal(example_after_recovery(
+					 store, rt_bytes_of(fence, sizeof(fence) - 2 + is_fence)),
+			is_fence ? AC_EXAMPLE_TAKEN : AC_EXAMPLE_FREE);
+		ps_store_close(store);
+		then_serves();
+		end(&(struct sh_recovered){0});
+	}
 }
 
 /* Recovered several times, the data is of another cluster each time, and the same. */
@@ -395,6 +429,7 @@ int main(void)
 		cmocka_unit_test(of_a_long_trail_the_newest_entries_are_kept),
 		cmocka_unit_test(a_vote_that_was_lost_is_done_without),
 		cmocka_unit_test(can_be_repeated),
+		cmocka_unit_test(a_fence_beyond_the_catalog_ends_the_examples),
 		cmocka_unit_test(process_managers_go_on_where_they_were),
 		cmocka_unit_test(what_is_to_be_skipped_still_is),
 		cmocka_unit_test(they_go_back_to_where_all_logs_have_their_orders),
