@@ -97,6 +97,7 @@ static uint32_t ask(uint32_t kind, const char *name, const char *json)
 {
 	struct bed_call call;
 	bed_call(&call, kind, AC_TIMERS_ALL, name, json);
+	call.call.in.type = rt_bytes_str(AC_TIMERS_TYPE);
 	bed_do(&the.bed, call_timers, &call);
 	do {
 		commit();
