@@ -14,6 +14,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "client"), os.path.join(HERE, "..", "..", "sdk", "python")]
 import consumers  # noqa: E402
 import troupe_client as tc  # noqa: E402
+import troupe_worker  # noqa: E402
 from cli import run_troupe  # noqa: E402
 from node import Node, until  # noqa: E402
 from safe import TRAIL, SafeNode  # noqa: E402
@@ -189,6 +190,15 @@ class LongOutage(Case):
             worker.report(delivery)
         return worker, lambda: worker.step(delivery, 0, "bob")
 
+    def import_until(self, raw, offset):
+        event = tc.chunk(6, "Added") + tc.number(7, 1) + tc.chunk(8, "{}") + tc.number(9, 1)
+        page = b"".join(tc.chunk(1, tc.number(3, seq) + event) for seq in range(1, 2001))
+        reached = 0
+        while reached < offset:
+            sent = raw.command("counter", f"{offset}-{reached}", "$Import", page, json=False)
+            self.assertEqual(sent.code, tc.OK, sent)
+            reached = sent.offset
+
     async def command_id(self, step):
         async with asyncio.timeout(120):
             while (answer := await asyncio.to_thread(step)).code == tc.BUSY:
@@ -215,10 +225,13 @@ class LongOutage(Case):
         worker, step = await asyncio.to_thread(self.relayed_step, raw, "older")
         first_id = await self.command_id(step)
         worker.report(leave=True)
-        while int(str((await client.send("clock", Wish.ask("clock", True))).position).split(":")[1]) < 1_100_000:
-            done = await asyncio.to_thread(run_troupe, "bench", "--seconds", "2", "--entities", "100",
-                                           "--payload", "16", "--callers", "2048", url=node.url)
-            self.assertEqual(done.code, 0, done.err)
+        self.addCleanup(troupe_worker.Worker(node.url, troupe_worker.Counter()).close)
+        # The window's edge will be in the first import, whose records have a time in 1970.
+        await asyncio.to_thread(self.import_until, raw, 200_000)
+        done = await asyncio.to_thread(run_troupe, "bench", "--seconds", "2", "--entities", "100",
+                                       "--payload", "16", "--callers", "2048", url=node.url)
+        self.assertEqual(done.code, 0, done.err)
+        await asyncio.to_thread(self.import_until, raw, 1_100_000)
         self.assertTrue((await self.reason(old, "would not recognize a repeat")).stuck)
 
         _, step = await asyncio.to_thread(self.relayed_step, raw, "older")

@@ -1,6 +1,7 @@
 /* commands.c - sends the commands of runs until they are accepted or refused. This needs no worker,
  * because the run's stored operation has the whole command. */
 #include "actors/call/content_hash.h"
+#include "actors/call/copy_command.h"
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/process/positional.h"
 #include "actors/consumer/runs/runs_core.h"
@@ -136,10 +137,12 @@ static bool edge_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct edge_read *read = arg;
 	struct ps_record record;
 	(void)offset;
-	/* The times in Raft's own records are from a monotonic clock. */
-	if (ps_record_peek(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND &&
-		record.time_ms != 0) {
-		read->time_ms = record.time_ms;
+	/* The times in Raft's own records are from a monotonic clock. A copy has the time of
+	 * its writing only in its response, which a sweep may have stripped. */
+	if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND &&
+		record.time_ms != 0 &&
+		(!ac_copy_is_record(&record) || record.answer.size == AC_COPY_TIME_BYTES)) {
+		read->time_ms = ac_copy_written_ms(&record);
 	}
 	return read->time_ms == UINT64_MAX;
 }
