@@ -7,15 +7,17 @@ import os
 import sys
 import tarfile
 import tempfile
+import time
 import unittest
 from typing import Any
 
+import consumers
 from cli import Result, run_troupe
 from node import ROOT, Node, until
 from work_module import BUILT, ROUGH, Worker, module
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "client"))
-from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient, TroupeClient  # noqa: E402
+from troupe_client import NOT_FOUND, OK, TIMEOUT, RetryingClient, TroupeClient, chunk, number  # noqa: E402
 
 HALF_DONE = ROOT + "/tests/fixtures/half-done-0.14.0.tar.gz"
 LONG_WAIT = ROOT + "/tests/fixtures/long-wait-0.14.0.tar.gz"
@@ -261,15 +263,18 @@ class AfterALongWait(Case):
     """0.14.0 has sent rough/first a command for each of eight events, seconds apart, and has finished none of them.
     Then that entity's shard, one of two, has stored over a million records, which a sweep has removed."""
 
+    def data(self) -> str:
+        home = self.enterContext(tempfile.TemporaryDirectory())
+        with tarfile.open(LONG_WAIT) as archive:
+            archive.extractall(home)
+        return home + "/data"
+
     def test_what_the_old_node_may_have_sent_is_left_to_the_operator(self) -> None:
         def reasons() -> list[str]:
             lines = [str(run) for run in self.troupe("process", "runs", "echo").lines]
             return [text for line in lines for text in ("may have begun", "may have taken effect") if text in line]
 
-        home = self.enterContext(tempfile.TemporaryDirectory())
-        with tarfile.open(LONG_WAIT) as archive:
-            archive.extractall(home)
-        self.open("rough/first", data=home + "/data")
+        self.open("rough/first", data=self.data())
         self.finish("new")
         before = 9  # The ninth event is older.
         until(self, lambda: len(reasons()) + self.count("first") - before >= 8)
@@ -279,6 +284,18 @@ class AfterALongWait(Case):
         self.assertIn(halted, range(1, 8))
         self.troupe("process", "continue", "echo", "all")
         until(self, lambda: (self.count("first"), len(reasons())) == (before + halted, 8 - halted))
+
+    def test_a_worker_without_a_saved_position_may_have_begun_runs_since_it_registered(self) -> None:
+        self.open("rough/first", data=self.data())
+        release = chunk(7, number(1, 1) + number(2, 1) + chunk(3, "rough"))
+        for name, created_ms in ("early", 1), ("late", time.time_ns() // 10**6):
+            row = chunk(1, f"process {name} 0 ") + chunk(2, chunk(1, name) + release + number(9, created_ms))
+            self.assertEqual(self.client.command("troupe.consumers", "registry", "Put", row, json=False).code, OK)
+        self.deploy("rough/first")
+        early, late = (consumers.Worker(self.client, name, types=["rough"]) for name in ("early", "late"))
+        late.report(*late.take(8))
+        until(self, lambda: early.poll() and "may have begun" in self.troupe("process", "runs", "early").out)
+        self.assertNotIn("may have", self.troupe("process", "runs", "late").out)
 
 
 if __name__ == "__main__":

@@ -190,23 +190,35 @@ bool ac_adoption_is_done(struct ac_run *run)
 	run->partition->manager->adoptions++;
 	ac_command_id(run, 0, id);
 	ac_journal_init(&adoption->journal, &adoption->port, id, adoption_answered);
-	if (ac_adoption_is_in_doubt(run)) {
+	const uint64_t doubt_ms = ac_adoption_doubt_ms(run);
+	if (doubt_ms != 0) {
 		const struct pr_call journal = {.type = rt_bytes_str(AC_JOURNAL_TYPE),
 			.id = rt_bytes_str(adoption->journal.entity)};
-		ac_command_ask_remembers(runs, &adoption->request, &journal, run->head.time_ms,
-			adoption_checked, adoption);
+		ac_command_ask_remembers(
+			runs, &adoption->request, &journal, doubt_ms, adoption_checked, adoption);
 	} else {
 		adoption_answered(&adoption->journal);
 	}
 	return false;
 }
 
-/* A new process manager is adopted too, but only an old sender leaves offsets in process/NAME. */
-bool ac_adoption_is_in_doubt(const struct ac_run *run)
+/* A new process manager is adopted too, but only an old sender leaves offsets in process/NAME.
+ * Without offsets, a worker's may still have been driven since it was registered. A module's has no
+ * such trace. */
+uint64_t ac_adoption_doubt_ms(const struct ac_run *run)
 {
-	const Troupe__Process__Progress *progress = run->partition->manager->progress;
-	return run->head.adopted && !run->head.continued && progress != NULL &&
-	       progress->n_offsets > 0;
+	const struct ac_manager *manager = run->partition->manager;
+	if (!run->head.adopted || run->head.continued) {
+		return 0;
+	}
+	if (manager->progress != NULL && manager->progress->n_offsets > 0) {
+		return run->head.time_ms;
+	}
+	if (manager->module != NULL || manager->registration == NULL) {
+		return 0;
+	}
+	const uint64_t created_ms = manager->registration->created_ms;
+	return created_ms > run->head.time_ms ? created_ms : run->head.time_ms;
 }
 
 void ac_adoption_drop(struct ac_run *run)

@@ -312,9 +312,9 @@ static void replay_add(struct ac_run *run, struct ac_claim *claim)
 	}
 	row->time_ms = time->wall_ms;
 	/* Nodes before 0.7.0 sent commands without "$journal", and had no other operations. */
-	if (row->kind == AC_OP(COMMAND) && run->op_count == run->commands &&
-		ac_adoption_is_in_doubt(run)) {
-		row->time_ms = op->doubt_ms = run->head.time_ms;
+	const uint64_t doubt_ms = ac_adoption_doubt_ms(run);
+	if (row->kind == AC_OP(COMMAND) && run->op_count == run->commands && doubt_ms != 0) {
+		row->time_ms = op->doubt_ms = doubt_ms;
 	}
 	row->slot = row->kind == AC_OP(COMMAND) ? run->next_slot : 0;
 	if (row->kind == AC_OP(SLEEP) ? row->deadline_ms == 0

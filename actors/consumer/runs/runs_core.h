@@ -339,8 +339,9 @@ bool ac_ask_start(struct ac_ask *ask);
 /* ---- adoption.c ---- */
 /* Returns false while the run's earlier operations are being read from "$journal". */
 bool ac_adoption_is_done(struct ac_run *run);
-/* Returns true if an old sender may have begun the run, and no operator has accepted that. */
-bool ac_adoption_is_in_doubt(const struct ac_run *run);
+/* Returns the earliest time at which an old sender may have begun the run. Returns 0 if none has,
+ * or if an operator has accepted that. */
+uint64_t ac_adoption_doubt_ms(const struct ac_run *run);
 void ac_adoption_drop(struct ac_run *run);
 /* Loads the table of the events that the engine before `runs` finished beyond its checkpoint. */
 void ac_adoption_take_finished(struct ac_manager *manager, const Troupe__Consumer__Table *table);
