@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <troupe/client.h>
 
+#include "actors/catalog/example_names.h"
+#include "proto/client/relay.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
@@ -80,6 +82,17 @@ static void internal_client_send(
 		.after = in->kind == TROUPE__KIND__KIND_FEED ? in->after : 0, /* AC_EXAMPLE_ONLY */
 		.timeout_ms =
 			call->deadline_ms > now_ms ? (uint32_t)(call->deadline_ms - now_ms) : 1};
+	if (in->content == AC_EXAMPLE_QUERY) { /* struct troupe_call has no field for this mark. */
+		const struct pr_call marked = {.kind = in->kind,
+			.type = in->type,
+			.id = in->id,
+			.name = in->name,
+			.payload = in->payload,
+			.json = in->json,
+			.content = in->content};
+		pr_client_relay(client->remote, &marked, passed.timeout_ms, answered, call);
+		return;
+	}
 	int code = troupe_client_submit(client->remote, &passed, answered, call);
 	if (code != TROUPE_OK) {
 		answered(call,

@@ -103,6 +103,18 @@ class OneNode(unittest.TestCase):
             self.assertEqual(client.send_batch([command._replace(after=2**64 - 1)])[0].code, wire.NOT_FOUND)
             self.assertEqual(client.send_batch([command])[0].seq, 1)
 
+    def test_a_view_node_forwards_no_query_of_the_example_to_the_worker(self) -> None:
+        node = self.enterContext(Node(args=["--shards", "1"]))
+        views = self.enterContext(Node(args=["--roles", "view", "--feed", node.url]))
+        with wire.RetryingClient(views.url) as client:  # A running view would tell its node of the takeover.
+            for name in {view["name"] for view in client.status()["projections"]} - {"schedule"}:
+                client.projection("pause", name)
+        worker = Worker(node.url, Counter(), types=[dict(counter("account"), queries=[{"name": "Balance"}])])
+        self.addCleanup(worker.close)
+        self.assertEqual(run_troupe("send", "account/a", "Add", '{"n":1}', url=node.url).code, DONE)
+        with Web(views) as web:
+            self.assertEqual(web.request("GET", "/accounts/a").status, 404)
+
     def test_an_open_stream_of_the_example_ends_before_a_workers_event(self) -> None:
         node = self.enterContext(Node(args=["--shards", "1"]))
         views = self.enterContext(Node(args=["--roles", "view", "--feed", node.url]))
