@@ -62,7 +62,7 @@ class Durations(OneNode):
         self.assertLessEqual({"timeout", "heads", "patience", "dead-after", "due", "seconds", "warm-up", "progress"},
                              set(commands))
         for name, words in commands.items():
-            late = {"bench": ["--keys", "none"], "timers": []}.get(words[0], ["--none"])
+            late = {"bench": ["--keys", "none"], "timers": [], "timer": []}.get(words[0], ["--none"])
             self.assertNotIn(f"--{name}:", run_troupe(*words, "--" + name, "1m30s", *late, url=self.node.url).err)
             for typed in NO_DURATIONS + (() if words == ["bench"] else ("5M",)):
                 result = run_troupe(*words, "--" + name, typed, *late, url=self.node.url)

@@ -258,7 +258,7 @@ class Calls(OneNode):
         one = Flexible(self.type).declaration
         for hello, said in (({"types": []}, "found 0"), ({"types": [one, one]}, "is listed twice"),
                             ({"patience_ms": 3}, "patience_ms: must be 100"), ({"name": "x" * 129}, "found 129"),
-                            ({"typos": []}, "typos"), ({"types": [{**one, "name": "account"}]}, "account")):
+                            ({"typos": []}, "typos"), ({"types": [{**one, "name": "process"}]}, "process")):
             with self.assertRaisesRegex(wire.CallFailed, "BAD_REQUEST.*" + said):
                 Session(self.node.url, Flexible(self.type), **hello)
 
