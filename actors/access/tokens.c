@@ -14,7 +14,7 @@
 #define LASTS_MAX_MS (UINT64_C(100) * 366 * 24 * 3600 * 1000)
 #define LATER_BYTES  32u /* bytes reserved in each token for later timestamps and its table entry */
 
-#define CARRIED_TOKENS 8u /* most tokens in one TokensCarried event */
+#define CARRIED_TOKENS 8u /* most tokens in one of the events that restate the table */
 
 enum {
 	ADD,

@@ -58,7 +58,8 @@ struct ac_call {
 		void (*done)(struct ac_call *call);
 		/* Tells the server that a BUSY response was caused by the token's limits. */
 		bool limited;
-		/* True from admission until the call is submitted: `operation` is already set. */
+		/* True from when access control admits the call until it is submitted: `operation`
+		 * is set. */
 		bool has_operation;
 	} auth;
 

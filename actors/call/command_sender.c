@@ -83,7 +83,8 @@ enum ac_sender_match ac_sender_compare(
 	bool record_derived =
 		record->permissions == 0 &&
 		sender_is_derived(record->command_id, record->content, record->depends_on);
-	/* The node reads a run's operations by derived ids, but without `depends_on`. */
+	/* The node looks up the "$journal" entries of a run's operations by derived ids, but
+	 * sends no `depends_on` with those lookups. */
 	bool reads_journal = in->permissions == 0 && content == AC_CONTENT_GIVEN;
 	if (call_derived ? !record_derived : record_derived && !reads_journal) {
 		return AC_SENDER_OTHER;

@@ -7,7 +7,7 @@
 
 #define NAME_SHOWN 80u /* most bytes of an unknown name that an error quotes */
 
-/* The words of operations.def. */
+/* Defines the short names that the rows of operations.def use. */
 #define KIND(kind) (1u << TROUPE__KIND__KIND_##kind)
 enum {
 	KINDS_COMMAND = KIND(COMMAND),

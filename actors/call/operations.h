@@ -46,10 +46,14 @@ enum ac_server {
 enum ac_operation_flag {
 	AC_OP_IS_READ = 1,    /* changes nothing, so it is safe to retry */
 	AC_OP_IS_AUDITED = 2, /* AUDITED: logged if the caller has a token */
-	AC_OP_IS_REMOVAL = 4, /* REMOVES: cannot be undone, so it is logged without a token too */
-	AC_OP_IS_WAITING = 8, /* WAITS: may wait long, so it ends when its token does */
-	AC_OP_IS_POLL = 16,   /* POLLS: waits for events, and counts as one of a token's readers */
-	AC_OP_IS_TO_ALL = 32, /* TO_ALL: with any id but "all" it is internal, and needs `admin` */
+	/* REMOVES: cannot be undone, so it is audited even if the caller has no token */
+	AC_OP_IS_REMOVAL = 4,
+	/* WAITS: may wait long, so it ends when the caller's token stops being valid */
+	AC_OP_IS_WAITING = 8,
+	AC_OP_IS_POLL = 16, /* POLLS: waits for events, and counts as one of a token's readers */
+	/* TO_ALL: users send the id "all"; a call with any other id is internal, and needs
+	 * `admin` */
+	AC_OP_IS_TO_ALL = 32,
 	AC_OP_IS_NOT_FOUND = 64, /* NOT_FOUND: AC_BY_NOBODY refuses with that, not BAD_REQUEST */
 };
 
@@ -74,7 +78,7 @@ static inline void ac_call_look_up(struct ac_call *call)
 	if (!call->auth.has_operation) {
 		call->operation = (uint8_t)ac_operation_find(&call->in);
 	}
-	call->auth.has_operation = false; /* The owner may reuse the call for another operation. */
+	call->auth.has_operation = false; /* The call may be reused for another operation. */
 }
 
 static inline enum ac_server ac_call_server(const struct ac_call *call)

@@ -26,13 +26,15 @@
 /* The table of deleted entities whose personal fields in other entities are still to be erased. A
  * row's value is a Subjects message. */
 #define AC_OWNERS_ID       "owners"
-/* The most such entities in one sweep over all shards, so that they fit into that table. */
+/* The most deleted entities that one sweep over all shards may add to that table, so that they
+ * fit. */
 #define AC_OWNERS_MAX      60000u
-/* The carry command of the meta group's entities, which restates the state so that older events can
- * expire, and the retention time of those events. */
+/* The command that makes an entity of the meta group restate its state in new events (a "carry"),
+ * so that older events can expire; and the retention time of those events. */
 #define AC_META_CARRY      "Carry"
 #define AC_META_KEEP_MS    (7 * AC_DAY_MS)
-#define AC_LEFT_ENTITIES   "entities" /* a value of Outcome.left */
+/* In Outcome.left (sweeps.proto): entities may still have the values that were to be erased. */
+#define AC_LEFT_ENTITIES   "entities"
 #define AC_COPIES_MAX      100u
 #define AC_SUBJECTS_MAX    4000u /* most subjects in one erasure */
 #define AC_WHY_MAX         200u  /* most bytes in a reason, so that the audit log keeps all of it */

@@ -30,7 +30,7 @@ struct ac_entity;
 /* Says how a part is deduplicated. */
 enum ac_part_lookup {
 	AC_PART_BY_COMMAND_ID, /* the first part, which represents the caller's whole call */
-	AC_PART_NEVER,         /* no lookup: a later part that its shard knows to be new */
+	AC_PART_NEVER,         /* no lookup: not the first part, and known to be no retry */
 	AC_PART_BY_TRANSACTION,
 	/* Looked up by transaction id too, but fails with GONE if no response is stored. */
 	AC_PART_ONLY_LOOKUP

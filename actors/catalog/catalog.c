@@ -176,7 +176,8 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	const uint32_t example =
 		declared != NULL && declared->catalog != NULL ? declared->catalog->example : 0;
-	/* A recovery that may have lost a takeover takes all names, in an entry without a name. */
+	/* A recovery may have lost the entry by which a worker took an example's type name. It then
+	 * writes an entry without a name, which takes the names of all examples. */
 	const bool takes_all = example == AC_EXAMPLE_TAKEN && declared->name[0] == '\0';
 	const bool is_only_name =
 		takes_all || example == AC_EXAMPLE_FREE || example == AC_EXAMPLE_RESERVED;
@@ -210,7 +211,8 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 			entry.by = RT_MUST(strdup(by));
 		}
 	}
-	/* This follows the publication, so that other threads always find a type of this name. */
+	/* Change the example's state only after the worker's type is published, so that other
+	 * threads always find a type of this name. */
 	if (is_only_name || (entry.shown && example == AC_EXAMPLE_TAKEN)) {
 		ac_example_enter(registry, takes_all ? NULL : declared->name,
 			(enum ac_example_state)example);

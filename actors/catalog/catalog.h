@@ -44,7 +44,7 @@ void ac_catalog_load(
  * restored from a backup. */
 struct ac_catalog_read {
 	uint64_t had;
-	uint64_t ticket; /* the last ticket that ac_catalog_need issued before the read */
+	uint64_t ticket; /* serial number of the last ac_catalog_need before this read */
 	uint8_t payload[16];
 	size_t size;
 };
@@ -66,11 +66,12 @@ uint64_t ac_catalog_count(const struct ac_registry *registry);
 struct ac_catalog_need {
 	uint64_t entries, ticket;
 };
-/* Registers a need. If the local copy is shorter, ac_catalog_is_behind returns true until a read
- * that begins later has fetched all entries from the coordinator. */
+/* Requires the local copy to have `entries` entries, and returns that need for ac_catalog_meets. If
+ * the copy is shorter, ac_catalog_is_behind returns true until a read that begins later has fetched
+ * all entries from the coordinator. */
 struct ac_catalog_need ac_catalog_need(const struct ac_registry *registry, uint64_t entries);
 bool ac_catalog_is_behind(const struct ac_registry *registry);
-/* Returns a need that is met once all the needs registered so far are met. */
+/* Returns one requirement on the local copy that covers all calls of ac_catalog_need so far. */
 struct ac_catalog_need ac_catalog_needs_so_far(const struct ac_registry *registry);
 /* Returns true if the local copy has the needed entries, or if the coordinator has turned out to
  * lack them too, as it may after a recovery. Takes no lock. */
@@ -101,9 +102,9 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out
 /* ---- lookups ---- */
 enum ac_catalog_state {
 	AC_CATALOG_SHOWN,
-	AC_CATALOG_ENTERED, /* in the catalog, but another declaration of its name is shown */
+	AC_CATALOG_ENTERED, /* in the catalog, but clients see another declaration of its name */
 	AC_CATALOG_CHANGED, /* not in the catalog, which has other declarations of its name */
-	/* Uses JSON while the shown declaration uses protobuf, or the reverse. */
+	/* Uses JSON while the declaration that clients see uses protobuf, or the reverse. */
 	AC_CATALOG_RECODED,
 	AC_CATALOG_FIRST /* the catalog shows no declaration of this name yet */
 };

@@ -2,9 +2,9 @@
  * catalog_load.c - loads the catalog at startup, with stubs in place of dropped declarations.
  *
  * Any thread may hold a declared type, so a running node never frees a type that has been in the
- * catalog. At startup the node knows which declarations end up dropped, and builds only a stub for
- * each. The stubs keep the release numbers, and the choice of the shown declaration, the same on
- * all nodes.
+ * catalog. At startup the node knows which declarations end up dropped, and builds only a small
+ * placeholder, a stub, for each. With the stubs, all nodes still number the releases alike, and
+ * publish the same declaration of each name to clients.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -18,7 +18,7 @@ struct declared_type {
 	struct declared_type *next;
 	bool permanent; /* true if any thread may use the type at any time, without a reference */
 	uint32_t holds;
-	struct rt_bytes by; /* name of the token that first held the type; malloc'd */
+	struct rt_bytes by; /* the token that first passed it to ac_registry_hold; malloc'd */
 };
 
 struct ac_declared {
@@ -155,7 +155,8 @@ uint64_t ac_declared_bytes(const struct ac_type *type)
 	return arena->used_bytes + arena->block_bytes;
 }
 
-/* Returns true if the token `by` may hold another type. The caller holds the lock. */
+/* Returns true if the token `by` is within its share of the memory for reference-counted types
+ * (ac_registry_hold). The caller holds the lock. */
 static bool declared_may_hold(const struct ac_registry *registry, struct rt_bytes by)
 {
 	uint64_t all = 0, own = 0;
@@ -192,7 +193,8 @@ static const struct declared_type *declared_intern(
 	return same;
 }
 
-/* Adds a type that the token `by` holds or, if `by` is NULL, a permanent type. */
+/* Adds a reference-counted type that is charged to the token `by` or, if `by` is NULL, a type that
+ * lives as long as the registry. */
 static rt_err declared_add(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct rt_bytes *by,
 	const struct ac_type **out, struct rt_errinfo *info)

@@ -36,7 +36,7 @@ RT_NODISCARD rt_err ac_registry_hold(const struct ac_registry *registry,
 	struct rt_errinfo *info);
 /* Takes another reference to a type that the caller already holds. */
 void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type);
-/* Drops one reference to a held type; does nothing if `type` is NULL. */
+/* Drops one reference to a type from ac_registry_hold; does nothing if `type` is NULL. */
 void ac_registry_release(const struct ac_registry *registry, const struct ac_type *type);
 /* Returns the memory, in bytes, of all declared types, including held and dropped ones. */
 uint64_t ac_registry_declared_bytes(const struct ac_registry *registry);

@@ -50,14 +50,15 @@ struct ac_registry {
 	struct pr_buffer *stored;
 	struct ac_declared *declared;
 	struct ac_catalog *catalog;
-	/* The memory budget of the catalog's releases. Types that are only held have a second
-	 * budget of the same size. */
+	/* The memory budget of the catalog's releases. The reference-counted types of
+	 * ac_registry_hold have a second budget of the same size. */
 	uint64_t budget_bytes;
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;
 	uint32_t examples_end; /* no type from this index on is an example's */
-	/* Takeovers of examples' names (example_names.c): the ticket of the newest fence's need, the
-	 * last entry that took a name, and whether any name is reserved. */
+	/* For workers that take the type names of examples (example_names.h): the ticket of the
+	 * catalog need that the newest "$Fence" record raised, the last catalog entry that took a
+	 * name, and whether any name is reserved. */
 	_Atomic uint64_t fence_ticket, taken_at;
 	_Atomic bool has_reserved;
 	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];

@@ -7,7 +7,8 @@
 #include "actors/catalog/features.h"
 #include "runtime/base/clock.h"
 
-#define RESERVATION_MS 30000u /* after this, a takeover counts as abandoned */
+/* A worker's takeover of an example's type name counts as abandoned after this time. */
+#define RESERVATION_MS 30000u
 
 rt_err ac_registry_add_example(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info)
@@ -15,7 +16,8 @@ rt_err ac_registry_add_example(struct ac_registry *registry,
 	uint32_t i = registry->count;
 	RT_TRY(ac_registry_add_application(registry, application, info));
 	for (; i < registry->count; i++) {
-		/* The aggregate of process managers' checkpoints is added without a `from`. */
+		/* Skip the built-in aggregate for process managers' checkpoints, which has no
+		 * `from`. */
 		if (registry->types[i].from != NULL) {
 			registry->types[i].example = AC_EXAMPLE_FREE;
 			registry->examples_end = i + 1;
@@ -48,7 +50,7 @@ enum ac_example_state ac_example_state_of_type(
 	if (type == NULL || type->example == AC_EXAMPLE_NONE) {
 		return AC_EXAMPLE_NONE;
 	}
-	/* Read the state last: the catalog sets it before it stops being behind. */
+	/* Read the state last: a catalog that catches up sets the state first. */
 	const bool is_behind = example_is_behind_fence(registry);
 	const enum ac_example_state state = type->example;
 	return state == AC_EXAMPLE_FREE && is_behind ? AC_EXAMPLE_UNSURE : state;

@@ -2,7 +2,7 @@
  * example_names.h - lets a worker take the type name of a built-in example, if that type has no
  * events.
  *
- * The example's first command may race with the worker's declaration, so a takeover has three steps:
+ * The example's first command may race with the worker's declaration. A takeover has three steps:
  *
  *   1. A catalog entry *reserves* the name. A node that knows this serves no call of the type.
  *   2. Each shard's leader appends a *fence*: a record whose catalog mark (catalog_mark.h) covers
@@ -23,19 +23,22 @@
 
 #include "actors/catalog/catalog.h"
 
-/* The command that writes a fence. It is addressed to any entity of the type in the shard, its `by`
- * is AC_CATALOG_TYPE, and its payload is the mark as a big-endian u64. */
+/* The command that writes a fence: a record after which the example can store no event in the
+ * shard. It is addressed to any entity of the type there, its `by` is AC_CATALOG_TYPE, and its
+ * payload is the catalog length that covers the name's reservation, as a big-endian u64. */
 #define AC_EXAMPLE_FENCE "$Fence"
-/* An example marks its commands with this `after`, and its queries with this `content`. Otherwise
- * these fields mean nothing in such calls, so older nodes ignore them. */
+/* An example sends these values in `after` of its commands and `content` of its queries, so that
+ * they never reach a worker that took its type name. Otherwise these fields mean nothing in such
+ * calls, so older nodes ignore them. */
 #define AC_EXAMPLE_ONLY  UINT64_MAX
 #define AC_EXAMPLE_QUERY UINT32_MAX
 
 /* The values are stored in CatalogEntry.example (work.proto). */
 enum ac_example_state {
-	AC_EXAMPLE_NONE = 0,   /* the name is not an example's */
-	AC_EXAMPLE_FREE = 1,   /* the example serves the type */
-	AC_EXAMPLE_UNSURE = 2, /* free in a catalog that is behind a fence; never stored */
+	AC_EXAMPLE_NONE = 0, /* the name is not an example's */
+	AC_EXAMPLE_FREE = 1, /* the example serves the type */
+	/* FREE, but the local catalog may lack a reservation; never stored */
+	AC_EXAMPLE_UNSURE = 2,
 	AC_EXAMPLE_RESERVED = 3,
 	AC_EXAMPLE_TAKEN = 4 /* final */
 };
@@ -51,11 +54,13 @@ enum ac_example_state ac_example_state_of_type(
 /* Returns the highest state among the types of the named application, which may be NULL. */
 enum ac_example_state ac_example_state_of_application(
 	const struct ac_registry *registry, const char *name);
-/* Returns true if some example is UNSURE or RESERVED. Its events may then be a worker's. */
+/* Returns true if a worker may be taking some example's type name (UNSURE or RESERVED). Events of
+ * that type may then be the worker's. */
 bool ac_example_is_changing(const struct ac_registry *registry);
-/* Makes the free examples UNSURE until the catalog has met the need of a stored fence. */
+/* Notes a stored "$Fence" record. The FREE examples count as UNSURE until the local catalog meets
+ * `need`, because one of their names may have been reserved. */
 void ac_example_note_fence(const struct ac_registry *registry, struct ac_catalog_need need);
-/* Returns the number of the last catalog entry that took a name, or 0. */
+/* Returns the number of the last catalog entry that gave an example's name to a worker, or 0. */
 uint64_t ac_example_taken_at(const struct ac_registry *registry);
 
 /* Notes that the type may have events. Does nothing unless the type is an example's. */

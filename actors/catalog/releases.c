@@ -21,9 +21,10 @@ struct release {
 	struct release *next; /* links the releases of all types, so that they can be freed */
 	struct release *twin; /* the first release with the same messages; may be this release */
 	uint64_t messages_hash, evolve_hash;
-	_Atomic uint64_t unchecked_entry; /* sequence number of its last unchecked catalog entry */
-	/* True if this release may misread another's payloads of the message. Set only in
-	 * `twin`. */
+	/* Sequence number of its last catalog entry that had no compatibility check. */
+	_Atomic uint64_t unchecked_entry;
+	/* True if this release may misread another release's payloads of the message. Releases with
+	 * the same messages share the flags of their `twin`. */
 	_Atomic bool may_misread[AC_MESSAGE_KINDS][AC_RELEASE_MESSAGES];
 };
 

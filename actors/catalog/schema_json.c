@@ -279,7 +279,8 @@ static bool walk_absent_fields(struct ac_walk *walk, const Troupe__Work__Shape *
 			continue;
 		}
 		written = ac_shape_field(writer, read->name);
-		/* In a partial payload, the node later fills in the writer's required fields. */
+		/* An effect's outcome is `partial`: the node later adds the fields that the writer
+		 * requires. */
 		if (!read->optional && !(walk->partial && (writer == NULL || written != NULL))) {
 			return ac_walk_fail(walk, AC_MISREAD_MISSING, read->name);
 		}

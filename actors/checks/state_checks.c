@@ -17,7 +17,8 @@
 #define DELAY_MS     3000u
 /* The pause before the next queued check, as a multiple of the last check's duration. */
 #define PAUSE_FACTOR 3u
-/* The least interval between a release's samples that no worker's budget covers. */
+/* The least interval between a release's samples, once its workers have used up their budget for
+ * checking every snapshot that they load. */
 #define EVERY_MS     10000u
 #define REST_FACTOR  20u /* that interval grows by this multiple of the last check's duration */
 #define REST_MAX_MS  600000u
@@ -44,7 +45,7 @@ struct sample_queue {
 	const struct ac_type *type;
 	STAILQ_HEAD(, sample) samples;
 	uint32_t count;
-	uint32_t retired_to; /* the number of retirements that the release should have */
+	uint32_t retired_to; /* how often the release's snapshots should have been invalidated */
 	uint64_t sample_at_ms, retire_at_ms, retire_every_ms;
 };
 

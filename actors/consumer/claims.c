@@ -166,7 +166,7 @@ static void claims_inherit(struct ac_consumer *consumer)
 	}
 	if (last != NULL) {
 		consumer->entry->paused = last->entry->paused;
-		consumer->created = last->created; /* The database itself is not new. */
+		consumer->created = last->created; /* Only the generation is new. */
 	}
 	consumer->dirty = true;
 }
@@ -261,7 +261,8 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 			claims_are_equal(known, &release) && claims_have_same_code(known, &release);
 		release.number = known->number;
 		if (is_known && known->likeness == 0 && release.likeness != 0) {
-			known->likeness = release.likeness; /* An older worker sent no likeness. */
+			/* An older worker did not send this hash of its code. */
+			known->likeness = release.likeness;
 			consumer->dirty = true;
 		}
 	}
@@ -415,7 +416,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 				by, name);
 			return NULL;
 		}
-		/* A worker that gets no events can do no harm, so it conflicts with no release. */
+		/* A worker that gets no events (it is outdated, or could not reach its database)
+		 * can do no harm, so it conflicts with no release. */
 		const Troupe__Consumer__Release *holder =
 			join->outdated || (key.projection && key.database[0] == '\0')
 				? NULL
@@ -441,8 +443,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found = ac_consumer_new(host, pr_copy(&key.base, NULL));
 		found->created = host->calls;
 	}
-	/* Only on the first attempt, or two Joins that wait for the save would keep undoing each
-	 * other. */
+	/* Record the token's permissions only on the first attempt, or two Joins that wait for the
+	 * registry's save would keep overwriting each other's. */
 	if (found != NULL && key.runner != 0 && is_first_try) {
 		claims_note_runner(host, &key);
 	}

@@ -77,7 +77,8 @@ bool ac_handover_has_begun(const struct ac_consumers *host);
 void ac_handover_run(struct ac_consumers *host);
 /* Returns true if a home shard must delay loading, because the meta group will save this entry. */
 bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry);
-/* Forwards a Report to the meta group while the home shard waits for the handover. */
+/* Forwards a worker's Report to the meta group, while the consumer is still moving from there to
+ * this shard. */
 void ac_handover_relay(struct ac_consumer_waiter *waiter);
 
 /* ---- claims.c ---- */
@@ -194,7 +195,8 @@ bool ac_front_store_skip(struct ac_consumer_waiter *waiter);
 /* ---- projection.c ---- */
 /* Called when the stream has queued an event. */
 void ac_consumer_projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending);
-/* Drops references to queued events, which the stream frees next, and sets each `origin`. */
+/* Prepares to read the feed again: drops references to queued events, which the stream frees next,
+ * and sets each shard's `origin`, the offset at which reading resumes. */
 void ac_consumer_projection_rewind(struct ac_consumer *consumer);
 /* Adopts the position that the worker with this Join has found in the projection's database. */
 void ac_consumer_projection_set_position(
@@ -213,7 +215,8 @@ bool ac_subscription_check(
  * says. */
 void ac_subscription_begin(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
-/* Records the first position, which the search for the start has put into each shard's `origin`. */
+/* Records where a new subscription starts, once that has been found and put into each shard's
+ * `origin`. */
 void ac_subscription_set_origin(struct ac_consumer *consumer);
 /* Continues from the entry's position, unless that belongs to another cluster. */
 void ac_subscription_resume(struct ac_consumer *consumer);
@@ -236,7 +239,7 @@ const char *ac_subscription_saved_position(const struct ac_consumer *consumer);
 /* Returns true once the shard's rows are in memory, and starts to read them otherwise. */
 bool ac_position_rows_read(struct ac_consumers *host);
 /* Returns the position in the consumer's row, or NULL if it has none. The text is valid until
- * ac_position_rows_prune, which deletes the rows that no consumer has claimed in this way. */
+ * ac_position_rows_prune, which deletes the rows that this function has not returned. */
 const char *ac_position_rows_take(const struct ac_consumer *consumer);
 void ac_position_rows_prune(struct ac_consumers *host);
 /* Forgets the rows that were read. */
@@ -255,7 +258,7 @@ void ac_outlet_fill_join(const Troupe__Consumers__Outlet *outlet, Troupe__Consum
 /* ---- rebuild.c ---- */
 /* Advances a rebuild toward `caught_up`. Does nothing for live tables. */
 void ac_rebuild_run(struct ac_consumer *consumer);
-/* Resets a rebuild's catch-up state, so that the rebuild no longer holds the live tables back. */
+/* Resets a rebuild's catch-up state, so that the live tables no longer wait for the rebuild. */
 void ac_rebuild_reset(struct ac_consumer *consumer);
 /* If a rebuild holds these live tables back, returns its shards, whose `stored` offsets the live
  * tables must not pass. Otherwise returns NULL. */

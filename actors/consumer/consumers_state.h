@@ -68,15 +68,15 @@ struct ac_consumer_shard {
 	/* Used by stream.c. */
 	struct ac_queued_events queue;
 	uint64_t read;         /* all events up to this offset are queued or finished */
-	uint64_t serial;       /* the `serial` for the next event */
+	uint64_t serial;       /* sequence number for the next event that is queued */
 	uint64_t exhausted_ms; /* a read that began at this Unix time reached the end of the log */
-	uint32_t mark;         /* history fingerprint at `read` */
+	uint32_t mark;         /* identifies the log's history at `read` (position.h) */
 	bool reading;          /* true if the read in flight includes this shard */
 
 	struct ac_cause_absence absence; /* used by waiting_events.c */
 
 	uint64_t stored; /* the offset saved in the projection's database */
-	uint64_t origin; /* the offset at which the stream begins after a rewind */
+	uint64_t origin; /* the offset at which the stream begins when it is opened again */
 
 	/* Used by projection.c. */
 	struct ac_consumer_session *busy; /* the session whose delivery includes this shard */
@@ -107,7 +107,7 @@ struct ac_stream {
 	 * event was read. */
 	uint64_t meta_offset;
 	struct ac_catalog_need catalog_need;
-	char *gone; /* why the position belongs to another history; NULL if it does not */
+	char *gone; /* why the position does not fit the log, as after a restore; else NULL */
 };
 
 struct ac_consumer_session {
@@ -127,7 +127,7 @@ struct ac_consumer_session {
 
 	struct ac_call *poll;
 	uint64_t poll_until_ms, lease_until_ms;
-	struct rt_bytes work; /* the last numbered Work, kept until a Poll confirms it */
+	struct rt_bytes work; /* the last numbered response to a Poll, until the next confirms it */
 	uint64_t number;
 	struct ac_consumer_waiter *action;
 	uint64_t action_ticket; /* 0 until the operator's instruction has been sent */
@@ -146,7 +146,7 @@ struct ac_consumer_session {
 	bool voided;       /* the projection was rewound while that delivery was in flight */
 	bool verify;       /* the worker gets a delivery even if the position does not move */
 	bool retried;      /* the last delivery was the retry of a single failing record */
-	bool told;         /* the worker has been told of caught_up or gone */
+	bool told;         /* the worker knows that it has caught up, or that stream.gone is set */
 	/* True if `stored` is ahead of the entry's position, because it includes deliveries that
 	 * the outlet's node has not committed yet. */
 	bool provisional;
@@ -206,17 +206,17 @@ struct ac_consumer {
 	char *error;
 
 	struct {
-		bool starting; /* the database does not have the first position yet */
+		bool starting; /* the database has yet to store where the projection starts */
 		/* While a delivery is built: the result of ac_rebuild_ceiling. */
 		const struct ac_consumer_shard *ceiling;
 		/* Used by rebuild.c. */
 		bool holds_live; /* the live tables get only what this rebuild has committed */
 		bool caught_up;
 		uint64_t moved_ms;    /* when the rebuild last committed, or had nothing to do */
-		struct ac_start *end; /* the search for the next goal */
-		/* when the goal was set to the feed's end; 0 if there is no goal */
+		struct ac_start *end; /* looks up the feed's end, the rebuild's next goal */
+		/* when the rebuild's goal was set to the feed's end; 0 if it has no goal */
 		uint64_t goal_ms;
-		uint32_t rounds; /* number of goals reached so far */
+		uint32_t rounds; /* how often the rebuild has reached its goal */
 		/* Used by waiting_events.c. */
 		uint64_t cycles_ms, probe_ms;
 		struct ac_request *request; /* asks the leader whether the cause `asked` exists */
@@ -253,10 +253,12 @@ struct ac_consumer_waiter {
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
-	uint64_t until_ms;        /* when a Wait times out */
-	uint64_t serial;          /* see ac_front_serial */
-	struct ac_survey *survey; /* this call's own survey (survey.h), as for a module; or NULL */
-	char *why;                /* an engine's reason why a Wait is still waiting, or NULL */
+	uint64_t until_ms; /* when a Wait times out */
+	uint64_t serial;   /* see ac_front_serial */
+	/* The status that this call gathers from all shards (survey.h), as for a process manager in
+	 * a C module; or NULL. */
+	struct ac_survey *survey;
+	char *why; /* an engine's reason why a Wait is still waiting, or NULL */
 	/* The session that carries out the operator's instruction. */
 	struct ac_consumer_session *session;
 	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
@@ -337,9 +339,9 @@ static inline bool ac_consumers_is_home(const struct ac_consumers *host)
 	return host->options.shard->index < host->options.shard_count;
 }
 
-/* Returns a number that grows whenever the catalog may have grown unnoticed. For a home shard it is
- * 1: a home relies on the catalog lengths in the shards' logs (catalog_mark.h). Older nodes do not
- * pass these on with feed pages, so a home also reads the catalog once unprompted. */
+/* Returns a number that grows whenever the catalog may have grown unnoticed. For a shard's instance
+ * it is always 1, because that relies on the catalog lengths in the shards' logs (catalog_mark.h).
+ * Older nodes omit those from feed pages, so the 1 makes it read the catalog once anyway. */
 static inline uint64_t ac_consumers_meta_offset(const struct ac_consumers *host)
 {
 	return ac_consumers_is_home(host) ? 1 : host->options.shard->committed;

@@ -26,9 +26,9 @@
 
 struct ac_front {
 	struct ac_survey *survey;
-	uint64_t survey_ms;  /* when the next periodic refresh of the survey is due */
+	uint64_t survey_ms;  /* when the run engines are next asked for their status */
 	uint64_t gate_ms;    /* see ac_gate_open */
-	uint64_t periodic;   /* the serial number of the last periodic refresh, or 0 */
+	uint64_t periodic;   /* serial number of the last such periodic request, or 0 */
 	uint64_t entry_hash; /* hash of the Registration that the engines were last told to read */
 	/* The last known sum of the offsets in process/NAME; valid only if `sum_known` is set. */
 	uint64_t stored_sum;
@@ -36,13 +36,14 @@ struct ac_front {
 	uint64_t foreign_ms; /* when a worker that reads the feed itself last saved progress */
 
 	/* Used by front_start.c. */
-	bool decided; /* a new name has its first position, or is known to be a copy */
-	bool placing; /* each shard's `origin` is being found, or saved in process/NAME */
+	bool decided; /* a new name has a start position, or is suspected of being a rename */
+	bool placing; /* the start position is being found, or saved in the entity process/NAME */
 	struct ac_request *request;
 	uint64_t retry_ms;
-	struct ac_survey *original; /* surveys the process manager that has the same code */
+	/* Gathers the status of the process manager that has the same code under another name. */
+	struct ac_survey *original;
 	uint64_t original_serial, original_ms;
-	struct ac_survey *after; /* surveys the predecessor that a Start call names */
+	struct ac_survey *after; /* gathers the status of the one that `start --after` names */
 };
 
 /* Returns true while process managers wait for the feature `runs`. */
@@ -51,8 +52,9 @@ static inline bool ac_front_is_gated(const struct ac_consumers *host)
 	return !ac_feature_is_on(host->options.registry, AC_FEATURE_RUNS);
 }
 
-/* Returns the serial number for the surveys that a call waits for. It stays the same until the
- * handler sets waiter->serial to 0. */
+/* Returns the serial number that tells a survey (a status request to all run engines) how recent
+ * its results must be for this call. It stays the same until the handler sets waiter->serial to
+ * 0. */
 static inline uint64_t ac_front_serial(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->serial == 0) {
@@ -62,9 +64,10 @@ static inline uint64_t ac_front_serial(struct ac_consumer_waiter *waiter)
 }
 
 /* ---- front.c ---- */
-/* Returns the consumer's survey. If the registration has changed, makes the engines reload it. */
+/* Returns the status that is gathered from the run engines for this consumer. If the registration
+ * has changed, makes the engines reload it. */
 struct ac_survey *ac_front_survey(struct ac_consumer *consumer);
-/* Saves each shard's `origin` in process/NAME. */
+/* Saves the start position (each shard's `origin`) in the entity process/NAME. */
 void ac_front_save_origin(
 	struct ac_consumer *consumer, struct ac_request **slot, ac_request_done *done, void *owner);
 
@@ -72,10 +75,11 @@ void ac_front_save_origin(
 /* Continues to find and save a first position. Also starts a process manager that is held as a copy
  * (see front_start.c) if its worker turns out to run the original too. */
 void ac_front_start_run(struct ac_consumer *consumer);
-/* Returns false until a new name has its first position, or is known to be a copy. */
+/* Returns false until a new name has a start position, or is suspected of being a rename. */
 bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter);
 #define AC_FRONT_TEXT 640u
-/* Explains why a process manager held as a copy gets no events, and the fix. Returns `out`. */
+/* Explains that a process manager gets no events because it looks like a renamed one, and the fix.
+ * Returns `out`. */
 char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRONT_TEXT]);
 
 /* ---- front_listing.c ---- */

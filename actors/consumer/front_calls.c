@@ -1,5 +1,5 @@
-/* front_calls.c - the calls for a process manager that the front forwards to the engines, or
- * responds to from their checkpoints. */
+/* front_calls.c - the calls for a process manager that the consumer service forwards to the run
+ * engines (actors/consumer/runs/), or responds to from their checkpoints. */
 #include <stdio.h>
 
 #include "actors/consumer/front.h"
@@ -208,7 +208,8 @@ void ac_consumers_redirect_progress(const struct ac_registry *registry, struct p
 	}
 }
 
-/* Returns the survey of the call's process manager, or NULL if no engine drives it. */
+/* Returns the status gathered for the call's process manager, or NULL if no run engine drives
+ * it. */
 static struct ac_survey *progress_survey(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
@@ -259,8 +260,8 @@ static void skip_reached(void *waiter, const struct ac_call *call)
 	skip_store(waiter);
 }
 
-/* Forwards a Skip to process/NAME. If the event is finished, first stores that in the entity, which
- * then refuses the Skip unless its command id shows a retry. */
+/* Forwards a Skip to the entity process/NAME. If the event is already finished, first advances that
+ * entity's offset to it, so that it refuses the Skip unless its command id shows a retry. */
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter)
 {
 	Troupe__Process__Skip *skip = waiter->message;

@@ -5,11 +5,11 @@
 #include "actors/consumer/front.h"
 #include "proto/position.h"
 
-#define SURVEY_MS  1500u /* longest time that a List waits for the engines */
+#define SURVEY_MS  1500u /* longest time that a List waits for the shards' status */
 #define PLACE_TEXT 32u
 #define ERROR_TEXT 1200u
 
-/* The status of all engines, combined. */
+/* A process manager's status, summed over the run engines of all shard threads. */
 struct totals {
 	Troupe__Consumers__Consumer sums;
 	char *error, *problem;         /* as reported by any one engine, or NULL */

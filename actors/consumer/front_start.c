@@ -17,7 +17,8 @@
 #include "runtime/base/log.h"
 
 #define RETRY_MS  100u
-#define BESIDE_MS 2000u /* how long a Join waits for its worker to join the original too */
+/* How long a Join that looks like a rename waits for its worker to join under the old name too. */
+#define BESIDE_MS 2000u
 #define WATCH_MS  200u
 
 /* ---- the first position ---- */
@@ -112,8 +113,8 @@ static bool start_has_code_of(
 	return same && join->code[0] != '\0' && !entry->projection && entry->copy_of[0] == '\0';
 }
 
-/* Returns the entry's name if it is a possible original that sorts after `previous` and before
- * `best`. Otherwise returns `best`. */
+/* Returns the entry's name if it has the Join's code, and sorts after `previous` and before `best`.
+ * Otherwise returns `best`. */
 static const char *start_prefer(const char *best, const Troupe__Consumer__Registration *entry,
 	const Troupe__Consumers__Join *join, const char *previous)
 {
@@ -146,8 +147,8 @@ static void start_watch(struct ac_consumer *consumer, const char *original)
 	front->original_ms = ac_consumers_now_ms(consumer->host) + WATCH_MS;
 }
 
-/* Returns true if the original has handled events. A first position is stored as one event of
- * process/NAME, and does not count. */
+/* Returns true if the process manager with the same code has handled events. Its start position is
+ * stored as one event of the entity process/NAME, and does not count. */
 static bool start_has_handled(const struct ac_consumer *consumer, const struct ac_survey *original)
 {
 	const Troupe__Consumer__Registration *other =
@@ -173,7 +174,8 @@ static bool start_is_beside(
 	return false;
 }
 
-/* Decides whether a new name is a copy, by surveying each possible original in turn. */
+/* Decides whether a new name is a renamed process manager, by getting the status of each one with
+ * the same code in turn. */
 static void start_check_copy(struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -204,8 +206,8 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 	}
 }
 
-/* Starts a held copy if its worker runs the original too, which the worker may have joined
- * later. */
+/* Starts a process manager that was suspected of being a rename, if its worker runs the old name
+ * too. The worker may have joined that one later. */
 static void start_review_copy(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;
@@ -260,7 +262,8 @@ bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_wai
 	if (!ac_survey_is_complete(ac_front_survey(consumer), ac_front_serial(waiter))) {
 		return false;
 	}
-	/* While the gate is closed, an older coordinator may yet drive the process manager. */
+	/* While the feature `runs` is off, an older coordinator may yet drive the process
+	 * manager. */
 	consumer->entry->fresh = front->survey->seq == 0 && !ac_front_is_gated(waiter->host);
 	if (front->survey->progress->n_offsets > 0) {
 		start_set_copy_of(consumer, "");
@@ -369,7 +372,7 @@ static void start_module_answered(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-/* Sets waiter->places to the shards that hold the module's process manager as a copy. */
+/* Sets waiter->places to the shards that suspect the module's process manager to be a rename. */
 static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset)
 {
 	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));

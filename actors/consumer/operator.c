@@ -111,7 +111,7 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 /* The stages of Skip and Continue. */
 enum {
 	STAGE_NEW,
-	STAGE_ENGINE,  /* waiting for the engine of the event's shard */
+	STAGE_ENGINE,  /* waiting for the leader of the event's shard */
 	STAGE_STORING, /* the call must be stored, for process managers that no engine drives */
 	STAGE_LISTING
 };
@@ -324,8 +324,8 @@ static void operator_continued(struct ac_journal *journal)
 	free(continuing);
 }
 
-/* Always stores the Continue in "$journal" too: a worker that reads the feed itself may have the
- * event. */
+/* Always stores the Continue in "$journal" too, because a worker that reads the feed itself may be
+ * handling the event, and looks for it there. */
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;

@@ -507,7 +507,8 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 	ac_subscription_note_position(consumer, true);
 }
 
-/* Moves the session first, so that the node that reached the outlet's destination keeps it. */
+/* Moves the session to the front of the list, so that the outlet stays on the node that has reached
+ * its destination. */
 static void projection_keep_owner(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;

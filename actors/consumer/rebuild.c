@@ -13,7 +13,9 @@
 #include "actors/consumer/consumers_core.h"
 
 #define SHORT_ROUND_MS 1000u
-#define ROUNDS_MAX     10u /* after this many long rounds, a round counts as short anyway */
+/* After this many slow rounds of chasing the feed's end, a rebuild is treated as close to it
+ * anyway. */
+#define ROUNDS_MAX     10u
 
 void ac_rebuild_reset(struct ac_consumer *consumer)
 {
@@ -25,7 +27,7 @@ void ac_rebuild_reset(struct ac_consumer *consumer)
 
 const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live)
 {
-	/* A first position is stored for all shards at once, so no ceiling may limit it. */
+	/* A start position is stored for all shards at once, so a rebuild must not hold it back. */
 	if (live->projection.starting) {
 		return NULL;
 	}

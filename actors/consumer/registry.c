@@ -187,9 +187,9 @@ static void registry_read(struct ac_consumers *host)
 		registry_was_read, host);
 }
 
-/* A List of all consumers sets `expected` to the sequence number at which it read the table. A
- * higher number triggers a read, so a home notices another writer within a second, without
- * polling. */
+/* A List of all consumers sets `expected` to the sequence number at which it read the registry. A
+ * higher number triggers a read. Every node lists once a second, so this instance notices another
+ * writer within that time, without polling. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh)
 {
 	struct ac_consumers *host = waiter->host;

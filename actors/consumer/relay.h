@@ -35,7 +35,7 @@ struct ac_relay_link {
 	/* The values of relay->changes that the current Send covers, and that the engine has
 	 * acknowledged. */
 	uint64_t sent, confirmed;
-	uint64_t needed;  /* relay->changes at the last change that concerns this link */
+	uint64_t needed;  /* the value of relay->changes that this engine must acknowledge */
 	bool unconfirmed; /* the current Send must be retried until it succeeds */
 	bool leaves;      /* the current Send ends the session with the engine */
 };
@@ -46,7 +46,7 @@ struct ac_relay_shard {
 	struct ac_request *open;
 	uint64_t open_ms; /* earliest time for the next Open call */
 	uint64_t moves;   /* relay->moves when the Open call was sent */
-	bool tried;       /* an Open call has failed, or a link has served the shard */
+	bool tried;       /* an Open call has failed, or an engine has served the shard */
 };
 
 #define AC_RELAY_ENDED 16u
@@ -54,15 +54,15 @@ struct ac_relay_shard {
 struct ac_relay {
 	struct ac_consumer_session *session;
 	struct ac_relay_deliveries *deliveries;
-	struct ac_call *join; /* the worker's Join; waits until all shards are `tried` */
+	struct ac_call *join; /* the worker's Join, which waits until each shard was tried once */
 	struct rt_bytes packed_join;
 	LIST_HEAD(, ac_relay_link) links;
 	uint64_t ended[AC_RELAY_ENDED]; /* ring buffer of the ids of the last freed links */
 	uint32_t ended_count;
 	uint64_t changes;  /* counts the updates that must be sent to the engines */
-	uint64_t moves;    /* counts the times that a link's shards were replaced */
+	uint64_t moves;    /* counts the changes of which shards an engine serves */
 	bool leaving;      /* session->leaving, as sent or being sent to the engines */
-	bool leave;        /* each link ends its session with its last message */
+	bool leave;        /* end the session with each engine, along with the last message */
 	bool unregistered; /* an engine does not know the process manager or the release */
 	struct ac_relay_shard shards[];
 };
@@ -74,8 +74,8 @@ void ac_relay_open(struct ac_consumer_session *session, struct ac_call *join);
 void ac_relay_close(struct ac_consumer_session *session);
 /* Sends the Open, Poll and Send calls that are due. May end the session. */
 void ac_relay_run(struct ac_consumer_session *session);
-/* Forwards the flags `leaving` and `leave` of a worker's Report to the engines. Returns the value
- * to pass to ac_relay_has_told. */
+/* Tells the engines that the worker will leave soon, or with `leave` that it leaves now, as its
+ * Report says. Returns the value to pass to ac_relay_has_told. */
 uint64_t ac_relay_reported(struct ac_consumer_session *session, bool leave);
 /* Returns true if the engines have acknowledged all updates up to number `changes`. */
 bool ac_relay_has_told(const struct ac_consumer_session *session, uint64_t changes);

@@ -26,7 +26,8 @@
 #define ANSWER_MS    500u
 #define BUSY_MS      20u
 #define EARLY_MS     5000u /* how long a command waits for commands with lower numbers */
-#define DETACHED_MS  5000u /* how long a detached delivery waits for the new leader's START */
+/* How long a delivery whose shard has changed leaders waits for the new leader to START its run. */
+#define DETACHED_MS  5000u
 #define KEY_MAX      64u
 #define IS_OVER      "the delivery is over: its event was reported, skipped or finished elsewhere"
 
@@ -50,7 +51,7 @@ struct op {
 	bool recording; /* `call` is a Record */
 	uint64_t name_hash;
 	struct rt_bytes message; /* the packed ToNode, without `run`; empty if it was not kept */
-	uint32_t attempt;        /* number of the run's last ATTEMPT; 0 if none */
+	uint32_t attempt;        /* the attempt that the engine last started; 0 if none */
 	uint32_t key_size;
 	char key[KEY_MAX + 1];
 	struct rt_bytes result; /* the recorded result, once the engine has sent it */
@@ -61,7 +62,7 @@ struct delivery {
 	LIST_ENTRY(delivery) by_run;    /* listed only while `link` is set */
 	TAILQ_ENTRY(delivery) in_ready; /* listed only while `ready` is set */
 	struct ac_relay *relay;
-	struct ac_relay_link *link; /* NULL if the delivery is detached or refused */
+	struct ac_relay_link *link; /* NULL if its engine lost the shard, or `refusal` is set */
 	uint64_t run;
 	uint64_t ticket; /* 0 until the delivery is sent to the worker */
 	bool ready;      /* queued for sending to the worker */
@@ -71,13 +72,13 @@ struct delivery {
 	size_t size;
 	char *refusal; /* if set, the run is gone, and every call is refused with this text */
 	struct delivery *retry; /* the event's next run, which waits for this delivery's result */
-	uint64_t detached_ms;   /* when the shard was seen to have a link again; else 0 */
+	uint64_t detached_ms;   /* when a new leader of the shard was first seen; else 0 */
 	uint64_t early_ms;      /* when a command began to wait for lower numbers; else 0 */
 	struct op **ops;
 	uint32_t op_count, op_cap;
 	uint32_t next_command; /* the highest command number so far, plus 1 */
 	uint32_t seen;         /* number of outcomes received for this run */
-	uint32_t noted;        /* 1 + the index of the operation with a NOTE; 0 if none */
+	uint32_t noted;        /* 1 + the index of the operation reported as retrying, or 0 */
 	bool incomplete;       /* an operation's message was not kept for resending */
 };
 
@@ -283,7 +284,8 @@ void ac_relay_deliveries_free(struct ac_relay *relay)
 	free(relay->deliveries);
 }
 
-/* A delivery without a ticket was never sent to the worker, so it is freed instead of detached. */
+/* A delivery that the worker has not got yet (it has no ticket) is freed, not kept for a new
+ * leader. */
 void ac_relay_detach(struct ac_relay_link *link)
 {
 	struct delivery *delivery, *next;
@@ -574,9 +576,9 @@ static bool delivery_admit_step(
 	return true;
 }
 
-/* Adds an operation to the delivery, and sends it to the engine. Each is flagged foreign
- * (runs.proto), because the worker may have started it after something that the run does not
- * record. */
+/* Adds an operation to the delivery, and sends it to the engine. The worker may have started it
+ * after something that the run does not record, such as a plain timer, so it gets FLAG_FOREIGN
+ * (runs.proto), which makes a replay wait for it. */
 static struct op *delivery_add_op(struct delivery *delivery, const Troupe__Consumers__Step *step)
 {
 	struct ac_relay_deliveries *all = delivery->relay->deliveries;

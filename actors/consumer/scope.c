@@ -103,8 +103,8 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 	permissions = permissions.size > 0 ? permissions : rt_bytes_str(EVERYTHING);
 	snprintf(hash, sizeof(hash), "#%016" PRIx64, rt_hash(permissions.data, permissions.size));
 	if (known.size == 0) {
-		/* The registry admitted the entry without this text. Store only its hash if the
-		 * text would take capacity from other tokens. */
+		/* The registry's quota check did not count the permissions' text. Store only its
+		 * hash if the text would take capacity from other tokens. */
 		permissions = ac_claims_fits(consumer) ? permissions : rt_bytes_str(hash);
 		entry->scope = RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
 		consumer->dirty = true;

@@ -17,7 +17,7 @@
 #define POLL_MAX_MS    5000u
 #define CLOCK_SLACK_MS 60000u /* how far a start time may lie in the future */
 #define LEAVE_MS       1000u  /* how long a leaving worker waits for its progress to be saved */
-#define RELAY_MS       250u   /* how long a Report waits for the engines */
+#define RELAY_MS       250u   /* how long a Report waits for the run engines to acknowledge it */
 #define GATE_MS        2000u  /* how long a Join waits for the feature `runs` */
 #define SESSION_BITS   53u
 #define WORK_ORDER     3u /* field number in the Work message */
@@ -229,8 +229,8 @@ static bool join_has_writer(const struct ac_consumer *consumer)
 }
 
 /* Returns false until the consumer's starting position is known. If other workers are running, the
- * position in a Join may already be outdated; if it is in fact current, the first delivery fails as
- * STALE. */
+ * position in a Join may be outdated, and is ignored. If it was current after all, the first
+ * delivery fails as STALE, which corrects the position. */
 static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -278,7 +278,7 @@ static void join_reply_for_engines(
 	ac_reply_message(waiter->call, &joined.base);
 	if (session != NULL) {
 		if (joined.warning[0] != '\0') {
-			/* A relayed worker logs only the warnings that arrive in a Work message. */
+			/* An older worker (relay.h) logs only the warnings that a Poll returns. */
 			ac_consumers_keep_text(&session->warning, rt_bytes_str(joined.warning));
 		}
 		ac_relay_open(session, waiter->call);
@@ -587,7 +587,7 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 	}
 	if (!rt_bytes_equal(session->selection.permissions,
 		    session_permissions(session->consumer, &waiter->call->in))) {
-		/* The token's name has other permissions now. */
+		/* The token of this name now has other permissions than at the Join. */
 		return session_fail_ended(waiter->call);
 	}
 	if (session->poll != NULL) {
@@ -624,7 +624,8 @@ static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
 }
 
-/* Returns true once the engines have a relayed worker's results, or the wait has timed out. */
+/* Returns true once the run engines have an older worker's results (relay.h), or after a
+ * timeout. */
 static bool report_is_relayed(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Report *report = waiter->message;

@@ -17,7 +17,7 @@
 #define FIELDS_MAX 64u
 #define PATH_CHARS 64u
 #define DEPTH_MAX  8u
-/* Hashes below it stand for null, false, 0, "", [] and {}. */
+/* Hashes below this value stand for null, false, 0, "", [] and {}. */
 #define BLANKS     8u
 
 struct fields {
@@ -29,7 +29,7 @@ struct fields {
 };
 
 /* ---- the values of a payload ---- */
-/* False: there are too many. */
+/* Adds the hash of the value at `path`. Returns false if there are too many values. */
 static bool fields_add(struct fields *fields, const char *path, uint64_t hash)
 {
 	if (fields->count == FIELDS_MAX) {
@@ -51,7 +51,7 @@ static uint64_t entry_hash_number(const json_t *value)
 	return whole == 0 ? 3 : rt_hash_mix((uint64_t)whole) + 'n';
 }
 
-/* The same however the value is written. */
+/* Returns a hash of the value that does not depend on how its JSON is written. */
 /* NOLINTNEXTLINE(misc-no-recursion): jansson limits the depth */
 static uint64_t entry_hash_json(json_t *value)
 {
@@ -81,7 +81,7 @@ static uint64_t entry_hash_json(json_t *value)
 	return json_is_null(value) ? 1 : json_is_false(value) ? 2 : BLANKS;
 }
 
-/* Adds the values down to `depth`. False: there are too many, or a path is too long. */
+/* Adds the values down to `depth`. Returns false if there are too many, or a path is too long. */
 /* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX */
 static bool fields_add_json(struct fields *fields, const char *path, json_t *value, uint32_t depth)
 {
@@ -109,7 +109,8 @@ static bool fields_add_json(struct fields *fields, const char *path, json_t *val
 	return fields_add(fields, path, entry_hash_json(value));
 }
 
-/* As fine-grained as fits. False: it is no JSON. */
+/* Hashes a JSON payload's values, nested as deeply as `fields` has space for. Returns false if the
+ * payload is not JSON. */
 static bool fields_read_json(struct fields *fields, struct rt_bytes payload)
 {
 	static const uint32_t depths[] = {DEPTH_MAX, 1, 0};
@@ -123,7 +124,7 @@ static bool fields_read_json(struct fields *fields, struct rt_bytes payload)
 	return good;
 }
 
-/* False: it is malformed, or has too many fields. */
+/* Hashes a protobuf payload's fields. Returns false if it is malformed, or has too many. */
 static bool fields_read_protobuf(struct fields *fields, struct rt_bytes rest)
 {
 	struct pr_field field = {0};
@@ -267,7 +268,7 @@ enum ac_likeness ac_entry_compare(const Troupe__Journal__Entry *a, const Troupe_
 	}
 	const Troupe__Journal__Entry *less = a->n_fields < b->n_fields ? a : b;
 	const Troupe__Journal__Entry *more = less == a ? b : a;
-	/* Payloads without a value in common are alike only if neither says anything. */
+	/* A payload without fields is alike only to one whose values are all empty or zero. */
 	if (less->n_fields == 0 ? !entry_is_blank(more) : entry_find_extra(less, more) != NULL) {
 		return AC_ENTRY_OTHER;
 	}

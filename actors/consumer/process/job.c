@@ -220,7 +220,7 @@ static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, cons
 		.metadata = rt_bytes_str(job->event.metadata),
 		.trace = job->trace,
 		.settled = true,
-		.content = AC_CONTENT_GIVEN}; /* An upgrade may change a retry's payload. */
+		.content = AC_CONTENT_GIVEN}; /* A deploy may change a retry's payload. */
 	cmd->call.done = orders->jobs->answered;
 	job->count++;
 	*job->orders_end = cmd;
@@ -254,7 +254,8 @@ void troupe_order_together(
 	}
 	const struct rt_bytes packed = ac_parts_pack(parts, count);
 	const struct pr_call first = ac_parts_first(packed);
-	char type[PR_TYPE_MAX + 2], id[PR_ID_MAX + 2]; /* An overlong name stays too long. */
+	/* One byte more than the limits, so that a truncated name is still rejected as too long. */
+	char type[PR_TYPE_MAX + 2], id[PR_ID_MAX + 2];
 	snprintf(type, sizeof(type), "%.*s", RT_BYTES_ARG(first.type));
 	snprintf(id, sizeof(id), "%.*s", RT_BYTES_ARG(first.id));
 	rt_bytes_put(

@@ -79,8 +79,8 @@ struct ac_jobs {
 	/* Optional callback, called before each run of react or outcome. It returns NULL to allow
 	 * the run, or an error text to fail it. */
 	const char *(*forbid)(const struct ac_process_step *step);
-	/* The last loaded checkpoint, for its fork points and skips; NULL until the owner has
-	 * loaded one. ac_jobs_done frees it. */
+	/* The last loaded checkpoint, for the offsets at which a recovery forked the log and the
+	 * events to skip. NULL until the owner has loaded one. ac_jobs_done frees it. */
 	Troupe__Process__Progress *progress;
 };
 

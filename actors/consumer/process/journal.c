@@ -16,8 +16,10 @@
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 
-#define ENTITIES    1024u /* entries are stored under these, so it never changes */
-#define PLACE_BYTES 12u   /* of a command id: key, shard and offset */
+/* The number of "$journal" entities. An entry is found by a hash modulo this, so never change
+ * it. */
+#define ENTITIES    1024u
+#define PLACE_BYTES 12u /* a command id's prefix: process manager key, shard and offset */
 #define CALL_MS     5000u
 #define OLD_LEADER  "an older node leads its shard; finish the upgrade of the nodes"
 
@@ -114,7 +116,7 @@ static void journal_call_done(struct ac_call *call)
 	rt_thread_post(((struct journal_call *)call)->journal->port->thread, &call->post);
 }
 
-/* entry NULL: a read. */
+/* Queues a write of `entry` to the slot or, if `entry` is NULL, a read of the slot. */
 static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot,
 	const Troupe__Journal__Entry *entry)
 {
@@ -130,7 +132,8 @@ static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, ui
 	 * together. */
 	ac_journal_command_id(journal, slot, own->id);
 	own->id[AC_JOURNAL_ID] = (uint8_t)kind;
-	if (kind == AC_SLOT_CONTINUE) { /* An operator names no more than the place. */
+	if (kind == AC_SLOT_CONTINUE) {
+		/* An operator names only the shard and offset, so zero the rest of the id. */
 		memset(own->id + PLACE_BYTES, 0, AC_JOURNAL_ID - PLACE_BYTES);
 	}
 	own->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
@@ -157,15 +160,15 @@ bool ac_journal_read(struct ac_journal *journal, enum ac_slot_kind kind, uint32_
 	return found->state >= AC_SLOT_FREE;
 }
 
-/* Runs fill slots without gaps. Commands of a positional sender may arrive out of order, so the
- * first free slot is not taken for the end. */
+/* Runs fill slots without gaps. The commands of old SDKs (positional.h) may arrive out of order, so
+ * the first free slot is not taken for the end. */
 bool ac_journal_read_all(struct ac_journal *journal, enum ac_slot_kind kind)
 {
 	uint32_t end = journal->slots[kind].end, count = journal->slots[kind].count;
 	uint32_t wanted = end + (kind == AC_SLOT_COMMAND ? 2 : 1);
 	bool known = true;
 	if (count < wanted && end == count) {
-		wanted += end; /* A long journal takes few rounds. */
+		wanted += end; /* Double the reads, to need few round trips. */
 	}
 	for (uint32_t i = 0; i < wanted && i < AC_JOURNAL_SLOTS; i++) {
 		known = ac_journal_read(journal, kind, i) && known;

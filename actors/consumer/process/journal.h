@@ -29,7 +29,7 @@ enum ac_slot_kind {
 	AC_SLOT_RESULT, /* the result of the step with the same slot number */
 	/* The following kinds are flags. They use only slot 0, and their entry is empty. */
 	AC_SLOT_CONTINUE,  /* an operator has accepted the differences between runs */
-	AC_SLOT_CONTESTED, /* a command checked by positional.h has differed from the journal */
+	AC_SLOT_CONTESTED, /* a command of an old SDK (positional.h) has differed from its slot */
 	AC_SLOT_KINDS
 };
 
@@ -43,7 +43,8 @@ enum ac_slot_state {
 
 struct ac_slot {
 	enum ac_slot_state state;
-	uint32_t claim;                /* for the owner's use; 0 until the owner claims the slot */
+	/* for the owner's use; 0 until the owner has matched the slot */
+	uint32_t claim;
 	Troupe__Journal__Entry *entry; /* NULL unless the slot is AC_SLOT_FILLED */
 };
 
@@ -71,7 +72,7 @@ struct ac_journal {
 void ac_journal_init(struct ac_journal *journal, const struct ac_request_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal));
 void ac_journal_done(struct ac_journal *journal); /* nothing may be queued or in flight */
-/* Writes the id of the command in that slot to `out`. */
+/* Writes to `out` the id of the event's command with the number `slot`. */
 void ac_journal_command_id(
 	const struct ac_journal *journal, uint32_t slot, uint8_t out[AC_JOURNAL_ID]);
 
@@ -92,8 +93,8 @@ bool ac_journal_flush(struct ac_journal *journal);
 
 /* Fails the call with UNAVAILABLE and the reason for the journal's `failure`. */
 void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call);
-/* Returns the first unclaimed slot whose entry matches `entry` at least as well as `likeness`, or
- * -1. */
+/* Returns the first slot whose `claim` is 0 and whose entry matches `entry` at least as well as
+ * `likeness`, or -1. */
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,
 	const Troupe__Journal__Entry *entry, enum ac_likeness likeness);
 

@@ -17,11 +17,11 @@
 #include "runtime/base/hash.h"
 
 #define BUCKETS     1024u
-#define EVENT_BYTES 14u /* of a command id: key, shard, offset and index */
-#define MARK_BYTE   12u /* the high byte of the index */
+#define EVENT_BYTES 14u /* a command id's prefix that names the process manager and the event */
+#define MARK_BYTE   12u /* the high byte of the event's index in a command id */
 #define MARK        0x80u
 #define NOTES_MAX   16u
-#define NOTE_MS     5000u /* senders retry about once a second */
+#define NOTE_MS     5000u /* how long an error stays in the status; senders retry each second */
 #define NOTE_TEXT   512u
 #define RETRY_MS    500u
 
@@ -94,7 +94,8 @@ void ac_positional_free(struct ac_positional *positional)
 }
 
 /* ---- what operators see ---- */
-/* Keeps the error of the call for the status. If all notes are in use, those say enough. */
+/* Keeps the call's error for the status, unless NOTES_MAX other events already have an error
+ * there. */
 static void positional_note(struct ac_positional *positional, const struct ac_call *call)
 {
 	uint64_t now_ms = rt_clock_now_ms();
@@ -176,13 +177,15 @@ static bool check_fits(struct check *check, const struct command *command)
 	return entry != NULL && ac_entry_compare(entry, command->entry) != AC_ENTRY_OTHER;
 }
 
-/* Queues what must be known before anything is decided. False: something was queued. */
+/* Queues the "$journal" calls that are needed to check the batch. Returns false if it queued
+ * any. */
 static bool check_read(struct check *check)
 {
 	struct ac_journal *journal = &check->journal;
 	bool contested = false, all_fit = true;
 	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
-		if (at->number == 0) { /* No command before it can have differed. */
+		if (at->number == 0) {
+			/* No earlier command can have differed, so write without reading. */
 			ac_journal_write(journal, AC_SLOT_COMMAND, 0, at->entry);
 		} else if (!ac_journal_read(journal, AC_SLOT_COMMAND, at->number)) {
 			(void)ac_journal_read(journal, AC_SLOT_CONTESTED, 0);
@@ -204,8 +207,8 @@ static bool check_read(struct check *check)
 	return journal->queued.count == 0;
 }
 
-/* Once a sender has differed, its numbers may have shifted: a command that is new in its own slot
- * may be one that another slot holds. Returns that slot, or -1. */
+/* Once a command has differed from its slot, later ones may be numbered differently too: a command
+ * that is new in its own slot may be stored in another. Returns that slot, or -1. */
 static int check_find_shifted(struct check *check, const struct command *command)
 {
 	if (!check_has(check, AC_SLOT_CONTESTED)) {
@@ -217,7 +220,7 @@ static int check_find_shifted(struct check *check, const struct command *command
 				   AC_ENTRY_SIMILAR);
 }
 
-/* Queues the entries that are missing. */
+/* Queues writes to "$journal" for the batch's commands that no slot has yet. */
 static void check_write(struct check *check)
 {
 	struct ac_journal *journal = &check->journal;
@@ -289,7 +292,8 @@ static void check_begin(struct rt_thread *thread, struct rt_post *post)
 	check_advance(&check->journal);
 }
 
-/* After the posts that wait now, so that commands which came together are one batch. */
+/* Starts the check after the thread's queued work, so that commands that came together are a
+ * batch. */
 static void check_schedule(struct check *check, const struct ac_request_port *port)
 {
 	ac_journal_init(
@@ -361,7 +365,7 @@ void ac_positional_exempt(uint8_t *command_id)
 
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 {
-	/* The built-in process managers keep no journal. */
+	/* The built-in process managers do not use "$journal". */
 	if (call->done == ac_process_command_answered ||
 		!ac_positional_is_process_command(&call->in)) {
 		return false;

@@ -46,7 +46,7 @@ bool ac_positional_is_process_command(const struct pr_call *in);
  * is the highest bit of the event's index, which no event has. */
 void ac_positional_exempt(uint8_t *command_id);
 /* Takes the call for checking, and later passes it to `checked`. Returns false, without taking the
- * call, if it needs no check; its id then has no mark any more. */
+ * call, if it needs no check; the marker of ac_positional_exempt is then cleared from its id. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
 /* Call this for each response. A process manager treats BAD_REQUEST and TOO_LARGE as business
  * refusals, so for its commands this changes them to UNAVAILABLE, unless the target's entity id is

@@ -27,7 +27,7 @@ struct ac_readers {
 	struct ac_event_reader
 		*all; /* one for each of join->reads; a reader without a type checks nothing */
 	uint64_t hash;
-	char **warning;         /* the session's warning for its next Work; malloc'd, or NULL */
+	char **warning;         /* a warning for the worker's next poll; malloc'd, or NULL */
 	bool warned, held_back; /* whether each kind of warning has been given */
 };
 

@@ -151,7 +151,9 @@ void ac_process_send_out(struct ac_process_runner *runner)
 			ac_process_release_job(((struct ac_job_command *)call)->job);
 			continue;
 		}
-		call->in.after = AC_EXAMPLE_ONLY; /* Modules' process managers use runs. */
+		/* Flag it as an example's call. The process managers of modules never get here:
+		 * runs/ drives them. */
+		call->in.after = AC_EXAMPLE_ONLY;
 		call->deadline_ms = deadline;
 		ac_calls_add(&due, call);
 	}

@@ -46,8 +46,8 @@ static bool apply_wants(
 	if (!ac_projection_event_is(event, projection->types, projection->tag)) {
 		return false;
 	}
-	/* Even a type that the projection lists is no longer loaded once a worker has taken it from
-	 * an example. */
+	/* Even a type that the projection lists has no aggregate here once a worker has taken over
+	 * its name from a built-in example. */
 	return projection->raw ||
 	       ac_registry_find(apply->codec.registry, rt_bytes_str(event->type)) != NULL;
 }

@@ -73,7 +73,8 @@ struct ac_projection_apply {
 	uint64_t applied, batches, duplicates; /* totals since ac_projection_apply_init */
 	uint64_t parked;                       /* the number of parked events in the view */
 	bool must_recount;                     /* a removal notice may have changed `parked` */
-	/* The view has parked a removal notice, so it may still contain removed data. */
+	/* The view has dead-lettered a notice of removed data, so it may still contain that
+	 * data. */
 	bool has_skipped;
 	uint64_t last_event_ms; /* The timestamp of the last event that was applied. */
 };

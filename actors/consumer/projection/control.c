@@ -289,7 +289,8 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 
 static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	if (runner->slot_state.stored == NULL) { /* The runner has not chosen its slot yet. */
+	if (runner->slot_state.stored == NULL) {
+		/* The runner has not chosen its place in the database yet. */
 		return ac_projection_need_view(runner, &task->info);
 	}
 	RT_TRY(ac_projection_runner_build(runner, runner->slot_state.slot, &task->info));

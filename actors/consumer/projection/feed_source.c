@@ -16,7 +16,7 @@
 #define CALL_MS        5000u /* timeout of a call, in addition to a long poll's wait */
 #define MALFORMED_PAGE "the event feed returned a malformed page"
 
-/* The state of a lane's current request, and its response. */
+/* The current request of one kind (long poll, or immediate read), and its response. */
 struct lane {
 	uint64_t turn; /* number of the current request; responses to older ones are ignored */
 	bool asked, answered;
@@ -108,7 +108,7 @@ static int send_off(struct flight *flight)
 	return troupe_client_submit(flight->source->client, &call, source_answered, flight);
 }
 
-/* Stores a copy of the response in the lane. The caller holds the owner's lock. */
+/* Stores a copy of the response with its request's state. The caller holds the owner's lock. */
 static void source_keep(struct lane *lane, const struct troupe_answer *answer)
 {
 	lane->answered = true;
@@ -239,8 +239,9 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 	return TROUPE_OK;
 }
 
-/* A node that stores events of the type learns from their logs whether its catalog is behind. For
- * other nodes one fetch is enough, because a type that has events keeps its owner. */
+/* A node that stores events of an example's type learns from their logs whether its catalog is
+ * behind. For other nodes one fetch is enough, because no worker can take a name that has
+ * events. */
 int ac_projection_source_check_examples(struct ac_projection_source *source,
 	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320])
 {

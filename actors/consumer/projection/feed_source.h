@@ -56,7 +56,7 @@ bool ac_projection_source_busy(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
 bool ac_projection_source_answered(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
-/* Returns the first lane that has a response, or AC_PROJECTION_LANES if none has. */
+/* Returns the first lane (POLL or PEEK) that has a response, or AC_PROJECTION_LANES if none has. */
 enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_source *source);
 /* Discards the lane's response and returns its client code (TROUPE_OK or an error). The lane must
  * have a response. */

@@ -158,7 +158,7 @@ static void model_feed_recovered(struct ac_model *model)
 	uv_mutex_unlock(&model->lock);
 }
 
-/* Requests the next page in `lane`. The caller holds model->lock. */
+/* Requests the next page by a long poll or, with PEEK, at once. The caller holds model->lock. */
 static void model_request_page(struct ac_model *model, enum ac_projection_lane lane)
 {
 	bool caught_up = model->status.caught_up;
@@ -217,11 +217,12 @@ static void model_reset(struct ac_model *model)
 	uv_rwlock_wrunlock(&model->state_lock);
 	if (ac_projection_source_end(
 		    model->source, model->status.shard_count, model->head, &info) != RT_OK) {
-		model_feed_failed(model, info.text); /* caught_up may then be set too early. */
+		/* `head` stays outdated, so caught_up may be set too early. */
+		model_feed_failed(model, info.text);
 	}
 }
 
-/* Makes the lane's response the current page, and asks for the next one. */
+/* Makes the response to the poll or peek (`lane`) the current page, and asks for the next one. */
 static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane)
 {
 	uint32_t count = model->status.shard_count;
@@ -256,8 +257,8 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 	return true;
 }
 
-/* Returns a lane that has a response. If none has, sends the requests that are due, waits for a
- * wakeup, and returns AC_PROJECTION_LANES. The caller holds model->lock. */
+/* Returns which request (POLL or PEEK) has a response. If none has, sends the requests that are
+ * due, waits for a wakeup, and returns AC_PROJECTION_LANES. The caller holds model->lock. */
 static enum ac_projection_lane wait_for_answer(struct ac_model *model)
 {
 	struct ac_projection_source *source = model->source;

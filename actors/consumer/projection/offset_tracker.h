@@ -107,13 +107,12 @@ void ac_projection_tracker_note_foreign(
  * whether the cause exists. Otherwise returns NULL. */
 const struct pr_shard_offset *ac_projection_tracker_doubtful(
 	const struct ac_projection_tracker *tracker, uint32_t shard, uint64_t now_ms);
-/* Lifts the holds whose awaited cause is in the view, is missing or was given up. Returns how many
- * were lifted. A record with further causes may be held again. */
+/* Lets each blocked shard continue if the event that it waits for is in the view, does not exist or
+ * was given up. Returns how many. A record with further dependencies may block its shard again. */
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker);
-/* Lifts all holds, and lets their records proceed without their dependencies. Returns how many were
- * lifted. */
+/* Lets all blocked shards continue without the events that they wait for. Returns how many. */
 uint32_t ac_projection_tracker_ignore(struct ac_projection_tracker *tracker);
-/* Returns true if some hold waits for a shard that another instance writes. */
+/* Returns true if a blocked shard waits for an event in a shard that another instance writes. */
 bool ac_projection_tracker_waits_for_others(const struct ac_projection_tracker *tracker);
 /* ac_projection_tracker_moved returns true if this instance has an offset or mark of the shard that
  * is not committed yet; ac_projection_tracker_dirty returns true if that holds for any shard. */

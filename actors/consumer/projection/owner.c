@@ -63,10 +63,10 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 /* The facts from which the verdict on a non-empty slot is derived. */
 struct facts {
 	bool claimed;      /* the slot has an owner; older releases stored none */
-	bool same_home;    /* this node claimed the slot, perhaps with another store */
+	bool same_home;    /* this node stored the owner, perhaps before its data was replaced */
 	bool same_cluster; /* the owner has this cluster's id, or no known id */
-	bool owner_known;  /* the owner's position is in this history, or there is no owner */
-	bool rows_known;   /* the view's offsets are in this history */
+	bool owner_known;  /* the feed accepts the owner's position, or there is no owner */
+	bool rows_known;   /* the feed accepts the view's offsets as part of its history */
 	bool proven, in_use;
 };
 
@@ -84,7 +84,7 @@ static enum ac_projection_verdict owner_verdict(const struct facts *facts)
 		return AC_SLOT_FOREIGN;
 	}
 	if (facts->in_use) {
-		return AC_SLOT_UNPROVEN; /* If the writer was killed, its lease expires soon. */
+		return AC_SLOT_UNPROVEN; /* Retry later: a killed writer's lease expires soon. */
 	}
 	/* A recovery that lost no events keeps the history, but changes the cluster id. */
 	return facts->rows_known ? AC_SLOT_OURS : AC_SLOT_ABANDONED;

@@ -48,8 +48,8 @@ bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, cons
 enum ac_projection_verdict {
 	AC_SLOT_EMPTY,
 	AC_SLOT_OURS,
-	/* The slot would be OURS or ABANDONED, but it has an active writer that has not proved to
-	 * belong to this cluster. */
+	/* The slot would be OURS or ABANDONED, but a process still holds a lease on it, and nothing
+	 * shows yet that this process belongs to this cluster. */
 	AC_SLOT_UNPROVEN,
 	/* The slot holds a view of another history that nobody uses: this node's store has replaced
 	 * the store that the view was built from. */

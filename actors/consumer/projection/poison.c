@@ -24,7 +24,7 @@ void ac_projection_poisons_clear(struct ac_projection_poisons *poisons)
 	*poisons = (struct ac_projection_poisons){0};
 }
 
-/* Clears the current record to make way for another, but remembers its given-up events. */
+/* Stops tracking the current failed record, but remembers which of its events are to be parked. */
 static void poison_put_by(struct ac_projection_poisons *poisons)
 {
 	if (poisons->now.given_up_count > 0) {

@@ -21,8 +21,8 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projecti
 {
 	const struct ac_projection_runner *builder = task->builder;
 	if (live->state == AC_PROJECTION_DAMAGED) {
-		/* The damaged view's offsets are unknown, so use the feed's end as an upper
-		 * bound. */
+		/* The damaged view's offsets are unknown, so the rebuild must reach the feed's end
+		 * instead. */
 		memset(builder->takeover.marks, 0, live->shard_count * sizeof(uint32_t));
 		return ac_projection_source_end(live->options.control, live->shard_count,
 			builder->takeover.target, &task->info);
@@ -85,7 +85,7 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 	return err;
 }
 
-/* Releases the live runner after a build that ended without a swap. A damaged view stays closed. */
+/* Resumes the live runner after a build that ended without a swap. A damaged view stays closed. */
 static rt_err rebuild_release(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	return live->state == AC_PROJECTION_DAMAGED ? RT_OK : rebuild_let_go(live, task);
@@ -202,7 +202,8 @@ void ac_projection_runner_build_step(struct ac_projection_runner *runner)
 			rebuild_give_up(runner, info.text);
 			return;
 		}
-		/* Sealing takes time, so catch up once more before holding the live runner. */
+		/* Making the new tables crash-safe took time, so catch up once more before pausing
+		 * the live runner. */
 		runner->takeover.sealed = true;
 		return;
 	}
@@ -247,8 +248,8 @@ void ac_projection_runner_build_over(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&live->lock);
 }
 
-/* The builder is freed only after its thread has reported its end. Until then it may hold the live
- * runner, and must be able to release it. */
+/* The builder is freed only after its thread has reported its end. Until then it may have paused
+ * the live runner, and must be able to resume it. */
 void ac_projection_runner_reap(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);

@@ -177,7 +177,8 @@ void ac_projection_runner_database_failed(struct ac_projection_runner *runner, c
 {
 	ac_projection_runner_drop_page(runner);
 	if (runner->live != NULL) {
-		/* A builder reopens its view, which restarts an unsealed generation. */
+		/* A rebuild reopens its view, and starts over unless its tables were already made
+		 * crash-safe. */
 		ac_projection_runner_reopen(runner);
 	}
 	runner->restart = true;

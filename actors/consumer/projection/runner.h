@@ -75,7 +75,7 @@ struct ac_projection_options {
 	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
 	uint32_t shard_count;
 	uint64_t instead_of; /* For a builder: the generation that it replaces. */
-	/* For a builder: the slot of the database that it builds in. */
+	/* For a builder: which of the database's places for a view it builds in (runner_slot.c). */
 	uint32_t slot;
 	/* A second source for blocking reads from any thread, because the runner's own client may
 	 * be busy with long polls. */
@@ -83,7 +83,7 @@ struct ac_projection_options {
 	/* The reserve of free space on the view's disk. A backlog of events is not applied while
 	 * less than half of it is free. */
 	uint64_t reserve_bytes;
-	/* For a builder: its slot currently belongs to another cluster. */
+	/* For a builder: it replaces a view that currently belongs to another cluster. */
 	bool takes_over;
 	bool repairs; /* For a builder: the live view is damaged. */
 	/* A hash of this node's host name and data directory. */
@@ -118,7 +118,7 @@ struct ac_projection_status {
 	 * started. */
 	uint64_t applied, batches, duplicates;
 	uint64_t parked;  /* the number of events currently parked */
-	bool has_skipped; /* the view has skipped a removal notice */
+	bool has_skipped; /* the view has missed a notice of removed data, and may keep that data */
 	/* The wall-clock time of the oldest event known to be unapplied; 0 if there is none. */
 	uint64_t oldest_ms;
 	uint64_t started_ns;
@@ -127,14 +127,16 @@ struct ac_projection_status {
 	/* The view has reached the position where the feed ended when the runner started or last
 	 * resumed. */
 	bool caught_up;
-	/* The live generation was built from another history than the store's. */
+	/* The live tables were built from events that the store no longer has, as after a
+	 * restore. */
 	bool gone;
 	/* The feed has confirmed that the view's position is in its history. */
 	bool confirmed;
-	/* The runner has chosen its slot of the database and opened the view there. */
+	/* The runner has chosen its place in the database (`slot`), and opened the view there. */
 	bool placed;
 	uint32_t slot;
-	/* The id of the cluster that owns slot 0; "" if not known. */
+	/* The id of the cluster whose view is in the database's default place, slot 0; "" if not
+	 * known. */
 	char neighbor[AC_PROJECTION_ID_MAX];
 	struct ps_view_sizes sizes;
 	/* Query threads also write the next four fields. `damages` counts the times that damage was
@@ -199,7 +201,8 @@ struct ac_projection_feed_state {
 	struct ac_projection_page page;
 	bool has_page; /* `page` is not fully applied yet */
 	bool more;     /* the feed had more events after the last page */
-	/* The last page came from the PEEK lane, so the long poll may deliver its events again. */
+	/* The last page came from a read beside the long poll, which may deliver its events
+	 * again. */
 	bool peeked;
 	uint64_t *asked_from[AC_PROJECTION_LANES];
 	/* The feed's end when the runner started or last resumed. */
@@ -227,14 +230,14 @@ struct ac_projection_sharing {
 	uint64_t renew_ns;
 };
 
-/* Which slot of the database holds this cluster's view (runner_slot.c). */
+/* Which of the database's places for a view ("slots") this cluster uses (runner_slot.c). */
 struct ac_projection_slot_state {
 	struct ac_projection_owner self;
 	/* The owner stored in the open generation, as last verified. */
 	char *stored;
 	/* The chosen slot lacks the rows of this history, so the view must be built first. */
 	bool must_build;
-	/* When the runner began to wait for a slot's writer to prove its cluster; 0 if it is not
+	/* When the runner began to wait to learn which cluster is writing a slot; 0 if it is not
 	 * waiting. */
 	uint64_t unproven_ns;
 	uint64_t renew_ns, measure_ns;
@@ -248,7 +251,7 @@ struct ac_projection_slot_state {
 struct ac_projection_takeover {
 	bool sealed, live_held;
 	/* The live view's offsets, which the builder must reach. NULL until the builder first tries
-	 * to hold the live runner. */
+	 * to pause the live runner. */
 	uint64_t *target;
 	uint32_t *marks; /* the history marks of `target` */
 	/* The feed has confirmed `target` or, if `gone` is set, the builder's own position. */
@@ -377,8 +380,8 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner);
 bool ac_projection_runner_is_full(void *runner);
 
 /* ---- runner_slot.c; for a live runner ---- */
-/* Chooses the slot of the database in which to open the view. Returns false if none can be chosen
- * now; a retry is then scheduled, or the runner has stopped. */
+/* Chooses the slot (one of the database's places for a view) in which to open the view. Returns
+ * false if none can be chosen now; a retry is then scheduled, or the runner has stopped. */
 bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner);
 /* Stores this cluster as the owner of the generation that was just opened. Returns false if that
  * failed; the view is then closed and a retry is scheduled. */
@@ -418,8 +421,8 @@ void ac_projection_runner_gone(struct ac_projection_runner *runner);
 /* Records that the feed has confirmed the view's position as part of its history, and wakes the
  * queries that wait for that. */
 void ac_projection_runner_confirm(struct ac_projection_runner *runner);
-/* Enters or leaves the state GONE according to the view's setting "gone", which any instance may
- * have written. */
+/* Enters or leaves the state GONE (the view does not match the store's history) according to the
+ * view's setting "gone", which any instance may have written. */
 void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gone);
 /* Sleeps, at most until until_ns, while the runner applies nothing. Periodically asks the feed
  * whether the view's position is still in its history. */
@@ -450,11 +453,11 @@ void ac_projection_runner_watch_damage(struct ac_projection_runner *runner);
 void ac_projection_runner_repair(struct ac_projection_runner *runner);
 
 /* ---- rebuild.c; for a builder ---- */
-/* Takes the builder's next step towards replacing the live view: seal, hold the live runner, swap.
- * Call it when the builder is at or near the feed's end. */
+/* Takes the builder's next step towards replacing the live view: make the new tables crash-safe,
+ * pause the live runner, swap. Call it when the builder is at or near the feed's end. */
 void ac_projection_runner_build_step(struct ac_projection_runner *runner);
-/* Releases the live runner if this builder holds it. Call it when the build or the builder's thread
- * ends. */
+/* Resumes the live runner if this builder has paused it. Call it when the build or the builder's
+ * thread ends. */
 void ac_projection_runner_build_end(struct ac_projection_runner *runner);
 /* Tells the live runner that it may free this builder. It is the last action of the builder's
  * thread. */

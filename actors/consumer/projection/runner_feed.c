@@ -13,7 +13,7 @@
 #define SPACE_LOOK_MS  1000u
 #define LIVE_PAGE      (512u << 10)
 #define BUILD_PAGE     (2u << 20)
-#define NEAR_RECORDS   4096u /* a builder this close to the feed's end holds the live runner */
+#define NEAR_RECORDS   4096u /* a rebuild this close to the feed's end pauses the live view */
 
 static void learn_head(struct ac_projection_runner *runner)
 {
@@ -56,7 +56,8 @@ static void runner_feed_ask(
 		any = any || runner->share.mine[i];
 	}
 	if (!any) {
-		ac_projection_runner_confirm(runner); /* This instance has no shard to read. */
+		/* With no shard to read, there is no position for the feed to confirm. */
+		ac_projection_runner_confirm(runner);
 		return;
 	}
 	ac_projection_tracker_next(tracker, runner->feed.has_page ? runner->feed.page.from : NULL,
@@ -109,7 +110,7 @@ static void runner_feed_vouch(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* Makes the lane's response the current page. */
+/* Makes the response to the long poll or the immediate read (`lane`) the current page. */
 static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_projection_lane lane)
 {
 	struct ac_projection_page *page = &runner->feed.page;
@@ -139,8 +140,8 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	if (runner->status.feed_waits) {
 		ac_projection_runner_recovered(runner, false);
 	}
-	page->again =
-		runner->feed.peeked || lane == AC_PROJECTION_PEEK; /* Peek and poll may overlap. */
+	/* The long poll and an immediate read beside it may return the same events. */
+	page->again = runner->feed.peeked || lane == AC_PROJECTION_PEEK;
 	runner->feed.peeked = lane == AC_PROJECTION_PEEK;
 	if (lane == AC_PROJECTION_POLL) {
 		/* Prefetch the next page while this one is applied and committed. */
@@ -148,7 +149,7 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	}
 }
 
-/* Returns the first lane that has a response, or AC_PROJECTION_LANES if none has. */
+/* Returns which request (POLL or PEEK) has a response, or AC_PROJECTION_LANES if none has. */
 static enum ac_projection_lane runner_feed_answered(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);

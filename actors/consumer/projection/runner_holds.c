@@ -7,7 +7,8 @@
 #include "runtime/base/clock.h"
 
 #define OTHERS_MAX_MS 250u
-#define INSPECT_MS    1000u /* a hold this old may be in a cycle through other instances */
+/* A shard that is blocked for this long may be in a wait cycle through other instances' shards. */
+#define INSPECT_MS    1000u
 #define ALERT_MS      30000u
 
 /* Finds out whether the causes whose time limit has passed exist. A cause before the feed's end
@@ -78,8 +79,8 @@ static void holds_inspect_others(struct ac_projection_runner *runner, uint64_t n
 	}
 }
 
-/* Rereads the offsets of other instances if a hold waits for them. Returns false on a database
- * error. */
+/* Rereads the offsets of other instances if a blocked shard waits for their events. Returns false
+ * on a database error. */
 static bool holds_read_others(struct ac_projection_runner *runner, uint64_t now_ns)
 {
 	struct ac_projection_tracker *tracker = &runner->apply.tracker;

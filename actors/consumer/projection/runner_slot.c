@@ -16,7 +16,9 @@
 #include "runtime/base/log.h"
 
 #define IN_USE_MS     10000u /* the length of an instance's lease on its shards */
-#define UNPROVEN_MS   15000u /* by then a writer has proved to be of this cluster, or has expired */
+/* Within this time, a slot's unknown writer shows that it is of this cluster, or its lease
+ * expires. */
+#define UNPROVEN_MS   15000u
 #define AGAIN_MS      250u
 #define RENEW_MS      2000u
 #define RENEW_CALL_MS 500u /* short, so that an unreachable feed does not delay the heartbeat */
@@ -139,7 +141,8 @@ static uint32_t survey_best(const struct survey *survey)
 	return slot < PS_VIEW_SLOTS ? slot : survey_find(survey, AC_SLOT_EMPTY);
 }
 
-/* Returns true, for up to UNPROVEN_MS, if no slot is this cluster's but one may yet prove to be. */
+/* Returns true, for up to UNPROVEN_MS, if no slot is known to be this cluster's, but one has an
+ * active writer that may turn out to belong to this cluster. */
 static bool slot_is_worth_waiting(struct ac_projection_runner *runner, const struct survey *survey)
 {
 	struct ac_projection_slot_state *slot_state = &runner->slot_state;
@@ -162,7 +165,8 @@ static void slot_enter(struct ac_projection_runner *runner, uint32_t slot, struc
 	slot_state->stored = survey->probes[slot].owner != NULL ? survey->probes[slot].owner
 								: RT_MUST(strdup(""));
 	survey->probes[slot].owner = NULL;
-	/* A new slot above 0 is built before it serves queries, which expect a complete view. */
+	/* An empty slot other than the default one is filled before it serves queries, which expect
+	 * a complete view. */
 	slot_state->must_build =
 		chosen->rows_foreign || (chosen->verdict == AC_SLOT_EMPTY && slot > 0);
 	if (moved && runner->rebuild.builder != NULL) {
@@ -338,7 +342,7 @@ bool ac_projection_runner_reclaim(struct ac_projection_runner *runner)
 	return err == RT_OK || slot_give_up(runner, err, info.text);
 }
 
-/* Returns true if another node of this cluster has taken over slot 0. */
+/* Returns true if another node of this cluster has taken over the database's default slot, 0. */
 static bool slot_first_is_ours(struct ac_projection_runner *runner)
 {
 	struct survey survey;

@@ -14,7 +14,8 @@
 #define SHARE_EVERY_MS  2000u
 /* renewal interval while other instances have yet to give up shards */
 #define SHARE_UNEVEN_MS 250u
-#define HOLD_MAX_MS     600000u /* ten times the length of a "hold", to allow for clock skew */
+/* Ten times as long as the setting "hold" excludes other instances, to allow for clock skew. */
+#define HOLD_MAX_MS     600000u
 
 /* The limits at which a transaction is committed although more pages are waiting. A builder batches
  * more events, because no query waits for its rows. */
@@ -148,7 +149,8 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	runner->apply.view = runner->view;
 	runner->apply.interrupt = ac_projection_runner_is_full;
 	runner->apply.arg = runner;
-	/* ac_projection_runner_restart reads this flag, but never runs for an outdated view. */
+	/* ac_projection_runner_restart normally loads has_skipped, but never runs for an outdated
+	 * view. */
 	const bool has_skipped = runner->outdated &&
 				 (ac_projection_apply_count_parked(&runner->apply, NULL) != RT_OK ||
 					 runner->apply.has_skipped);
@@ -179,7 +181,7 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (runner->live == NULL) {
-		/* This must happen before `placed` lets the first query run. */
+		/* Force the build before `placed` lets the first query run. */
 		if (state != PS_VIEW_NEWER && runner->slot_state.must_build) {
 			ac_projection_runner_set_gone(runner, true);
 		}
@@ -243,7 +245,7 @@ static rt_err runner_view_read_settings(
 	char *name = NULL;
 	uint64_t until = held != NULL ? strtoull(held, &name, 10) : 0;
 	uint64_t now = rt_clock_wall_ms();
-	/* Ignore a hold that ends too far ahead, which means that a clock was set back. */
+	/* Ignore a TIME that is too far ahead, which means that a clock was set back. */
 	bool out = until > now && until - now < HOLD_MAX_MS && name != NULL && *name == ' ' &&
 		   strcmp(name + 1, runner->options.instance) != 0;
 	if (runner->state == AC_PROJECTION_RUNNING && pause) {

@@ -79,7 +79,8 @@ static void adoption_add_op(
 	free(row.entry.data);
 }
 
-/* Converts the `unclaimed` bitmap, from alternating command and step numbers to op indexes. */
+/* Copies an entry's bitmap of the operations that a replay had not repeated. In "$journal" its bits
+ * alternate between command and step numbers; in the run they are indexes of operations. */
 static void adoption_copy_unclaimed(
 	struct ac_run *run, struct ac_journal *journal, const struct ac_slot *slot)
 {

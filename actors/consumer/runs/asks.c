@@ -7,7 +7,8 @@
 #include "runtime/base/text.h"
 
 #define ASKS_MAX    32768u
-#define GUESTS_MAX  256u /* with this many process managers, entity-scoped tokens may add no more */
+/* With this many process managers, tokens that may see only some entities can add no more. */
+#define GUESTS_MAX  256u
 #define CALL_MS     10000u
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
@@ -482,7 +483,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
-		/* Stand-ins for erased values may change commands; nobody has accepted that. */
+		/* An erasure has replaced values in the event, which may change the run's commands.
+		 * Nobody has accepted those changes yet. */
 		run->head.erased =
 			run->head.erased ||
 			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
@@ -491,7 +493,7 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 		run->head.continued = run->head.continued ||
 				      (ask->call->operation == AC_OP_RUNS_CONTINUE && accepts);
 		if (run->head.held && ask->call->in.position.size == 0) {
-			/* only operators may lift a hold */
+			/* A recovery or restore held the run, and only operators may resume it. */
 			run->head.held = false;
 			ac_run_recover(run);
 		}
@@ -504,7 +506,7 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 }
 
 /* Returns false, with the call failed, if no run at the offset has a problem to continue past. A
- * Continue would then only accept, unseen, the differences of later deploys. */
+ * Continue would then only accept in advance that a later deploy replays the run differently. */
 static bool ask_has_difference(struct ac_ask *ask, const struct ac_partition *partition)
 {
 	struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);

@@ -9,9 +9,11 @@
 #include "runtime/base/text.h"
 
 #define LOOKUPS_MAX 5u
-#define DOUBT_MS    2000u  /* no shard fills its deduplication window in less time */
-#define SKEW_MS     1000u  /* allowed difference between the clocks of two leaders */
-#define MARGIN      65536u /* records that the target may write between its check and the command */
+#define DOUBT_MS    2000u /* no shard fills its deduplication window in less time */
+#define SKEW_MS     1000u /* allowed difference between the clocks of two leaders */
+/* Records that the target's shard may write between confirming that it would deduplicate a command
+ * and receiving that command. */
+#define MARGIN      65536u
 
 void ac_command_id(const struct ac_run *run, uint32_t slot, uint8_t out[AC_RUN_COMMAND_ID])
 {
@@ -112,7 +114,8 @@ void ac_command_send(struct ac_op *op, ac_request_done *done)
 		return;
 	}
 	if (!run->head.adopted || row->by_worker) {
-		ac_positional_exempt(id); /* An adopted run's commands must pass "$journal". */
+		/* Only commands of runs taken over from "$journal" are checked against it. */
+		ac_positional_exempt(id);
 	}
 	ac_request_send(&runs->requests, &op->request, &in, done, op);
 }
@@ -289,7 +292,8 @@ void ac_command_run(struct ac_op *op)
 		(!op->row.by_worker || run->is_finishing) && run->page.size > 0 &&
 		ac_run_is_after(run, op->retry_ms)) {
 		op->sent_ms = ac_runs_now_ms(ac_run_engine(run));
-		if (op->row.by_worker || command_may_repeat(op)) { /* A lookup has no effect. */
+		if (op->row.by_worker || command_may_repeat(op)) {
+			/* If the worker sent the command, this is only a harmless lookup. */
 			ac_command_send(op, command_answered);
 		}
 	}

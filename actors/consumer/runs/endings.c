@@ -58,8 +58,8 @@ void ac_run_finish(struct ac_run *run, const Troupe__Runs__ToNode *message)
 	ac_run_detach(run);
 }
 
-/* Returns how long to keep the ended run, or 0. A caller that finds no row for a recent trigger
- * concludes that the run ended without a result. "Recent" means within the shortest retention time,
+/* Returns how long to keep the ended run, or 0. A caller that finds no row for a recent event
+ * concludes that its run ended without a result. "Recent" means within the shortest retention time,
  * so a run that took long is kept even without a result. */
 static uint64_t run_keep_ms(struct ac_run *run, uint64_t time_ms)
 {
@@ -114,7 +114,8 @@ void ac_run_skip(struct ac_run *run)
 		ac_run_end(run, AC_ENDING(SKIPPED));
 	}
 	for (uint32_t i = 0; i < run->op_count; i++) {
-		/* Let a watch expire: the run still needs it if the skip is not committed. */
+		/* Leave a wait's watch on its entity to expire: the run still needs it if the skip
+		 * is not committed. */
 		run->ops[i]->row.watching = run->ops[i]->has_watch = false;
 		run->ops[i]->gate = 0;
 		ac_op_clean_up(run->ops[i]);

@@ -259,7 +259,8 @@ static const struct ac_load_kind entity_load = {entity_prepare, entity_work, ent
 
 /* ---- the runs of a process manager ---- */
 
-/* The start of a page: in a queue of rows or, for the open queue, in memory after `due.ticket`. */
+/* Where a page of the list starts: in a queue of stored runs or, for AC_RUN_QUEUE_OPEN, among the
+ * runs in memory after `due.ticket`. */
 struct cursor {
 	enum ac_run_queue queue;
 	struct ps_due due;

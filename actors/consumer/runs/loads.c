@@ -192,8 +192,8 @@ rt_err ac_load_entity(struct ac_run_load *load, struct rt_bytes entity, struct r
 	return load_named(&walk, entity, from);
 }
 
-/* Loads a run of the queue, and all its operation rows. An open run may have operation rows that
- * its head does not count, if only some records of its last write were committed. */
+/* Loads a run of the queue, and all its operation rows. If only some records of its last write were
+ * committed, an active run may have operation rows that its main row (Head) does not count. */
 static bool load_visit_due(void *arg, const struct ps_timer_row *row)
 {
 	const struct rows_walk *walk = arg;

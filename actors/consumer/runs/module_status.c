@@ -122,7 +122,7 @@ void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffe
 	}
 }
 
-/* The error of a run that differs or is held already says what to do, so it gets no advice. */
+/* If a replay has differed, or a recovery has held the run, its error already says what to do. */
 static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 {
 	const char *name = run->partition->manager->name;
@@ -140,7 +140,7 @@ static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 	pr_buffer_clear(&text);
 }
 
-/* Adds at most one alert for a renamed module's held shards. Returns the new value of `first`. */
+/* Adds at most one alert that a renamed module gets no events. Returns the new value of `first`. */
 static bool module_add_start_alert(
 	const struct ac_manager *manager, bool first, struct pr_buffer *out)
 {

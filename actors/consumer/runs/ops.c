@@ -88,7 +88,8 @@ void ac_op_append(struct ac_run *run, struct ac_op *op)
 	if (row->kind == AC_OP(COMMAND) && row->slot >= run->next_slot) {
 		run->next_slot = row->slot + 1;
 	}
-	op->failing_ms = row->error[0] != '\0'; /* Treat an earlier leader's failure as old. */
+	/* 1 is a time long ago, for a failure under an earlier leader. */
+	op->failing_ms = row->error[0] != '\0';
 	ac_run_add_bytes(run, sizeof(*op) + AC_RUN_TEXT + row->payload.len + row->result.len +
 				      row->entry.len + strlen(row->metadata));
 }
@@ -149,7 +150,7 @@ void ac_op_clean_up(struct ac_op *op)
 	}
 }
 
-/* Sends a warning to the worker's log, where developers look. A Work carries only one warning. */
+/* Sends a warning to the worker's log, where developers look. A poll returns only one warning. */
 static void op_warn(struct ac_op *op)
 {
 	const struct ac_run *run = op->run;

@@ -18,7 +18,7 @@ struct ac_permits {
 	Troupe__Runs__Limit *limit;
 	TAILQ_HEAD(, ac_op) waiting;
 	uint32_t wanted, held;
-	uint32_t lingering; /* permits kept for attempts that another leader will soon report */
+	uint32_t lingering; /* permits still counted for attempts that a new leader will report */
 	uint64_t lingering_ms;
 
 	struct ac_request *request;

@@ -168,7 +168,8 @@ static void redo_differ(struct ac_run *run, const char *what)
 		what, name, shard, offset, name, shard, offset);
 }
 
-/* Compares only the target entity, which itself rejects a different command with the same id. */
+/* Compares a new command with the one that took effect under the same number before a recovery.
+ * Only the target is compared, since it rejects a different command with the same id itself. */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op)
 {
 	const ProtobufCBinaryData *sent = &run->head.unjournaled;

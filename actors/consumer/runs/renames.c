@@ -2,8 +2,9 @@
  * renames.c - keeps a module's process manager from handling all events again under a new name.
  *
  * A module's checkpoint has a hash of its code, the "likeness". A name without progress in a shard
- * is held there if the checkpoint of a name that is gone has the same hash, until the call Start
- * gives it a checkpoint. Workers are checked in the registry (actors/consumer/front_start.c).
+ * gets no events there if the checkpoint of a name that is no longer loaded has the same hash,
+ * until the call Start gives it a checkpoint. Workers are checked in the registry
+ * (actors/consumer/front_start.c).
  */
 #include <stdio.h>
 #include <troupe/process.h>

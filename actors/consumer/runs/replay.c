@@ -60,8 +60,8 @@ static const char *replay_defect(const struct ac_run *run, const Troupe__Runs__T
 	if (message->kind == AC_OP(WAIT)) {
 		return replay_wait_defect(message);
 	}
-	if (strcmp(message->type, AC_RUNS_TYPE) ==
-		0) { /* Its sender, the node, has all permissions. */
+	if (strcmp(message->type, AC_RUNS_TYPE) == 0) {
+		/* The node would send such a command with all permissions. */
 		return "a run may not send commands to " AC_RUNS_TYPE;
 	}
 	if (strlen(message->name) > PR_ID_MAX || strchr(message->name, '\n') != NULL ||
@@ -91,7 +91,7 @@ static struct ac_op *replay_new_op(const struct ac_run *run, const Troupe__Runs_
 	row.seen = message->seen;
 	row.type = message->type;
 	row.id = message->id;
-	/* An overlong id stays invalid. */
+	/* Truncate an overlong id, but keep it too long, so that it is still rejected. */
 	row.id.len = row.id.len <= PR_ID_MAX ? row.id.len : PR_ID_MAX + 1;
 	row.name = message->name;
 	row.payload = message->payload;
@@ -146,7 +146,8 @@ static enum ac_likeness replay_compare_ops(struct ac_op *old, struct ac_op *now)
 	}
 }
 
-/* Returns false for operations that new code may add or drop: patches, timeouts, waived ones. */
+/* Returns false for operations that new code may add or drop without halting the run: patches,
+ * timeouts, and those whose absence an operator has accepted. */
 static bool replay_counts(const struct ac_op *op)
 {
 	return op->row.kind != AC_OP(PATCH) && !op->row.waived &&
@@ -155,7 +156,8 @@ static bool replay_counts(const struct ac_op *op)
 
 static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struct ac_op *now)
 {
-	/* The same release can take another path only because of an unrecorded race. */
+	/* The same release can take another path only by a race with something that is not
+	 * recorded, such as a plain timer. */
 	if (!old->claimed && run->head.release == run->session->release &&
 		((old->row.flags | now->row.flags) & AC_FLAG_FOREIGN) != 0) {
 		return true;
@@ -241,7 +243,8 @@ static void replay_abandon(struct ac_op *op)
 	}
 }
 
-/* Claims a stored operation that is at least `least` alike. Returns false if there is none. */
+/* Matches a requested operation to a stored one that is at least `least` alike, and that this
+ * replay has not matched yet. Returns false if there is none. */
 static bool replay_match(struct ac_run *run, struct ac_claim *claim, enum ac_likeness least)
 {
 	struct ac_op *now = claim->op;
@@ -381,8 +384,9 @@ void ac_replay_cancel(struct ac_run *run, uint32_t number)
 
 /* ---- foreign operations ---- */
 
-/* Returns how long a replay waits for a foreign operation: as long as the first execution took to
- * reach it, plus HOLD_MS. */
+/* Returns how long a replay waits for the function to repeat an operation that followed something
+ * unrecorded, such as a plain timer: as long as the first execution took to reach it, plus
+ * HOLD_MS. */
 static uint64_t replay_grace_ms(const struct ac_run *run, const struct ac_op *op)
 {
 	uint64_t since_ms = run->head.started_ms;
@@ -399,7 +403,8 @@ static uint64_t replay_grace_ms(const struct ac_run *run, const struct ac_op *op
 	return HOLD_MS + (gap_ms < GAP_MAX_MS ? gap_ms : GAP_MAX_MS);
 }
 
-/* Returns true while the next outcome must wait for an earlier foreign operation to be claimed. */
+/* Returns true while the next outcome must wait for the function to repeat an earlier operation
+ * that followed something unrecorded, such as a plain timer. */
 static bool replay_awaits_foreign(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->unclaimed > 0 && !run->is_strict && i < run->op_count; i++) {
@@ -421,7 +426,8 @@ static bool replay_awaits_foreign(struct ac_run *run)
 
 /* ---- held operations ---- */
 
-/* Returns true if the function will start nothing more unless a held operation is admitted. */
+/* Returns true if the function will start nothing more until a new operation that was held back is
+ * added to the run. */
 static bool replay_is_blocked(const struct ac_run *run)
 {
 	bool is_blocked = run->is_idle && run->is_strict;
@@ -490,7 +496,8 @@ static bool replay_is_ignored(struct ac_run *run)
 	return true;
 }
 
-/* A new operation records which ones were then unclaimed, so a replay finds the same difference. */
+/* A new operation records which stored ones the function had not repeated by then, so that a later
+ * replay finds the same difference. */
 bool ac_replay_may_end(struct ac_run *run)
 {
 	if (replay_is_ignored(run)) {
@@ -563,8 +570,9 @@ static struct ac_op *replay_next(const struct ac_run *run, bool only_claimed)
 	return next;
 }
 
-/* Skips an outcome only if the function is idle without having claimed it, as changed code may be.
- * A relayed worker gets a step's result only after its commit, and no outcomes of commands. */
+/* Skips an outcome only if the function is idle without having repeated its operation, as changed
+ * code may be. An older worker (relay.h) gets a step's result only after its commit, and no
+ * outcomes of commands. */
 void ac_replay_deliver(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->session->is_relayed && i < run->op_count; i++) {

@@ -1,9 +1,10 @@
 /*
  * rows.c - writes runs and checkpoints to the shard's log.
  *
- * All changed runs of a partition share one record if they fit. Of several records, only a prefix
- * may be committed, so rows are written in an order in which every prefix is consistent: the causes
- * (`depends_on`), the operations, their heads, the checkpoint, and the rows that rely on it.
+ * All changed runs of one process manager in a shard share one record if they fit. Of several
+ * records, only a prefix may be committed, so rows are written in an order in which every prefix is
+ * consistent: the causes (`depends_on`), the operations, the runs' main rows (Head), the
+ * checkpoint, and the rows that rely on it.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/buffer_fields.h"
@@ -11,7 +12,7 @@
 
 #define RECORD_BYTES  (768u * 1024u)
 #define RECORD_CAUSES 48u   /* this many causes always fit into PS_DEPENDS_MAX */
-#define INLINE_BYTES  2048u /* most bytes of operations stored inside a head */
+#define INLINE_BYTES  2048u /* most bytes of operations stored in the run's main row (Head) */
 #define ROW_BYTES     1024u /* upper bound for a row's size, without payloads and errors */
 #define SOON_MS       50u
 #define NEXT_MS       1000u /* how long an outcome may wait to share the next operation's write */
@@ -283,7 +284,8 @@ static void rows_put_run(struct ac_run *run)
 		rows_clear_ops(run, ac_run_has_ended(run) ? run->op_count : run->apart);
 	} else if (run->stored != AC_RUN_QUEUE_NONE) {
 		const struct ac_run_name name = rows_name(run, AC_RUN_NO_OP);
-		if (run->apart > 0) { /* The head must never count operations that are gone. */
+		if (run->apart > 0) {
+			/* The run's main row must never count operation rows that are gone. */
 			rows_put_head(run, AC_RUN_QUEUE_ENDED, 1, 0);
 			rows_clear_ops(run, 0);
 		}
@@ -303,7 +305,8 @@ static void rows_put_dirty(struct ac_partition *partition)
 
 /* ---- the checkpoint ---- */
 
-/* Returns true if the run has blocked the checkpoint for so long that it should get a row. */
+/* Returns true if the run has blocked the checkpoint for so long that it should be stored, which
+ * lets the checkpoint pass it. */
 static bool rows_is_slow(const struct ac_run *run)
 {
 	const struct ac_run_entity *entity = run->entity;
@@ -314,7 +317,8 @@ static bool rows_is_slow(const struct ac_run *run)
 	const struct ac_run *holder = TAILQ_FIRST(&entity->holders);
 	const bool presses =
 		holder->head.failures > 0 || run->partition->window_count >= AC_WINDOW_RUNS / 2;
-	/* A run often causes an event of its own entity, whose run is queued only briefly. */
+	/* A run often causes an event of its own entity, whose run then waits only briefly. So
+	 * count from the later of the two, unless the first has failed. */
 	const uint64_t since_ms = holder->head.failures == 0 && run->read_ms > holder->read_ms
 					  ? run->read_ms
 					  : holder->read_ms;
@@ -377,7 +381,8 @@ static void rows_put_checkpoint(struct ac_partition *partition)
 	partition->is_changed = partition->is_placed = false;
 }
 
-/* Removes the runs up to the checkpoint from the window. Their rows may then change queues. */
+/* Removes the runs that the checkpoint has passed from partition->window. Their rows may then move
+ * to the queue of waiting, queued or ended runs. */
 static void rows_pass(struct ac_partition *partition)
 {
 	struct ac_run *run;
@@ -396,8 +401,8 @@ static void rows_pass(struct ac_partition *partition)
 	}
 }
 
-/* Marks as dirty the slow runs that the checkpoint will pass. Returns an upper bound for the bytes
- * that the flush writes. */
+/* Marks as dirty the unfinished runs that the checkpoint will pass and that are not stored yet.
+ * Returns an upper bound for the bytes that the flush writes. */
 static size_t rows_prepare(struct ac_partition *partition, uint64_t checkpoint)
 {
 	size_t bytes = ROW_BYTES;
@@ -484,9 +489,9 @@ bool ac_partition_flush(struct ac_partition *partition)
 	return true;
 }
 
-/* Returns true if the run's write may be delayed. A run in a worker keeps its row in the open
- * queue, so the checkpoint may pass it without a write. Head.released is never delayed, because it
- * must be written no later than the runs that it unblocks. */
+/* Returns true if the run's write may be delayed. A run in a worker stays stored as active
+ * (AC_RUN_QUEUE_OPEN), so the checkpoint may pass it without a write. Head.released, which lets the
+ * entity's later runs start, is never delayed: it must be written no later than those runs. */
 static bool rows_may_wait(const struct ac_run *run, uint64_t now_ms)
 {
 	return now_ms < run->write_ms && run->stored == AC_RUN_QUEUE_OPEN && run->session != NULL &&

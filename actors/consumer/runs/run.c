@@ -171,7 +171,9 @@ void ac_run_detach(struct ac_run *run)
 {
 	struct ac_run_session *session = run->session;
 	for (uint32_t i = 0; session->is_relayed && i < run->op_count; i++) {
-		if (run->ops[i]->row.holder != 0) { /* A relayed attempt ends with its execution. */
+		if (run->ops[i]->row.holder != 0) {
+			/* An older worker (relay.h) cannot resume a step's attempt in a later
+			 * execution. */
 			run->ops[i]->row.holder = 0;
 			ac_permit_return(run->ops[i], false);
 			ac_op_changed(run->ops[i], false);
@@ -311,8 +313,7 @@ static bool run_is_admitted(struct ac_run *run, struct ac_run_session *session)
 			session->join->worker);
 	} else if (!ac_readers_admit(
 			   &session->readers, manager->registration, &run->trigger, &error)) {
-		run->halts += run->halts ==
-			      0; /* Suppress the log line, since this is normal in a deploy. */
+		run->halts += run->halts == 0; /* Do not log: this is normal in a deploy. */
 		ac_run_halt(run, false, "%s", error);
 		free(error);
 	} else {
@@ -356,7 +357,8 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 		return;
 	}
 	run->partition->checkpoint.handled = true;
-	if (run->head.started_ms == 0) { /* Time in the queue does not count as being slow. */
+	if (run->head.started_ms == 0) {
+		/* Time spent waiting to start does not count toward SLOW_MS (rows.c). */
 		run->read_ms = ac_runs_now_ms(runs);
 	}
 	run->head.started_ms =
@@ -374,9 +376,9 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	run_tell_start(run);
 }
 
-/* Returns true if any worker may get the run. A worker that runs one of its attempts gets the run
- * back. If that worker has no session, the run waits until `holder_ms`, and the attempt then
- * fails. */
+/* Returns true if any worker may get the run. A worker that is running an attempt of one of its
+ * steps gets the run back. If that worker has no session, the run waits until `holder_ms`, and the
+ * attempt then fails. */
 static bool run_may_leave_holder(struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;
@@ -443,7 +445,8 @@ static void pending_add_time(struct pending *pending, uint64_t due_ms)
 	pending->due_ms = due_ms != 0 && due_ms < pending->due_ms ? due_ms : pending->due_ms;
 }
 
-/* Counts the pending operations. While in a worker, only those that the function has claimed. */
+/* Counts the pending operations. While in a worker, only those that this execution has
+ * requested. */
 static struct pending run_pending(const struct ac_run *run)
 {
 	struct pending pending = {.due_ms = AC_RUN_NEVER_MS};
@@ -488,7 +491,8 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 	if (pending->has_attempt || pending->has_unclaimed_step) {
 		return false;
 	}
-	/* A function that is not strict may be doing unrecorded work, which a move would repeat. */
+	/* Without `is_strict`, the function may be doing unrecorded work, which another worker
+	 * would repeat. */
 	if (session->is_leaving && session->manager->owner_count > 0) {
 		return run->is_strict || pending->steps + pending->waits > 0;
 	}
@@ -498,7 +502,8 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 			       run_is_far(run, pending->due_ms)));
 }
 
-/* Handles a run whose function is idle: may unblock its entity, and evict it from the worker. */
+/* Handles a run whose function only waits: may let its entity's next run start, and evict it from
+ * the worker. */
 static void run_rest(struct ac_run *run)
 {
 	const struct pending pending = run_pending(run);
@@ -541,8 +546,9 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		return is_kept ? AC_RUN_QUEUE_ENDED : AC_RUN_QUEUE_NONE;
 	}
 	if (!run->is_in_window && run->head.state == AC_STATE(QUEUED)) {
-		/* A new leader repeats runs that ended without a row. Such a run must stay open: it
-		 * would never be reloaded from the backlog while a later run blocks the entity. */
+		/* A new leader repeats runs that ended without being stored. Such a run must stay
+		 * in memory: as a queued run on disk, it would never be reloaded while a later run
+		 * blocks the entity. */
 		if (ac_run_place(run) < run->entity->begun && run->stored != AC_RUN_QUEUE_QUEUED) {
 			return AC_RUN_QUEUE_OPEN;
 		}
@@ -557,7 +563,8 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 	if (pending.commands + pending.steps > 0 || pending.has_unwatched) {
 		return AC_RUN_QUEUE_OPEN;
 	}
-	if (run->needs_function) { /* The run is due, and is reloaded when a worker can take it. */
+	if (run->needs_function) {
+		/* The run is due. If it must wait, it is reloaded when a worker can take it. */
 		return ac_manager_is_active(manager) && !ac_manager_is_full(manager)
 			       ? AC_RUN_QUEUE_OPEN
 			       : AC_RUN_QUEUE_WAITING;

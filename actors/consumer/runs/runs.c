@@ -1,4 +1,4 @@
-/* runs.c - the life cycle of a thread's engine, the dispatch of its calls, and its loop. */
+/* runs.c - the engine that drives one thread's sagas: its life cycle, call dispatch and loop. */
 #include <stdio.h>
 
 #include "actors/call/operations.h"

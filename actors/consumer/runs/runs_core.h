@@ -150,7 +150,7 @@ bool ac_run_is_after(struct ac_run *run, uint64_t monotonic_ms);
 void ac_run_add_bytes(struct ac_run *run, size_t bytes);
 /* Gives the run to a worker. Halts the run instead if the worker cannot execute it. */
 void ac_run_start(struct ac_run *run, struct ac_run_session *session);
-/* Ends the execution in the worker, without telling the worker. */
+/* Ends the current execution of the run's function in its worker, without telling the worker. */
 void ac_run_detach(struct ac_run *run);
 /* Ends the execution in the worker, if there is one, and tells the worker. */
 void ac_run_evict(struct ac_run *run, const char *error);
@@ -194,18 +194,22 @@ const Troupe__Journal__Entry *ac_op_entry(struct ac_op *op);
 void ac_op_describe(struct ac_op *op, struct ac_op *other, char out[AC_ENTRY_TEXT]);
 
 /* ---- replay.c ---- */
-/* Handles an operation that the worker requests: matches it to a stored one, or holds it. */
+/* Handles an operation that the worker requests: matches it to a stored one, or holds it back for
+ * ac_replay_admit. */
 void ac_replay_claim(struct ac_run *run, const Troupe__Runs__ToNode *message);
-/* Returns the operation that the worker knows by this number, or NULL if it is unknown or held. */
+/* Returns the operation that the worker knows by this number; NULL if unknown or not admitted
+ * yet. */
 struct ac_op *ac_replay_op(const struct ac_run *run, uint32_t number);
 void ac_replay_cancel(struct ac_run *run, uint32_t number);
-/* The first adds the held operations, or halts the run. The second sends outcomes to the worker. */
+/* The first adds to the run the requested operations that matched no stored one, or halts the run.
+ * The second sends outcomes to the worker. */
 void ac_replay_admit(struct ac_run *run);
 void ac_replay_deliver(struct ac_run *run);
 /* Halts the run and returns false if the function ends with a stored operation replaced by another,
  * or does nothing for an event whose run has waited. */
 bool ac_replay_may_end(struct ac_run *run);
-/* Limits an operator's Continue to the differences seen so far, since more deploys may follow. */
+/* Limits an operator's Continue to the differences between code and stored operations that were
+ * seen so far, since more deploys may follow. */
 void ac_replay_end_continue(struct ac_run *run);
 void ac_replay_reset(struct ac_run *run);
 
@@ -243,7 +247,8 @@ bool ac_wait_names_have(const char *names, struct rt_bytes name);
 bool ac_permit_take(struct ac_op *op);
 /* Counts a permit as held for an attempt that an earlier leader started. */
 void ac_permit_assume(struct ac_op *op);
-/* Returns the permit. With `lingers` (the attempt may still run), it stays held for one lease. */
+/* Gives back the step's permit to its limit. With `lingers` (the attempt may still run), the permit
+ * stays in use for one more lease. */
 void ac_permit_return(struct ac_op *op, bool lingers);
 void ac_permits_stop(struct ac_runs *runs);
 /* Returns why the limit is invalid, or NULL. */
@@ -276,7 +281,7 @@ void ac_partition_add_cause(struct ac_partition *partition, uint32_t shard, uint
 bool ac_partition_flush(struct ac_partition *partition);
 /* Like ac_partition_flush, but skips runs whose functions are about to change them again. */
 void ac_partition_flush_due(struct ac_partition *partition);
-/* Returns true if the checkpoint can pass the window's first run, and no flush is scheduled. */
+/* Returns true if the checkpoint can pass the first run after it, and no flush is scheduled. */
 bool ac_partition_must_pass(const struct ac_partition *partition);
 /* Notes that the record being built depends on the record at `offset` in the shard `other`. */
 void ac_run_rows_add_cause(struct ac_run_shard *shard, uint32_t other, uint64_t offset);
@@ -343,14 +348,16 @@ bool ac_adoption_is_done(struct ac_run *run);
  * or if an operator has accepted that. */
 uint64_t ac_adoption_doubt_ms(const struct ac_run *run);
 void ac_adoption_drop(struct ac_run *run);
-/* Loads the table of the events that the engine before `runs` finished beyond its checkpoint. */
+/* Loads the table of the events that were finished beyond the checkpoint before the feature
+ * `runs`. */
 void ac_adoption_take_finished(struct ac_manager *manager, const Troupe__Consumer__Table *table);
 bool ac_adoption_has_finished(const struct ac_manager *manager, uint32_t shard, uint64_t offset);
 
 /* ---- redo.c ---- */
-/* Repeats what a recovery has lost, if the entity `has_redo`. Returns true if the run may go on. */
+/* Resends the commands that a recovery has lost, if any. Returns true if the run may go on. */
 bool ac_redo_is_done(struct ac_run *run);
-/* Halt the run and return false if a new operation or its end contradicts Head.unjournaled. */
+/* Halt the run and return false if a new operation, or the run's end, contradicts the commands that
+ * took effect although a recovery lost their entries (Head.unjournaled). */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op);
 bool ac_redo_may_end(struct ac_run *run);
 
@@ -370,8 +377,8 @@ bool ac_ask_is_loaded(struct ac_ask *ask, const struct ac_load_kind *kind);
 void ac_ask_loaded(struct ac_ask *ask);
 /* Delays the call's response until everything that the shard has written is committed. */
 void ac_ask_answer_later(struct ac_ask *ask);
-/* Returns the running partition that the call's Ask names. Returns NULL if the call must wait, or
- * if it has failed, in which case ask->is_done is set. */
+/* Returns the loaded state, in this shard, of the process manager that the call names. Returns NULL
+ * if the call must wait, or if it has failed, in which case ask->is_done is set. */
 struct ac_partition *ac_ask_partition(struct ac_ask *ask);
 /* Returns false while the runs at the Ask's offset are not all in memory. */
 bool ac_ask_has_runs(struct ac_ask *ask, struct ac_partition *partition);

@@ -22,7 +22,7 @@
 
 #define AC_RUN_STALL_MS    5000u  /* an operation that keeps failing this long is reported */
 #define AC_RUN_EVICT_MS    10000u /* a run that must wait longer is evicted from its worker */
-#define AC_RUN_HOLDER_MS   10000u /* least time that a silent worker keeps its attempts */
+#define AC_RUN_HOLDER_MS   10000u /* least time before a silent worker's steps are retried */
 #define AC_RUN_KEEP_MS     (UINT64_C(24) * 60 * 60 * 1000)
 #define AC_SESSION_RUNS    2048u
 #define AC_SESSIONS_MAX    128u /* for each process manager */
@@ -70,7 +70,8 @@ TAILQ_HEAD(ac_run_list, ac_run);
 struct ac_op {
 	Troupe__Rows__Op row; /* type, id, name and entry point into `bytes`; the rest is owned */
 	struct ac_run *run;
-	struct rt_bytes packed; /* `row` serialized for the head; empty if it has changed since */
+	/* `row` serialized for the run's main row; empty if it has changed since */
+	struct rt_bytes packed;
 	bool is_changed;
 	/* The operation may start, or its outcome be reported as final, once this offset is
 	 * committed. It is UINT64_MAX until the row is written. */
@@ -83,25 +84,27 @@ struct ac_op {
 	uint64_t doubt_ms;
 	bool is_remembered; /* the target has just confirmed that it would deduplicate a repeat */
 
-	/* State of the current execution in the worker. */
+	/* In the current execution in the worker: the function has requested this operation, has
+	 * been sent its outcome, and has been told to attempt it. */
 	bool claimed, delivered, attempted;
-	bool overdue; /* the replay has stopped waiting for this foreign operation */
+	bool overdue; /* the replay has stopped waiting for the function to repeat this operation */
 	uint32_t number;
 	Troupe__Journal__Entry *entry; /* a command's form for comparisons; made on first use */
 	Troupe__Journal__Entry
-		*similar; /* the similar, but unequal, command that has claimed this one */
+		*similar; /* a merely similar command that a replay matched to this one */
 	char *note;       /* what the operation waits for, or its request's error; not stored */
 
 	/* Fields for a step. */
 	Troupe__Runs__StepOptions *options; /* NULL if the step has none */
-	uint64_t forgets;                   /* the worker that must still be sent FORGET, or 0 */
-	struct ac_permits *permits;         /* set while the step has or wants a permit */
+	/* the worker that must still be told to forget the step's attempt, or 0 */
+	uint64_t forgets;
+	struct ac_permits *permits; /* set while the step has or wants a permit */
 	TAILQ_ENTRY(ac_op) in_permits;
 	bool has_permit;
 
 	/* Fields for a wait. */
 	bool wants_watch; /* the history lacks the event, so a watch must be stored */
-	bool has_watch;   /* the watch numbered row.round is stored */
+	bool has_watch;   /* the entity's shard has stored the wait's latest watch (row.round) */
 	bool reread;      /* the entity has changed during the read in flight */
 	bool is_last;     /* the read in flight began after the deadline */
 	uint8_t bytes[];
@@ -115,12 +118,13 @@ struct ac_run_entity {
 	struct ac_run_list holders; /* runs that block later runs, in log order */
 	uint32_t runs;              /* number of the entity's runs in memory */
 	uint32_t queued_rows;       /* how many of these have a row in AC_RUN_QUEUE_QUEUED */
-	/* With `backlog`, queued runs with an ac_run_place above `loaded` may be only on disk. */
+	/* If `backlog` is set, runs that wait for their turn, and whose log position (ac_run_place)
+	 * is above `loaded`, may be only on disk. */
 	bool backlog;
 	uint64_t loaded;
-	uint64_t begun; /* highest ac_run_place of a holder that was loaded already started */
+	uint64_t begun; /* highest ac_run_place of a blocking run that had started when loaded */
 	bool has_row, is_changed, is_hungry;
-	bool has_redo; /* one of the entity's runs was loaded with Head.redo */
+	bool has_redo; /* a recovery has lost commands of one of its runs (Head.redo) */
 	struct rt_bytes pid;
 	uint8_t bytes[];
 };
@@ -128,7 +132,7 @@ struct ac_run_entity {
 /* An operation that the current execution has requested. run->claims is indexed by its number. */
 struct ac_claim {
 	struct ac_op *op;
-	bool is_held; /* `op` is not in run->ops yet, so the claim owns it */
+	bool is_held; /* `op` matched no stored one and is not in run->ops yet; owned here */
 	bool is_cancelled;
 	uint64_t held_ms; /* since when `op` has conflicted with a stored operation, or 0 */
 };
@@ -158,19 +162,20 @@ struct ac_run {
 
 	enum ac_run_queue stored; /* the queue that the run's row is in */
 	uint64_t stored_due_ms;
-	uint64_t write_ms;         /* while the run is dirty: how late its row may be written */
-	uint64_t written, awaited; /* offsets of its last record, and of the commit it waits for */
-	uint32_t apart;            /* the operations below this index have rows of their own */
+	uint64_t write_ms; /* while the run is dirty: how late its row may be written */
+	/* Log offsets: of the run's last write, and of the record whose commit it waits for. */
+	uint64_t written, awaited;
+	uint32_t apart; /* the operations below this index have rows of their own */
 	uint32_t last_order;
-	bool is_spilled; /* its row is queued, so the run may leave memory */
+	bool is_spilled; /* it is stored as waiting for its turn, so it may leave memory */
 
-	bool needs_function; /* the function has something to do */
+	bool needs_function; /* the run cannot go on until a worker executes its function */
 	bool is_finishing;   /* the function has returned, but commands may be pending */
-	bool newest_only;    /* an older release has ignored the event */
+	bool newest_only;    /* an older release ignored the event, so retry only the newest */
 	bool has_no_handler; /* the run has ended without going to a worker */
 	bool goes_to_owner;  /* the next replay must use the newest release */
 	bool is_unserved;    /* only in listings: the run is due, but has no worker */
-	bool is_adopted;     /* "$journal" has been read */
+	bool is_adopted;     /* its earlier operations were read from "$journal" (adoption.c) */
 	uint32_t halts;
 	uint64_t keep_ms;   /* retention time from the worker's END */
 	uint64_t retry_ms;  /* when to retry after a halt */
@@ -184,10 +189,14 @@ struct ac_run {
 	struct ac_claim *claims;
 	uint32_t claim_count, claim_cap;
 	uint32_t unclaimed, held, sent;
-	bool is_idle, is_strict; /* is_idle: the function has seen all `sent` outcomes, and waits */
-	uint64_t grace_ms;    /* since when the replay has waited for a foreign operation; or 0 */
+	/* is_idle: the function has seen all `sent` outcomes, and waits. is_strict: its worker has
+	 * said that it can be waiting only for the run's operations. */
+	bool is_idle, is_strict;
+	/* Since when the replay has waited for the function to repeat an operation that followed
+	 * something unrecorded, such as a plain timer; or 0. */
+	uint64_t grace_ms;
 	uint64_t moved_ms;    /* when the function last got an outcome, or sent a message */
-	char *retrying;       /* what a relayed worker says that it retries, or NULL */
+	char *retrying;       /* what an older worker (relay.h) says that it retries, or NULL */
 	uint64_t retrying_ms; /* since when `retrying` has been set */
 };
 
@@ -215,8 +224,8 @@ struct ac_partition {
 	/* For a renamed module: its old name. While this is set, the partition gets no events. */
 	char copy_of[AC_PROCESS_NAME_MAX + 1];
 	uint64_t durable;  /* the last checkpoint that is known to be committed */
-	uint64_t followed; /* the offset in process/NAME, if that was ahead of the checkpoint */
-	uint64_t written;  /* offset of the partition's last record */
+	uint64_t followed; /* the offset in the entity process/NAME that reading skipped ahead to */
+	uint64_t written;  /* offset of the last record that stored its runs or checkpoint */
 	uint64_t settled;  /* offset of the last record that a Status call has flushed */
 	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
 	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
@@ -262,7 +271,8 @@ struct ac_manager {
 	Troupe__Process__Progress *progress;
 	Troupe__Consumer__Finished **finished; /* by shard; NULL until read */
 	struct ac_request *request;
-	/* A refresh reads the registration, and then the progress. These count the refreshes. */
+	/* A refresh reads the registration, and then the progress. These are the numbers of the
+	 * last refresh that has begun, that has finished, and that was requested. */
 	uint64_t begun, refreshed, wanted;
 	uint64_t registry_ms, progress_ms; /* when to read each again */
 	struct ac_run_selection selection;
@@ -312,7 +322,7 @@ struct ac_found {
 	struct ac_run_name name;
 	enum ac_run_queue queue;
 	uint64_t due_ms, ticket;
-	Troupe__Rows__Head *head; /* NULL for a backlog row */
+	Troupe__Rows__Head *head; /* NULL if the row only says that the entity has queued runs */
 	Troupe__Rows__Op **ops;   /* operations with their own rows, by index; may have NULLs */
 	uint32_t op_count;
 	struct rt_bytes page; /* the triggering event, as an EventPage */
@@ -365,13 +375,17 @@ struct ac_watches {
 	bool is_loaded, is_used; /* `is_used`: there may be watches */
 	bool has_new;            /* a Watch call waits to be written */
 	uint8_t filter[AC_WATCH_FILTER];
-	uint64_t matched, saved; /* offset up to which events are matched: now, and as stored */
-	uint64_t hit;            /* offset of the last committed record that passes the filter */
+	/* Watches have been woken for all events up to this offset; and its last stored value. */
+	uint64_t matched, saved;
+	uint64_t hit; /* offset of the last committed record that some watch may match */
 	uint64_t written;
-	char cursor[PS_TIMER_NAME_MAX + 1]; /* last watch woken by record `matched` + 1 */
+	/* If the record after `matched` is partly done: the name of the last watch that it has
+	 * woken. */
+	char cursor[PS_TIMER_NAME_MAX + 1];
 	struct ps_due front;
-	uint64_t added_ms;      /* earliest expiry of the watches added since the last load began */
-	struct ac_wakes *wakes; /* the Wake calls that are not confirmed yet, or NULL */
+	uint64_t added_ms; /* earliest expiry of the watches added since the last load began */
+	/* the calls that are waking runs and are not confirmed yet, or NULL */
+	struct ac_wakes *wakes;
 };
 
 struct ac_run_shard {
@@ -381,12 +395,14 @@ struct ac_run_shard {
 	uint32_t rank; /* position among the shards that the thread leads */
 	bool is_led, is_awake;
 	TAILQ_ENTRY(ac_run_shard) in_led, in_awake;
-	uint32_t epoch; /* changes when runs are dropped, which invalidates a load in flight */
+	uint32_t epoch; /* changes when runs are dropped, which invalidates a disk read in flight */
 	uint64_t led_ms;
 	TAILQ_HEAD(, ac_partition) partitions;
 	TAILQ_HEAD(ac_ask_list, ac_ask) asks, loading_asks, due_asks;
 
-	uint64_t freed; /* highest offset at which a run that left memory wrote a row */
+	/* Highest offset written by a run that has left memory. Disk reads wait until it is
+	 * indexed. */
+	uint64_t freed;
 	struct ac_run_load *load;
 	uint32_t turn; /* the kind of load that is tried first */
 	uint64_t load_retry_ms;
@@ -446,7 +462,8 @@ struct ac_ask {
 	uint64_t offset;            /* the runs at this offset are pinned in memory; 0 if none */
 	uint64_t until_ms, refresh;
 	const struct ac_load_kind *load; /* the read that the call waits for, or NULL */
-	uint32_t loaded;                 /* 1 + the shard's epoch when the read finished, or 0 */
+	/* 1 + shard->epoch when the read finished; 0 if it has not */
+	uint32_t loaded;
 	uint32_t stage;
 	bool is_due, is_done, waits_for_commit;
 	uint64_t trigger_ms; /* the time of the record at `offset`, once that has been read */

@@ -15,7 +15,9 @@
 #define POLL_MS      1000u
 #define POLL_MAX_MS  5000u
 #define WORK_BYTES   (384u * 1024u) /* soft limit; the last message may exceed it */
-#define WORK_STARTS  128u           /* so that a slow worker polls again within its lease */
+/* Most runs that one response to a Poll starts, so that a slow worker polls again within its
+ * lease. */
+#define WORK_STARTS  128u
 #define ALL_STARTS   384u
 
 enum { /* field numbers of the Work message */
@@ -369,7 +371,8 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 	struct ac_run_session *session =
 		poll != NULL ? session_find(runs, poll->session, call) : NULL;
 	if (session != NULL && !rt_bytes_equal(session->permissions, call->in.position)) {
-		run_session_fail_ended(call); /* Another token now has the same name. */
+		/* The permissions differ, so another token now has this name. */
+		run_session_fail_ended(call);
 		session = NULL;
 	}
 	if (session == NULL) {
@@ -430,7 +433,7 @@ static struct rt_bytes session_denial(struct rt_bytes *denials, size_t message)
 	return rt_bytes_of(at, (size_t)(end - at));
 }
 
-/* Records what a relayed worker says that it is retrying. This may arrive before any operation. */
+/* Records what an older worker (relay.h) says that it retries. This may precede any operation. */
 static void session_take_retrying(struct ac_run *run, const char *text)
 {
 	if (run->retrying == NULL) {

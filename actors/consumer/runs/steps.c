@@ -159,7 +159,7 @@ void ac_step_run(struct ac_op *op)
 		}
 		return;
 	}
-	/* Give up the permit if no worker can start the step now. */
+	/* Give up the permit of the step's limit if no worker can start the step now. */
 	if (session != NULL ? (run->is_idle && !op->claimed) ||
 				      (session->is_leaving && manager->owner_count > 0)
 			    : run->head.failures > 0 || !ac_manager_is_active(manager)) {

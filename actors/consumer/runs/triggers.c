@@ -5,13 +5,14 @@
 #include "actors/entity/page.h"
 #include "proto/field.h"
 
-/* limit for all windows of a process manager; an empty one is exempt */
+/* Most runs of a process manager that are ahead of their shards' checkpoints, on one thread. A
+ * shard without such runs is exempt. */
 #define ALL_WINDOW_RUNS 8192u
 #define READ_RECORDS    20000u
 #define READ_BYTES      (256u * 1024u)
 
-/* Returns true if the window can take more runs. Runs that a new leader has loaded must not block
- * reading, because the checkpoint cannot pass them until the log is read up to them. */
+/* Returns true if more runs may be ahead of the checkpoint. Runs that a new leader has loaded must
+ * not block reading, because the checkpoint cannot pass them until the log is read up to them. */
 static bool partition_has_room(const struct ac_partition *partition, uint32_t runs)
 {
 	return partition->window_count == 0 ||
@@ -29,7 +30,7 @@ static bool partition_may_read(const struct ac_partition *partition)
 	       partition_has_room(partition, 1);
 }
 
-/* Reading waits until the window has capacity for a whole page, to avoid many small reads. */
+/* Reading waits until there is capacity for a whole page of runs, to avoid many small reads. */
 bool ac_partition_is_reading(const struct ac_partition *partition, uint64_t offset)
 {
 	return partition->read < offset && offset <= partition->shard->shard->committed &&

@@ -14,7 +14,7 @@
 #include "proto/field.h"
 #include "runtime/base/text.h"
 
-#define WATCH_MAX_MS   (90 * AC_RUN_KEEP_MS) /* a watch is renewed after this time */
+#define WATCH_MAX_MS   (90 * AC_RUN_KEEP_MS) /* a waiting run renews its watch after this time */
 #define WATCH_SLACK_MS 3600000u
 #define DELETED        "the entity was deleted"
 
@@ -162,8 +162,7 @@ static void wait_watch_stored(void *owner, const struct ac_call *call)
 		return;
 	}
 	wait_succeeded(op);
-	op->has_watch =
-		!op->reread; /* A Wake that overtook this response has consumed the watch. */
+	op->has_watch = !op->reread; /* A Wake that came first has used up the watch. */
 	op->wants_watch = false;
 	op->row.shard = call->out.shard;
 	op->row.offset = call->out.offset;

@@ -1,11 +1,12 @@
 /*
  * watches.c - stores the watches on this shard's entities, and wakes their runs in any shard.
  *
- * A watch is a row on disk. In memory, the leader keeps only a filter of the watched types and
- * event names. When a committed record passes the filter, the leader starts a "round": it reads the
- * log from `matched` on, looks up the watches of the passing records, and sends Wake calls to their
- * runs. When all calls are confirmed, one record removes the watches and advances `matched`. A new
- * leader resumes from that record.
+ * A watch is a row on disk that says that a run waits for an event of an entity. In memory, the
+ * leader keeps only a filter of the watched types and event names. When a committed record passes
+ * the filter, the leader starts a "round": it reads the log after the offset `matched`, looks up
+ * the watches of the passing records, and sends Wake calls to their runs. When all calls are
+ * confirmed, one record removes the watches and advances `matched`. A new leader resumes from that
+ * record.
  */
 #include <stdio.h>
 
@@ -22,7 +23,7 @@
 #define RETRY_MS      20u
 #define RETRY_MAX_MS  1000u
 
-/* The watches of one round that go to one shard. */
+/* One Wake call: the watches that have fired, and whose runs are in one shard. */
 struct wake {
 	struct ac_wakes *wakes;
 	uint32_t shard, failures;
@@ -172,7 +173,9 @@ static void watches_store_all(struct ac_run_shard *shard)
 			is_changed |= watches_filter_add(
 				watches, watch->type, rt_bytes_str(PS_DELETED_EVENT));
 		}
-		if (is_changed) { /* Write the filter first, in case the rows span records. */
+		if (is_changed) {
+			/* Store the filter before the watch, because only a prefix of the records
+			 * may be committed. */
 			watches_put_position(shard);
 			is_changed = false;
 		}
