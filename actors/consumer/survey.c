@@ -140,7 +140,8 @@ static void survey_take_status(void *owner, const struct ac_call *call)
 
 /* ---- calls ---- */
 
-/* Returns false if process/NAME has all progress, because no engine can drive the name. */
+/* Returns false if no shard can have runs of this process manager. The entity process/NAME then
+ * stores all its progress. */
 static bool survey_asks_shards(const struct ac_survey *survey)
 {
 	return !survey->stored_only && ac_run_process_is_good(rt_bytes_str(survey->name)) &&
@@ -184,8 +185,8 @@ void ac_survey_run(struct ac_survey *survey)
 			survey_ask(survey, i);
 		}
 	}
-	/* Query the remaining shards directly: their `via` shard has failed, or has a new
-	 * leader. */
+	/* Query the remaining shards directly. The shard whose response used to cover them (`via`)
+	 * has failed, or has a new leader. */
 	for (uint32_t i = 0; asks_shards && i < survey->shard_count; i++) {
 		if (survey_is_due(&survey->shards[i]) &&
 			survey->shards[survey->shards[i].via].request == NULL) {
@@ -232,8 +233,8 @@ uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard)
 							 : stored;
 }
 
-/* Returns true for a relayed worker whose session, or whose relaying node, is gone. An engine keeps
- * listing such a worker until its lease expires. */
+/* Returns true for a worker that a node relays to the run engines, if the worker's session or that
+ * node is gone. An engine keeps listing such a worker until its lease expires. */
 static bool survey_is_orphan(
 	const struct ac_survey *survey, const Troupe__Runs__WorkerStatus *worker)
 {

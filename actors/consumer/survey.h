@@ -22,7 +22,8 @@ struct ac_survey_source {
 	uint64_t failing_ms;   /* when calls began to fail; 0 if the last one succeeded */
 	uint64_t retry_ms;
 
-	uint32_t via;                 /* the shard whose Status last covered this shard */
+	/* the shard whose last response also reported on this shard */
+	uint32_t via;
 	Troupe__Runs__Status *status; /* NULL unless `via` is this shard */
 	uint64_t reached, checkpoint; /* these four fields are from the last ShardStatus */
 	bool handled, needs_start;
@@ -32,9 +33,11 @@ struct ac_survey {
 	struct ac_consumers *host;
 	struct ac_consumer *owner; /* woken after each response; if NULL, the host is woken */
 	char name[PR_ID_MAX + 1];
-	uint64_t wanted;  /* the highest serial number that a caller waits for */
-	uint64_t reload;  /* an engine last heard before this serial must reload the registry */
-	bool stored_only; /* query no shard, because the name is not registered yet */
+	uint64_t wanted; /* the highest serial number that a caller waits for */
+	/* A run engine that last responded before this serial number is told to reload the registry
+	 * of consumers. */
+	uint64_t reload;
+	bool stored_only; /* query only process/NAME: the name is not registered yet */
 	char *error;      /* the last error from a shard */
 
 	struct ac_survey_source stored;

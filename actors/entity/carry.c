@@ -12,7 +12,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
 
-/* Excludes timers: earlier releases let a carry set them, and their commands have the same `by`. */
+/* A timer's command is not a carry (carry.h), even with the same `by`: earlier releases let a carry
+ * set timers, which inherited its `by`. */
 bool ac_carry_is_command(const struct ac_call *call)
 {
 	return call->in.by.size > 0 && rt_bytes_is(call->in.by, AC_RETENTION_BY) &&

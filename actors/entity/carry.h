@@ -13,7 +13,8 @@
 
 bool ac_carry_is_command(const struct ac_call *call);
 
-/* The next two functions return true, with the call failed, if the carry must not be stored. */
+/* The next two functions check what a carry command has decided. They return true, with the call
+ * failed, if the decision must not be stored. */
 bool ac_carry_has_more_than_events(struct ac_call *call, bool deletes, bool has_plans);
 struct ac_carry_event { /* the command's last event */
 	struct rt_bytes name;

@@ -1,4 +1,5 @@
-/* catalog_mark.c - writes, stores and checks a shard's catalog mark. */
+/* catalog_mark.c - records in a shard's log how many catalog entries a node must know before it
+ * gives the shard's events to a worker (the "catalog mark"). */
 #include "actors/entity/catalog_mark.h"
 
 #include "actors/catalog/example_names.h"
@@ -57,7 +58,7 @@ uint64_t ac_catalog_mark_next(const struct ac_shard *shard)
 {
 	uint64_t count = ac_catalog_count(shard->host->codec.registry);
 	bool is_new = shard->catalog_term != shard->term || count != shard->catalog_need.entries;
-	/* A copy that is behind must not lower the mark. */
+	/* A node whose copy of the catalog is behind must not lower the catalog mark. */
 	return is_new && ac_catalog_mark_is_reached(shard) ? count : 0;
 }
 
@@ -85,7 +86,9 @@ bool ac_catalog_mark_is_reached(const struct ac_shard *shard)
 	return ac_catalog_meets(shard->host->codec.registry, shard->catalog_need);
 }
 
-/* A late fence of one takeover must not lower the mark that another takeover's fence has set. */
+/* Appends a fence: a record that stops a built-in example from serving a type name that a worker is
+ * taking over (example_names.h). A late fence of one takeover must not lower the catalog mark that
+ * another takeover's fence has set. */
 static bool catalog_mark_append_fence(struct ac_shard *shard, uint64_t mark)
 {
 	const uint64_t last = shard->catalog_need.entries;

@@ -15,7 +15,7 @@
 
 #include "actors/entity/shard.h"
 
-/* Reads the shard's row at startup. Call it after the catalog has been loaded. */
+/* Reads the shard's stored catalog mark at startup. Call it after the catalog has been loaded. */
 RT_NODISCARD rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info);
 /* Returns the catalog mark for the next record of a worker's entity, or 0 if it needs none. */
 uint64_t ac_catalog_mark_next(const struct ac_shard *shard);
@@ -24,11 +24,13 @@ RT_NODISCARD rt_err ac_catalog_mark_note(
 	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
 /* Returns true if this node knows every release that has written to its replica of the shard. */
 bool ac_catalog_mark_is_reached(const struct ac_shard *shard);
-/* Appends a fence if the shard's log does not show that an example's name has been taken: a restore
- * or a recovery may have cut the log before its fence. Call it when this node begins to lead. */
+/* If a worker has taken over the type name of a built-in example, but the shard's log does not show
+ * that, appends a record that does (a "fence", see example_names.h). A restore or a recovery may
+ * have cut off the original fence. Call it when this node begins to lead. */
 void ac_catalog_mark_lead(struct ac_shard *shard);
-/* Serves the command AC_EXAMPLE_FENCE (example_names.h). Responds once the fence is committed, or
- * with CONFLICT if this node has stored an event of the type. */
+/* Serves the command AC_EXAMPLE_FENCE, which stops a built-in example from writing to this shard so
+ * that a worker can take its type name (example_names.h). Responds once the fence's record is
+ * committed, or with CONFLICT if this node has stored an event of the type. */
 void ac_catalog_mark_fence(struct ac_shard *shard, struct ac_call *call);
 
 #endif

@@ -1,8 +1,9 @@
 /* clocks.c - derives the time, and bounds on it, from the median of the nodes' clocks. */
 #include "actors/entity/clocks.h"
 
-#define CLOSE_MS  500   /* clocks that are this close agree */
-#define AHEAD_MS  30000 /* no frame is in flight for this long */
+#define CLOSE_MS  500 /* clocks that are this close agree */
+/* This node's clock may seem this far ahead, since no peer's frame is in flight for longer. */
+#define AHEAD_MS  30000
 #define APART_MS  60000 /* clocks further apart do not confirm each other */
 #define WINDOW_MS 900u  /* a reading is used for one to two such windows */
 #define EXPECT_MS 2000u
@@ -71,9 +72,10 @@ static int64_t clocks_nth(const struct ac_clocks *clocks, uint32_t index, int64_
 									 : own_ms;
 }
 
-/* Computes ac_time.rival_ms. A median clock that no other confirms may be wrong: after a suspend,
- * old readings are behind, and can make a wrong clock the median. With an even number of clocks
- * there is no rival, because earliest_ms and latest_ms already span the two middle clocks. */
+/* If no other clock is close to the median clock, returns the time by the next clock ahead of it,
+ * and otherwise 0. Such a median may be wrong: after a suspend, old readings are behind, and can
+ * make a wrong clock the median. With an even number of clocks the result is 0, because earliest_ms
+ * and latest_ms already span the two middle clocks. */
 static uint64_t clocks_rival_ms(const struct ac_clocks *clocks, int64_t own_ms, int64_t now_ms)
 {
 	if (clocks->count % 2 != 0) {

@@ -124,7 +124,8 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 		.by = call->in.by,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
 		.metadata = call->in.metadata,
-		/* A process manager's effect must get the same key whenever it arrives. */
+		/* `seq` goes into idempotency keys. A process manager's effect must get the same
+		 * key whatever the entity's sequence number is when the command arrives. */
 		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
 		/* A clock that is ahead must not delay an effect. */
 		.time_ms = time->earliest_ms != 0 && time->earliest_ms < decision->time_ms
@@ -201,7 +202,9 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.timers = decision->timers,
 		.boundary = decision_boundary(call, decision),
 		.catalog_mark = entity->proxy != NULL ? ac_catalog_mark_next(shard) : 0};
-	/* A sweep passes a carry's owners in `position`, which commands do not otherwise use. */
+	/* A carry (a command that restates the state before old events expire) records whose
+	 * personal data the entity holds. The sweep passes these owners in `position`, which
+	 * commands do not otherwise use. */
 	head.owners = head.boundary == PS_BOUNDARY_BEGINS ? call->in.position : decision->owners;
 	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
 		return "no memory for the record";
@@ -449,7 +452,8 @@ static bool decision_take_repeat(
 	return seen != AC_SEEN_NEVER;
 }
 
-/* Fails the call and returns true if it may only fetch a stored response, which is now gone. */
+/* Fails the call and returns true if it is a transaction's part that may only fetch its stored
+ * response. The lookup has found none, so that response is gone. */
 static bool decision_is_only_lookup(struct ac_call *call)
 {
 	if (call->part == NULL || call->part->lookup != AC_PART_ONLY_LOOKUP) {
@@ -497,8 +501,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		/* A command that returns from a disk lookup was counted before. */
 		ac_count(&host->count.commands, !call->id_is_new);
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
-			/* The lookup owns the call. A timer's command needs no lookup, since it is
-			 * new as long as the timer is set. */
+			/* The lookup of the command id now owns the call. A timer's command needs
+			 * no lookup, since it cannot be a retry while the timer is set. */
 		} else if (ac_decision_is_outdated(call) || decision_is_only_lookup(call)) {
 			ac_answer(host, call);
 		} else if (host->read_only &&

@@ -36,7 +36,8 @@ struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
 struct ac_filter {      /* one of the two Bloom filters; zeroed means empty */
 	uint64_t *bits; /* ac_filter_bytes plus one cache line; NULL while the filter is empty */
 	uint64_t count;
-	/* True if the filter has hashes of ids without their entity, from earlier versions. */
+	/* True if the filter has hashes that earlier versions made from the command id alone,
+	 * without the entity. */
 	bool plain;
 };
 /* Returns the size of one filter such that the filters of `shard_count` shards stay within their

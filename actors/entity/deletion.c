@@ -8,7 +8,8 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/instant.h"
 
-/* This tag lets a feed that is filtered by another tag find the tombstones too. */
+/* Each tombstone has this tag, so that a read of the feed that is filtered by another tag can ask
+ * for the deletions too. */
 static const struct rt_bytes deleted_tag = {
 	(const uint8_t *)PS_DELETED_EVENT, sizeof(PS_DELETED_EVENT) - 1};
 

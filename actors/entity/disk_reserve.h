@@ -22,7 +22,9 @@ enum ac_reserve_use {
 	AC_RESERVE_AUDIT,
 	AC_RESERVE_BACKUPS,   /* the time of the last backup */
 	AC_RESERVE_CONSUMERS, /* the registry of consumers, and their checkpoints */
-	AC_RESERVE_TIMERS,    /* stopping timers, schedules and effects */
+	/* Operators' commands that stop timers, schedules or effects; failures of transactions'
+	 * parts. */
+	AC_RESERVE_TIMERS,
 	AC_RESERVE_NONE
 };
 

@@ -81,7 +81,7 @@ static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *mes
 		entity_doubt_tombstone(entity);
 	}
 	entity_take(entity, call);
-	entity->queued--; /* Only now: the call may drop the shard, which frees idle entities. */
+	entity->queued--; /* not earlier: the call may drop the shard, which frees idle entities */
 	if (entity->leaving) {
 		ac_entity_update(entity);
 	}

@@ -65,7 +65,8 @@ struct ac_entity {
 	struct ac_snapshots snapshots;
 	size_t memory, counted; /* bytes in use now, and bytes included in the host's total */
 	char *reason;           /* why the entity is quarantined */
-	uint32_t doubted_sweep; /* low bits of the last sweep that caused a tombstone recheck */
+	/* low bits of the last sweep after which the tombstone was reread */
+	uint32_t doubted_sweep;
 	uint16_t pid_size;
 	char pid[]; /* the persistence id "type|id", NUL-terminated */
 };
@@ -231,8 +232,8 @@ void ac_stream_cut(struct ac_shard *shard, const char *why);
  * attempt, or has the command handled as new. `offset` is that of the newest record with this id,
  * or 0 to search on disk. */
 void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset);
-/* Returns true, and responds to the call, if `type` is an example's and a worker may have taken its
- * name (example_names.h). */
+/* Returns true, and responds to the call, if `type` belongs to a built-in example and a worker may
+ * have taken over that type name (example_names.h). */
 bool ac_shard_refuses_example(
 	struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);
 

@@ -107,7 +107,8 @@ static struct rt_bytes versions_type_of(struct rt_bytes pid)
 	return type;
 }
 
-/* A transaction's prepared events count from its lock on, since no node can reject them later. */
+/* Returns the record's events or, for a transaction's lock record, the events that it has prepared.
+ * These count already, since no node can reject them later. */
 static struct rt_bytes versions_events_of(const struct ps_record *record)
 {
 	struct ps_record prepared;
@@ -127,8 +128,9 @@ static rt_err versions_readable(
 		       : rt_errinfo_wrap(info, err, "aggregate %.*s", RT_BYTES_ARG(name->type));
 }
 
-/* Returns true if a worker wrote the event under an example's name. Such an event gets no row: the
- * node could crash before it has stored the catalog's entry, and would then refuse to start. */
+/* Returns true if a worker wrote the event under a type name that it took over from a built-in
+ * example. The event's version is not stored then: the node could crash before it has stored the
+ * takeover in the catalog, and would then refuse to start. */
 static bool versions_note_example(
 	const struct ac_registry *registry, struct rt_bytes type, rt_err readable)
 {

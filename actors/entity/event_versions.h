@@ -25,7 +25,8 @@ struct ac_version;
 struct ac_versions {
 	struct ac_version *table; /* open-addressing hash table */
 	uint32_t mask, count;
-	const struct ac_registry *registry; /* is told which examples have events; may be NULL */
+	/* Is told which types of the built-in examples have events. May be NULL. */
+	const struct ac_registry *registry;
 };
 void ac_versions_done(struct ac_versions *versions);
 

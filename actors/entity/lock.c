@@ -146,7 +146,8 @@ void ac_lock_release(
 	}
 }
 
-/* A read waits only for the first lock it meets. A later lock commits after the read began. */
+/* Handles a call whose lock has ended. A read bypasses any later lock on the entity, because that
+ * transaction commits after the read began. */
 static void lock_pass(struct ac_shard *shard, struct ac_call *call)
 {
 	if (!ac_call_reads_store(call)) {

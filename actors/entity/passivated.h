@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 struct ac_passivated {     /* zeroed means empty */
-	uint64_t *offsets; /* 0 in an unused entry */
+	uint64_t *offsets; /* indexed by the entity's hash; 0 in an unused entry */
 	size_t size, used; /* numbers of entries; `size` is 0 or a power of two */
 };
 

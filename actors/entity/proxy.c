@@ -154,7 +154,8 @@ bool ac_call_is_state_check(const struct ac_call *call)
 	       !ac_hold_is_trial(call) && !rt_bytes_is(call->in.by, AC_RETENTION_BY);
 }
 
-/* The shard deduplicates only decided commands, so a repeat must wait for the first's decision. */
+/* The shard remembers a command id only once the command is decided, so a retry must wait until the
+ * first attempt is decided. */
 bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call)
 {
 	struct rt_bytes id = call->in.command_id;

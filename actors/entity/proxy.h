@@ -50,7 +50,8 @@ enum {
 };
 
 #define AC_PROXY_SWEEP_MS 50u /* interval at which parked proxies are retried */
-/* The `by` of a read that wants the state in a worker. Without one, the store serves the read. */
+/* The `by` of a read that asks for the state that a worker holds in memory. If no worker holds the
+ * state, the store serves the read. */
 #define AC_HELD_STATE_BY  "$held"
 
 struct ac_proxy {
@@ -59,13 +60,13 @@ struct ac_proxy {
 	void (*done)(void *arg);  /* for a single read: called when its call has its response */
 	void *arg;
 	uint64_t upto_seq;
-	uint64_t from_seq; /* for a single read: ReadState.from_seq */
+	uint64_t from_seq; /* for a single read: the first event to replay; 0 for all */
 
 	enum ac_proxy_phase phase;
 	TAILQ_ENTRY(ac_proxy) place; /* link in the list of DUE or of PARKED proxies */
 	struct ac_calls asked;       /* calls in the turn that is in flight */
 	struct ac_calls calls;       /* calls for later turns */
-	bool full;                   /* accepts no more calls until one has its response */
+	bool full;                   /* accepts no more calls until a call has got its response */
 	uint64_t orphaned_ms;        /* since when no suitable worker is connected, or 0 */
 	/* Number of the proxy's calls that the status counts as waiting for a worker. */
 	uint32_t waiting_count;
@@ -77,18 +78,23 @@ struct ac_proxy {
 	uint64_t seq; /* sequence number of the worker's state, including history in flight */
 	struct ac_history *history; /* set while the history is being read and sent page by page */
 	struct ac_turn *turn;
-	uint64_t time_ms;     /* timestamp of the commands in the turn in flight */
-	bool begun;           /* the worker has created the state */
-	bool whole;           /* the whole history has been sent */
-	bool outrun;          /* copied events were appended that the worker's state lacks */
-	bool restoring;       /* the turn in flight carries a snapshot */
-	bool had_snapshot;    /* the worker's state was restored from a snapshot */
-	bool is_sampled;      /* the state has been queued for a check (actors/checks) */
-	uint32_t retirements; /* ac_release_retirements when the state was created */
-	bool replays;         /* the newest snapshot is unusable, so all events are replayed */
-	/* The turn in flight has only a carry command, between two requests for the state. */
+	uint64_t time_ms;  /* timestamp of the commands in the turn in flight */
+	bool begun;        /* the worker has created the state */
+	bool whole;        /* the whole history has been sent */
+	bool outrun;       /* "$Copy" has appended events that the worker's state lacks */
+	bool restoring;    /* the turn in flight carries a snapshot */
+	bool had_snapshot; /* the worker's state was restored from a snapshot */
+	bool is_sampled;   /* the state is queued for comparison with a replay (actors/checks) */
+	/* How often the type's snapshots had been invalidated when the worker's state was
+	 * created. */
+	uint32_t retirements;
+	bool replays; /* the newest snapshot is unusable, so all events are replayed */
+	/* The turn in flight has only a carry command (carry.h), between two requests for the
+	 * state, which check that the command leaves the state unchanged. */
 	bool compares;
-	bool stops_early;      /* the worker ended such a turn early, so carries are sent alone */
+	/* The worker has ended such a turn early, so carry commands are sent without these
+	 * requests. */
+	bool stops_early;
 	struct ac_need *needs; /* the parts of the history that some release could not read */
 };
 

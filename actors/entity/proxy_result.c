@@ -320,7 +320,8 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 		proxy->losses = 0;
 		proxy->full = false;
 		if (ac_decision_is_outdated(call)) {
-			/* The worker's state includes the discarded decision, so it is unusable. */
+			/* The command's timer was cleared or replaced, so its decision is
+			 * discarded. The worker's state includes that decision, and is unusable. */
 			ac_proxy_unassign(proxy);
 			ac_proxy_answer(proxy, call, false);
 		} else if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {

@@ -17,8 +17,9 @@
 #define PAGE_BYTES    (256u * 1024u)  /* most bytes of history in one read */
 #define TURN_BYTES    (1024u * 1024u) /* a turn ends with the call that reaches this size */
 #define EVENTS_A_CALL 8u              /* this many replayed events cost as much as one call */
-#define LOAD_EVENTS   256u            /* events that a turn may replay at any batch limit */
-#define CHECK_EVENTS  128u            /* events per turn of a state check; it delays other calls */
+/* events that a turn may replay even if the batch limit is low */
+#define LOAD_EVENTS   256u
+#define CHECK_EVENTS  128u /* events per turn of a state check; it delays other calls */
 
 enum {
 	TURN_KEY = 1,
@@ -118,8 +119,9 @@ static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 	}
 }
 
-/* Returns true if the call may join the turn, because proxy_passes will hold when the worker
- * reaches it. `moving` means that commands precede the call, and may raise the sequence number. */
+/* Returns true if the call may join the turn, because its checks of the sequence number
+ * (proxy_passes) will hold when the worker reaches it. `moving` means that commands precede the
+ * call, and may raise the sequence number. */
 static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
@@ -439,7 +441,8 @@ static void history_page_read(struct ac_read *read)
 		}
 		ac_proxy_answer_deleted(proxy, &deleted);
 	} else if (!ac_catalog_mark_is_reached(proxy->shard)) {
-		/* A follower may get records of an unknown release mid-read. */
+		/* During the read, a follower may have received records from a release that its
+		 * catalog does not have yet. */
 		ac_proxy_unassign(proxy);
 	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
 						      read->load.snapshot.version)) {

@@ -57,7 +57,8 @@ static void proxy_describe(const struct ac_type *reader, const struct ac_message
 	const struct ac_fit *fit, struct pr_buffer *out)
 {
 	struct ac_misread why = fit->why;
-	why.renamed = NULL; /* The hint about a rename is only for the next release's author. */
+	/* Omit the hint about a rename, which helps only the author of the next release. */
+	why.renamed = NULL;
 	pr_buffer_printf(out, "release %u ", ac_release_number(reader));
 	ac_schema_describe(message, &why, out);
 	if (fit->writer != NULL) {
@@ -116,7 +117,8 @@ struct search {
 	const struct ac_need *unread; /* a part of the history that some worker cannot read */
 	const struct ac_type *reader; /* newest release that reads the history but not the call */
 	struct ac_fit fit;            /* why `reader` cannot read the call */
-	bool later;                   /* a release that reads the history reads a later call */
+	/* A release that can read the history can also read a call after the first. */
+	bool later;
 };
 
 static bool proxy_fits(void *arg, const struct ac_type *type)
@@ -235,7 +237,8 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 	if (search->reader != NULL) {
 		proxy_without_reader(proxy, search, name);
 	} else if (search->unread != NULL && search->unread->broken != NULL) {
-		/* The entity does not stay quarantined, because the next release may succeed. */
+		/* The calls fail as QUARANTINED, but later calls try again, because the next
+		 * release may be able to replay the history. */
 		snprintf(why, sizeof(why), "%s", search->unread->why);
 		ac_proxy_forget_needs(proxy);
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
@@ -314,7 +317,8 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 		ac_proxy_restart_state(proxy);
 	}
 	proxy->retirements = retirements;
-	/* A carry command makes the state permanent, so avoid snapshots, which may be unchecked. */
+	/* A carry command (carry.h) turns the state into events that replace the history. So replay
+	 * that history, instead of trusting a snapshot that may be unchecked. */
 	if (ac_carry_is_command(search.call) && (proxy->had_snapshot || !proxy->begun)) {
 		proxy->replays = true;
 		if (proxy->had_snapshot) {

@@ -231,7 +231,8 @@ static void read_find_end(struct ac_read *read, struct ps_store *store)
 	const bool is_whole = load->err == RT_OK && !load->more && load->upto_seq == UINT64_MAX &&
 			      (load->record_count > 0 || load->from_seq == 1 ||
 				      load->has_snapshot || read->covered != 0);
-	/* The tail was listed before the index was read, so the page may be newer than it. */
+	/* The offsets of the unindexed records (`tail`) were listed before the index was read, so
+	 * the page may have newer records than these. */
 	const uint64_t indexed = load->err == RT_OK && load->record_count > 0
 					 ? load->offsets[load->record_count - 1]
 					 : 0;
@@ -324,7 +325,8 @@ uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq)
 	struct rt_bytes bytes;
 	size_t cursor = 0;
 	uint64_t offset;
-	/* After an import, the first event may be in the tail, behind records without events. */
+	/* After an import, the first event may not be indexed yet, and may follow records without
+	 * events. */
 	while (ac_read_next(read, &cursor, &offset, &bytes) &&
 		ps_record_decode(bytes, &first) == RT_OK) {
 		if (first.event_count > 0) {

@@ -21,7 +21,7 @@ struct ac_read {
 	uint32_t tail_count;
 	uint32_t tail_from, tail_read; /* the range of `tail` that the current page has read */
 	struct rt_bytes *tail_records;
-	uint64_t covered; /* if not 0, tail records up to this offset are skipped */
+	uint64_t covered; /* if not 0, records in `tail` up to this offset are not needed */
 	/* If not 0, the first page starts after the newest snapshot that had been taken by this
 	 * Unix time. */
 	uint64_t at_time_ms;

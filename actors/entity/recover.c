@@ -147,7 +147,7 @@ static void recovery_give_up(struct recovery *recovery)
 		ac_answer(host, call);
 	}
 	entity->status = AC_READY;
-	entity->reload = true; /* Nobody may use this state until the entity is freed. */
+	entity->reload = true; /* the state is incomplete, and must not be used */
 	if (!ac_entity_passivate(entity)) {
 		ac_entity_update(entity);
 	}

@@ -45,8 +45,8 @@ static bool repeat_compute_content(
 {
 	struct ac_codec *codec = &entity->shard->host->codec;
 	struct rt_bytes payload;
-	/* An upgrade may have removed the command. Then the content hash is known only if the
-	 * caller supplied one. */
+	/* An upgrade may have removed the command type. The hash of the payload, which tells a
+	 * retry from a reused id, is then known only if the caller supplied one. */
 	call->content = call->in.content != 0 ? ac_content_of_hash(&call->in, 0) : 0;
 	bool good = true;
 	if (command != NULL) {

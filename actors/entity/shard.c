@@ -19,7 +19,9 @@
 #include "runtime/base/hash.h"
 
 #define TRIM_TRIES 64u
-#define STOP_WORK  32768u /* a thread's budget for snapshots at shutdown, in entities plus KiB */
+/* Limits a thread's snapshots at shutdown. Each entity counts 1, plus 1 for each KiB of state to
+ * save. */
+#define STOP_WORK  32768u
 
 void ac_host_init(struct ac_host *host)
 {
@@ -87,7 +89,7 @@ void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms)
 	while (entity != NULL && tries++ < 4096 &&
 		entity->used_ms + host->passivate_after_ms <= now_ms) {
 		struct ac_entity *next = TAILQ_PREV(entity, ac_uses, use);
-		/* Passivation may save the state, so a large state uses up more of the budget. */
+		/* Passivation may write a snapshot, so each KiB of state counts as one more try. */
 		tries += entity->snapshots.events > 0 ? entity->snapshots.size / 1024 : 0;
 		(void)ac_entity_passivate(entity);
 		entity = next;
@@ -281,7 +283,8 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	uint8_t at[PS_PID_MAX];
 	struct rt_bytes pid = ac_call_pid(call, at);
 	struct ac_entity *entity = ac_entity_find(shard, call->hash, pid);
-	/* An example's empty entity may be left from before a worker took the type. */
+	/* A worker may have taken over the type name of a built-in example, whose empty entity may
+	 * still be in memory. */
 	if (entity == NULL ||
 		(entity->type != type && entity->proxy == NULL && ac_entity_passivate(entity))) {
 		if (ac_shard_refuses_example(shard, type, call)) {
@@ -340,7 +343,7 @@ uint64_t ac_shard_append(
 	uint32_t entry;
 	uint8_t *at = ps_round_add(round, shard->index, ps_record_size(head, events), &entry);
 	if (at == NULL) {
-		shard->catalog_term = 0; /* The next record must carry the catalog marker. */
+		shard->catalog_term = 0; /* makes the next record carry the catalog mark again */
 		return 0;
 	}
 	ps_record_encode(at, head, events);
@@ -554,7 +557,8 @@ void ac_shard_committed(struct ac_shard *shard, uint64_t upto)
 void ac_shard_reset(struct ac_shard *shard)
 {
 	RT_ASSERT(!shard->leading && shard->entity_count == 0);
-	/* The offset that a read waits for may never come: this node may have left the group. */
+	/* Drop the reads that wait for an offset. It may never be committed here, because this node
+	 * may have left the Raft group. */
 	struct ac_calls dropped = {0};
 	ac_offset_wait_drop(shard, &dropped);
 	ac_dedupe_reset(&shard->dedupe);

@@ -47,7 +47,8 @@ LIST_HEAD(ac_locks, ac_lock);
 struct ac_counters {
 	_Atomic uint64_t commands, queries, refused, repeated, events;
 	_Atomic uint64_t id_lookups; /* number of command ids that were looked up on disk */
-	/* Entities loaded, and how many of those began with a state from host->known. */
+	/* Entities loaded, and how many of them began with a snapshot that another node sent
+	 * (host->known). */
 	_Atomic uint64_t recoveries, taken_over;
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };
@@ -178,11 +179,13 @@ struct ac_shard {
 	uint64_t timers_offset;
 	struct ac_timers *timers; /* the shard's timers, for use by host->planned */
 	uint64_t secret[2]; /* secret key for ac_decision_random; set it before the shard leads */
-	/* The last catalog marker written to this log, and its record's term (catalog_mark.h). */
+	/* The number of catalog entries that a node must know to read this log (the last catalog
+	 * mark, see catalog_mark.h), and the term of the record that set it. */
 	struct ac_catalog_need catalog_need;
 	uint64_t catalog_term;
 
-	/* These fields link the shard's records in the open round. */
+	/* These fields link the shard's records in the open round, the thread's next write
+	 * batch. */
 	struct ac_shard *touched_next;
 	uint32_t first_entry, last_entry, entry_count;
 
@@ -249,8 +252,8 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
 /* Serves a query, or a read of state or events, from the records that are committed here. */
 void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call);
-/* Returns true for a read of state or events. The store serves these, except that a read whose `by`
- * is AC_HELD_STATE_BY may go to the entity. */
+/* Returns true for a read of state or events. The store serves these, except that a read that asks
+ * for the state in a worker's memory (AC_HELD_STATE_BY) may go to the entity. */
 bool ac_call_reads_store(const struct ac_call *call);
 #define AC_OFFSET_WAIT_MS 5000u
 /* Adds a record, of an entity or of the shard itself, to the open round. Returns its offset, or 0

@@ -10,7 +10,7 @@
 /* Before a leadership transfer, entities used this recently get a snapshot, because the new leader
  * will probably need them. */
 #define HOT_USED_MS  1000u
-#define HOT_MAX      256u  /* most such snapshots for one shard */
+#define HOT_MAX      256u  /* most snapshots for one transfer */
 #define HOT_SCAN_MAX 4096u /* most entities of the thread's LRU list to scan, across its shards */
 
 /* Passivation takes a snapshot once there are snapshot_every / PASSIVATION_SHARE new events. */

@@ -436,7 +436,8 @@ static void stream_page_read(struct ac_read *read)
 		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
 	} else if (read->deleted.time_ms != 0) {
 		ac_deletion_fail(waiter->call, &read->deleted);
-		/* A waiting run records this offset as a cause. */
+		/* A saga that waits for this entity's events records the tombstone's offset as a
+		 * dependency. */
 		waiter->call->out.offset = read->deleted.offset;
 		stream_finish(waiter);
 	} else if (waiter->at_time_ms != 0) {

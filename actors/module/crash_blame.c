@@ -29,8 +29,8 @@ static uint64_t blame_key(uint64_t key, struct rt_bytes one, struct rt_bytes oth
 	return rt_hash_mix(key + rt_hash(other.data, other.size));
 }
 
-/* A route may build a different payload for the same request each time; `content` then identifies
- * the request. */
+/* Hashes the call's kind, name and payload. A route may build a different payload each time for the
+ * same HTTP request, so the request's hash (`content`), if set, replaces the payload. */
 static uint64_t blame_words_key(const struct pr_call *call)
 {
 	return blame_key((uint64_t)call->kind << 32 | call->content, call->name,
@@ -42,9 +42,9 @@ static uint64_t blame_call_key(const struct pr_call *call)
 	return blame_key(blame_words_key(call), call->type, call->id);
 }
 
-/* Returns a key without the entity id, since a route may generate a new id for each attempt.
- * Returns 0 for an existing entity, and for requests without body or parameters, which look
- * alike. */
+/* Returns a second quarantine key, which omits the entity id, since a route may generate a new id
+ * for each attempt. Returns 0 for an existing entity, and for HTTP requests without body or
+ * parameters, which all look alike. */
 static uint64_t blame_request_key(const struct pr_call *call, uint64_t seq)
 {
 	return call->content > AC_CONTENT_GIVEN && seq == 0

@@ -25,8 +25,8 @@ struct ac_crash {
 	uint64_t time_ms;
 	uint64_t instance; /* random id of the process that crashed */
 	uint64_t build;    /* id of the build (program or module) whose code crashed */
-	/* What was being worked on; keys[1] is a broader key or 0, and counts only between notes
-	 * whose keys[0] differ. */
+	/* keys[0] is a hash of what was being worked on. keys[1] is 0 or a broader hash, such as
+	 * the request without its entity id; it counts only between notes whose keys[0] differ. */
 	uint64_t keys[2];
 	uint64_t command; /* hash of the command id */
 	char text[RT_CRASH_TEXT];

@@ -69,7 +69,9 @@ struct pr_call ac_parts_first(struct rt_bytes payload)
 	if (pr_parts_read(payload, 1, &parts, &info) == RT_OK) {
 		return pr_part_call(&parts.at[0]);
 	}
-	(void)pr_batch_next(&payload, &given); /* The node will reject the payload. */
+	/* The payload is invalid and the node will reject it, so any entity will do as the
+	 * address. */
+	(void)pr_batch_next(&payload, &given);
 	return given;
 }
 

@@ -358,7 +358,8 @@ void troupe_http_respond_row(
 		return;
 	}
 	if (row.size == 0 && !http->latest) {
-		/* Queries the view again; type, name and payload of the last call are still set. */
+		/* The view may lag, so query it again, this time with all committed events applied.
+		 * The type, name and payload of the last call are still set. */
 		http->latest = exchange_wants(http, AC_EXCHANGE_VIEW);
 	} else if (row.size == 0) {
 		troupe_http_fail(http, 404, "%s", missing);
@@ -402,7 +403,7 @@ void ac_exchange_invalid(struct troupe_http *http, const char *field, const char
 		pr_buffer_str(text, head);
 		exchange_add_field(http, field, message);
 	} else {
-		text->size -= http->invalid == 2 ? 1 : 2; /* Remove the closing brackets. */
+		text->size -= http->invalid == 2 ? 1 : 2; /* reopen the JSON: remove "}" or "]}" */
 		if (http->invalid == 2) {
 			size_t size = text->size - strlen(head);
 			const char *first =

@@ -98,7 +98,8 @@ static bool rules_evolve(void *state, const struct troupe_event *event)
 {
 	struct rules_state *own = state;
 	struct troupe_event kept = *event;
-	/* Collect before evolve, not after, so that tests see the pointers that evolve left. */
+	/* Collect garbage before evolve, not after: a collection rewrites the state's pointers, and
+	 * tests check the pointers that evolve has stored. */
 	if (ac_heap_is_due(&own->heap)) {
 		ac_heap_collect(&own->heap, own->message);
 	}

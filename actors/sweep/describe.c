@@ -95,12 +95,13 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	uint64_t offset, const struct ps_record *record)
 {
 	if (offset == entity->ends) {
-		/* A projection rebuilt since the deletion has read this record's other events. */
+		/* The tombstone's record has other events too, which a projection may have read
+		 * even if it was rebuilt since the deletion. */
 		if (record->event_count > 1) {
 			ac_removals_note_type(plan, entity->pid, false);
 		}
 		plan->frees_ids = true;
-		/* With `troupe sweep --free`, only the requested entity counts. */
+		/* If `troupe sweep --free` names an entity, only its tombstone is counted. */
 		plan->counts.tombstones +=
 			!plan->request->frees || rt_bytes_is(entity->pid, plan->request->entity);
 	} else if (entity->seq != 0) {
@@ -112,8 +113,9 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	}
 }
 
-/* Logs who owns a tombstone's personal data, as the history is removed. Only that history may name
- * the owner, and other entities may still name a copy. Call this before describe_count_entity. */
+/* While a deleted entity's history is removed, stores in the log of removals whose personal data
+ * its tombstone holds. Only that history may name these people, and other entities may still name a
+ * copy. Call this before describe_count_entity. */
 static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset,
 	const struct ps_record *record)
 {
@@ -176,8 +178,9 @@ static rt_err describe_command(
 	const enum ps_sweep_effect effect =
 		ps_sweep_range_effect(&describing->range, offset, record);
 	describing->changes = describing->changes || effect != PS_SWEEP_KEEPS;
-	/* Keep the tombstone during the sweep that ends the entity's timers. Otherwise a due timer
-	 * would create the entity again. */
+	/* If this record of a deleted entity changes, keep the tombstone until the next sweep. This
+	 * sweep may end the entity's timers, and a timer that is due meanwhile would create the
+	 * entity again. */
 	if (is_cut && effect != PS_SWEEP_KEEPS && offset < entity->ends) {
 		entity->cut = entity->cut > entity->ends ? entity->ends : entity->cut;
 	}
@@ -186,8 +189,9 @@ static rt_err describe_command(
 	return describing->range.pending.count < PENDING_MAX ? RT_OK : RT_E_FULL;
 }
 
-/* Removes a patch if it is obsolete. It stays as long as a record that it changed, for lagging
- * replicas and for restores. Like a tombstone, it also stays for projections that are behind. */
+/* Removes a patch record if it is obsolete. The patch stays as long as any record that it changed,
+ * because lagging replicas and restores need it. Like a tombstone, it also stays until the
+ * projections have read it. */
 static rt_err describe_patch(
 	struct describing *describing, uint64_t offset, const struct ps_record *record)
 {

@@ -100,7 +100,8 @@ static ptrdiff_t draft_add_record(struct ac_draft *draft, uint64_t offset,
 	const struct ps_record *record, struct draft_record changed)
 {
 	ptrdiff_t growth;
-	/* Until the feature is on, drop all metadata: older replicas cannot change single keys. */
+	/* Until AC_FEATURE_REMOVALS is on, an erasure drops all of the record's metadata, because
+	 * older replicas cannot change single keys. */
 	changed.packed = ac_splices_pack(&draft->splices, offset, record,
 		draft->plan->request->redaction == NULL && !draft->plan->logs, &growth);
 	ac_draft_note_kept_keys(draft);

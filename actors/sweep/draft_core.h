@@ -13,7 +13,7 @@ struct draft_text {
 
 struct draft_name {
 	struct rt_bytes key;
-	const struct ac_subject *subject; /* NULL for the name of a field */
+	const struct ac_subject *subject; /* NULL if `key` names a field, not a person */
 	bool is_shown;
 };
 
@@ -26,7 +26,7 @@ struct ac_draft {
 	uint64_t id_hash, original_hash;
 	uint64_t number, seq;
 	uint64_t first_offset;       /* offset of the entity's first record with events */
-	bool has_expired;            /* the events before that record were removed */
+	bool has_expired;            /* the events before first_offset have been removed */
 	struct pr_metadata metadata; /* metadata of the current record */
 	/* For each personal field: the first and the last owner that the entity's events name. */
 	struct draft_owner {
@@ -41,7 +41,8 @@ struct ac_draft {
 		struct pr_buffer seqs; /* sequence numbers of the changed events, as ",1,2" */
 		uint32_t events;
 	} * records;
-	size_t first, count, cap, bytes; /* the patch omits the records before `first` */
+	/* a patch too large for a record omits those before `first` */
+	size_t first, count, cap, bytes;
 	bool redacted;
 };
 
@@ -49,7 +50,8 @@ struct ac_draft {
 struct draft_visit {
 	struct ac_draft *draft;
 	const struct ps_event *event;
-	const char *field, *json; /* `json` is empty if a text gets a numbered stand-in */
+	/* `json` is the new value; if it is empty, a text is replaced by "erased-N-M". */
+	const char *field, *json;
 	const Troupe__Work__Personal *mark;
 	size_t mark_index;
 	bool found;
@@ -71,10 +73,12 @@ void ac_draft_note_kept_keys(struct ac_draft *draft);
 /* Loads the owners that the entity's removed events had named. They are stored in its first
  * remaining record or, for a tombstone, in the log of removals. */
 void ac_draft_take_owners(struct ac_draft *draft, const struct ps_record *first);
-/* Projections may still hold values of expired events. So they get a notice of the erasure although
- * no record changes, unless they have had one since the events expired. */
+/* Projections may still hold values of events that retention has removed. So the patch notifies
+ * them of the erasure although no record changes, unless an earlier patch has done so since that
+ * removal. */
 void ac_draft_note_expired(struct ac_draft *draft);
-/* Learns the owners and stand-ins of an event that an earlier patch has changed. */
+/* From an event that an earlier patch has changed, learns whose data it holds, and which
+ * replacement values (stand-ins) that patch chose. */
 void ac_draft_learn_event(struct ac_draft *draft, const struct ps_event *event,
 	struct ac_fields before, struct ac_fields after);
 

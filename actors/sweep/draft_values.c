@@ -117,7 +117,8 @@ static rt_err draft_search(struct draft_visit *visit, struct ac_fields message,
 
 /* ---- an erasure ---- */
 
-/* Returns true if the field mark->by is itself personal, so that a notice must omit it. */
+/* Returns true if the field with the owner's id (mark->by) is itself personal data. The notice that
+ * tells projections of the erasure must then omit the id. */
 static bool draft_hides_id(const struct ac_draft *draft, const Troupe__Work__Personal *mark)
 {
 	for (size_t i = 0; mark->by[0] != '\0' && i < draft->personal.count; i++) {
@@ -218,7 +219,8 @@ void ac_draft_take_owners(struct ac_draft *draft, const struct ps_record *first)
 	const struct rt_bytes owners =
 		entity != NULL && entity->owners.size > 0 ? entity->owners : first->owners;
 	uint64_t id_hash;
-	/* The reply in a tombstone may repeat a value of the removed history. */
+	/* A tombstone with a reply counts too, since the reply may repeat a value of the removed
+	 * history. */
 	draft->has_expired =
 		first->first_seq > 1 &&
 		(first->boundary == PS_BOUNDARY_BEGINS ||
@@ -330,7 +332,7 @@ rt_err ac_draft_redact(struct draft_visit visit, struct ac_fields message)
 
 /* ---- records that are already patched ---- */
 
-/* Pairs the original values of one personal field with the stand-ins that patches gave them. */
+/* Pairs the original values of one personal field with the values that patches replaced them by. */
 struct draft_lesson {
 	struct ac_draft *draft;
 	uint64_t *hashes;
@@ -368,8 +370,8 @@ void ac_draft_learn_event(struct ac_draft *draft, const struct ps_event *event,
 		const Troupe__Work__Personal *mark = draft->personal.marks[i];
 		struct draft_lesson lesson = {.draft = draft};
 		const struct ac_subject *named;
-		/* Use the patched id, which a redaction may have corrected, unless the id is itself
-		 * personal and so was erased. */
+		/* Read the owner's id from the patched event, since a redaction may have corrected
+		 * it. If the id is itself personal, it was erased, so use the original. */
 		if (mark->by[0] != '\0' &&
 			ac_subjects_read_owner(&draft->plan->subjects, mark,
 				draft_hides_id(draft, mark) ? before : after, &named)) {

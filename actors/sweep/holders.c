@@ -36,8 +36,9 @@ static bool process_gets_event(
 }
 
 /* Returns true if the process manager has stored the outcome of the command at `offset`. Its
- * checkpoint also passes runs that have not ended. Such a run may have sent a command since
- * `answered` was read, so `answered` says nothing about records that were committed later. */
+ * checkpoint does not tell, because that also passes runs that have not ended. `answered` does: up
+ * to these offsets, no run had a command without a stored outcome. But a run may have sent a
+ * command since `answered` was read, so it says nothing about records that were committed later. */
 static bool process_has_outcome(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
 	uint64_t offset, struct pr_shard_offset trigger)
 {
@@ -178,7 +179,8 @@ void ac_plan_spare_for(
 		kind, holder->name, command);
 }
 
-/* Projections are not reported, because one that misses events stops and reports that itself. */
+/* Only subscriptions are named in the report. A projection that misses events stops, and reports
+ * that itself. */
 void ac_plan_note_missed(struct ac_plan *plan, struct rt_bytes type)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {

@@ -113,7 +113,8 @@ static size_t filter_bit(const ProtobufCBinaryData *filter, uint64_t hash, uint3
 	return rt_hash_mix(rt_hash_mix(hash) + probe) % (8 * filter->len);
 }
 
-/* Returns the report of the entity's shard if it lists the entity as changed, or else NULL. */
+/* If the erasure's first sweep has reported the entity as changed, returns the report of the
+ * entity's shard. Otherwise returns NULL. */
 static const Troupe__Sweeps__Changed *journals_find_change(
 	const struct ac_plan *plan, struct rt_bytes pid)
 {
@@ -138,8 +139,9 @@ bool ac_journals_have_changed(const struct ac_plan *plan, struct rt_bytes pid)
 	return journals_find_change(plan, pid) != NULL;
 }
 
-/* Builds the Bloom filter of changed entities. It includes entities that could not be changed yet,
- * so that their runs are listed at once, and those that a restore erased without a patch. */
+/* Builds the Bloom filter of the entities that the erasure has changed, by which the second sweep
+ * finds their runs. It includes entities that could not be changed yet, so that their runs are
+ * listed at once, and entities that a restore erased without a patch. */
 static void journals_report_changed(struct ac_plan *plan)
 {
 	Troupe__Sweeps__Changed *changed = &plan->journals.changed;
@@ -169,8 +171,9 @@ static void journals_report_changed(struct ac_plan *plan)
 
 /* ---- runs that may hold old values ---- */
 
-/* Returns true if the operation predates the change of one of its targets. The clocks of two
- * leaders may differ, so this compares the outcome's offset as well as the time. */
+/* Returns true if a run's stored operation may hold erased values, because it addressed an entity
+ * before that entity was patched. The clocks of two leaders may differ, so this compares the
+ * outcome's offset as well as the time. */
 static bool journals_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op *op)
 {
 	struct ac_op_targets targets;
@@ -227,8 +230,8 @@ static void journals_take_row(
 	}
 }
 
-/* Ignores clears in a record that a sweep has changed, where an old version of a row looks like a
- * row that is cleared. */
+/* In a record that a sweep has changed, a superseded row looks like a change that clears the row.
+ * So changes that clear a row are ignored in such a record. */
 void ac_journals_take(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;

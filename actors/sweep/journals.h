@@ -35,9 +35,9 @@ struct ac_pin {
 struct ac_journals {              /* must be zeroed before use */
 	bool has_rows;            /* the shard has had runs or watches */
 	bool has_copies;          /* some row in the log may hold a changed value */
-	struct ps_pid_table runs; /* the runs that own such rows and are not cleared yet */
+	struct ps_pid_table runs; /* the runs that own such rows and are still stored */
 
-	/* These fields go into the shard's report. */
+	/* These fields go into the shard's response to the sweep's Status query. */
 	Troupe__Sweeps__Changed changed;
 	Troupe__Sweeps__Holder holders[AC_JOURNALS_NAMED], *named[AC_JOURNALS_NAMED];
 	char names[AC_JOURNALS_NAMED][AC_PROCESS_NAME_MAX + 1];
@@ -52,7 +52,7 @@ RT_NODISCARD rt_err ac_journals_find_run(
 RT_NODISCARD rt_err ac_journals_find_watch(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out);
 
-/* Returns true if the first sweep of the erasure has reported the entity. */
+/* Returns true if the first of an erasure's two sweeps has reported the entity as changed. */
 bool ac_journals_have_changed(const struct ac_plan *plan, struct rt_bytes pid);
 /* Examines the rows of runs that a record sets or clears, in the second sweep of an erasure. */
 void ac_journals_take(struct ac_plan *plan, const struct ps_record *record);

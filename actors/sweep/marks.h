@@ -33,7 +33,8 @@ void ac_marks_done(struct ac_marks *marks);
 /* Returns the type with the markers of all its releases. The result is valid until
  * ac_marks_done. */
 struct ac_marked_type ac_marks_of(struct ac_marks *marks, struct rt_bytes type);
-/* Returns true if deleting an entity of this type erases fields of other entities. */
+/* Returns true if other entities hold personal fields that belong to entities of this type, and so
+ * are erased when such an entity is deleted. */
 bool ac_marks_follow_deletion(struct ac_marks *marks, struct rt_bytes type);
 
 static inline bool ac_mark_is_of(const Troupe__Work__Personal *mark, const struct ps_event *event)

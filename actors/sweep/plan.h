@@ -24,7 +24,8 @@
 #include "proto/sweeps.pb-c.h"
 
 #define AC_PLAN_BYTES  (32u << 20)
-/* An entity gets the carry command once it has an event older than keep_ms / AC_CARRY_SHARE. */
+/* A carry command restates an entity's state in new events, so that older events can be removed. An
+ * entity gets one once it has an event older than its rule's keep_ms / AC_CARRY_SHARE. */
 #define AC_CARRY_SHARE 4u
 
 /* What the survey has found out about an entity that is deleted or has a retention rule. */
@@ -33,27 +34,28 @@ struct ac_plan_entity {
 	const Troupe__Sweeps__Rule *rule; /* NULL if its type has no retention rule */
 	uint64_t seq;                     /* sequence number of its last event */
 	uint64_t cut;           /* its records below this offset are to be removed; 0 if none is */
-	uint64_t cut_seq;       /* the first event that stays, if `cut` is the offset of a carry */
+	uint64_t cut_seq;       /* if `cut` is at a carry: the first sequence number that stays */
 	uint64_t ends;          /* the offset of its tombstone, or 0 */
 	uint64_t first_ms;      /* time of its oldest event after its last carry, or 0 */
 	uint64_t last_ms;       /* time of its last event that is not a carry, or 0 */
 	struct rt_bytes owners; /* malloc'd: the latest owners of its personal data (owners.h) */
-	bool is_awaited;        /* a run pins records that were due for removal */
+	bool is_awaited;        /* an unfinished saga needs records that were due for removal */
 };
 
-/* An entity that has a recent patch, or that the request is about. */
+/* An entity that has a recent patch, or that this erasure or redaction is about. */
 struct ac_plan_touched {
 	struct rt_bytes pid;
 	uint64_t patched, patched_ms; /* offset and time of its newest patch, or 0 */
-	uint64_t named;         /* its last offset with events, if it has named a subject; or 0 */
+	uint64_t named;         /* its last offset with events, if it has data to patch; or 0 */
 	uint64_t checked;       /* its records up to this offset need no further patch */
 	struct ac_pin *pin;     /* malloc'd if it has a run that has not ended; or NULL */
-	struct rt_bytes owners; /* malloc'd: its tombstone's owners, from the log of removals */
-	bool is_ours;           /* one of its patches is for this request's subjects or entity */
-	uint64_t events;        /* number of its events that this sweep changes */
-	uint64_t told;          /* the offset of the newest patch that is for this request */
+	struct rt_bytes owners; /* malloc'd: whose data its tombstone holds (owners.h) */
+	/* it has a patch for the same people, or the same redacted entity */
+	bool is_ours;
+	uint64_t events; /* number of its events that this sweep changes */
+	uint64_t told;   /* offset of its newest patch that counts for `is_ours` */
 	bool is_changed, is_spared;
-	bool was_changed; /* a record of it that names a subject has been patched before */
+	bool was_changed; /* a record with data to patch has been patched before */
 };
 
 struct ac_plan {
@@ -70,7 +72,9 @@ struct ac_plan {
 	uint64_t next; /* the offset at which the next step begins; 0 before the first */
 	uint64_t upto; /* the last record that is old enough to be swept */
 	struct ps_pid_table entities;
-	uint64_t mask; /* hash bits that must match the request's id for an entity to be swept */
+	/* To save memory, an entity is swept only if these bits of its hash match the request's
+	 * id. */
+	uint64_t mask;
 	/* For each process manager: the first record with an event that it has not handled, and the
 	 * first with a command that it may send again; 0 if there is none. */
 	struct ac_plan_stop {
@@ -78,14 +82,15 @@ struct ac_plan {
 	} * stops;
 	struct ac_journals journals;
 	char awaited_why[RT_ERRINFO_TEXT];
-	char *missed_by; /* see Shard.missed_by; points into the request, or is NULL */
+	char *missed_by; /* a subscription that misses removed events, or NULL; in `request` */
 	struct ac_subjects subjects;
 	struct ps_pid_table touched;
-	uint64_t patched; /* offset of the newest patch that is for this request */
+	uint64_t patched; /* offset of the newest patch for the same people or redacted entity */
 	bool is_partial;  /* the sweep or its counts leave out some entities or events */
 	bool logs;        /* AC_FEATURE_REMOVALS is on, so removals are logged */
 	struct ac_removals removals;
-	/* True if ended rows in the log may hold the subjects' values, even if no entity does. */
+	/* True if the log has rows that have ended, such as those of sent effects, which may hold
+	 * the values to be erased even if no entity does. */
 	bool has_old_rows;
 	struct pr_buffer kept_keys;  /* Shard.metadata; it outlives ac_plan_done */
 	char *copies[AC_COPIES_MAX]; /* Shard.copies, malloc'd; they outlive ac_plan_done */
@@ -94,7 +99,7 @@ struct ac_plan {
 	struct ac_replaced replaced;
 	Troupe__Sweeps__Counts counts;
 	char spared_why[RT_ERRINFO_TEXT];
-	bool frees_ids;         /* the sweep removes a tombstone */
+	bool frees_ids;         /* the sweep removes a tombstone, so an id can be reused */
 	struct rt_bytes packed; /* a SweepRange for the caller to take and free; or empty */
 	struct rt_errinfo info;
 };
@@ -114,10 +119,12 @@ const char *ac_plan_find_reader(
 const char *ac_plan_find_sender(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Returns true if a subscription, an outlet or a projection has not read this tombstone or patch
- * yet. Consumers with `passed_over` set count only if `by_anybody` is true. */
+ * yet. Consumers that the sweep does not wait for (`passed_over`) count only if `by_anybody` is
+ * true. */
 bool ac_plan_is_unread_notice(
 	const struct ac_plan *plan, uint64_t offset, struct rt_bytes pid, bool by_anybody);
-/* Returns true for a "$journal" record whose process manager has finished the triggering event. */
+/* Returns true for a record of the aggregate "$journal" (actors/system/journal_type.h) that is no
+ * longer needed, because the process manager that wrote it has finished the triggering event. */
 bool ac_plan_is_old_journal(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Returns true if the entity is deleted, and the sweep removes its history. */
@@ -133,7 +140,8 @@ void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format
 /* Notes in plan->stops which consumers need the record. */
 void ac_plan_note_stops(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Returns a consumer that may still need this type's records surveyed so far, or NULL. Considers
- * only the consumers whose field `passed_over` equals the argument. */
+ * the consumers that the sweep waits for or, with `passed_over`, only those that it does not wait
+ * for. */
 const Troupe__Sweeps__Process *ac_plan_find_holder(
 	const struct ac_plan *plan, struct rt_bytes type, bool passed_over);
 void ac_plan_spare_for(

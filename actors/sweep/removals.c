@@ -1,4 +1,5 @@
-/* removals.c - builds the rows of the log of removals, and the notes for the meta group. */
+/* removals.c - records what a sweep removes, as rows of the shard's log of removals and of the meta
+ * group's tables. */
 #include "actors/sweep/removals.h"
 
 #include <inttypes.h>
@@ -11,9 +12,11 @@
 #include "proto/buffer_fields.h"
 
 #define ENTRY_BYTES   (256u << 10) /* an entry of this size is closed, and a new row begins */
-#define PATCHES_BYTES (16u << 20)  /* with more bytes of entries, no more patches are removed */
+/* once the entries exceed this, patches wait for the next sweep */
+#define PATCHES_BYTES (16u << 20)
 #define KEY_BYTES     (PS_PID_MAX + 40u)
-/* lowers a shard's share of AC_OWNERS_MAX, so that a row fits in one call even with few shards */
+/* Each shard may queue AC_OWNERS_MAX / (shards + ROW_SHARE) deleted entities for erasure, so that
+ * its row fits in one call even with few shards. */
 #define ROW_SHARE     3u
 #define HORIZON       1u /* field number in the message Horizons */
 
@@ -82,8 +85,8 @@ void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool chang
 	note->table = AC_REMOVALS_ID;
 }
 
-/* Protobuf merges concatenated messages, so each entity appends a Subjects. Only the first has
- * `kind`. */
+/* Queues a deleted entity for the erasure of its personal fields in other entities. Protobuf merges
+ * concatenated messages, so each entity appends a Subjects message; only the first has `kind`. */
 static void removals_add_owner(struct ac_plan *plan, struct rt_bytes type, struct rt_bytes id)
 {
 	Troupe__Sweeps__Subjects added = TROUPE__SWEEPS__SUBJECTS__INIT;
@@ -249,7 +252,8 @@ bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct p
 	}
 	Troupe__Patch *patch = ps_patch_unpack(record);
 	removals_raise(plan, TROUPE__REMOVALS__LOSS__LOSS_PATCH, record->pid, offset);
-	/* Log even a patch without records, because a restore suspends the timers of its entity. */
+	/* Log even a patch that changes no record: a restore needs it to suspend the timers of its
+	 * entity. */
 	if (patch != NULL && !patch->follows_deletion) {
 		bare.records = patch->records;
 		bare.n_records = patch->n_records;

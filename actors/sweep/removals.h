@@ -17,18 +17,21 @@
 struct ac_plan;
 
 struct ac_removals {
-	struct ps_pid_table horizons; /* struct removals_horizon, by kind of loss and type */
-	bool has_moved;               /* a horizon is new or higher */
-	/* the next Entry, encoded, without the two lists below */
+	struct ps_pid_table horizons; /* how far removals have reached, by kind of loss and type */
+	bool has_moved;               /* an item of `horizons` is new or higher */
+	/* The Entry (removal_log.proto) that is being built: encoded, without the two lists
+	 * below. */
 	struct pr_buffer entry;
 	struct pr_buffer deleted, offsets; /* packed items of Entry.deleted and Entry.offsets */
-	struct rt_byte_list rows;          /* the `timers` of records for the shard's log */
-	size_t bytes;                      /* total size of the finished entries */
-	uint32_t owner_count;              /* deleted entities that are noted as owners */
-	struct ps_pid_table notes;         /* struct ac_removal_note */
+	/* finished rows, each as the `timers` field of a record */
+	struct rt_byte_list rows;
+	size_t bytes; /* total size of the finished entries */
+	/* deleted entities queued for an erasure in other entities */
+	uint32_t owner_count;
+	struct ps_pid_table notes; /* struct ac_removal_note */
 };
 
-/* A row for a table of the meta group. */
+/* A row that the sweep stores in a key-value table of the meta group (consumer_table.h). */
 struct ac_removal_note {
 	struct rt_bytes key;
 	const char *table;
@@ -39,8 +42,8 @@ struct ac_removal_note {
 RT_NODISCARD rt_err ac_removals_load(struct ac_plan *plan);
 void ac_removals_done(struct ac_removals *removals);
 
-/* Notes that the sweep removes or changes data of the entity's type. The note is used to find
- * projections that were not notified. */
+/* Notes that the sweep removes or changes data of the entity's type. The sweep status uses this to
+ * list the projections that may still hold that data because they were not notified. */
 void ac_removals_note_type(struct ac_plan *plan, struct rt_bytes pid, bool changed);
 /* Notes a deleted entity whose personal fields in other entities must be erased, if there can be
  * any. Pass tombstones in offset order. Returns true while that erasure needs the tombstone. */
@@ -48,10 +51,11 @@ bool ac_removals_note_owner(struct ac_plan *plan, uint64_t offset, struct rt_byt
 /* Logs the removal of the record's events. `is_history` means that they are a deleted entity's. */
 void ac_removals_add_events(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, bool is_history);
-/* Logs the owners of the tombstone at this offset, because the history that names them is
- * removed. */
+/* Stores in the log of removals whose personal data the tombstone at this offset holds, because the
+ * history that names these people is removed. */
 void ac_removals_add_owners(struct ac_plan *plan, uint64_t offset, struct rt_bytes owners);
-/* Logs the removal of a patch. Returns false if the patch must stay until the next sweep. */
+/* Adds a patch's removal to the log of removals. Returns false if the patch must stay until the
+ * next sweep. */
 bool ac_removals_add_patch(struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Completes plan->removals.rows. */
 void ac_removals_conclude(struct ac_plan *plan);

@@ -1,4 +1,5 @@
-/* replaced.c - computes which offsets each earlier sweep alone describes. */
+/* replaced.c - finds the records of earlier sweeps that later sweeps have superseded, by comparing
+ * the ranges of offsets that they cover. */
 #include "actors/sweep/replaced.h"
 
 #include "runtime/base/array.h"
@@ -109,7 +110,8 @@ enum ac_replaced_verdict ac_replaced_judge(
 	if (lacked.from > lacked.upto) {
 		return AC_REPLACED_ALREADY;
 	}
-	/* An old range ends before its record, so the open range covers it from open_from on. */
+	/* An old SweepRange covers only offsets before its own record. So the range that is being
+	 * built covers all of these from open_from on. */
 	*(lacked.from >= open_from ? &replaced->kept_unless_written : &replaced->kept) = offset;
 	return lacked.from >= open_from ? AC_REPLACED_IF_WRITTEN : AC_REPLACED_NOT;
 }

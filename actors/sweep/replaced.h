@@ -24,13 +24,14 @@ struct ac_replaced {
 	struct ac_old_sweep {
 		uint64_t offset;
 		uint64_t first; /* for a SweepEnd, its sweep's first offset; 0 for a SweepRange */
-		/* Encloses the offsets that no later sweep describes; from > upto if none. */
+		/* Encloses the offsets that this record covers and no later sweep does; from > upto
+		 * if there are none. */
 		struct ac_interval needed;
 	} * records; /* in offset order */
 	size_t count;
 	struct ac_intervals described; /* offsets that the new sweep's ranges cover so far */
-	/* The last SweepRange that stays in any case, and the last that stays unless the open range
-	 * is written. */
+	/* Offsets of the last old SweepRange that stays in any case, and of the last that stays
+	 * unless the range being built (the "open" range) is written. */
 	uint64_t kept, kept_unless_written;
 };
 
@@ -41,12 +42,12 @@ void ac_replaced_done(struct ac_replaced *replaced);
 
 enum ac_replaced_verdict {
 	AC_REPLACED_NOT,
-	/* superseded if the open range is written; not a reason to write it */
+	/* superseded if the range being built is written; not a reason to write that range */
 	AC_REPLACED_IF_WRITTEN,
 	AC_REPLACED_ALREADY
 };
-/* Returns whether the sweep record at `offset` is superseded. Call it in offset order. The new
- * sweep's open range begins at open_from, and contains the record. */
+/* Returns whether the earlier sweep's record at `offset` is superseded. Call it in offset order.
+ * The range that the new sweep is building begins at open_from, and contains the record. */
 enum ac_replaced_verdict ac_replaced_judge(
 	struct ac_replaced *replaced, uint64_t offset, uint64_t open_from);
 /* Closes the open range. `written` says whether it goes into the log or is dropped. */

@@ -169,8 +169,9 @@ static void task_take_outcome(struct task *task, const struct ac_call *call)
 static void task_begin(struct task *task, struct ac_plan_entity *entity)
 {
 	const struct ac_plan *plan = task->retention->plan;
-	/* Skip the check in the meta group: there a carry is built from the state itself, and the
-	 * state may be too large to read. */
+	/* Check that the state is the same without the events to be removed. Skip that in the meta
+	 * group: there the carry command builds its events from the state itself, and the state may
+	 * be too large to read. */
 	const bool checks =
 		entity->cut != 0 && entity->cut_seq != 0 && plan->shard < plan->shard_count;
 	task->entity = entity;

@@ -35,7 +35,7 @@ struct ac_rewrites {
 	struct ac_rewrites_options options;
 	struct rt_timer timer;
 	size_t cursor;
-	struct rt_bytes unserved; /* the last type for which no worker could test a patch */
+	struct rt_bytes unserved; /* the last type that had no worker to replay a patched history */
 
 	enum rewrite_stage stage;
 	struct ac_plan_touched *entity;

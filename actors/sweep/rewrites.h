@@ -2,7 +2,8 @@
  * rewrites.h - patches the entities that the survey of an erasure or redaction has found.
  *
  * One entity at a time is held, so that its calls wait (actors/entity/hold.h). Its patch is written
- * only if the patched history replays, so a stand-in that breaks the aggregate does no harm.
+ * only if the patched history replays, so a replacement value that breaks the aggregate does no
+ * harm.
  *
  * Threads: the shard's thread.
  */

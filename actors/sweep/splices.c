@@ -84,7 +84,9 @@ static void splices_sort(struct ac_splices *splices)
 
 struct splices_walk {
 	struct ac_splices *splices;
-	size_t next, end; /* range of unvisited replacements; length fixes go after `end` */
+	/* Indexes of the replacements that are not visited yet. Replacements that correct a field's
+	 * length are appended after `end`. */
+	size_t next, end;
 };
 
 static bool splices_begin_before(const struct splices_walk *walk, const uint8_t *end)

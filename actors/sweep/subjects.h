@@ -24,7 +24,8 @@ struct ac_subjects {
 	struct ps_pid_table by_key, hashes;
 	uint64_t record_ms;       /* Unix time at which the current record was written */
 	struct pr_buffer key, id; /* scratch buffers */
-	/* A bit for each subject that a lookup has found. It outlives ac_subjects_done. */
+	/* A bit for each person to be erased, set once some record has named that person. It
+	 * outlives ac_subjects_done. */
 	uint8_t named[AC_SUBJECTS_MAX / 8];
 };
 
@@ -46,8 +47,8 @@ bool ac_subjects_read_owner(struct ac_subjects *subjects, const Troupe__Work__Pe
 	struct ac_fields message, const struct ac_subject **out);
 /* Returns true if the record names one of the subjects, or if this node cannot tell. */
 bool ac_subjects_are_named(struct ac_subjects *subjects, const struct ps_record *record);
-/* If the record belongs to a copy of an entity, and the original's id is a subject's but the copy's
- * is not, returns that subject's kind. Otherwise returns empty bytes. */
+/* Detects a copy of an entity whose original id, but not the copy's id, is that of a person to be
+ * erased. Returns that person's kind, such as "customer", and otherwise empty bytes. */
 struct rt_bytes ac_subjects_find_original(
 	struct ac_subjects *subjects, const struct ps_record *record);
 /* Updates a malloc'd list of owners (actors/call/owners.h) with the ids in the record's events. */

@@ -36,8 +36,8 @@ static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
 		       0;
 }
 
-/* Halves the set of entities to save memory. Daily sweeps have consecutive ids, so they select
- * every subset in turn. */
+/* Drops half of the entities from the plan, by one more bit of their hashes, to save memory. The
+ * sweep's id selects the half. Daily sweeps have consecutive ids, so each subset gets its turn. */
 static void survey_halve(struct ac_plan *plan)
 {
 	struct ps_pid_table all = plan->entities;
@@ -69,8 +69,9 @@ static const Troupe__Sweeps__Rule *survey_rule_of(const struct ac_plan *plan, st
 	return NULL;
 }
 
-/* Returns true if the tombstone may be removed. It stays if a schedule would recreate the entity.
- * The id of an idle entity is meant to be reused, so its tombstone only waits for the consumers. */
+/* Returns true if the tombstone may be removed, which frees the entity's id. It stays if a schedule
+ * would recreate the entity. If a retention rule deleted the entity as idle, the id is meant to be
+ * reused, so the tombstone waits only until the consumers have read it. */
 static bool survey_frees_id(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *tombstone)
 {
@@ -108,8 +109,8 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 	return expires ? offset : 0;
 }
 
-/* Counts an entity that a run pins. Erasures skip this, so that an unrelated deleted entity does
- * not fail them. */
+/* Counts an entity whose records stay because a saga's run needs them. Erasures do not count it, so
+ * that an unrelated deleted entity does not fail them. */
 static void survey_count_awaited(
 	struct ac_plan *plan, struct rt_bytes pid, const struct ac_pin *pin)
 {
@@ -126,7 +127,8 @@ static void survey_count_awaited(
 		RT_BYTES_ARG(type), RT_BYTES_ARG(id), pin->process, pin->shard, pin->offset);
 }
 
-/* Moves the entity's cut up to this record, unless a consumer or a run needs an earlier record. */
+/* Makes the entity's records below the offset `cut` removable, unless a consumer or a saga's run
+ * still needs one of them. */
 static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t cut,
 	const struct ps_record *record)
 {
@@ -136,7 +138,8 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	ac_pid_split(record->pid, &type, &id);
 	const Troupe__Sweeps__Process *holder = ac_plan_find_holder(plan, type, false);
 	if (holder != NULL) {
-		if (!ac_sweep_rewrites(plan->request)) { /* An erasure patches what stays. */
+		if (!ac_sweep_rewrites(plan->request)) {
+			/* An erasure does not get here: it patches the records that stay. */
 			ac_plan_spare_for(plan, record->pid, holder);
 		}
 		return RT_OK;
@@ -157,9 +160,10 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	return RT_OK;
 }
 
-/* Tracks the entity's owners. Returns false for a carry from which an erasure could not tell them,
- * because the owner changed since the last survey or the field was declared personal later. The
- * carry command must then be sent again. */
+/* Tracks whose personal data the entity holds (actors/call/owners.h). Returns false for a carry (a
+ * record that restates the state) that alone does not name all these owners, because an owner
+ * changed since the last survey or a field was declared personal later. An erasure could then miss
+ * them once the older events are gone, so the carry command must be sent again. */
 static bool survey_note_owners(
 	struct ac_plan *plan, struct ac_plan_entity *entity, const struct ps_record *record)
 {
@@ -275,7 +279,9 @@ static void survey_note_copy(struct ac_plan *plan, const struct ps_record *recor
 	char *name = rt_text_format("%.*s/%.*s", RT_BYTES_ARG(kind), RT_BYTES_ARG(id));
 	for (size_t i = 0; i < plan->copy_count; i++) {
 		if (strcmp(plan->copies[i], name) == 0) {
-			free(name); /* Already listed; each carry repeats the owners. */
+			/* Already listed: each carry (actors/entity/carry.h) names the original
+			 * again. */
+			free(name);
 			return;
 		}
 	}
@@ -303,7 +309,8 @@ static rt_err survey_note_tombstone(struct ac_plan *plan, const Troupe__Removals
 	return err;
 }
 
-/* Checks the tombstones whose owners are recorded only in the log of removals. */
+/* Checks whether tombstones hold data to be erased, if only the log of removals still says whose
+ * data they hold. */
 static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
@@ -319,8 +326,9 @@ static rt_err survey_note_entries(struct ac_plan *plan, const struct ps_record *
 	return err;
 }
 
-/* Tracks a patched entity. An old, applied patch of another request is skipped, because a sweep has
- * stripped that entity's replies by now. */
+/* Adds a patched entity to plan->touched, so that the sweep strips the replies from its records. An
+ * old, applied patch of another erasure or redaction is skipped, because a sweep has done that by
+ * now. */
 static rt_err survey_note_patch(
 	struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {

@@ -26,7 +26,7 @@
 
 #define POLL_MS      50u
 #define CALL_MS      30000u
-#define ROUNDS_MAX   8u /* most rounds of patching, if new events keep naming the subjects */
+#define ROUNDS_MAX   8u /* most rounds of patching, while new events bring more data to erase */
 #define FINDINGS_MAX 100u
 
 enum run_stage {
@@ -56,7 +56,7 @@ struct run {
 	uint64_t hurried; /* the offset for which indexing was last forced */
 	struct ac_retention *retention;
 	struct ac_request *noting;
-	size_t noted;        /* a cursor in plan.removals */
+	size_t noted;        /* cursor of the next row to store from plan.removals.notes */
 	uint64_t first, end; /* offsets of the sweep's first record and of its SweepEnd */
 	uint32_t percent;
 	Troupe__Sweeps__Finding *findings[FINDINGS_MAX]; /* malloc'd */
@@ -67,13 +67,13 @@ struct ac_sweeps {
 	struct ac_sweeps_options options;
 	struct ac_request_port port;
 	struct rt_timer timer;
-	struct ps_barrier barrier; /* in flight while its `thread` is set */
+	struct ps_barrier barrier; /* forces indexing; in flight while its `thread` is set */
 	TAILQ_HEAD(, run) queue;   /* only the first is active */
 	struct shard_sweeps {
 		struct run *run; /* the newest, or NULL */
 		/* Number of entities that the last sweep skipped, or 1 if it failed; dry runs do
-		 * not count. [1] is for sweeps that erase the fields of deleted owners, [0] for
-		 * others. */
+		 * not count. [1] is for sweeps that erase a deleted entity's personal fields in
+		 * other entities, [0] for all other sweeps. */
 		uint64_t missed[2];
 	} shards[];
 };
@@ -227,7 +227,8 @@ static bool run_may_begin(struct run *run)
 	       ac_catalog_meets(run->plan.registry, run->catalog);
 }
 
-/* Keeps the tombstone of an entity with a timer in memory, which would create the entity again. */
+/* Keeps a deleted entity's tombstone while one of its timers is in memory. Without the tombstone,
+ * the timer's command would create the entity again. */
 static void run_keep_tombstone(void *arg, struct rt_bytes pid)
 {
 	struct ac_plan_entity *entity = ps_pid_table_find(&((struct ac_plan *)arg)->entities, pid);
@@ -294,8 +295,8 @@ static void run_surveyed(struct run *run)
 static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes answer)
 {
 	struct ac_shard *shard = run->shard;
-	/* A replica with a new entity under a freed id must not serve the old entity's
-	 * tombstone. */
+	/* If the sweep removes tombstones, their ids can be reused. A replica must then apply it
+	 * before serving, or it could return the old tombstone for a new entity. */
 	const bool frees_ids = kind == PS_KIND_SWEEP_END && run->plan.frees_ids;
 	const struct ps_record record = {.term = shard->term,
 		.kind = kind,
@@ -321,8 +322,8 @@ static rt_err run_write_range(struct run *run)
 	return offset != 0 ? RT_OK : RT_E_NOMEM;
 }
 
-/* Appends the rows of the log of removals. The meta group needs none, since no consumer reads its
- * log. */
+/* Appends the rows that record what this sweep removes (actors/system/removal_log.h). The meta
+ * group needs none, since no consumer reads its log. */
 static rt_err run_write_removals(struct run *run)
 {
 	const struct rt_byte_list *rows = &run->plan.removals.rows;
@@ -370,7 +371,8 @@ static void run_noted(void *owner, const struct ac_call *call)
 	sweeps_wake(run->sweeps, 0);
 }
 
-/* Stores the next note in the meta group. Returns false if none is left. */
+/* Stores the next row of plan.removals.notes in its table in the meta group. Returns false if none
+ * is left. */
 static bool run_note_removal(struct run *run)
 {
 	const struct ac_removal_note *note =

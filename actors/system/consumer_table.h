@@ -16,9 +16,11 @@
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"
-/* The name under which the service gets a Skip that was sent to the entity process/NAME. */
+/* An operator's command Skip (an event) to the entity process/NAME is redirected to the consumer
+ * service under this name. */
 #define AC_CONSUMERS_STORE_SKIP "StoreSkip"
-/* Values of Ask.verb for List, which consumers.proto explains. */
+/* Values of Ask.verb for List (consumers.proto): drop the events that were read ahead, or wait
+ * briefly for subscriptions to catch up. */
 #define AC_CONSUMERS_REREAD     "reread"
 #define AC_CONSUMERS_CURRENT    "current"
 #define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
@@ -26,9 +28,11 @@
  * node puts it into Join.permissions. It is 0 without a token; otherwise these flags are its low
  * bits, and the rest is a hash of the token's permissions. */
 #define AC_RUNNER_IS_NAMED      1u /* the token has the permission `projection NAME` */
-#define AC_RUNNER_WORKS         2u /* the token has `work` for each type of the Join */
+/* the token has the permission `work` for all the Join's types */
+#define AC_RUNNER_WORKS         2u
 #define AC_RUNNER_FLAGS         3u
-/* The error of a running consumer whose Registration has `scope_has_changed`. */
+/* The error of a running consumer whose workers were not all allowed to read the same events
+ * (Registration.scope_has_changed). */
 #define AC_CONSUMER_SCOPE_CHANGED                                                             \
 	"its workers' tokens have had different feed permissions, so it may lack events and " \
 	"erasures"

@@ -17,7 +17,7 @@
 
 #define AC_PROGRESS_TYPE   "process"
 #define AC_PROGRESS_SHARDS 65536u
-#define AC_PROGRESS_SKIPS  1024u /* most pending skips beyond a process manager's checkpoint */
+#define AC_PROGRESS_SKIPS  1024u /* most events that operators have queued to be skipped */
 
 /* Return the 32-bit hash of a process manager's name, which its command ids contain. */
 uint32_t ac_process_key(const char *name);

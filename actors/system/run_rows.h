@@ -52,7 +52,7 @@ enum ac_run_queue {
 /* The parts of a row's name. */
 struct ac_run_name {
 	struct rt_bytes process;
-	uint64_t offset; /* 0 for a checkpoint or a backlog */
+	uint64_t offset; /* of the run's triggering event; 0 for a checkpoint or backlog row */
 	uint32_t index;
 	uint32_t op; /* AC_RUN_NO_OP unless the row is an Op or a Watch */
 };
@@ -81,7 +81,8 @@ enum ac_run_queue ac_run_queue_parse(struct rt_bytes text);
 #define AC_RUN_HELD_FOR_ERASURE                                                               \
 	"its journal may hold values that were erased after the restore point, and it could " \
 	"send them; skip or cancel the run, or continue it"
-/* The prefix of the error if such a run has continued, and differs from its stored operations. */
+/* The prefix of the error if an operator has continued such a run, and its replay differs from its
+ * stored operations. */
 #define AC_RUN_HAS_STAND_INS "the run's event has stand-ins for erased values"
 
 #endif

@@ -15,7 +15,7 @@
 
 struct ac_stored_row {
 	struct ac_run_name name;
-	struct rt_bytes run;      /* the name of the run's Head */
+	struct rt_bytes run;      /* the name of the run's main row, its Head */
 	struct rt_bytes entity;   /* persistence id of the entity whose event began the run */
 	Troupe__Rows__Head *head; /* NULL for an Op row, and for a row that is cleared */
 	Troupe__Rows__Op **ops;   /* the operations in this row */
@@ -23,7 +23,8 @@ struct ac_stored_row {
 	Troupe__Rows__Op *own; /* the single operation of an Op row */
 };
 
-/* Fills in `name`, `run` and `entity`. Returns false unless the row is a Head or an Op. */
+/* Fills in `name`, `run` and `entity`. Returns false unless the row is a run's main row (Head) or
+ * one of its stored operations (Op). */
 bool ac_stored_row_peek(const struct ps_timer *timer, struct ac_stored_row *out);
 /* Fills in the other fields after ac_stored_row_peek. Returns false if the row is malformed. */
 bool ac_stored_row_unpack(const struct ps_timer *timer, struct ac_stored_row *row);
@@ -35,11 +36,13 @@ struct ac_op_targets {
 	uint32_t count;
 	char text[PR_PARTS_MAX][PS_PID_MAX];
 };
-/* A wait or a command has one target, a transaction several, and other operations have none. */
+/* Finds the entities that a run's operation addresses: one for a wait or a command, several for a
+ * transaction, and none for other operations. */
 void ac_op_find_targets(const Troupe__Rows__Op *op, struct ac_op_targets *out);
 
-/* Head.unjournaled lists commands that took effect but whose stored operations are lost. Each item
- * is the number in the command's id and a hash of its entity. */
+/* A run's Head.unjournaled lists commands that took effect although the run's rows for them are
+ * lost. Each item has this size: the number in the command's id, and a hash of the target
+ * entity. */
 #define AC_UNJOURNALED_BYTES 10u
 static inline void ac_unjournaled_put(
 	uint8_t at[AC_UNJOURNALED_BYTES], uint32_t slot, struct rt_bytes pid)

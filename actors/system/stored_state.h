@@ -25,7 +25,7 @@ enum ac_place {
 /* What a restore or a recovery does with the data. */
 enum ac_recovery_fate {
 	AC_RECOVERY_KEEPS,   /* kept: up to the restore point in a shard, whole in the meta group */
-	AC_RECOVERY_ROWS,    /* the last row for each key of the table is kept */
+	AC_RECOVERY_ROWS,    /* of a key-value table, the last row of each key is kept */
 	AC_RECOVERY_ADJUSTS, /* dedicated code reconciles the data with the logs */
 	AC_RECOVERY_DROPS    /* dropped, because it is rebuilt or describes the old cluster */
 };
@@ -41,7 +41,7 @@ enum ac_sweep_fate {
 enum ac_erasure_fate {
 	AC_ERASURE_NOTHING, /* the data has no values of users */
 	AC_ERASURE_CHANGES,
-	AC_ERASURE_NAMES /* reported: the erasure is incomplete while the values may remain */
+	AC_ERASURE_NAMES /* only reported; the erasure is incomplete while the values may remain */
 };
 
 struct ac_stored_kind {

@@ -72,7 +72,8 @@ static bool ask_is_entity(const char *text)
 	       ac_id_is_good(rt_bytes_str(text + size + 1));
 }
 
-/* Timers that deliver outcomes have internal names that begin with '$'. */
+/* Also accepts internal names, which begin with '$': these timers deliver the outcomes of
+ * effects. */
 static bool ask_is_name(enum ac_operation_id verb, const char *name)
 {
 	return (verb == AC_OP_TIMERS_CLEAR || verb == AC_OP_TIMERS_LIST ||

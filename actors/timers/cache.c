@@ -120,7 +120,8 @@ void ac_timer_cache_return(struct ac_timer *timer, uint64_t at_ms)
 
 void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms)
 {
-	/* Effects are exempt: their again_ms is an expiry time, not the end of a backoff. */
+	/* Queues of effects are exempt: their again_ms is when a skipped effect expires, not the
+	 * end of a backoff. */
 	if (queue->kind != AC_OF_EFFECTS && queue->again_ms > time_ms + AC_BACKOFF_MAX_MS) {
 		queue->again_ms = time_ms;
 	}

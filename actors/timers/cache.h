@@ -44,12 +44,12 @@ struct ac_queue {
 	uint32_t count, cap;
 	uint32_t in_flight, of_sender; /* `of_sender` is a scratch counter for leases.c */
 	struct ps_due front;           /* all rows before this position have been read */
-	struct ps_due again; /* the first position whose timer failed and was evicted from memory */
+	struct ps_due again; /* due time of the first timer that was evicted after failing */
 	uint64_t again_ms;   /* when to read the rows from `again` on once more */
 	uint64_t retry_ms;   /* no retry in the heap is due later than this */
-	uint32_t backoff_ms; /* the last backoff before the rows from `again` on were read */
+	uint32_t backoff_ms; /* the last delay that again_ms was set to; grows on failures */
 	/* These fields are for effects, and skips.c sets them. */
-	uint64_t skipped_until_ms; /* no page is read before this time */
+	uint64_t skipped_until_ms; /* no rows of the queue are read before this time */
 	uint64_t skips_hash;       /* hash of the skips that caused effects to be passed over */
 	uint64_t rescanned_ms;     /* when a change of the skips last caused a new read */
 	struct rt_bytes name;
@@ -86,7 +86,7 @@ struct ac_timer {
 struct ac_timer_cache {
 	struct ac_timer **buckets;
 	uint32_t mask, count, failing;
-	/* Timers whose rows may not exist yet, ordered by ticket. */
+	/* Timers whose rows may not be in the store yet, in the order in which they were set. */
 	TAILQ_HEAD(, ac_timer) unindexed;
 	struct ac_timer *open; /* the first unindexed timer that is not committed */
 	TAILQ_HEAD(, ac_queue) queues;

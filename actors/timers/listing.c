@@ -14,7 +14,7 @@
 #define ANSWER_BYTES  (512u * 1024u)
 #define ANSWER_FIELDS 30000u /* stays below the limit of protobuf validation, PR_FIELDS_MAX */
 #define ITEM_FIELDS   20u
-#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* the rule's warnings, and one about an Add */
+#define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* those about a schedule's rule, and one from Add */
 #define PLACE_CHARS   36u                    /* due time, ticket and shard, in hex */
 #define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
 

@@ -124,7 +124,8 @@ static void scan_is_read(struct ps_job *job)
 	} else if (scan->err != RT_OK) {
 		scan_fail(scan);
 	} else if (scan->call == NULL && scan->swept != scans_swept(timers)) {
-		/* A sweep ran meanwhile, so the rows may be timers of deleted entities. */
+		/* A sweep was applied during the read, so the rows may be timers of entities that
+		 * are gone. Read again. */
 		scan_forget_rows(scan);
 		ac_scans_add(scan);
 	} else {
@@ -141,8 +142,9 @@ static void scans_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_timers_wake(timers);
 }
 
-/* Returns the first queued scan whose offset the index has reached, or NULL. A page scan needs no
- * newer rows than the initial survey did, so it may overtake scans that wait for the indexer. */
+/* Returns the first queued scan whose offset the index has reached, or NULL. A scan for a queue's
+ * next page needs no newer rows than the first scan of this term did, so it may overtake scans that
+ * wait for the indexer. */
 static struct ac_scan *scans_first_ready(struct ac_timers *timers)
 {
 	struct ac_scans *scans = &timers->scans;

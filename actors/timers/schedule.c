@@ -87,8 +87,8 @@ static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 	sending->timers->fired += !out->repeated;
 	sending->set.error = ac_timers_truncate(out->error, AC_TIMER_ERROR_MAX);
 	sending->set.since_ms = out->repeated ? sending->set.due_ms : sending->time_ms;
-	/* A repeated command was first sent before the outage, so it does not make up for the runs
-	 * that were missed since then. */
+	/* If the command was deduplicated, it took effect before the outage, and does not make up
+	 * for the runs missed since then. So the time that follows its own is due next. */
 	sending->set.due_ms = out->repeated ? sending->following_ms : sending->next_ms;
 	sending_end(sending, (struct rt_bytes){0});
 }
@@ -115,8 +115,8 @@ static void sending_send(struct sending *sending)
 		.by = set->by,
 		.metadata = set->metadata,
 		.settled = true,
-		/* The content hash is constant, because the schedule may have been added again
-		 * with another payload. */
+		/* Use a constant instead of the payload's hash, so that a retry is recognized even
+		 * if the schedule was added again with another payload. */
 		.content = AC_CONTENT_GIVEN,
 		.trace.maker = PR_TRACE_NODE};
 	ac_pid_split(set->to, &call->in.type, &call->in.id);
@@ -183,8 +183,8 @@ static void sending_has_rule(struct ps_job *job)
 	} else if (sending_defer(sending, late)) {
 		return;
 	} else if (late && several) {
-		/* The missed runs are first merged into one due time, so that the next leader
-		 * derives the same command id. */
+		/* Several runs were missed, and one is sent for all. Store its due time first, so
+		 * that a new leader derives the same command id. */
 		sending->set.due_ms = sending->time_ms;
 		sending_end(sending, (struct rt_bytes){0});
 	} else {

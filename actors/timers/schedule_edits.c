@@ -16,7 +16,7 @@
 struct edit {
 	struct ps_timer schedule; /* the schedule after the edit; a Pause is applied later */
 	Troupe__Timers__Item *item;
-	uint64_t ticket; /* ticket of the schedule's stored row; 0 if there is no row */
+	uint64_t ticket; /* ps_ticket of the stored row, to detect a later change; 0 if none */
 	uint8_t to[PS_PID_MAX];
 };
 

@@ -18,7 +18,8 @@ struct ac_failures {
 	struct known *known; /* the timers in memory that are due */
 	size_t count;
 	bool sorted;
-	/* A timer in this range that is not in memory was evicted because it failed (fire.c). */
+	/* A timer that is due in this range but is not in memory was evicted because it failed
+	 * (fire.c). */
 	struct ps_due from, to;
 	uint64_t due_ms; /* timers that are due after this time are not selected */
 };

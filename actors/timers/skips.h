@@ -33,10 +33,12 @@ struct ac_skips ac_skips_of(struct ac_skips all, const struct ac_queue *queue);
 /* In the functions below, `skips` is a result of ac_skips_of. */
 bool ac_skips_cover_queue(struct ac_skips skips);
 bool ac_skips_cover_effect(struct ac_skips skips, const struct ac_timer *effect);
-/* Passes over the skipped effects. Returns true if the queue's first effect may be leased now. */
+/* Passes over the effects at the front of the queue that the sender does not want. Returns true if
+ * the queue's first effect may be leased now. */
 bool ac_skips_advance(struct ac_skips skips, struct ac_timer_cache *cache, struct ac_queue *queue,
 	uint64_t time_ms);
-/* If the skips have changed since effects were passed over, schedules a new read of the effects. */
+/* If the list of unwanted URLs has changed since effects were passed over, schedules a new read of
+ * the effects. */
 void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t time_ms);
 /* Evicts a queue's effects from memory until the first of them expires. No scan of the shard may be
  * in flight. */

@@ -98,9 +98,10 @@ struct ac_timers {
 
 	struct ac_timer_cache cache;
 	struct ac_scans scans;
-	uint64_t inherited; /* offset of the last record with timers that earlier leaders wrote */
+	uint64_t inherited; /* no record of an earlier leader after this offset has timers */
 	uint64_t committed; /* offset up to which the records with timers are committed */
-	/* 0 if no effect is parked; otherwise one was parked at this offset or later. */
+	/* 0 if no effect is parked (in the dead-letter queue); otherwise one was parked at this
+	 * offset or later. */
 	uint64_t parked;
 	bool recounts; /* true if effects have left the parked queue, so `parked` must be checked */
 
@@ -117,7 +118,9 @@ struct ac_timers {
 	char error[AC_TIMER_ERROR_MAX + 1]; /* error of the last timer that failed */
 
 	LIST_HEAD(, ac_effect_sender) senders;
-	uint64_t unreported; /* effects with a lower ticket may have had an unrecorded attempt */
+	/* Effects that were set before this log position (ps_ticket) may have been sent without a
+	 * record of the attempt. */
+	uint64_t unreported;
 	/* When leadership began, and when a sender's poll last ended (0 if none has). */
 	uint64_t led_ms, taken_ms;
 };

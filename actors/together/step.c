@@ -6,7 +6,7 @@
 
 enum {
 	STEP_PARTS = 1, /* a Batch, with one Call for each part */
-	STEP_CALLER,    /* a Batch with one Call */
+	STEP_CALLER,    /* a Batch with one Call: the fields that all parts share */
 	STEP_TOGETHER,
 	STEP_RECALLS
 };

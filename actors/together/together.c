@@ -210,7 +210,8 @@ void ac_together_leave(struct ac_together *together, struct ac_shard *shard)
 	TAILQ_FOREACH (txn, &txns->all, place) {
 		txn_leave(txn);
 	}
-	/* Ending a lock hands back the parts that wait for it, which frees their transactions. */
+	/* Ending a lock returns the waiting parts to be routed again, which frees their
+	 * transactions. So take the list's first item anew each time. */
 	while ((txn = TAILQ_FIRST(&txns->all)) != NULL) {
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed one has left the list */
 		txn_detach(txn);

@@ -24,7 +24,8 @@
 #define AC_OTHER_REFUSED   "one of the commands was refused"
 
 /* ---- step.c ---- */
-/* The payload of a "$Part". The call is addressed to the first of `parts`. */
+/* The payload of a "$Part" call, which passes a transaction's remaining commands (parts) to the
+ * next entity. The call is addressed to the first of `parts`. */
 struct ac_step {
 	struct pr_call caller; /* the fields of the "$Together" that all its parts share */
 	struct pr_parts parts;
@@ -50,27 +51,28 @@ struct rt_bytes ac_row_copy(struct rt_bytes bytes); /* returns a malloc'd copy *
 /* A part's key is the transaction's id followed by the part's position. */
 #define AC_TXN_KEY (PR_TOGETHER_ID + 1u)
 
-/* A shard's entry for a part other than the first. The entry first shows that the part is running,
- * and then holds its verdict (verdicts.c). */
+/* A shard's entry for a transaction's part other than the first. The entry first shows that the
+ * part is running, and then holds its verdict: commit or abort (verdicts.c). */
 struct ac_verdict {
 	LIST_ENTRY(ac_verdict) bucket;
 	TAILQ_ENTRY(ac_verdict)
-	place; /* in ac_source.verdicts, while stored or in doubt */
+	place; /* in ac_source.verdicts, while stored or AC_TXN_IN_DOUBT */
 	struct ac_shard *shard;
 	struct ac_txn *txn; /* NULL once the verdict is committed */
 	struct ps_together together;
 	uint64_t offset; /* log offset of the record with the verdict */
-	uint32_t round;  /* the source's `round` when this entry joined the source's list */
+	uint32_t round;  /* ac_source.round when this entry was added to ac_source.verdicts */
 	bool is_listed, is_locked, is_released;
 };
 
 enum ac_txn_state {
-	AC_TXN_IN_DOUBT,  /* possibly a late duplicate; waits for the source to confirm its lock */
+	/* may be a late duplicate; waits for the previous part's lock to be confirmed */
+	AC_TXN_IN_DOUBT,
 	AC_TXN_DECIDING,  /* the entity is deciding the part */
 	AC_TXN_PREPARING, /* the part's lock record is not committed yet */
 	AC_TXN_LOCKED,    /* the next part has been sent, or will be sent again */
 	AC_TXN_ENDING,    /* the part's final record is not committed yet */
-	AC_TXN_RECALLING  /* the first part collects stored responses for its caller */
+	AC_TXN_RECALLING  /* the first part fetches the others' stored responses for its caller */
 };
 
 struct ac_txn {
@@ -84,12 +86,12 @@ struct ac_txn {
 	bool is_out;      /* `call` is in flight at the shard */
 	bool is_left;     /* the shard was dropped; the struct only waits for `call` to return */
 	bool is_detached; /* the transaction is no longer in its shard's list */
-	bool is_settled;  /* the caller wants refusals to be remembered */
+	bool is_settled;  /* a refusal is stored, so that a retry is refused too */
 	bool is_retry, is_unreachable;
 	/* The call to respond to: the "$Together", or the newest copy of the "$Part". NULL if there
 	 * is no such call, or after the response. */
 	struct ac_call *caller;
-	struct ac_verdict *verdict; /* NULL for the first part, and for a recall */
+	struct ac_verdict *verdict; /* NULL for the first part, or if step.recalls is set */
 	struct ac_step step;        /* zeroed if the lock is from an earlier leader */
 	struct rt_bytes message;    /* owned; the packed step that `step` points into */
 
@@ -102,23 +104,24 @@ struct ac_txn {
 	char error[AC_TXN_ERROR_CHARS]; /* error of the last attempt to send the next part */
 
 	struct pr_buffer answers; /* a packed Answers message with the responses known so far */
-	uint32_t recalled;        /* the position whose response is being recalled */
+	uint32_t recalled;        /* position of the part whose stored response is being fetched */
 };
 
-/* This thread's state about another shard: a "source", whose locks this thread keeps verdicts for,
- * or a shard that this thread's locks wait for. */
+/* This thread's state about another shard: either a "source", which ran the previous part of
+ * transactions whose verdicts this thread keeps, or a shard that this thread's locks wait for. */
 struct ac_source {
 	struct ac_together *home;
 	uint32_t shard;
 	TAILQ_HEAD(ac_verdicts, ac_verdict) verdicts;
 	struct ac_request *request;
-	uint32_t round;       /* number of queries for the source's locks that have been sent */
+	uint32_t round;       /* number of times that the shard was asked to list its locks */
 	uint32_t blind_round; /* `round` when this thread last began to lead a shard */
-	/* The verdicts that were forgotten all belong to locks at or before this offset of the
-	 * source's log. UINT64_MAX if no such bound is known. */
+	/* The verdicts that this thread has discarded all belong to locks at or before this offset
+	 * of the shard's log, so a part with a newer lock is no late duplicate. UINT64_MAX if no
+	 * such bound is known. */
 	uint64_t floor;
-	uint64_t offset;      /* the source's committed offset when it last listed its locks */
-	bool is_due;          /* true if a part has come into doubt since the last query was sent */
+	uint64_t offset;      /* the shard's committed offset when it last listed its locks */
+	bool is_due;          /* a possible duplicate waits for a new list of the locks */
 	uint32_t unreachable; /* number of locks whose last attempt did not reach the shard */
 };
 
@@ -141,7 +144,7 @@ struct ac_together {
 	uint32_t mask, verdict_count;
 	struct rt_timer tick;
 	bool is_ticking, is_stopped;
-	bool has_released;  /* some verdicts can be forgotten */
+	bool has_released;  /* no lock waits for some verdicts any more; they can be cleared */
 	uint64_t forget_ms; /* when to query the sources for their locks next */
 	uint64_t begun, committed, failed;
 	struct pr_buffer scratch;
@@ -177,8 +180,9 @@ void ac_part_begin_later(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
 void ac_part_decide(struct ac_txn *txn);
 void ac_part_done(struct ac_call *call); /* the `done` callback of each ac_txn.call */
-/* Sets `together` and `timers` in the part's final record, so that the record replaces the lock, if
- * any, by the verdict. These fields then point into `packed` and the thread's scratch buffer. */
+/* Sets `together` and `timers` in the part's final record, so that the record stores the verdict
+ * (commit or abort) and clears the lock's row, if any. These fields then point into `packed` and
+ * the thread's scratch buffer. */
 void ac_part_conclude(struct ac_txn *txn, struct ps_record *record,
 	const struct ps_together *together, uint8_t packed[PS_TOGETHER_BYTES]);
 
@@ -190,7 +194,7 @@ bool ac_chain_lock(struct ac_txn *txn, struct rt_bytes prepared, struct rt_bytes
 uint32_t ac_chain_shard_of(const struct ac_together *together, const struct pr_part *part);
 void ac_chain_send(struct ac_txn *txn);
 void ac_chain_set_unreachable(struct ac_txn *txn, bool is_unreachable);
-/* Sends a packed step to the entity of `part`. */
+/* Sends a "$Part" call with the packed struct ac_step to the entity of `part`. */
 void ac_chain_request(struct ac_txn *txn, const struct pr_part *part, struct rt_bytes step,
 	ac_request_done *done);
 
@@ -220,7 +224,8 @@ void ac_verdicts_admit(struct ac_txn *txn);
 void ac_verdicts_lead(struct ac_together *together);
 void ac_verdicts_leave(struct ac_together *together, const struct ac_shard *shard);
 void ac_verdicts_tick(struct ac_together *together);
-/* Responds to the query of AC_LOCKS_TYPE. */
+/* Responds to the query "$locks", by which other shards learn which verdicts this shard's locks
+ * still wait for. */
 void ac_verdicts_list_locks(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
 

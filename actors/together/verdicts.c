@@ -16,7 +16,7 @@
 #define BUCKETS_LEAST 64u
 /* How often to forget verdicts. A row that is cleared before it is indexed is never written. */
 #define FORGET_MS     100u
-#define SOURCES_MAX   32u   /* most source shards that one record may depend on */
+#define SOURCES_MAX   32u   /* most other shards that one record may depend on */
 #define FORGET_MAX    1024u /* most verdicts that one record clears */
 
 /* ---- the hash table of verdicts ---- */
@@ -117,7 +117,8 @@ void ac_verdict_keep(struct ac_together *together, struct ac_verdict *verdict, u
 
 /* ---- the locks of a source ---- */
 
-/* Responds with the keys of the parts that the shard's locks wait for, and the commit offset. */
+/* Responds with the commit offset and, for each lock in the shard, the key of the transaction's
+ * next part, whose verdict the lock waits for. */
 void ac_verdicts_list_locks(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call)
 {
@@ -136,7 +137,8 @@ void ac_verdicts_list_locks(
 	ac_shard_answer(shard, call);
 }
 
-/* Flags as released each verdict that predates the query, and that no listed lock waits for. */
+/* Flags the verdicts that are no longer needed: they were stored before the previous part's shard
+ * was asked for its locks, and none of the listed locks waits for them. */
 static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 {
 	struct ac_verdict *verdict;
@@ -153,9 +155,9 @@ static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 	}
 }
 
-/* Clears the rows of the leading verdicts in `all` that belong to one shard and fit into one
- * record, and returns their number. The record depends on the offsets at which the sources listed
- * their locks, so that no restore includes it without the releases of these locks. */
+/* Clears the rows of the first verdicts in `all` that belong to one shard and fit into one record,
+ * and returns their number. The record depends on the offsets at which the previous parts' shards
+ * listed their locks, so that no restore includes it without the releases of these locks. */
 static size_t verdicts_forget(struct ac_together *together, struct ac_verdict **all, size_t count)
 {
 	struct ac_shard *shard = all[0]->shard;
@@ -235,8 +237,8 @@ static void verdicts_end_doubts(struct ac_source *source, const struct pr_answer
 		if (txn != NULL && verdict->is_locked) {
 			verdict->is_locked = false;
 			verdicts_unlist(source->home, verdict);
-			/* Look the part up first, because `troupe cluster recover` can bring back a
-			 * lock that was released. */
+			/* Look for a stored result of the part first, because `troupe cluster
+			 * recover` can bring back a lock that was released. */
 			txn->part.lookup = AC_PART_BY_TRANSACTION;
 			ac_part_decide(txn);
 		} else if (txn != NULL) {
@@ -302,7 +304,8 @@ void ac_verdicts_admit(struct ac_txn *txn)
 
 /* ---- life cycle ---- */
 
-/* Resets each source's `floor`: a new leader cannot know which verdicts earlier leaders forgot. */
+/* A new leader cannot know which verdicts earlier leaders have discarded. So it resets each
+ * `floor`, and treats any arriving part as a possible late duplicate until that is known again. */
 void ac_verdicts_lead(struct ac_together *together)
 {
 	for (uint32_t i = 0; i < together->options.shard_count; i++) {

@@ -129,7 +129,8 @@ struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_
 		older = assignment_find(sessions, &search, -1, best.release);
 	}
 	if (older.session != NULL && assignment_has_capacity(best.session, older.session)) {
-		/* Charge now: many more entities may be assigned before a history is read. */
+		/* Charge the replay budget now, with an estimate: many more entities may be
+		 * assigned before a history is read. */
 		best.session->replayed += MOVE_EVENTS;
 	} else if (older.session != NULL) {
 		best = older;

@@ -66,8 +66,10 @@ struct ac_session {
 		const struct ac_type *type;
 		/* The value of sessions->choices when this session was last chosen for the type. */
 		uint64_t chosen;
-		_Atomic uint32_t sample_costs[2]; /* budget spent, indexed by has_snapshot */
-		_Atomic uint64_t sample_at_ms;    /* no sample is wanted before this time */
+		/* Budget spent on state checks: [1] for states loaded from a snapshot, [0] for
+		 * others. */
+		_Atomic uint32_t sample_costs[2];
+		_Atomic uint64_t sample_at_ms; /* no sample is wanted before this time */
 	} types[];
 };
 

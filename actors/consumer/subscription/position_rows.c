@@ -179,7 +179,8 @@ const char *ac_position_rows_take(const struct ac_consumer *consumer)
 	return NULL;
 }
 
-/* An unused row remains if the leader changed after a consumer's removal, before it was cleared. */
+/* Clears the rows that no consumer has taken. Such a row remains if a consumer was removed, and the
+ * leader changed before it had cleared the row. */
 void ac_position_rows_prune(struct ac_consumers *host)
 {
 	for (const struct ac_position_row *row = host->rows.list; row != NULL; row = row->next) {

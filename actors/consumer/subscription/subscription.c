@@ -12,11 +12,12 @@
 #include "runtime/base/clock_skip.h"
 #include "runtime/base/text.h"
 
-#define COPIED      "copy" /* stored as the cluster id after a start from a copied directory */
+#define COPIED      "copy" /* replaces the cluster id after a start from copied data */
 #define SAVE_MS     5000u  /* interval between saves while events are delivered */
 #define PASSED_MS   60000u /* interval between saves while all events are filtered out */
 /* A save is itself a record, which advances all positions. To keep an idle cluster's logs from
- * growing, a home shard rarely saves a position that has advanced by only a few records. */
+ * growing, a position in a home shard (the shard that serves the consumer) is rarely saved if it
+ * has advanced by only a few records. */
 #define FEW_RECORDS 1000u
 #define FEW_MS      3600000u
 
@@ -56,8 +57,8 @@ bool ac_subscription_check(
 	return true;
 }
 
-/* Returns where an earlier version started, or "". A later version that starts "now" begins there
- * too, so that it misses no event. */
+/* Returns the feed position at which an earlier version of the subscription started, or "". A later
+ * version that starts "now" begins there too, so that it misses no event. */
 static const char *subscription_earlier_origin(const struct ac_consumer *consumer)
 {
 	const struct ac_consumer *other;
@@ -70,7 +71,8 @@ static const char *subscription_earlier_origin(const struct ac_consumer *consume
 	return "";
 }
 
-/* Returns the current time, but never one before the last start from a copied data directory. */
+/* Returns the time at which this cluster adopts the subscription's position: now, but not before
+ * the last start from a copied data directory, or the position would seem to predate that copy. */
 static uint64_t subscription_adoption_ms(const struct ac_consumer *consumer)
 {
 	const uint64_t now_ms = rt_clock_wall_ms(), copied_ms = consumer->host->options.copied_ms;
@@ -118,8 +120,8 @@ void ac_subscription_resume(struct ac_consumer *consumer)
 		ac_consumer_projection_set_position(consumer, &join, kept->position);
 		return;
 	}
-	/* The receiver may have events that a restore has lost. It would drop new events with the
-	 * same sequence numbers as duplicates. */
+	/* Do not resume: the subscriber may have received events that a restore has lost. It would
+	 * drop new events with the same sequence numbers as duplicates. */
 	char *why =
 		strcmp(kept->cluster, COPIED) == 0
 			? rt_text_format("the node has started from a copy of its data directory, "
@@ -190,8 +192,9 @@ static void subscription_note_written(struct ac_consumer *consumer, uint64_t off
 	consumer->subscription.written_offset = offset;
 }
 
-/* Writes the position row, but only once the entry is durable. A row is valid only for the entry
- * with its `created_ms`, so a crash during a rebuild could leave the old entry without a row. */
+/* Writes the position's row, but only once the consumer's registry entry is durable. A row is valid
+ * only for the entry with the same `created_ms`, which a rebuild changes. So a crash during a
+ * rebuild could otherwise leave the old entry without a row. */
 static bool subscription_write_row(struct ac_consumer *consumer)
 {
 	const uint64_t offset =
@@ -221,7 +224,8 @@ void ac_subscription_run(struct ac_consumer *consumer, bool now)
 	}
 }
 
-/* Rewrites the row, which overrides the position in the entry and so must not be older. */
+/* Rewrites the position's row after the registry entry was saved. At a load the row overrides the
+ * position in the entry, so the row must not be older. */
 void ac_subscription_note_saved(struct ac_consumer *consumer)
 {
 	if (consumer->entry->subscription == NULL || !ac_consumers_is_home(consumer->host)) {
@@ -271,7 +275,8 @@ void ac_subscription_load(struct ac_consumer *consumer)
 bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struct ac_call *call)
 {
 	Troupe__Consumer__Subscription *kept = consumer->entry->subscription;
-	/* An outlet cannot be rebuilt: Kafka has its position too, and would advance it again. */
+	/* An outlet cannot be rebuilt: Kafka also stores the outlet's position, and would move a
+	 * rewound position forward again. */
 	const bool rebuilds = strcmp(verb, "rebuild") == 0 && !ac_consumer_is_outlet(consumer);
 	if (!rebuilds && strcmp(verb, "take-over") != 0) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_REFUSED,
@@ -283,7 +288,8 @@ bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struc
 	if (rebuilds) {
 		ac_stream_close(consumer);
 		subscription_set_text(&kept->position, kept->origin);
-		/* The receiver now counts as free of data that was erased or deleted earlier. */
+		/* After a rebuild, the subscriber counts as new: it is assumed to hold no data that
+		 * was erased or deleted earlier. */
 		consumer->entry->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 		consumer->entry->since_ms = 0;
 		consumer->entry->has_skipped = false;

@@ -283,7 +283,7 @@ int ld_minima_set(const struct ld_minima *minima, struct troupe_client *client,
 		.stop = stop};
 	int code = ld_lanes_run(&lanes, error);
 	for (uint32_t i = 0; i < count; i++) {
-		/* A lane that was interrupted may still hold a fleet. */
+		/* An interrupted lane may still hold a registration's list of airplanes. */
 		forget_fleet(&setting.lanes[i]);
 	}
 	free(setting.lanes);

@@ -35,7 +35,7 @@ enum step {
 struct lane {
 	enum step step;   /* the command that is in flight */
 	uint32_t item;    /* index of the rotation or airplane in the plan */
-	uint32_t at;      /* index of the row or pair in the plan */
+	uint32_t at;      /* index of the plan's row (a leg) or pair (airplane and rotation) */
 	uint32_t minutes; /* minimum ground time of the airplane's registration */
 };
 

@@ -60,7 +60,8 @@ static void note_done(void *state)
 	troupe_free(note->colour);
 }
 
-/* Fills `room` from the holding and returns it. Returns NULL if the holding is empty. */
+/* Fills `room` with the holding's subject and reservation token, and returns it. Returns NULL if
+ * the holding has no subject. */
 static Notes__Sharded__Release *as_message(
 	const struct holding *holding, Notes__Sharded__Release *room)
 {

@@ -48,7 +48,8 @@ static void sharded_release(struct troupe_http *http, struct change *change, enu
 				.token = TEXT(token))});
 }
 
-/* Sends the change. `old` is the note as it was just read, or NULL. */
+/* Sends the commands that create, update or delete the note. `old` is the note as it was just read,
+ * or NULL. */
 static void sharded_send(const struct troupe_http_request *request, struct troupe_http *http,
 	char *subject, const Notes__Sharded__ReadReply *old)
 {
@@ -159,7 +160,8 @@ static void sharded_refused(
 	const struct troupe_http_answer *answer = &request->answer;
 	const Notes__Sharded__Draft *holder = TROUPE_AS(notes__sharded__draft, answer->message);
 	if (change->stage == FINISHING) {
-		/* The note has changed since the draft was made, so it will always refuse it. */
+		/* The interrupted change cannot be completed, because its note has changed since.
+		 * So release the subject that it has reserved. */
 		sharded_release(http, change, UNDOING, subject, change->holder);
 	} else if (holder != NULL && holder->note_id[0] != '\0' && change->holder[0] == '\0') {
 		memcpy(change->holder, holder->token,
@@ -189,8 +191,8 @@ void notes_sharded_change(const struct troupe_http_request *request, struct trou
 	if (request->body != NULL && !notes_take_body(request, http, subject)) {
 		return;
 	}
-	/* A Delete that emitted no event was deduplicated: an earlier attempt may have used the
-	 * same command id for Begin. */
+	/* A Delete that emitted no event was taken for a retry: an earlier attempt of this request
+	 * may have used the same command id for the command Begin. */
 	const bool is_not_deleted =
 		request->body == NULL && change->stage == WRITING && answer->events == 0;
 	if (answer->refused) {

@@ -122,7 +122,7 @@ static rt_err endpoint_use_context(struct tr_options *options, struct rt_errinfo
 	}
 	options->url = context->url;
 	if (by_option && rt_text_getenv("TROUPE_URL")[0] != '\0') {
-		/* These are the credentials for another URL. */
+		/* The environment's token and CA belong to TROUPE_URL, not to the context. */
 		unsetenv("TROUPE_TOKEN");
 		unsetenv("TROUPE_TOKEN_FILE");
 		unsetenv("TROUPE_CA");

@@ -35,7 +35,7 @@ struct copying {
 	struct rt_bytes pid;
 	uint32_t shard;
 	uint64_t events, time_ms; /* events read so far, and the time of the last one */
-	uint64_t expired;         /* events that expired before the backup; included in `events` */
+	uint64_t expired;         /* events that retention had removed; included in `events` */
 	struct piece pieces[CALL_GROUP_CALLS];
 	uint32_t piece_count;
 	struct rt_arena arena; /* holds the payloads of `pieces` */

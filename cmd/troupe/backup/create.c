@@ -221,7 +221,9 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 		load_sample.busy_us = field.number == PAGE_BUSY ? field.value : load_sample.busy_us;
 		load_sample.pages_us =
 			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
-		/* The meta group's log is complete even without the records of its sweeps. */
+		/* A sweep since the backup began may have removed records that are not copied yet.
+		 * That does not matter for the meta group, whose log is complete even without the
+		 * records of its sweeps. */
 		job->overtaken =
 			job->overtaken ||
 			(field.number == PAGE_SWEEP && field.value > job->ends[log].first_asked &&
