@@ -169,7 +169,9 @@ static void cli_call_suggest(
 void tr_client_denied(int code, const char *why)
 {
 	tr_terminal_error("%s: %s", troupe_code_name(code), why);
-	if (strstr(why, "tls+tcp://") == NULL) { /* Otherwise the URL is wrong, not the token. */
+	if (strstr(why, "tls+tcp://") == NULL) {
+		/* An error that suggests tls+tcp:// is about the URL, so give no advice on
+		 * tokens. */
 		tr_terminal_error("%s", tr_endpoint_advice(code));
 	}
 }

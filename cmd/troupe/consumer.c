@@ -130,8 +130,8 @@ enum tr_exit tr_process_status(const struct tr_options *options)
 	return consumers_show(options, name);
 }
 
-/* Adds the consumers that NAME or KIND/NAME means to `kinds`, by their kind. Takes only the node's
- * own consumers from a status, because its list of the others is a cache. */
+/* Adds the consumers that NAME or KIND/NAME means to `kinds`, by their kind. Skips those that run
+ * in workers, because a node's status lists them only from a cache. */
 static enum tr_exit consumer_add_kinds(
 	const struct tr_options *options, const struct troupe_call *call, json_t *kinds)
 {

@@ -31,7 +31,8 @@ static void add_lines(const struct pr_buffer *text, size_t most, struct pr_buffe
 void tr_frame_add(const struct pr_buffer *content, const struct pr_buffer *error, size_t rows,
 	struct pr_buffer *out)
 {
-	size_t below = count_lines(error) + 2; /* adds "N more lines" and the cursor's line */
+	/* Lines reserved below the content: the error, "N more lines", and the cursor's line. */
+	size_t below = count_lines(error) + 2;
 	size_t capacity = rows > below ? rows - below : 1;
 	size_t lines = count_lines(content);
 	pr_buffer_str(out, HOME);

@@ -67,8 +67,9 @@ static enum tr_exit cli_run(struct tr_options *options)
 		if (code != TR_DONE) {
 			return code;
 		}
-		/* The parser accepts any option before the command's name, so --watch may come
-		 * with a command that changes data. --follow already waits for changes. */
+		/* Repeat only a command that has --watch: the parser accepts any option before the
+		 * command's name, even for a command that changes data. --follow already waits for
+		 * changes. */
 		const bool repeats =
 			options->watch && (command->flags & TR_FLAG_WATCH) != 0 && !options->follow;
 		return repeats ? tr_watch(options) : command->run(options);

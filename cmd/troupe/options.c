@@ -180,8 +180,9 @@ static int take_noun(struct tr_options *options, int count, const char *const *w
 	const struct tr_command *both = count > 1 ? options_find_verb(words[0], words[1]) : NULL;
 	const char *first = NULL;
 	const bool is_noun = options_verb_at(words[0], 0, &first) != NULL;
-	/* An alias must not change what a command line meant without it: `entities list` lists the
-	 * type "list", and `backup add` writes to ./add. */
+	/* If the first word is a command that needs an argument, a lone second word is that
+	 * argument, even if the two form an alias: `entities list` lists the type "list", and
+	 * `backup add` writes to ./add. */
 	const bool is_argument = alone != NULL && alone->words_min > 0 &&
 				 (count < 3 || strncmp(words[2], "--", 2) == 0);
 	if (both != NULL && !is_argument) {
@@ -189,8 +190,9 @@ static int take_noun(struct tr_options *options, int count, const char *const *w
 		options->command = both;
 		return 2;
 	}
-	/* Options are checked only against a known command, so wait for a verb only if the word
-	 * begins other names exactly: "backup" does, but "timers" does not. */
+	/* Options are checked only once the command is known. So a word that is a command itself
+	 * waits for a second word only if it also begins other commands' names exactly: "backup"
+	 * does, but "timers" does not. */
 	const size_t size = strlen(words[0]);
 	if (is_noun &&
 		(alone == NULL || (strncmp(first, words[0], size) == 0 && first[size] == ' '))) {
@@ -254,7 +256,8 @@ static rt_err options_check(struct tr_options *options, struct rt_errinfo *info)
 	if (command == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s needs a subcommand", options->group);
 	}
-	/* An option before the command's name is not checked, but this one must not be ignored. */
+	/* Options before the command's name are not checked. But ignoring --dry-run would let the
+	 * command make real changes. */
 	if (options->dry_run && tr_flag_find("dry-run", strlen("dry-run"), command) == NULL) {
 		return unknown_flag("--dry-run", strlen("dry-run"), command, info);
 	}
@@ -351,7 +354,8 @@ rt_err tr_options_read(
 	char noun[NAME_ROOM];
 	if (out->command == NULL && !options_fall_back(out) && out->group != NULL && !out->help &&
 		strcmp(options_singular(out->group, noun), out->group) != 0) {
-		out->command = options_find_verb(noun, "list"); /* A plural alone means its list. */
+		/* A plural noun without a verb means `NOUN list`. */
+		out->command = options_find_verb(noun, "list");
 	}
 	options_take_expired_as_path(out);
 	return options_check(out, info);

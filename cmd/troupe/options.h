@@ -229,7 +229,7 @@ struct tr_command {
 #define TR_FLAG_START     UINT64_C(0x2000000000) /* --after NAME */
 #define TR_FLAG_BACKWARDS UINT64_C(0x4000000000)
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
-#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)      /* its options, and arguments after "--" */
+#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)      /* `rehearse`: options, words after "--" */
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)       /* --wait DURATION */
 #define TR_FLAG_DEV       UINT64_C(0x10000000000000)   /* arguments after "--" */
 #define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)    /* --prefix --after --limit */

@@ -278,8 +278,8 @@ static void cli_process_say_unknown(const char *name, const struct rows *rows)
 	fprintf(stderr, "\n");
 }
 
-/* Checks that the name is known, since a Skip for an unknown process manager would have no effect.
- * A process manager that runs in the nodes supports only skip. */
+/* Checks that the name is known, since `process skip` for an unknown process manager would have no
+ * effect. A process manager that runs in the nodes supports only skip. */
 static enum tr_exit cli_process_check_name(
 	const struct tr_options *options, const char *name, bool skips)
 {
@@ -310,7 +310,7 @@ static enum tr_exit cli_process_check_name(
 
 #define PLACE_CHARS 32u
 #define LOOK_MS     20u
-#define LOOKS_MAX   1500u /* most polls while waiting for one continued event */
+#define LOOKS_MAX   1500u /* most polls until the run that `continue` resumed gets past its event */
 
 struct found {
 	bool in_workers;
@@ -403,8 +403,9 @@ static enum tr_exit cli_process_continue(const struct tr_options *options, const
 	return code;
 }
 
-/* Implements `continue all` for a cluster that does not list runs. Continues one event after
- * another, until the oldest failing event fails for a reason other than a differing replay. */
+/* Implements `continue all` for a cluster that does not list runs. Continues the runs whose replay
+ * differs from their stored operations, one event after another, until the oldest failing event
+ * fails for another reason. */
 static enum tr_exit cli_process_continue_oldest(const struct tr_options *options)
 {
 	struct found found, before = {0};
@@ -466,7 +467,8 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 		options->word_count < 2 || tr_projection_parse_event(options->words[1], event)
 			? cli_process_find(options, options->words[0], &found)
 			: TR_USAGE;
-	/* The event's index is ignored, because all events of a record are handled together. */
+	/* Drop the INDEX of SHARD:OFFSET:INDEX, because a process manager handles all events of a
+	 * record together. */
 	(void)json_object_del(event, "index");
 	const bool continues = strcmp(verb, "continue") == 0;
 	const bool has_no_run = code == TR_DONE && found.in_workers &&
@@ -474,13 +476,16 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 				tr_runs_have_none_at(options, continues);
 	if (code == TR_DONE && (found.in_workers || strcmp(verb, "skip") != 0 ||
 				       !tr_runs_skip_removed(options, &code))) {
-		/* `continue` always goes to the consumer service, because the cluster also compares
-		 * the runs of process managers to which it does not feed events. */
+		/* `continue` always goes to the consumer service, even for a process manager that
+		 * gets no events from that service: the cluster checks the replays of its runs
+		 * too. */
 		code = found.in_workers || continues
 			       ? cli_process_order_workers(options, verb, event)
 			       : cli_process_order_nodes(options, verb, event);
 	}
-	if (code == TR_DONE && has_no_run) { /* The node has stored the request even so. */
+	if (code == TR_DONE && has_no_run) {
+		/* The node has stored the request although there is no such run, so warn of
+		 * that. */
 		tr_terminal_error(
 			"%s has no %srun at %s, so nothing is %s now%s; troupe process runs %s "
 			"lists the runs",

@@ -27,16 +27,17 @@ struct reading {
 	uint64_t left; /* events left until --limit; UINT64_MAX if there is no limit */
 	uint64_t next_seq;
 	char *position;            /* where the feed continues; malloc'd */
-	struct tr_event_form form; /* all zero for the feed */
+	struct tr_event_form form; /* how to print an entity's events; all zero for the feed */
 	json_t *types;             /* result of read_upcast_types, fetched on first use */
 	bool feed, stop;
-	/* Scripts may depend on which events a feed prints, so a deletion gets its own line only on
-	 * request. Otherwise it is buffered in `deletions` as JSON, and added to another event's
-	 * line. Without it, an import of the feed would bring the deleted entity back. */
+	/* Scripts may depend on which events a feed prints, so an entity's deletion gets its own
+	 * line only with --deletions. Otherwise it is buffered in `deletions` as JSON, and added to
+	 * another event's line. Without it, an import of the feed would bring the deleted entity
+	 * back. */
 	bool hides_deletions;
 	struct pr_buffer deletions;
 	uint64_t deletions_left; /* deletions that have not been printed yet */
-	bool gone;               /* the position belongs to a different history of the cluster */
+	bool gone;               /* the position's log has diverged, as by a restore */
 };
 
 /* Returns {TYPE: {EVENT: NEWEST_VERSION}} for the aggregates that run in the node. */
@@ -214,7 +215,9 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	feed.part = options->part.index;
 	feed.parts = options->part.of;
 	feed.notices = options->deletions || reading->hides_deletions;
-	feed.marked = true; /* Users store positions, so a position must identify its history. */
+	/* Users store positions, so ask for history marks, which reveal that a position is from a
+	 * log that has since diverged (proto/position.h). */
+	feed.marked = true;
 	const struct rt_bytes request = pr_pack(reading->feed ? &feed.base : &events.base);
 	struct troupe_call call = reading->call;
 	call.payload = request.data;
@@ -297,7 +300,8 @@ static enum tr_exit read_all(struct reading *reading)
 	while (code == TR_DONE && !reading->stop) {
 		struct troupe_answer answer;
 		read_call(reading, &answer);
-		/* During a rolling upgrade, an older node rejects a position with history marks. */
+		/* During a rolling upgrade, an older node rejects the newer form of a position,
+		 * with history marks (proto/position.h). Retry with the plain form. */
 		if (answer.code == TROUPE_BAD_REQUEST && reading->feed &&
 			pr_position_unmark(reading->position)) {
 			troupe_answer_free(&answer);

@@ -10,7 +10,8 @@
 #include "runtime/base/array.h"
 
 #define GAP            2u
-#define READABLE_WIDTH 24u /* a column is narrowed below this only after spare ones have gone */
+/* a column gets narrower only after all TR_COLUMN_SPARE columns are left out */
+#define READABLE_WIDTH 24u
 #define LEAST_WIDTH    8u
 
 struct tr_cell {
@@ -138,7 +139,8 @@ void tr_table_add_lines(struct pr_buffer *out, const struct pr_buffer *lines, en
 	for (size_t at = 0; at < lines->size;) {
 		const char *line = lines->data + at, *end = memchr(line, '\n', lines->size - at);
 		const size_t size = end != NULL ? (size_t)(end - line) : lines->size - at;
-		/* Continue below the line's first word, or below the value after a short label. */
+		/* Indent the wrapped lines to the line's first word, or to the value after a short
+		 * label. */
 		size_t indent = GAP;
 		for (size_t i = GAP; i < size && i < columns / 4; i++) {
 			indent = line[i] != ' ' && line[i - 1] == ' ' && line[i - 2] == ' '
@@ -259,7 +261,7 @@ static void table_add_row(struct tr_table *table, const struct layout *layout,
 	const struct tr_cell *cells, struct pr_buffer *out)
 {
 	const bool terminal = tr_terminal_columns() > 0;
-	size_t blanks = 0, start = 0; /* the blanks that are owed, and where the column begins */
+	size_t blanks = 0, start = 0; /* unwritten padding, and where the column begins */
 	for (size_t i = 0; i < layout->count; i++) {
 		const unsigned flags = table->columns[i].flags;
 		const size_t width = layout->widths[i];

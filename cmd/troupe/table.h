@@ -17,7 +17,7 @@
 
 enum tr_column_flag {
 	TR_COLUMN_RIGHT = 1, /* aligned to the right, and never cut off */
-	TR_COLUMN_STATE = 2, /* coloured by its word */
+	TR_COLUMN_STATE = 2, /* holds a state such as "running", which selects its colour */
 	TR_COLUMN_SPARE = 4, /* left out if the terminal is too narrow */
 	TR_COLUMN_CUT = 8,   /* narrowed before other columns are */
 	TR_COLUMN_WRAP =
@@ -31,7 +31,8 @@ enum tr_column_flag {
 };
 
 struct tr_column {
-	/* "HEAD", or "HEAD|OLD" if pipes keep an older head. NULL ends the list of columns. */
+	/* The heading: "HEAD", or "HEAD|OLD" if piped output keeps an older heading. NULL ends the
+	 * list of columns. */
 	const char *head;
 	size_t width; /* the least width in a pipe */
 	unsigned flags;

@@ -26,7 +26,7 @@ struct filter {
 
 static FILE *raw_stdout, *raw_stderr; /* the original streams; NULL until tr_terminal_filter */
 static bool is_terminal, is_smart, has_colour; /* about standard output */
-static locale_t utf8;                          /* for wcwidth; 0 if the system lacks it */
+static locale_t utf8;                          /* a UTF-8 locale for wcwidth, or 0 */
 
 static void filter_end_character(struct filter *filter)
 {

@@ -125,8 +125,8 @@ static void views_status(void *arg, struct pr_buffer *out)
 	}
 }
 
-/* Returns the hooks for calls to views. Without the write role, all calls go through these
- * hooks. */
+/* Returns the callbacks through which calls reach the views. On a node without the write role, all
+ * calls go through these callbacks. */
 static struct td_view_hooks view_hooks(struct td_daemon *server)
 {
 	return (struct td_view_hooks){.take = dispatch_view_call,
@@ -269,9 +269,9 @@ static rt_err open_gateway(struct td_daemon *server, struct rt_errinfo *info)
 
 /* ---- projections ---- */
 
-/* Generates a unique instance name for this start of the process. An instance owns shards of a
- * view, and a process that was suspended for long must notice that another instance owns them
- * now. */
+/* Generates a unique instance name for this start of the process. Instances that share a view each
+ * write the events of their own shards, and a process that was suspended for long must notice that
+ * another instance has taken its shards. */
 static void name_instance(struct td_daemon *server)
 {
 	char host[65] = "";
@@ -437,7 +437,8 @@ void td_daemon_stop(struct td_daemon *server)
 	}
 	td_consumers_stop(server->consumers);
 	if (server->views != NULL) {
-		td_views_stop(server->views); /* views read events through the listener */
+		/* Stop the views before the RPC server, through which they read events. */
+		td_views_stop(server->views);
 	}
 	if (server->rpc_server != NULL) {
 		td_rpc_server_stop(server->rpc_server);

@@ -19,8 +19,8 @@ struct walk {
 	uint32_t shard, part;
 	struct tr_entries entries;
 	uint32_t
-		/* The first part with a command or a run's operation after the cut; UINT32_MAX if
-		 * none. */
+		/* The first backup part with a process manager's command or a run's stored
+		 * operation that is outside the cut; UINT32_MAX if none. */
 		first_part;
 	rt_err err;
 	struct rt_errinfo *info;
@@ -159,8 +159,9 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 }
 
 /* Extends the cut to a process manager's command that precedes a record of the cut, whose time is
- * before_ms. A command that was committed during the backup's last round of requests may lack its
- * own causes in the backup, so it is included only if it is not newer than that record. */
+ * before_ms. The backup reads each log's end three times (struct ps_backup_end). A command beyond
+ * the second reading may lack its own causes in the backup, so it gets no allowance for clock
+ * skew. */
 static void walk_want_order(struct walk *walk, const struct tr_order *order, uint64_t before_ms)
 {
 	const struct ps_backup_part *last = &walk->cut->backup->parts[cut_last_part(walk->cut)];
@@ -170,8 +171,8 @@ static void walk_want_order(struct walk *walk, const struct tr_order *order, uin
 	}
 }
 
-/* If the record ends a run, extends the cut to that run's commands. The record's depends_on names
- * them too, except for the transactions and effects that an older worker has sent. */
+/* If the record ends a saga's run, extends the cut to that run's commands. The record's depends_on
+ * names them too, except for the transactions and effects that an older worker has sent. */
 static void walk_want_orders_of_ended(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_orders *orders = &walk->cut->orders;

@@ -146,7 +146,8 @@ static void again_declare(struct tr_erase_again *again, struct rt_bytes declarat
 	troupe__work__type__free_unpacked(type, NULL);
 }
 
-/* Returns true if a later attempt has changed all entities of the erasure's subjects. */
+/* Returns true if a later attempt has made up for this incomplete erasure, by changing all entities
+ * of the people that it names. */
 static bool again_is_made_up_for(struct tr_erase_again *again, const struct again_erasure *logged)
 {
 	bool is = true;
@@ -189,16 +190,17 @@ void tr_erase_again_prepare(struct tr_erase_again *again)
 
 struct again_entity {
 	struct rt_bytes pid;
-	struct ac_draft *draft; /* NULL if the entity needs no further pass */
+	struct ac_draft *draft; /* the patch being built; NULL if no further pass is needed */
 	uint64_t last;          /* offset of the last record passed to the draft */
-	bool restarts;          /* the draft must reread the history from its start */
-	/* An id may be reused after a deletion, and each entity that had it gets its own draft. The
-	 * current draft covers the records from this offset on. */
+	bool restarts;          /* `draft` must reread the entity's events from the first */
+	/* An id may be reused after a deletion, and each entity that had it gets its own patch. The
+	 * patch being built covers the records from this offset on. */
 	uint64_t from;
 	bool has_ended;
 };
 
-/* The owners of a tombstone, if they are stored only in the log of removals (removal_log.h). */
+/* The people whose data a deleted entity held (its owners), if they are stored only in the log of
+ * removals (removal_log.h), not in its tombstone. */
 struct again_owned {
 	struct rt_bytes offset, owners;
 };
@@ -207,7 +209,7 @@ struct again_pass {
 	struct tr_erase_again *again;
 	const struct tr_erase_again_shard *shard;
 	struct ps_pid_table entities, owned;
-	bool drafts; /* false in the first passes, which find the entities */
+	bool drafts; /* true while building patches; false while finding the entities */
 };
 
 static void again_note_owned(struct again_pass *pass, const struct ps_record *record)
@@ -286,8 +288,8 @@ static bool again_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 		pass->shard->found(pass->shard->arg, entity->pid, 0);
 	} else if (pass->drafts && entity != NULL && entity->draft != NULL && !entity->restarts &&
 		   !entity->has_ended && offset >= entity->from) {
-		/* Set the owners for this record only: a later entity with this id has other
-		 * owners. */
+		/* Tell the plan whose data the entity holds (its owners), but for this record only:
+		 * a later entity with this id has other owners. */
 		struct ac_plan_touched *touched =
 			ps_pid_table_put(&pass->again->plan.touched, record.pid);
 		touched->owners = record.owners;
@@ -298,7 +300,8 @@ static bool again_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* Finishes the entity's draft and adds its patch. Returns true if the entity needs another pass. */
+/* Finishes the patch being built for the entity, and adds it to the shard's patches. Returns true
+ * if the entity needs another pass over the backup. */
 static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 {
 	struct ac_drafted drafted;
@@ -322,7 +325,8 @@ static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 	entity->has_ended = false;
 	entity->draft =
 		goes_on ? ac_draft_new(&pass->again->plan, entity->pid, entity->last) : NULL;
-	/* The next patch must use different stand-ins (replacement values). */
+	/* Advance the time, so that the next patch replaces erased values with different
+	 * stand-ins. */
 	pass->again->plan.now_ms += drafted.events;
 	return goes_on;
 }
@@ -344,7 +348,8 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 		pass.drafts = true) {
 		err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
 		if (err == RT_OK && !pass.drafts && pass.owned.count > 0) {
-			/* Read again: each tombstone came before the entry with its owners. */
+			/* Read again: the log of removals says whose data a deleted entity held
+			 * only after the scan has passed its tombstone. */
 			err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
 		}
 		more = !pass.drafts && pass.entities.count > 0;
@@ -375,7 +380,8 @@ struct again_history {
 	struct rt_errinfo *info;
 };
 
-/* Starts a new draft if there is none, or if the record begins a new entity with the same id. */
+/* Starts building a new patch if none is being built, or if the record begins a new entity with the
+ * same id. */
 static void again_begin_history(struct again_history *history, const struct ps_record *record)
 {
 	if (history->draft == NULL || record->first_seq == 1) {

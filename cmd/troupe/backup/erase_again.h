@@ -1,7 +1,8 @@
 /*
  * erase_again.h - repeats erasures in backed-up records that had expired or were deleted in the
- * cluster before the erasure ran. No patch exists for these records, so the restore drafts its own.
- * It uses the subjects' hashes and the markers of personal fields from the meta group's log.
+ * cluster before the erasure ran. An erasure changes records through patches, but wrote none for
+ * these, so the restore builds ("drafts") its own. It uses the hashed ids of the erased people (the
+ * subjects) and the markers of personal fields from the meta group's log.
  *
  * No worker checks that a history still replays with these patches. So an erasure is not repeated
  * if the cluster failed to change one of its entities.
@@ -22,7 +23,7 @@ struct tr_erase_again {
 	struct ac_plan plan;
 	uint64_t unfinished; /* number of incomplete erasures, which are not repeated */
 	uint64_t newest_ms;  /* start time of the newest erasure after after_ms, or 0 */
-	bool has_redactions; /* a redaction follows after_ms; no patch can be drafted for it */
+	bool has_redactions; /* a redaction follows after_ms; the restore cannot draft its patch */
 };
 
 void tr_erase_again_init(struct tr_erase_again *again, uint64_t after_ms, uint32_t shard_count);
@@ -41,13 +42,15 @@ struct tr_erase_again_shard {
 	tr_erase_again_fn *found;
 	void *arg;
 };
-/* Drafts the patches for one shard. Warns on standard error of an entity that cannot be changed. */
+/* Builds the patches that repeat the erasures in one shard. Warns on standard error of an entity
+ * that cannot be changed. */
 RT_NODISCARD rt_err tr_erase_again_run(struct tr_erase_again *again,
 	const struct tr_erase_again_shard *shard, struct rt_errinfo *info);
 
-/* Applies the erasures to a record that is not in the log, as if it followed its entity's records
- * below next->offset. Sets *out to the malloc'd result, or to empty if the record is unchanged.
- * Adds no patch, and does not call `found`. */
+/* Applies the erasures to a record that is not in the log, such as one that waits in a
+ * transaction's lock, as if it followed its entity's records below next->offset. Sets *out to the
+ * malloc'd result, or to empty if the record is unchanged. Adds no patch, and does not call
+ * shard->found. */
 RT_NODISCARD rt_err tr_erase_again_next(struct tr_erase_again *again,
 	const struct tr_erase_again_shard *shard, const struct tr_stored *next,
 	struct rt_bytes *out, struct rt_errinfo *info);

@@ -30,9 +30,9 @@ struct erasures_scan {
 	struct tr_erasures *erasures;
 	uint32_t shard;
 	uint64_t least; /* the restore has at least the records up to this offset */
-	bool undoes;    /* --undo-erasures: ignore the patches after `least` */
+	bool undoes;    /* --undo-erasures: ignore erasures after the offset `least` */
 	bool has_patches;
-	bool is_newest;     /* the backup that is being read has the newest meta log */
+	bool is_newest;     /* no newer backup was read, so this one says what to erase again */
 	bool has_read_meta; /* a newer backup than the chosen one was read */
 };
 
@@ -68,8 +68,8 @@ static struct erasures_entity *erasures_put_logged(const struct erasures_scan *s
 	return entity;
 }
 
-/* Reads the entries of the log of removals in a record. They preserve what remains of the
- * tombstones and patches that newer backups no longer have. */
+/* Reads a record's entries of the log of removals (removal_log.h). They say what was deleted or
+ * erased, after a sweep has removed the tombstones and patches themselves from newer backups. */
 static void erasures_take_entries(const struct erasures_scan *scan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
@@ -95,8 +95,9 @@ static void erasures_take_entries(const struct erasures_scan *scan, const struct
 	}
 }
 
-/* Returns true if the patch erases a deleted owner's fields in another entity. Such a patch is
- * skipped: if the restore brings the owner back, those fields must come back too. */
+/* Returns true if the patch was written because an entity was deleted, to erase that entity's data
+ * in another entity. Such a patch is skipped: if the restore brings the deleted entity back, that
+ * data must come back too. */
 static bool erasures_follow_deletion(const struct ps_record *record)
 {
 	Troupe__Patch *patch = ps_patch_unpack(record);
@@ -142,8 +143,8 @@ static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup 
 		span.log = scan->shard;
 		span.from = scan->has_patches ? 1 : scan->least + 1;
 		RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
-		/* Patches can exist before the meta log notes their erasure. Each patch builds on
-		 * earlier ones, so read the shard again from its start. */
+		/* An erasure's patches can exist before the meta log notes the erasure. Each patch
+		 * builds on earlier ones, so reread the whole shard. */
 		if (span.from > 1 && scan->erasures->patches[scan->shard].count > 0) {
 			span.from = 1;
 			RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
@@ -179,7 +180,8 @@ static void erasures_note_named(void *arg, struct rt_bytes pid, uint64_t patched
 	struct erasures_entity *entity = ps_pid_table_put(&scan->erasures->entities, pid);
 	entity->shard = scan->shard;
 	entity->drafted = patched;
-	/* A restore point given as a position has no time, so the erasure may precede it. */
+	/* A restore point given as a feed position has no time (after_ms is 0), so the erasure may
+	 * precede it. Then only a new patch shows that it does not. */
 	entity->is_named = patched != 0 || scan->erasures->again.after_ms != 0;
 }
 
@@ -205,8 +207,8 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 		.shard_count = backup->log_count - 1,
 		.entities.entry_size = sizeof(struct erasures_entity),
 		.logged.entry_size = sizeof(struct erasures_entity)};
-	/* With --only, all erasures count: the copy may have events that an earlier sweep
-	 * removed. */
+	/* --only copies entities out of the backup, possibly with events that an earlier sweep
+	 * removed. So all erasures are repeated, not only those after the restore point. */
 	tr_erase_again_init(&erasures->again, options->backup.only != NULL ? 0 : point->time_ms,
 		erasures->shard_count);
 	scan.is_newest = true;
@@ -216,7 +218,8 @@ void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *opt
 	scan.is_newest = !scan.has_read_meta;
 	rt_err err = erasures_scan_backup(&scan, backup, point, &info);
 	tr_erase_again_prepare(&erasures->again);
-	/* Prefer the newest backup of the same backup set: only it may name a value's owner. */
+	/* Prefer the newest increment of the same full backup: it may be the only one that says
+	 * which person a value belongs to. */
 	const bool goes_on = newest == RT_OK && erasures->newest != NULL &&
 			     erasures->newest->parts[0].number == backup->parts[0].number;
 	err = err == RT_OK ? erasures_draft(&scan, goes_on ? erasures->newest : backup, &info)
@@ -248,8 +251,8 @@ void tr_erasures_done(struct tr_erasures *erasures)
 	pr_buffer_clear(&erasures->record);
 }
 
-/* Returns the entry of the record's entity, or NULL. The log of removals has only hashes of ids, so
- * it is searched only at the record that begins the entity's history. */
+/* Returns what is known about the erasure or deletion of the record's entity, or NULL. The log of
+ * removals has only hashes of ids, so it is searched only at the entity's first record. */
 static struct erasures_entity *erasures_find(
 	struct tr_erasures *erasures, const struct ps_record *record)
 {
@@ -336,7 +339,8 @@ bool tr_erasures_come_later(
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends)
 {
 	const struct erasures_entity *entity;
-	/* An erasure leaves no patch if its entities were deleted before it. */
+	/* An erasure after the restore point counts even without a patch: it writes none if its
+	 * entities were deleted before it. */
 	bool does = erasures->again.after_ms != 0 && erasures->again.erasures.count > 0;
 	for (size_t cursor = 0;
 		!does && (entity = ps_pid_table_next(&erasures->logged, &cursor)) != NULL;) {

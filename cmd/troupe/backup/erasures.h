@@ -18,7 +18,8 @@ struct tr_erasures {
 	struct ps_patches *patches; /* one set for each shard */
 	uint32_t shard_count;
 	struct ps_pid_table entities;
-	struct ps_pid_table logged; /* entities known only by a hash in the log of removals */
+	/* erased or deleted entities known only by their id's hash, from removal_log.h */
+	struct ps_pid_table logged;
 	struct tr_erase_again again;
 	struct ps_backup *newest; /* NULL unless a newer backup than the chosen one exists */
 	struct pr_buffer record;  /* holds the record that was changed last */
@@ -49,11 +50,12 @@ bool tr_erasures_concern(const struct tr_erasures *erasures, struct rt_bytes pid
  * `offset`. */
 bool tr_erasures_end_after(
 	const struct tr_erasures *erasures, struct rt_bytes pid, uint64_t offset);
-/* Returns true if the entity is erased after the cut. `ends` has each shard's last offset in it. */
+/* Returns true if the entity is erased after the restored records. `ends` has the last restored
+ * offset of each shard. */
 bool tr_erasures_come_later(
 	const struct tr_erasures *erasures, struct rt_bytes pid, const uint64_t *ends);
-/* Returns true if any erasure or redaction follows the cut, whether or not its entities were
- * restored. */
+/* Returns true if any erasure or redaction follows the restored records, which end at the offsets
+ * `ends`, whether or not its entities were restored. */
 bool tr_erasures_any_comes_later(const struct tr_erasures *erasures, const uint64_t *ends);
 /* Adds to `out`, as keys, the types of the restored entities that are erased after the cut. */
 void tr_erasures_list_later_types(

@@ -15,7 +15,7 @@ struct held_row {
 	struct rt_bytes key; /* the shard, the row's persistence id and its name */
 	uint32_t shard;
 	uint64_t ticket;
-	bool is_lock;           /* true for a transaction's lock, whose row is unchanged */
+	bool is_lock;           /* a transaction's lock, which is not suspended like a timer */
 	struct rt_bytes timers; /* the packed row to write; malloc'd */
 };
 
@@ -63,8 +63,8 @@ static struct ps_timer held_hold(struct ps_timer timer)
 	return timer;
 }
 
-/* Drops the rows that a sweep's record shows to have ended. The record that ended such a row may
- * have been swept before it was backed up. */
+/* Forgets the timers that a sweep's record shows to have ended. The record that ended such a timer
+ * may have been swept before it was backed up. */
 static void held_take_sweep(struct tr_held_timers *held, const struct tr_stored *stored)
 {
 	struct ps_sweep_record sweep = {.offset = stored->offset};

@@ -13,15 +13,18 @@
 
 struct tr_held_timers {
 	struct tr_erasures *erasures;
-	struct ps_pid_table pending; /* the open timer rows of erased entities, and all locks */
-	/* For each shard, the packed rows for the `timers` field of the records to be written. */
+	/* The pending timers of erased entities, and the locks of transactions, which are stored as
+	 * timer rows too. */
+	struct ps_pid_table pending;
+	/* For each shard, the packed timer rows that the restore must append to its log. */
 	struct rt_byte_list *rows;
 	uint64_t count;
 };
 
 struct tr_open_lock {
 	struct ps_timer row;
-	struct tr_stored prepared; /* the record stored in the lock, with the lock's offset */
+	/* The record that the entity writes if the transaction commits, with the lock's offset. */
+	struct tr_stored prepared;
 	struct ps_together together;
 };
 
@@ -31,8 +34,8 @@ void tr_held_timers_done(struct tr_held_timers *held);
 void tr_held_timers_take(struct tr_held_timers *held, const struct tr_stored *stored);
 /* Fills in `rows` and `count`. `ends` has the last restored offset of each shard. */
 void tr_held_timers_conclude(struct tr_held_timers *held, const uint64_t *ends);
-/* Appends the timers of a record that is written after the restore. Timers that may contain values
- * erased after the cut are appended as held. */
+/* Appends to `out` the timers of a record that is written after the restore. Those that may contain
+ * values erased after the restore point are appended in suspended form. */
 void tr_held_timers_hold(struct tr_held_timers *held, const struct ps_record *record,
 	const uint64_t *ends, struct pr_buffer *out);
 /* Iterates over the transaction locks that are open at the restore point. Finds none unless

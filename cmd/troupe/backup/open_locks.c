@@ -51,7 +51,7 @@ static rt_err locks_find_release(
 	return ps_backup_read(backup, &rest, locks_visit, search, info);
 }
 
-/* Returns the encoded record, malloc'd. Timers that may send erased values are put on hold. */
+/* Returns the encoded record, malloc'd. Its timers that may send erased values are suspended. */
 static struct rt_bytes locks_pack(
 	struct tr_held_timers *held, struct ps_record record, const uint64_t *ends)
 {
@@ -69,9 +69,10 @@ static struct rt_bytes locks_pack(
 	return rt_bytes_of(bytes, size);
 }
 
-/* Applies the erasure patches of the record that releases the lock to the prepared record. A sweep
- * may have kept those patches out of the backup, so the restore erases any remaining values with a
- * patch of its own (erase_again.h). `stored` is valid after an error too. */
+/* Erases values in the record that waits in a transaction's lock (the prepared record), with the
+ * patches of the record that later releases the lock. A sweep may have kept those patches out of
+ * the backup, so the restore erases any remaining values with a patch of its own (erase_again.h).
+ * `stored` is valid after an error too. */
 static rt_err locks_patch(struct tr_erasures *erasures, struct ps_backup *backup,
 	const uint64_t *ends, const struct tr_open_lock *lock, struct tr_stored *stored,
 	struct rt_errinfo *info)
@@ -101,7 +102,7 @@ static void locks_complete(struct tr_held_timers *held, struct ps_backup *backup
 	struct tr_stored stored = lock->prepared;
 	struct ps_timer row = lock->row;
 	struct rt_errinfo why = {0};
-	/* The prepared record may be the entity's first record that names an erased person. */
+	/* The record that waits in the lock may be the entity's first to name an erased person. */
 	if ((tr_erasures_concern(held->erasures, stored.record.pid) ||
 		    ac_subjects_are_named(&held->erasures->again.plan.subjects, &stored.record)) &&
 		locks_patch(held->erasures, backup, ends, lock, &stored, &why) != RT_OK) {
@@ -126,9 +127,10 @@ static void locks_note_verdict(struct locks_reading *reading, struct rt_bytes pa
 	}
 }
 
-/* Collects transaction outcomes from both the records of the parts and the verdict rows, because
- * either can be missing. A sweep may leave only the row of a part's record, and a recovery can
- * bring back a lock whose verdict row was cleared. */
+/* Learns whether transactions have committed, both from their entities' records and from the timer
+ * rows that store the decision (verdict rows), because either can be missing. A sweep may leave
+ * only the row of such a record, and a recovery can bring back a lock whose verdict row was
+ * cleared. */
 static bool locks_visit_restored(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct locks_reading *reading = arg;
@@ -159,8 +161,9 @@ rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup
 	for (size_t cursor = 0; tr_held_timers_next_lock(held, &cursor, &lock);) {
 		(void)ps_pid_table_put(
 			&reading.verdicts, rt_bytes_of(lock.together.id, PR_TOGETHER_ID));
-		/* Compare with the time of the lock too: a restore point that is a position has no
-		 * time, and erasing entities that were already swept leaves no patch. */
+		/* An erasure newer than the lock counts too: a restore point given as a feed
+		 * position has no time, and erasing entities that were already swept leaves no
+		 * patch. */
 		follows =
 			follows || held->erasures->again.newest_ms >= lock.prepared.record.time_ms;
 	}

@@ -2,9 +2,9 @@
  * open_locks.h - keeps the transactions that are open at the restore point from storing values that
  * were erased after that point.
  *
- * An undecided transaction is aborted, because personal fields are not marked in the commands of
- * its later parts. A committed transaction must complete, so the erasures are repeated in the
- * prepared records that its locks hold.
+ * An undecided transaction is aborted, because personal fields are not marked in the commands that
+ * it has yet to run. A committed transaction must complete, so the erasures are repeated in its
+ * prepared records: those that wait in the locks of its entities.
  */
 #ifndef CMD_TROUPE_BACKUP_OPEN_LOCKS_H
 #define CMD_TROUPE_BACKUP_OPEN_LOCKS_H

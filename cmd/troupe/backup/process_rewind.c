@@ -11,7 +11,8 @@
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 
-#define REOPENED_MAX 1024u /* the most events that a restore adds to one Finished.except */
+/* the most events that a restore marks as unfinished again in one row (Finished.except) */
+#define REOPENED_MAX 1024u
 
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 {
@@ -22,7 +23,8 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 						       stored->record.depends_on, &out->event)) {
 		return false;
 	}
-	/* The "$journal" entry for a command has the same id, and sorts just before the command. */
+	/* The built-in aggregate "$journal" (journal_type.h) may have an entry for a command. It
+	 * has the same command id, and sorts just before the command. */
 	struct rt_bytes type, id;
 	ac_pid_split(stored->record.pid, &type, &id);
 	out->number = 2 * ac_job_command_number(stored->record.command_id) +
@@ -161,7 +163,8 @@ static void orders_add_exceptions(const struct tr_orders *orders, Troupe__Consum
 	qsort(row->except, row->n_except, sizeof(*row->except), rt_compare_u64);
 }
 
-/* Rewinds a row of a table "finished-KEY". An empty result claims no event as finished. */
+/* Rewinds a row that says which events a process manager has finished beyond its checkpoint
+ * (Finished in consumer_table.proto). An empty result claims no event as finished. */
 static struct rt_bytes orders_reopen(
 	const struct tr_orders *orders, struct rt_bytes payload, struct rt_arena *arena)
 {

@@ -32,9 +32,9 @@ struct tr_orders {
 /* Fills *out from a record. Returns false unless the record is a process manager's command. */
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out);
 void tr_orders_add(struct tr_orders *orders, const struct tr_order *order);
-/* Adds each run whose triggering event is in the cut, and whose rows this record changes after the
- * cut. Such a run counts as the last command for its event, because the stored progress may have
- * moved past the event since. */
+/* Adds each saga run whose triggering event is restored, but whose stored state this record changes
+ * after the cut. Such a run is treated as a left-out last command for its event, because the
+ * process manager's stored progress may have moved past the event since. */
 void tr_orders_add_runs(struct tr_orders *orders, const struct tr_stored *stored);
 /* Sorts the commands. Call it before any of the lookups below. */
 void tr_orders_sort(struct tr_orders *orders);
@@ -48,8 +48,8 @@ bool tr_orders_precedes(
 	const struct tr_orders *orders, const struct tr_order *other, const struct tr_order *order);
 
 /* Returns the bytes to restore for a record of the meta log: the record itself, or a copy in the
- * arena with the progress rewound. Pass NULL for `orders` if it is unknown which commands the
- * record depends on; the record then advances no process manager at all. */
+ * arena with the process managers' progress rewound. Pass NULL for `orders` if it is unknown which
+ * commands the record depends on; the record then advances no process manager at all. */
 struct rt_bytes tr_orders_rewind_progress(
 	const struct tr_orders *orders, const struct tr_stored *stored, struct rt_arena *arena);
 

@@ -29,8 +29,8 @@ static rt_err restore_make(struct tr_restoring *restoring, const char *dir, cons
 	struct ps_store *store;
 	RT_TRY(tr_restoring_fill(restoring, beside, info));
 	RT_TRY(ps_store_open(&(struct ps_store_options){.dir = beside}, &store, info));
-	/* Finish the sweeps now. A node would serve the removed records in its feed until it had
-	 * finished the sweeps itself. */
+	/* Apply the restored sweeps to the files now. Otherwise a node would serve the deleted or
+	 * erased records in its feed until it had applied the sweeps itself. */
 	struct rt_errinfo why = {0};
 	if (ps_sweeps_finish(store, &why) != RT_OK) {
 		tr_terminal_error("data that was removed before the backup is back until the node "

@@ -25,9 +25,10 @@ struct tr_term {
 
 struct tr_point {
 	uint64_t *least, *most; /* offsets, one for each shard */
-	/* For each shard, the history mark from the feed position; 0 if the position has none. */
+	/* For each shard, the feed position's history mark, which tells apart logs that have
+	 * diverged after a restore (proto/position.h); 0 if the position has none. */
 	uint32_t *marks;
-	/* For each shard with a mark, the Raft term of the record that was checked last. */
+	/* For each shard with a history mark, the Raft term of the last record checked. */
 	struct tr_term *terms;
 	uint64_t time_ms;
 	uint64_t seq; /* the sequence number that --at named; 0 if it named none */

@@ -15,7 +15,7 @@
 #include "sharding/recover/recover.h"
 
 struct tr_restoring {
-	/* The results of the restore, for the caller to read. */
+	/* The caller reads the fields up to `records`: they are the results of the restore. */
 	struct tr_cut cut;
 	struct tr_erasures *erasures;
 	struct tr_held_timers held;

@@ -1,17 +1,18 @@
-/* run_entries.c - pairs each command of a run with the operation that the run stored first. */
+/* run_entries.c - pairs each command of a saga's run with the operation that the run stored before
+ * it sent the command. */
 #include "cmd/troupe/backup/run_entries.h"
 
 #include "actors/consumer/process/job.h"
 #include "actors/system/stored_run.h"
 
 struct entry {
-	struct rt_bytes id; /* the id of the entry's command, as if the log had never forked */
+	struct rt_bytes id; /* the command's id, as if no restore or recovery had forked the log */
 	uint32_t shard;
 	uint64_t trigger, offset;
 	bool is_wanted;
 };
 
-/* The state of a walk over the commands in the run rows that one record writes. */
+/* The state of a walk over the commands that one record stores for sagas' runs. */
 struct entries_walk {
 	struct tr_entries *entries;
 	const struct tr_stored *stored;

@@ -18,17 +18,18 @@ struct tr_entries { /* a zeroed struct is empty */
 	struct ps_pid_table table;
 };
 
-/* Pass 1: collects the entries of a record after the cut. `end` is the cut's last offset in the
- * record's shard. Returns true if the record has an entry that was not known yet. */
+/* Pass 1: collects the runs' stored operations (entries) in a record after the cut. `end` is the
+ * cut's last offset in the record's shard. Returns true if one of them was not known yet. */
 bool tr_entries_see_later(struct tr_entries *entries, const struct tr_stored *stored, uint64_t end);
-/* Pass 2: if this record of the cut is the command of a collected entry, flags that entry. */
+/* Pass 2: if this record of the cut is the command of an entry from pass 1, marks it as needed. */
 void tr_entries_see_command(struct tr_entries *entries, const struct tr_stored *stored);
-/* Pass 3: drops the collected entries that a record of the cut already has. Start each shard at the
- * offset that tr_entries_first_trigger returns; 0 means that the shard needs no such pass. */
+/* Pass 3: drops the entries from pass 1 that the cut already has, in an earlier record. Start each
+ * shard at the offset that tr_entries_first_trigger returns; 0 means that it needs no such pass. */
 uint64_t tr_entries_first_trigger(const struct tr_entries *entries, uint32_t shard);
 void tr_entries_see_earlier(struct tr_entries *entries, const struct tr_stored *stored);
 
-/* Raises each shard's offset in `wanted` to the last entry that the cut lacks. Clears `entries`. */
+/* Raises each shard's offset in `wanted`, so that the cut will include the stored operations that
+ * it needs and lacks. Clears `entries`. */
 void tr_entries_finish(struct tr_entries *entries, uint64_t *wanted);
 
 #endif

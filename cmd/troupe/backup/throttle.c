@@ -1,4 +1,4 @@
-/* throttle.c - the pauses grow with the square of the node's load, not counting the backup's. */
+/* throttle.c - a backup's pauses grow with the square of the node's load from other work. */
 #include "cmd/troupe/backup/throttle.h"
 
 #include <stdbool.h>
@@ -8,7 +8,7 @@
 #define LOOK_MS     100u /* shortest interval for measuring the node's CPU use */
 #define REST_MOST   7.0  /* ratio of pause to work while the node is busy */
 #define BUSY_SHARE  0.2  /* a node is busy if it uses at least this share of its cores */
-#define SENT_COSTS  1.6  /* a page's total CPU cost, relative to reading it */
+#define SENT_COSTS  1.6  /* CPU cost of reading and sending a page, relative to only reading it */
 #define REST_MAX_MS 1000u
 
 struct tr_throttle tr_throttle_begin(void)

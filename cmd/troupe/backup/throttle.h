@@ -18,7 +18,7 @@ struct tr_throttle {
 /* Returns a new throttle, which treats the node as busy until its load has been measured. */
 struct tr_throttle tr_throttle_begin(void);
 void tr_throttle_look(struct tr_throttle *throttle, const struct tr_load_sample *now);
-/* Returns the pause after a page that took took_ns. The pause is at most a second. */
+/* Returns how long a backup pauses after a page of records that took took_ns: at most a second. */
 unsigned tr_throttle_pause_ms(struct tr_throttle *throttle, uint64_t took_ns);
 
 #endif

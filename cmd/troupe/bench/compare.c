@@ -16,7 +16,8 @@
 
 static const struct figure {
 	const char *name, *label;
-	bool is_time, of_operations, rare; /* a rare metric is omitted if it is 0 on both sides */
+	/* `rare`: the metric is omitted if it is 0 in both sets of results. */
+	bool is_time, of_operations, rare;
 } figures[] = {
 	{"perSecond", "done/s", false, true, false},
 	{"p50Us", "p50", true, true, false},

@@ -91,7 +91,7 @@ void tr_operations_done(struct tr_operations *operations)
 void tr_mix_deposits(struct tr_mix *mix, size_t size)
 {
 	char ref[TR_DEPOSIT_MAX + 1];
-	size_t space = size - 2; /* the amount takes 2 bytes */
+	size_t space = size - 2; /* the encoded amount field takes 2 bytes */
 	size_t length = space - 1 - pr_varint_size(space);
 	memset(ref, 'r', length);
 	ref[length] = '\0';

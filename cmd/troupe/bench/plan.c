@@ -13,7 +13,8 @@
 #define CALLERS_MAX  65536u
 #define ENTITIES_MAX 10000000u
 #define RATE_MAX     10000000u
-#define SEED_MAX     ((UINT64_C(1) << 53) - 1) /* Every JSON parser reads it exactly. */
+/* The largest integer that every JSON parser reads exactly. */
+#define SEED_MAX     ((UINT64_C(1) << 53) - 1)
 #define TIME_MIN_NS  (TR_NS_PER_S / 100)
 #define TIME_MAX_NS  (86400 * TR_NS_PER_S)
 
@@ -55,7 +56,7 @@ struct draft {
 	enum source source, given[SET_COUNT];
 	uint64_t callers, entities, payload, connections, duration_ns, warm_up_ns;
 	double rate;
-	struct tr_stages stages; /* their `from` is not set yet */
+	struct tr_stages stages; /* the load at which each stage starts (`from`) is not set yet */
 	bool stages_of_rates;
 };
 

@@ -47,7 +47,8 @@ struct run {
 	struct troupe_client *clients[TR_CONNECTIONS_MAX];
 	struct caller *callers;
 	bool live; /* true if standard error is a terminal */
-	/* These two fields change only while no call is in flight. Times count from began_ns. */
+	/* `setup` and began_ns change only while no call is in flight. Times count from
+	 * began_ns. */
 	bool setup;
 	uint64_t began_ns;
 
@@ -326,7 +327,7 @@ static void run_phase(struct run *run, uint64_t number, uint64_t end_number, uin
 	for (; !run_is_over(run, now); now = run_now(run)) {
 		if (atomic_load(&interrupted) && !run->result->interrupted) {
 			run->result->interrupted = true;
-			/* Overdue calls are still sent. */
+			/* End the load now. Calls that were due before now are still sent. */
 			run->end_ns = now < end_ns ? now : end_ns;
 		}
 		cpu_before = cpu_before < 0 && now >= warm_ns ? run_cpu_us() : cpu_before;

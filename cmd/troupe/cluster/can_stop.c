@@ -12,7 +12,9 @@
 #include "runtime/base/clock.h"
 
 #define POLL_MS     200u
-#define ROUND_MS    1600u /* long enough for three reports from every leader */
+/* The length of one check: long enough for every leader to report to the coordinator three
+ * times. */
+#define ROUND_MS    1600u
 #define PROGRESS_MS 10000u
 
 struct stop_check {

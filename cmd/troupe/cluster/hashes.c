@@ -41,7 +41,9 @@ static rt_err read_one(
 	}
 	struct tr_hash *out = &hashes->of[shard];
 	if (again && !out->asked) {
-		return RT_OK; /* Keep the first hash: the replica may have grown since. */
+		/* This shard was not requested again, and may have grown since: keep its first
+		 * hash. */
+		return RT_OK;
 	}
 	out->there = true;
 	out->first = (uint64_t)first;

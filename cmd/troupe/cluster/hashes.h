@@ -23,8 +23,8 @@
 
 struct tr_hash {
 	bool there; /* true if the node has a replica of the shard */
-	/* True if the hash was requested again. The old hash is then discarded, even if the next
-	 * response has none. */
+	/* True if the hash was requested again, for a shorter range. The old hash is then
+	 * discarded, even if the next response has none. */
 	bool asked;
 	uint64_t first, upto;
 	uint64_t sweep; /* the newest sweep that the replica has applied */

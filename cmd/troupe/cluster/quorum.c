@@ -71,7 +71,9 @@ static enum replica_state quorum_replica_state(
 		return REPLICA_MISSING;
 	}
 	if (member->space_low) {
-		return REPLICA_NO_SPACE; /* As the next leader, it could not accept commands. */
+		/* If it became the leader, its low disk space would keep it from accepting
+		 * commands. */
+		return REPLICA_NO_SPACE;
 	}
 	if (member->is_sick) {
 		return REPLICA_SICK;

@@ -54,7 +54,9 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 		err = sh_recover(store, options->cluster.accept_loss, &done, &info);
 		ps_store_close(store);
 	}
-	if (err == RT_OK) { /* The node is no longer stranded, and needs no refill. */
+	if (err == RT_OK) {
+		/* Remove the markers that make the node wait for an operator (stranded), or for its
+		 * peers to resend its data (refill). */
 		err = ps_file_remove(options->words[0], SH_STRANDED, &info);
 		err = err == RT_OK ? sh_refill_cancel(options->words[0], &info) : err;
 	}

@@ -86,7 +86,9 @@ static enum tr_exit scrub_await(const struct tr_options *options, struct scrubbe
 		}
 		failures = status == NULL ? failures + 1 : 0;
 		json_decref(status);
-		if (is_idle) { /* The node was killed before it had stored the request. */
+		if (is_idle) {
+			/* Idle without a new pass: the node was killed before it had stored the
+			 * request. */
 			scrub_begin(options, node);
 		}
 		uv_sleep(failures > 0 ? POLL_MAX_MS : ms);

@@ -65,7 +65,7 @@ static uint64_t member_lag(const struct tr_topology *topology, uint64_t node)
 	return lag;
 }
 
-/* A terminal has no column REACHABLE, so the state says that too. */
+/* The table for a terminal omits the column REACHABLE, so there the state may be "unreachable". */
 static const char *member_state(const struct tr_member *member)
 {
 	return !tr_member_is(member, "up")                       ? member->state
@@ -168,7 +168,8 @@ static bool group_is(
 	case GROUP_NO_LEADER:
 		return group->leader == 0;
 	case GROUP_UNDER_REPLICATED:
-		/* A single node has all the replicas that it can have; only a pipe says otherwise. */
+		/* In a terminal, a cluster of one node does not count as under-replicated, since it
+		 * can have no more replicas. In piped output it does. */
 		return tr_group_reachable_voters(topology, group) < group->target_count ||
 		       (group->target_count < topology->replication &&
 			       (topology->member_count > 1 || tr_terminal_columns() == 0));
@@ -214,7 +215,8 @@ static void add_ranges(
 		if (end == i) {
 			continue;
 		}
-		/* The meta group is the last, and only a pipe gets a range such as "0-meta". */
+		/* The meta group comes after the last shard. In a terminal it is listed apart; only
+		 * piped output has a range such as "0-meta". */
 		const bool meta_apart =
 			tr_terminal_columns() > 0 && end == topology->group_count && end - i > 1;
 		end -= meta_apart;

@@ -43,15 +43,16 @@ enum tr_exit tr_completion(const struct tr_options *options)
 	return tr_terminal_control(stdout, rt_bytes_str(script)) ? TR_DONE : TR_UNAVAILABLE;
 }
 
-/* What the placeholders in tr_command.words and tr_flag.value stand for; the first row that fits
- * applies. Any other stands for its own alternatives: words in lower case, FILE or DIR. */
+/* How to complete each placeholder, such as TYPE, in tr_command.words and tr_flag.value; the first
+ * row that fits applies. A placeholder without a row lists its own alternatives: words in lower
+ * case, FILE or DIR. */
 static const struct placeholder {
 	const char *name,
-		*of; /* `of` begins the name of the command, or of the option with its -- */
+		*of; /* the row applies to commands or --options whose name begins with `of` */
 	/* The values are the member `key` of the JSON lines that `command` prints or, if a line has
 	 * the member `array`, of its items. */
 	const char *command, *array, *key;
-	const char *words; /* or they are these alternatives */
+	const char *words; /* instead of `command`: fixed values, separated by | */
 } placeholders[] = {
 	{"TYPE", "", "types", .key = "type"},
 	{"TYPE/ID", "", "types", .key = "type"},
@@ -84,7 +85,7 @@ static const struct placeholder {
 };
 
 struct completion {
-	struct tr_options options; /* of the words before the last */
+	struct tr_options options; /* parsed from the words before the last */
 	const char *word;          /* the last word */
 	const char *part; /* the end of `word` that is completed: after --name=, a comma or TYPE/ */
 	const char *option; /* the word that names the option, if `word` is a value */
@@ -124,7 +125,8 @@ static void completion_offer_name(
 	}
 }
 
-/* Offers aliases as first words only if no command fits, since most differ in one letter. */
+/* Offers aliases as first words only if no command fits, since most aliases differ from a command
+ * in only one letter. */
 static void completion_offer_commands(struct completion *c, const char *noun, bool aliases)
 {
 	for (const struct tr_command *at = tr_commands; at->name != NULL; at++) {
@@ -136,8 +138,9 @@ static void completion_offer_commands(struct completion *c, const char *noun, bo
 	}
 }
 
-/* Runs the row's command on the connection that the words name, and offers the names that it
- * prints. A list that the limit has cut is not offered: the shell would insert its common prefix. */
+/* Runs the row's command, such as `types`, against the node that the typed options select, and
+ * offers the names that it prints. A list that the limit has cut is not offered: the shell would
+ * insert its common prefix. */
 static void completion_offer_listed(
 	struct completion *c, const struct placeholder *row, const char *type)
 {
@@ -208,8 +211,8 @@ static void completion_offer_value(
 	}
 }
 
-/* Offers the name of an option of either program, unless it is empty or old. If the word is the
- * option's value, offers the values instead and returns true. */
+/* Offers the name of an option of troupe or trouped, unless the name is empty or its help marks it
+ * as old. If the word is the option's value, offers the values instead and returns true. */
 static bool completion_offer_option(
 	struct completion *c, const char *name, const char *value, const char *help)
 {
@@ -232,13 +235,14 @@ static void completion_offer_argument(struct completion *c)
 	const char *text = command->words, *previous = NULL;
 	for (uint64_t i = 0; i < c->options.word_count; i++) {
 		previous = c->options.words[i];
-		if (strcmp(previous, "+") == 0) { /* the next command of `send` follows */
+		if (strcmp(previous, "+") == 0) {
+			/* in `troupe send`, "+" begins a transaction's next command */
 			text = command->words;
 		} else if (strchr(text, ' ') != NULL) {
 			text = strchr(text, ' ') + 1;
 		}
 	}
-	if (previous == NULL) { /* A command such as `backup` may be a noun too. */
+	if (previous == NULL) { /* A command such as `backup` may also have subcommands. */
 		completion_offer_commands(c, command->name, false);
 	}
 	if (strcmp(command->name, "help") == 0) {
@@ -251,7 +255,8 @@ static void completion_offer_argument(struct completion *c)
 /* Completes argv[last], which it overwrites. */
 static void completion_for_troupe(struct completion *c, const char **argv, int last)
 {
-	/* The parser accepts missing arguments before --help, but no option without its value. */
+	/* Replace the last word by --help, so that the parser accepts missing arguments. It still
+	 * rejects an option without its value, so drop a preceding option too. */
 	last -= completion_begins(argv[last - 1], "--") && strchr(argv[last - 1], '=') == NULL &&
 		argv[last - 1][2] != '\0';
 	argv[last] = "--help";

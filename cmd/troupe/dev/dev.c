@@ -233,7 +233,8 @@ static void dev_start_worker(struct dev *dev)
 	/* NOLINTBEGIN(concurrency-mt-unsafe): this command has one thread. */
 	char *usual = RT_MUST(strdup(rt_text_getenv("TROUPE_URL")));
 	(void)setenv("TROUPE_URL", dev->url, 1);
-	(void)setenv("TROUPE_PATIENCE", "1h", 0); /* turn timeout, long for breakpoints */
+	/* A long turn timeout, so that the worker may stop at a breakpoint. */
+	(void)setenv("TROUPE_PATIENCE", "1h", 0);
 	/* Python's bytecode cache would miss two edits of the same size within a second. */
 	(void)setenv("PYTHONDONTWRITEBYTECODE", "1", 1);
 	(void)unsetenv("TROUPE_TOKEN");
@@ -319,7 +320,8 @@ static enum tr_exit dev_loop(struct dev *dev)
 						   : "a file has changed; restarting the worker");
 		was_killed = dev_stop_worker(dev) || was_killed;
 		if (was_killed && !starts_over) {
-			/* The dead worker's leases would last for the whole long turn timeout. */
+			/* The killed worker would keep its leases for the whole turn timeout, which
+			 * is an hour here. */
 			printf("troupe dev: the last worker did not stop by itself, so the node "
 			       "starts over empty\n");
 		}

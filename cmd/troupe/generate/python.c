@@ -167,7 +167,8 @@ static void python_add_default(struct tr_module *module, const json_t *message, 
 	json_decref(value);
 }
 
-/* `group` is "event" or "shape". `message` is NULL for an event that may be any object. */
+/* `group` is "event", or "shape" for any other message. `message` is NULL for an event that may be
+ * any object. */
 static void python_add_class(
 	struct tr_module *module, const char *group, const json_t *name, const json_t *message)
 {
@@ -202,7 +203,7 @@ static void python_add_shapes(struct tr_module *module)
 	const json_t *messages = json_object_get(module->type, "messages");
 	const json_t *enums = json_object_get(module->type, "enums");
 	for (size_t i = 0; i < json_array_size(events); i++) {
-		/* Name events first, so that they get no suffix. */
+		/* Name events first, so that in a clash the other class gets the suffix. */
 		(void)tr_module_name(
 			module, "event", cmd_text_of(json_array_get(events, i), "name"), "");
 	}

@@ -115,7 +115,8 @@ static rt_err import_take_context(
 			rt_hash(cells[TR_COLUMN_COMMAND_ID].data, cells[TR_COLUMN_COMMAND_ID].size);
 		out->command_id = rt_bytes_of(&run->command, sizeof(run->command));
 	}
-	/* Match the suffix: a carry command that was imported before has a prefix in `by`. */
+	/* Recognize a carry command, whose events alone give the entity's state, by its sender.
+	 * Match the suffix, because an earlier import adds a prefix to `by`. */
 	if (rt_bytes_has_suffix(cells[TR_COLUMN_BY], AC_RETENTION_BY)) {
 		out->by = rt_bytes_str(AC_RETENTION_BY);
 	}

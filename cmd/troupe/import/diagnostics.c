@@ -56,7 +56,7 @@ void tr_diagnostics_progress(
 		return;
 	}
 	report->drawn_ms = rt_clock_now_ms();
-	share = share < 1 ? share : 1; /* The file may grow. */
+	share = share < 1 ? share : 1; /* The file may have grown while it was read. */
 	if (share < 0) {
 		tr_terminal_progress("%-9s %s events", phase, tr_format_integer(events).text);
 	} else {

@@ -14,7 +14,7 @@
 
 #define ROUND_PIECES 4096u
 #define BATCHED_READ_BYTES \
-	(16u * 1024u) /* of the input's events, which are compared with the response */
+	(16u * 1024u) /* a read is batched if the input's events that it checks fit into this */
 #define ROUND_BYTES (4u * 1024u * 1024u)
 
 /* A piece: consecutive events of one entity that fit into one call. Pieces are sent in concurrent
@@ -27,7 +27,8 @@ struct transfer_piece {
 	uint64_t next_seq;    /* the sequence number of the first event in `rest` */
 	uint64_t stored_seq;  /* the entity has at least this many events */
 	bool ends_deleted;
-	/* the cluster has no events of the entity, whose history starts at next_seq */
+	/* True if the history may start at next_seq: the source has removed the earlier events, and
+	 * the cluster has none of the entity's events. */
 	bool skips;
 	bool refused; /* the entity's further events are refused too */
 	bool is_new;  /* in a dry run: the cluster has none of the entity's further events */
@@ -45,7 +46,7 @@ struct tr_transfer {
 	size_t size;
 	uint8_t bytes[ROUND_BYTES];
 
-	/* The outcome of the calls in flight. */
+	/* The outcome of this round's calls. `progressed` is true if at least one did not fail. */
 	bool progressed;
 	uint32_t failed; /* the index of a piece whose call has failed */
 	int code;        /* the error code of that call */
@@ -147,7 +148,8 @@ static bool transfer_compare(
 }
 
 /* Handles a sequence number conflict. A new entity's history may lack its first events only if the
- * source has removed them: it then starts with a carry command, or ends with a tombstone. */
+ * source has removed them: it then starts with a carry command, whose events alone give the state,
+ * or ends with a tombstone. */
 static void transfer_take_conflict(
 	struct tr_transfer *transfer, struct transfer_piece *piece, uint64_t stored_seq)
 {
@@ -223,8 +225,8 @@ static void transfer_hear(void *arg, uint32_t index, const struct troupe_answer 
 
 /* ---- rounds ---- */
 
-/* Builds the piece's next call. A dry run sends imports without events, which get the same
- * responses as imports with events. */
+/* Builds the next call for a piece (consecutive events of one entity). A dry run sends imports
+ * without events, which get the same responses as imports with events. */
 static struct troupe_call transfer_call(
 	const struct tr_transfer *transfer, const struct transfer_piece *piece, uint8_t request[32])
 {
@@ -283,8 +285,8 @@ enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
 		if (transfer->progressed) {
 			continue;
 		}
-		/* Retry without batching. The stored events may be far larger than the input's, and
-		 * may have overfilled the response. */
+		/* Retry the reads one by one. The stored events may be far larger than the input's,
+		 * and may have overfilled a batch's response. */
 		if (may_batch && transfer_is_reading(&transfer->pieces[transfer->failed])) {
 			may_batch = false;
 			continue;

@@ -87,7 +87,8 @@ static enum tr_exit types_declare(
 }
 
 /* Sends an empty import, to detect a missing permission, worker or upgrade before a long input is
- * read. The audit log records the call, unless the call has an expected sequence number. */
+ * read. The audit log records the call, except in a dry run, which sets an expected sequence
+ * number. */
 static enum tr_exit types_probe(const struct tr_types *types, const char *type)
 {
 	const struct tr_options *options = types->options;

@@ -50,8 +50,9 @@ static void cli_rebuild_catch_leaving(void)
 }
 
 /* ---- progress ---- */
-/* Returns true if the rebuilt view is live. A take-over cannot compare generations, because each
- * slot of a view numbers its own. A projection in workers has no slots. */
+/* Returns true if the rebuilt view is live. Clusters that share a database each have a slot, which
+ * numbers its own generations. So a take-over, which moves this cluster's view to slot 0, cannot
+ * compare generations. A projection in workers has no slots. */
 static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_model_status *model)
 {
 	if (strcmp(waiting->verb, "take-over") == 0) {

@@ -291,7 +291,9 @@ static bool rehearse_plan(
 	}
 	rehearse_choose_reference(rehearsal, plan);
 	const struct ac_type *old = plan->types[TR_OLD];
-	const bool stored_json = stored != NULL && stored->json; /* C modules write protobuf. */
+	/* A type that the cluster does not list as JSON is a C module's, and has protobuf
+	 * events. */
+	const bool stored_json = stored != NULL && stored->json;
 	if (stored_json == protobuf ||
 		(old != NULL && ac_type_declaration(old)->protobuf != protobuf)) {
 		tr_report_type(&rehearsal->report, true, plan->name,

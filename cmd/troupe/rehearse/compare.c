@@ -174,7 +174,8 @@ static bool walk_note_field(struct walk *walk, const struct step *step, bool in_
 static void value_print(const json_t *value, char out[TR_VALUE_BYTES])
 {
 	char *text = value != NULL ? json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY) : NULL;
-	if (json_is_real(value)) { /* jansson prints 0.1 with 17 digits. */
+	if (json_is_real(value)) {
+		/* Prefer 15 digits if they are exact: jansson prints 0.1 with 17. */
 		snprintf(out, TR_VALUE_BYTES, "%.15g", json_real_value(value));
 		if (strtod(out, NULL) == json_real_value(value)) {
 			free(text);

@@ -39,7 +39,7 @@ struct tr_state_field {
 	char pattern[TR_PATH_BYTES]; /* such as "lines[].note" or "byDay.*.total" */
 	bool seen[TR_SIDES];
 	uint64_t lone;       /* number of entities in which only one release had the field */
-	uint64_t last_round; /* the last comparison that was counted in `lone` */
+	uint64_t last_round; /* the last comparison counted in `lone`, so that each counts once */
 	char example[PR_ID_MAX + 1]; /* the id of one of those entities */
 };
 
@@ -49,7 +49,7 @@ struct tr_comparer {
 	const struct tr_texts *ignored; /* the patterns of --ignore */
 	struct tr_state_field *fields;
 	uint32_t field_count, field_cap;
-	json_t *index; /* maps a pattern to its index in `fields` */
+	json_t *index; /* maps a field's path pattern to its index in `fields` */
 	uint64_t round;
 };
 

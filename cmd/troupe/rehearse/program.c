@@ -191,8 +191,8 @@ static Troupe__Work__Hello *hello_read(const struct pr_call *call, struct rt_err
 	return hello;
 }
 
-/* Stores the program's first hello, and checks later hellos against it. Returns false if this hello
- * is malformed, or comes from another worker in the program. */
+/* Stores the first Hello, in which the program declares its types, and checks later ones against
+ * it. Returns false if this Hello is malformed, or comes from another worker in the program. */
 static bool program_take_hello(struct tr_program *program, const struct pr_call *call)
 {
 	struct rt_errinfo info = {0};

@@ -5,14 +5,14 @@
 #include "cmd/troupe/rehearse/replay_core.h"
 #include "cmd/troupe/work/fields.h"
 
-/* The rehearsal stops after this many entities have crashed or hung a program. Each costs two
- * restarts. */
+/* The rehearsal stops after this many entities have crashed or hung a program. Each such entity
+ * costs two restarts of the program. */
 #define CRASHES_MAX   3u
 #define EVICTIONS_MAX 8u
 
 /* The search for the first difference compares the states after every event, up to these limits.
- * Beyond them it takes growing steps, and bisects the first step that shows a difference. For each
- * state that it returns, the cluster has to replay the entity. */
+ * Beyond them it takes growing steps, and bisects the first step that shows a difference. The limit
+ * is low if the old states come from the cluster, which has to replay the entity for each. */
 #define EVERY_EVENT_CLUSTER 128u
 #define EVERY_EVENT_PROGRAM 10000u
 #define EVERY_EVENT_BYTES   (16u << 20)
@@ -362,8 +362,8 @@ void tr_replay_take_state(struct tr_replay *replay)
 			rt_bytes_of(state, (size_t)(answer.data + answer.size - 1 - state)));
 		return;
 	}
-	/* Every further request for a state would wait just as long, so the type's remaining
-	 * entities are read but not compared. */
+	/* Unless the error concerns only this entity, every further request for a state would wait
+	 * as long and fail too. So the type's remaining entities are read but not compared. */
 	if (code != TROUPE_QUARANTINED && code != TROUPE_INTERNAL && code != TROUPE_BAD_REQUEST &&
 		code != TROUPE_TOO_LARGE && replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 		replayer->plan.reference = TR_REFERENCE_NONE;

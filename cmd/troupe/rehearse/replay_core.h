@@ -18,17 +18,19 @@ struct tr_replay {
 	struct tr_request read, state;
 	struct tr_turn turns[TR_SIDES];
 	struct tr_buffer turn; /* the packed body that both `turns` point to */
-	size_t page_bytes;     /* the entity's share of the replayer's `buffered` */
+	/* size of the entity's page of events, counted in the replayer's `buffered` */
+	size_t page_bytes;
 
 	/* The remaining fields are zeroed when the replay of an entity starts. */
 	char id[PR_ID_MAX + 1];
 	struct rt_bytes unsent; /* the events of the page that have not been sent yet */
 	bool more;              /* true if more pages follow */
-	bool is_long;           /* true if counted in the replayer's `long_count` */
+	bool is_long;           /* has several pages of events, and counts in `long_count` */
 	bool listed;            /* true if the entity's finding is printed, not only counted */
 	bool compares;          /* true while an old state is available to compare with */
 	uint32_t turns_pending;
-	/* Whether the last turn asked for the state, and whether it was sent alone. */
+	/* Whether the last turn asked the programs for the entity's state, and whether it was sent
+	 * while no other turn was in flight. */
 	bool asked, alone;
 	uint64_t key; /* identifies the entity's state in the programs; 0 if they have none */
 	/* The sum of the programs' session numbers when `key` was assigned; a change means a

@@ -14,7 +14,7 @@
  * commands, each batch is followed by a pause REST_FACTOR times as long as the batch took. */
 #define READS_MIN        4u
 #define READS_MAX        128u
-#define READS_BYTES      (1u << 20) /* estimated from the size of recent pages */
+#define READS_BYTES      (1u << 20) /* for all reads in flight; estimated from recent pages */
 #define READS_BUSY_SHARE 4u
 #define ASKS             64u
 #define ASKS_BUSY        8u
@@ -144,7 +144,7 @@ static uint32_t replayer_ask(struct tr_replayer *replayer)
 		if (replayer->plan.reference == TR_REFERENCE_CLUSTER) {
 			replayer->asks++;
 			replayer_call(replay, &replay->state, TROUPE_STATE, replay->event.seq);
-		} else { /* The cluster has already failed to return another entity's state. */
+		} else { /* Do not ask: the cluster has failed to return another entity's state. */
 			replay->state.code = TROUPE_UNAVAILABLE;
 			tr_replay_take_state(replay);
 		}

@@ -109,8 +109,9 @@ void tr_projections_name_unforgetting(const struct tr_options *options, const ch
 
 struct projections_check {
 	const Troupe__Sweeps__Removals *removals;
-	const struct tr_patched *patched; /* NULL to look at all removals */
-	bool is_behind;                   /* a running projection has not reached a change yet */
+	/* Limits the check to erased values; NULL to check deleted and expired data too. */
+	const struct tr_patched *patched;
+	bool is_behind; /* a running projection is behind the erasure */
 };
 
 static bool projection_is_behind(const json_t *projection, const struct tr_patched *patched)

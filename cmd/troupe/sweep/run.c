@@ -246,8 +246,8 @@ static void sweeping_take_report(
 	}
 }
 
-/* Starts the sweep, and polls until every shard has a result. Each Start goes into the audit log,
- * so it is sent again only for shards that have lost it or did not accept it. */
+/* Starts the sweep, and polls until every shard has a result. Each Start command goes into the
+ * audit log, so it is sent again only for shards that have lost it or did not accept it. */
 static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Start start)
 {
 	for (bool first = true; first || sweeping->open_count > 0; first = false) {
@@ -322,8 +322,9 @@ static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Star
 
 /* ---- the end of an erasure or redaction ---- */
 
-/* Runs the second sweep, which cleans up the stored operations of runs in all shards. It needs a
- * new id, because a leader ignores the id of a sweep that it has finished. */
+/* Runs the second sweep of an erasure or redaction, which cleans up the operations that sagas' runs
+ * have stored in all shards. It needs a new id, because a leader ignores the id of a sweep that it
+ * has finished. */
 static enum tr_exit sweeping_plan_journals(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
 {
@@ -407,8 +408,8 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 	if (code == TR_DONE && sweeping->copies->count > 0) {
 		code = sweeping_check_copies(sweeping, start);
 	}
-	/* The sweep that ends an entity's timers or releases its unique values leaves the tombstone
-	 * in place, so freeing the id takes a second sweep. */
+	/* The sweep that ends a deleted entity's timers or releases its unique values leaves its
+	 * tombstone in place, so making its id reusable takes a second sweep. */
 	if (code == TR_DONE && start->frees && !start->dry_run &&
 		sweeping->counts.tombstones == 0) {
 		tr_sweeping_await_owners(sweeping);

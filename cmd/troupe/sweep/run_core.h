@@ -24,7 +24,7 @@ struct sweeping {
 	bool has_named_keys;
 	const struct tr_options *options;
 	struct troupe_client *client;
-	struct tr_subjects *copies; /* the ids of copies of the subjects' entities */
+	struct tr_subjects *copies; /* ids under which the erased people's entities were copied */
 	Troupe__Sweeps__Counts counts;
 	uint64_t sweeps[TR_SHARDS_MAX]; /* the number of each shard's sweep */
 	bool open[TR_SHARDS_MAX];       /* true until the shard's result has arrived */
@@ -49,8 +49,8 @@ static inline void sweeping_fall_short(struct sweeping *sweeping, enum left left
 	sweeping->code = sweeping->code == TR_DONE ? TR_REFUSED : sweeping->code;
 }
 
-/* Waits until the coordinator has erased the data that deleted entities own in other entities, such
- * as their unique values. */
+/* Waits until the coordinator has erased the data of deleted entities that other entities hold,
+ * such as the unique values that they had reserved. */
 void tr_sweeping_await_owners(struct sweeping *sweeping);
 /* Prints the result of --find. Timers and runs have already been listed on standard error. */
 enum tr_exit tr_sweeping_print_findings(

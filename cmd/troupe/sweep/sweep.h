@@ -57,9 +57,9 @@ enum tr_exit tr_receipts_show(const struct tr_options *options, const Troupe__Sw
 	struct pr_buffer *out);
 
 /* ---- replicas.c ---- */
-/* Waits until every replica has applied the newest sweep of its shard, and has purged its files.
- * `least` is the lowest sweep number to wait for in each shard; that sweep may not have reached any
- * replica yet. */
+/* Waits until every replica has applied its shard's newest sweep, and no longer has the removed
+ * data in its files. `least` is the lowest sweep number to wait for in each shard; that sweep may
+ * not have reached any replica yet. */
 enum tr_exit tr_replicas_await(const struct tr_options *options, const uint64_t *least);
 /* Appends each node's progress with the sweeps, as one line each or as a JSON array. */
 enum tr_exit tr_replicas_show(const struct tr_options *options, struct pr_buffer *out);
@@ -68,8 +68,10 @@ enum tr_exit tr_replicas_show(const struct tr_options *options, struct pr_buffer
 /* Prints on standard error which projections of the type keep the data of deleted entities. */
 void tr_projections_name_unforgetting(const struct tr_options *options, const char *type);
 struct tr_patched {
-	uint64_t offsets[TR_SHARDS_MAX]; /* the offset of each shard's newest patch, or 0 */
-	bool has_deleted; /* an affected entity is deleted, so deletions are checked too */
+	/* the offset of each shard's newest patch (a record that changes stored events), or 0 */
+	uint64_t offsets[TR_SHARDS_MAX];
+	/* an erased entity is deleted, so projections must also have dropped deleted entities */
+	bool has_deleted;
 };
 /* Returns an array of the projections that still have removed data, each as {"name", "problem"}; or
  * NULL if they cannot be listed. With `patched`, only erased values count, and the function waits
@@ -80,8 +82,8 @@ json_t *tr_projections_with_data(
  * returns false if a consumer may still get an old value. Also lists the outlets, because an
  * erasure does not change what they have published. */
 bool tr_consumers_reread(const struct tr_options *options);
-/* Like tr_consumers_reread, but does not wait. A sweep has already waited for the consumers that
- * have a delivery in flight. */
+/* Like tr_consumers_reread, makes the cluster drop the events that it has read ahead, but does not
+ * wait: a sweep has already waited for the consumers that have a delivery in flight. */
 void tr_consumers_drop_read_ahead(const struct tr_options *options);
 
 #endif

@@ -19,8 +19,9 @@
 #define PAGE_ITEMS   1000u /* the limit in timers.proto */
 #define TIMES_MAX    100u
 #define TIMES_SHOWN  5u
-#define POLL_US      500000u /* pause while due timers await their first attempt */
-#define MOMENT_CHARS 33u     /* width of a column such as "TIME  in 3 d" */
+/* pause before repeating a command whose due timers have had no attempt yet */
+#define POLL_US      500000u
+#define MOMENT_CHARS 33u /* width of a column such as "TIME  in 3 d" */
 
 static void timers_print_warnings(const Troupe__Timers__Listing *listing)
 {
@@ -65,7 +66,7 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
 
 /* Repeats a command until the node has applied it to all items. Prints the resulting schedule if
  * `done` is NULL, and otherwise the number of changes followed by `done`. Effects that are parked
- * meanwhile are skipped, since this command may just have retried them. */
+ * (dead-lettered) meanwhile are skipped, since this command may just have retried them. */
 static enum tr_exit timers_order(struct tr_timer_rpc *rpc, const char *name, const char *done)
 {
 	struct tr_timetable table = tr_timetable_of(CMD_SCHEDULES, rpc->options->json);

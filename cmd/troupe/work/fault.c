@@ -14,7 +14,7 @@
 
 /* Hangs are measured in timer ticks, not elapsed time. A process that was suspended gets only one
  * tick for the whole pause, and so does not appear to hang. */
-#define TICKS        8 /* per turn timeout; the last one is left for sending the response */
+#define TICKS        8 /* ticks per turn timeout; the last is left for sending the response */
 #define REPEAT_MS    60000u
 #define PROBES       8u
 #define KEY_FRAMES   8
@@ -96,7 +96,8 @@ const char *tr_fault_text(void)
 void tr_fault_end(void)
 {
 	int count = fault.frame_count;
-	fault.frame_count = 0; /* A fault in this function calls it again. */
+	/* A crash in this function runs it again, and must then skip the stack trace. */
+	fault.frame_count = 0;
 	if (fault_count_of(fault.key)->count == 0) {
 		backtrace_symbols_fd(fault.frames, count, STDERR_FILENO);
 	}

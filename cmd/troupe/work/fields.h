@@ -5,7 +5,7 @@
 #ifndef CMD_TROUPE_WORK_FIELDS_H
 #define CMD_TROUPE_WORK_FIELDS_H
 
-/* One message per line. A name that ends in _FIELDS is one more than the last field number. */
+/* Each message starts a new line. A name that ends in _FIELDS is its last field number plus 1. */
 /* clang-format off */
 enum {
 	TURNS_BATCH = 1, TURNS_TURN, TURNS_FORGET, TURNS_NODE,

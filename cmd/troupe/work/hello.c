@@ -51,8 +51,8 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	type->n_personal = ac_type_personal(from).count;
 	ac_type_declare_never_alone(from, type);
 	type->label = cmd_text_field(label);
-	/* Machine code cannot be split by event type, so every event type gets the digest of the
-	 * whole module. */
+	/* Each event type declares a digest of its `evolve` code. Machine code cannot be split by
+	 * event type, so all get the digest of the whole module. */
 	for (size_t i = 0; i < type->n_events; i++) {
 		type->events[i]->evolve_code = (uint32_t)digest != 0 ? (uint32_t)digest : 1;
 	}
@@ -76,7 +76,8 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 	}
 	troupe__work__hello__free_unpacked(all, NULL);
 	json_t *type = cmd_json_take(&text);
-	(void)json_object_del(type, "personal"); /* An older node would reject these members. */
+	/* An older node would reject these two JSON members. */
+	(void)json_object_del(type, "personal");
 	(void)json_object_del(type, "neverAlone");
 	char *json = json_dumps(type, JSON_COMPACT);
 	json_decref(type);

@@ -136,8 +136,8 @@ static void consumer_fail(struct consumer *consumer, const struct troupe_answer 
 	uv_sleep(PAUSE_MS);
 }
 
-/* Adds to the Join the declarations of the followed types that this worker also runs. The caller
- * frees each declaration and the list. */
+/* Adds to the Join request the declarations of the types that the process manager follows and this
+ * worker also runs. The caller frees each declaration and the list. */
 static void consumer_add_reads(Troupe__Consumers__Join *join)
 {
 	join->reads = RT_MUST(calloc(join->n_types + 1, sizeof(Troupe__Consumers__Reads *)));
@@ -238,8 +238,8 @@ static void consumer_serve(void *arg)
 			atomic_store(&consumer->deliveries.session, session);
 			consumer_poll(consumer, session);
 			atomic_store(&consumer->deliveries.session, 0);
-			/* Forget the steps that crashed: after a recovery or a restore, their
-			 * positions may hold other events. */
+			/* Forget which events crashed the process manager: after a recovery or a
+			 * restore, their positions may hold other events. */
 			managers.work->shared->blame_count = 0;
 		}
 	}

@@ -51,12 +51,13 @@ struct session {
 	uint32_t request; /* the number of the last request */
 	uint64_t due_ms;  /* when CLOSED, the next reconnect; otherwise the response's deadline */
 	uint32_t pause_ms;
-	bool rejected;     /* the node has rejected the types or token since its last Welcome */
+	/* the node has rejected the types or token since it last accepted them */
+	bool rejected;
 	bool distrusted;   /* the last attempt failed on an untrusted certificate */
 	bool keeps_timers; /* the node's Welcome says that it supports timers */
 	struct session_poll polls[POLLS];
-	/* The poll whose results are being sent in pieces. No other poll is sent until the last
-	 * piece. */
+	/* The poll whose results are too large for one call, and are being sent in pieces. No other
+	 * poll is sent until the last piece. */
 	struct session_poll *sending;
 };
 
@@ -181,8 +182,8 @@ static bool session_send_polls(struct session *session)
 			(session->sending == NULL || session->sending == poll) &&
 			(session->all->leave_ms == 0 || poll->batch != 0)) {
 			if (session->all->leave_ms != 0 && !session_has_more(poll)) {
-				/* Send the results with the bye, because a separate bye might
-				 * overtake them. */
+				/* Send the results in the "bye" call that ends the session, because
+				 * a separate bye might overtake them. */
 				session_say_bye(session, poll);
 				return true;
 			}
@@ -260,7 +261,9 @@ static void session_take_turns(
 	struct tr_batch batch;
 	poll->batch = poll->taken = poll->results.size = 0;
 	if (all->leave_ms != 0) {
-		return; /* After the bye, the node gives these turns to another worker. */
+		/* The worker is stopping. Once its session ends, the node gives these turns to
+		 * another worker. */
+		return;
 	}
 	(void)tr_buffer_reserve(
 		&poll->results, PIECE_BYTES); /* Allocate now: malloc may fail after a fault. */
@@ -309,7 +312,8 @@ static void session_listen(struct session *session, short allowed)
 		} else if (session->stage == WORKING) {
 			session_polled(session, request, &answer);
 		} else if (request != session->request) {
-			continue; /* This responds to a poll that was sent before the bye. */
+			/* Ignore the response to a poll from before the session's closing call. */
+			continue;
 		} else if (session->stage == BYE) {
 			session_close(session, NULL);
 		} else if (answer.code == TROUPE_OK) {

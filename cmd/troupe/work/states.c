@@ -12,7 +12,7 @@
 #define FETCHED_BYTES  256u
 #define OVERHEAD_BYTES 32u /* per state: malloc's overhead, and its share of the buckets */
 
-/* A node assigns consecutive keys, so the keys of one session rarely share a bucket. */
+/* A node numbers a session's states consecutively (their keys), so they rarely share a bucket. */
 static struct tr_state **states_bucket(const struct tr_states *states, struct tr_key key)
 {
 	return &states->buckets[(key.number + rt_hash_mix(key.session)) & states->mask];

@@ -380,7 +380,8 @@ static const char *turn_show(struct turn *turn)
 	return defect;
 }
 
-/* Runs one ask and appends its outcome. Returns false if the state must be dropped. */
+/* Runs one ask (a command, a query or a request for the state) and appends its outcome. Returns
+ * false if the entity's state must be dropped. */
 static bool turn_answer(struct turn *turn, struct rt_bytes body)
 {
 	struct turn_ask ask = {0};

@@ -28,7 +28,8 @@ struct tr_shared {
 	struct tr_addresses addresses;
 	_Atomic bool welcomed;               /* true once a node has accepted the aggregates */
 	uint64_t sessions[TR_PROCESSES_MAX]; /* the last session of each process manager */
-	/* Number of steps that have crashed a child. `blames` keeps the newest TR_BLAMES_MAX. */
+	/* How often a process manager has crashed a child while handling an event. `blames` keeps
+	 * the newest TR_BLAMES_MAX of those events. */
 	_Atomic uint64_t blame_count;
 	struct tr_blame {
 		struct ac_process_step step; /* a step that crashed a child, and is not run again */

@@ -283,7 +283,8 @@ static void alerts_check(struct td_alerts *alerts)
 	}
 	td_instant_rules_check(status, &alerts->subject, &instant);
 	for (uint32_t i = 0; threads == NULL && i < alerts->instant.count; i++) {
-		/* Only the shard threads know whether these alerts have ended. */
+		/* The shard threads did not respond, and only they know whether these alerts have
+		 * ended, so keep them. */
 		const struct td_alert *old = &alerts->instant.items[i];
 		if (old->kind == TD_PROCESS_STOPPED || old->kind == TD_QUARANTINED) {
 			td_alert_list_add(&instant, old->kind, "%s", old->text);

@@ -9,8 +9,9 @@
 #include "proto/status_fields.h"
 #include "runtime/base/instant.h"
 
-/* Classifies the alerts that other modules have written into "attention". Alerts about process
- * managers and crashes concern the whole cluster, so their sentences name no node. */
+/* Gives a kind to each alert that other modules have written into the status field "attention".
+ * Alerts about process managers and crashes concern the whole cluster, so their sentences name no
+ * node. */
 static void instant_attention(
 	const json_t *attention, const struct td_alert_subject *subject, struct td_alert_list *out)
 {

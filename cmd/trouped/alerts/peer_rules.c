@@ -13,7 +13,9 @@
 #include "proto/status_fields.h"
 
 #define DOWN_CHECKS     5u
-#define EXPECTED_CHECKS 60u /* for a node that was stopped on purpose, or may still be starting */
+/* Replaces DOWN_CHECKS and STALE_CHECKS for a node that was stopped on purpose, or may still be
+ * starting. */
+#define EXPECTED_CHECKS 60u
 #define RELAYED_CHECKS  2u
 #define STALE_CHECKS    10u
 #define FALLING_CHECKS  6u

@@ -212,8 +212,9 @@ static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *
 		       strcmp(state, "running") == 0 &&
 		       td_count_of(view, PR_FIELD(heldShards)) == 0;
 	streaks->offsets = offsets;
-	/* The lag becomes unknown after five seconds without a response from the feed. A view that
-	 * waits for events notices the outage only after ten seconds. */
+	/* Detect a node without the write role that cannot reach its feed. The lag becomes unknown
+	 * after five seconds without a response, whereas a view that waits for events notices the
+	 * outage only after ten. */
 	bool blind = subject->node == 0 &&
 		     json_is_null(json_object_get(view, PR_FIELD(lagEvents))) &&
 		     (feed || strcmp(state, "running") == 0);

@@ -16,8 +16,8 @@
 #define TD_SUSTAINED_ERROR 512u
 
 /* The state of one view's rules. The four counters are consecutive checks in which the view was
- * stalled, had an unknown lag, was paused, and belonged to another history. `offsets` is its
- * progress at the last check. */
+ * stalled, had an unknown lag, was paused, and held rows from a log that has since diverged, as
+ * after a restore. `offsets` is its progress at the last check. */
 struct td_view_streaks {
 	uint32_t still, blind, paused, foreign;
 	unsigned long long offsets;

@@ -16,7 +16,8 @@
 #include "runtime/base/text.h"
 
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
-/* The same for a consumer. It is shorter, because the consumer's lease must expire first. */
+/* How long a consumer may lack a worker before an alert. It is shorter than ABSENT_MS, because the
+ * consumer's lease must expire first. */
 #define UNOWNED_MS     3000u
 #define PAUSED_MS      600000u
 /* How long the alert lasts after the last failed call; longer than a call waits. */
@@ -335,8 +336,8 @@ static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 	return false;
 }
 
-/* Adds an alert for a consumer that has no worker, is outdated or belongs to another history.
- * Returns false if no alert was added. */
+/* Adds an alert for a consumer that has no worker, has tables of a higher version than its workers,
+ * or has consumed a log that has since diverged. Returns false if no alert was added. */
 static bool worker_rules_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {

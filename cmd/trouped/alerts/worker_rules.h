@@ -19,8 +19,8 @@ struct td_worker_types {
 		/* Consecutive checks in which calls waited although workers were connected. */
 		uint32_t waiting;
 		bool had_workers;
-		/* The number of unserved calls from the time when the type had no worker. These
-		 * calls raise no alert. */
+		/* The number of calls that no worker served while the type had no worker at all.
+		 * They are not counted toward the alert about unserved calls. */
 		unsigned long long excused;
 	} all[AC_DECLARED_MAX];
 };

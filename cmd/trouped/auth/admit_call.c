@@ -26,17 +26,18 @@
 #define RETRY_MS             50u /* the shortest retry delay, so that callers retry in batches */
 #define READER_RETRY_MS      500u
 #define OVER_RATE            "the token %s may make %u calls a second"
-#define NO_TOKEN_PERMISSIONS 2u /* even, unlike the permission hash of any token */
+/* The permission hash of callers without a token. It is even, and every token's hash is odd. */
+#define NO_TOKEN_PERMISSIONS 2u
 
 struct td_call_wrapper {
 	struct ac_call call; /* must be the first member */
-	/* The caller's original call; NULL once the caller has its response. For a read that may
-	 * wait, the lock guards this field. */
+	/* The caller's original call, of which `call` is a copy; NULL once the caller has its
+	 * response. For a read that may wait, the auth module's lock guards this field. */
 	struct ac_call *outer;
 	struct td_caller caller;
 	struct td_auth *auth; /* set if the caller has no token */
 	LIST_ENTRY(td_call_wrapper) place;
-	uint8_t bytes[]; /* for a read that may wait: a copy of all that `in` points to */
+	uint8_t bytes[]; /* for a read that may wait: a copy of all that call.in points to */
 };
 
 static void admit_answer(struct ac_call *call)
@@ -91,8 +92,9 @@ void td_auth_charge(const struct td_caller *caller)
 }
 
 /* Applies the rate limit; fails the call and returns false if the token is over it. This comes
- * before the permission check, which may parse the payload, so forbidden calls count too. A Poll
- * for runs is exempt, or a worker whose commands use up the rate would lose its lease. */
+ * before the permission check, which may parse the payload, so forbidden calls count too. A
+ * worker's Poll for saga runs is exempt, or a worker whose commands use up the rate would lose its
+ * lease. */
 static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 {
 	struct td_principal *principal = caller->principal;
@@ -352,10 +354,10 @@ static void admit_name_session_owner(const struct td_principal *principal, struc
 	}
 }
 
-/* Records who sent a command (command_sender.h). All callers without a token count as one sender,
- * whose commands are flagged only if they could be mistaken for a schedule's. A process manager's
- * commands are not flagged: all tokens that may run it share its command ids, which authorize.c has
- * checked. */
+/* Records who sent a command, so that a retry can be told from another sender's use of the same id
+ * (command_sender.h). All callers without a token count as one sender, which is recorded only if
+ * the command could be mistaken for a schedule's. A process manager's commands get no sender: all
+ * tokens that may run it share its command ids, which authorize.c has checked. */
 static void admit_mark_sender(const struct td_principal *principal, struct ac_call *call)
 {
 	struct pr_call *in = &call->in;
@@ -371,7 +373,8 @@ static void admit_mark_sender(const struct td_principal *principal, struct ac_ca
 	}
 }
 
-/* Returns a wrapper that lists the forbidden commands of a Send, or NULL if it has none. */
+/* Checks a Send, in which a worker hands over the commands of sagas' runs. Returns a copy of the
+ * call that lists the forbidden commands, or NULL if there are none. */
 static struct ac_call *admit_deny_commands(const struct td_caller *caller, struct ac_call *call)
 {
 	struct pr_buffer denials = {0};

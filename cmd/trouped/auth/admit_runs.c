@@ -1,6 +1,6 @@
-/* admit_runs.c - tells the engine of runs what a token may do. A node sends a run's commands later,
- * on behalf of any worker. So they are checked here, before they are stored as the run's
- * operations. */
+/* admit_runs.c - tells the engine that drives sagas (actors/consumer/runs/) what a token may do. A
+ * node sends a saga's commands later, on behalf of any worker. So they are checked here, before
+ * they are stored as the operations of the saga's run. */
 #include <stdio.h>
 
 #include "cmd/trouped/auth/auth_core.h"
@@ -35,8 +35,9 @@ void td_runs_name_caller(const struct td_principal *principal, struct ac_call *c
 	}
 }
 
-/* Decodes a command from a message of a Send; returns false if the message is not a command. If a
- * field repeats, the last one wins, as in the engine. The engine rejects a malformed Send. */
+/* Decodes a saga's command from one message of a worker's Send call; returns false if the message
+ * is not a command. If a field repeats, the last one wins, as in actors/consumer/runs/, which also
+ * rejects a malformed Send. */
 static bool runs_read_command(struct rt_bytes message, struct pr_call *out)
 {
 	struct rt_bytes *const views[] = {&out->type, &out->id, &out->name, &out->payload};

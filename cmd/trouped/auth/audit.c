@@ -379,8 +379,8 @@ static int audit_compare(const void *one, const void *other)
 	return (a > b) - (a < b);
 }
 
-/* Packs the queued entries into one Note command. Denials are sent along with any operator's
- * command, so that the audit log has them in order. */
+/* Packs the queued entries into one Note, the command that appends to the audit log. Queued denials
+ * are sent along with any entry about an operator's command, so that the log has them in order. */
 static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Entry *refused[2 * (WAITING_MAX + 1)];
@@ -405,7 +405,7 @@ static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 	note.n_done = done->count < AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused
 			      ? done->count
 			      : AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused;
-	/* A Note must fit into one payload. */
+	/* Halve the entries until the command fits into one payload. */
 	while (note.n_done > 1 && troupe__access__note__get_packed_size(&note) > PR_PAYLOAD_MAX) {
 		note.n_done /= 2;
 	}

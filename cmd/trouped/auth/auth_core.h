@@ -52,9 +52,9 @@ struct td_principal {
 	uint32_t right_count;
 	/* The feed permissions as text, one a line; owned; empty if they cover every event. */
 	struct rt_bytes feed_rights;
-	struct rt_bytes entity_rights; /* the same for command and event permissions */
-	/* Bit sets by verb: `some` if the token has any permission with that verb, `all` if one
-	 * covers everything. */
+	struct rt_bytes entity_rights; /* command and event permissions as text; owned */
+	/* Bit sets indexed by a permission's verb, such as `command`: `some` if the token has any
+	 * permission with that verb, `all` if one of them has no restriction. */
 	uint32_t some, all;
 	uint32_t permissions; /* an order-independent hash of the permissions; never 0 */
 	uint32_t rate, calls_max, readers_max;
@@ -89,7 +89,7 @@ struct td_internal_call {
 struct td_token_waiter {
 	SLIST_ENTRY(td_token_waiter) next;
 	struct ac_call *call;
-	uint64_t read; /* the number of the reload that must finish first */
+	uint64_t read; /* the number of the token reload that must finish first */
 	/* The cache's version at the start; a change ends the wait before due_ms. */
 	uint64_t version;
 	uint64_t due_ms;
@@ -196,14 +196,15 @@ bool td_authorize_call(const struct td_principal *principal, enum ac_operation_i
 	const struct pr_call *in, char missing[AC_PERMISSION_TEXT]);
 bool td_authorize_is_public(enum ac_operation_id operation); /* true if it needs no token at all */
 /* Returns true if the principal may see or change every run of the process manager that the call's
- * Ask names. `missing` is as for td_authorize_call. */
+ * payload names. `missing` is as for td_authorize_call. */
 bool td_authorize_all_runs(const struct td_principal *principal, const struct pr_call *in,
 	char missing[AC_PERMISSION_TEXT]);
-/* Returns the "runner" of a projection's Join: a hash of the token's permissions, with the
- * AC_RUNNER_ flags (actors/system/consumer_table.h). Returns 0 for any other Join. */
+/* If a projection's worker opens a session with this Join call, returns a hash of its token's
+ * permissions, with the AC_RUNNER_ flags (actors/system/consumer_table.h). Returns 0 for any other
+ * Join. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in);
-/* Returns true if the principal has a permission with this verb that covers the first `count` of
- * `parts`. */
+/* Returns true if the principal has a permission with this verb, such as `command`, whose patterns
+ * match the first `count` of `parts`, such as a type, an id and a name. */
 bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb,
 	const struct rt_bytes *parts, uint32_t count);
 
@@ -213,10 +214,11 @@ bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb
 void td_readers_end(struct td_auth *auth);
 
 /* ---- admit_runs.c ---- */
-/* Sets `by` and `position` as actors/consumer/runs/runs.h describes. `principal` may be NULL. */
+/* Puts the token's name and permissions into `by` and `position` of a call about sagas' runs, as
+ * actors/consumer/runs/runs.h describes. `principal` may be NULL. */
 void td_runs_name_caller(const struct td_principal *principal, struct ac_call *call);
-/* Checks the commands in a Send, and counts them against the token's rate limit. Adds a line to
- * `denials` for each command that the token may not send. */
+/* Checks the saga commands in a worker's Send call, and counts them against the token's rate limit.
+ * Adds a line to `denials` for each command that the token may not send. */
 void td_runs_check_send(
 	const struct td_caller *caller, const struct pr_call *in, struct pr_buffer *denials);
 

@@ -31,7 +31,7 @@ struct check {
 	const struct pr_call *in;
 	char *missing; /* receives the missing permission; may be NULL */
 	enum ac_operation_id operation;
-	enum ac_verb verb; /* the verb in the operation's row */
+	enum ac_verb verb; /* the permission that operations.def names for the operation */
 };
 
 bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb,
@@ -106,8 +106,9 @@ static bool authorize_all(const struct check *check)
 
 /* ---- entities ---- */
 
-/* Returns true if a permission names the type "process" explicitly, and covers the call. A module
- * may have its own aggregate with that name. */
+/* Returns true if a permission names the type "process" without a wildcard, and covers the call.
+ * That type normally stores process managers' progress, but a module may have its own aggregate
+ * with that name. */
 static bool authorize_names_process(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -155,7 +156,8 @@ static bool authorize_search(const struct check *check)
 	return met && (got == 0 ? authorize_verb(check, AC_MAY_EVENTS) : authorize_admin(check));
 }
 
-/* Returns the name of this node's process manager whose command ids contain `key`, or NULL. */
+/* Returns the name of this node's process manager whose name has the hash `key`, or NULL. A process
+ * manager's command ids begin with that hash. */
 static const char *authorize_process_in_node(const struct ac_registry *registry, uint32_t key)
 {
 	for (uint32_t i = 0; registry != NULL && i < ac_registry_application_count(registry); i++) {
@@ -182,7 +184,8 @@ static const struct ac_pattern *authorize_process_pattern(const struct ac_permis
 }
 
 /* Only a token that may run a process manager may use its command ids. An id holds only a hash of
- * the name, so a pattern with a `*` covers every process manager that is not in this node. */
+ * the name, which no pattern can be matched against. So a pattern with a `*` covers every process
+ * manager that is not in this node. */
 static bool authorize_process_id(const struct check *check)
 {
 	const struct td_principal *principal = check->principal;
@@ -306,8 +309,9 @@ static bool authorize_schedule(const struct check *check)
 
 /* ---- consumers ---- */
 
-/* A Join needs some `feed` permission for each of its types. The session then gets only the events
- * that these permissions cover. The node also rejects a payload that cannot be parsed here. */
+/* A Join, which opens a consumer's session, needs some `feed` permission for each type that it
+ * follows. The session then gets only the events that these permissions cover. The node also
+ * rejects a payload that cannot be parsed here. */
 static bool authorize_join(const struct check *check)
 {
 	const bool is_process = check->operation == AC_OP_RUNS_OPEN;
@@ -332,8 +336,8 @@ static bool authorize_join(const struct check *check)
 	return met && authorize_verb(check, AC_MAY_FEED);
 }
 
-/* AC_RUNNER_WORKS is set if the token has `work` for all followed types. Such a token decides their
- * commands, so it can already do more harm than by taking their events. */
+/* AC_RUNNER_WORKS is set if the token has `work` for all types that the projection follows. Such a
+ * token decides their commands, so it can already do more harm than by taking their events. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in)
 {
 	Troupe__Consumers__Join *join = authorize_parse(in, &troupe__consumers__join__descriptor);
@@ -352,7 +356,8 @@ uint32_t td_authorize_runner(const struct td_principal *principal, const struct 
 	       is_named * AC_RUNNER_IS_NAMED;
 }
 
-/* The Ask names the kind of consumer. If it names none, both permissions are needed. */
+/* Needs the permission `process` or `projection`, by the kind of consumer that the payload names.
+ * If it names none, both are needed. */
 static bool authorize_consumer(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -381,8 +386,8 @@ static bool authorize_consumer_list(const struct check *check)
 
 /* ---- runs ---- */
 
-/* An Open needs the same permissions as the Join that it contains. A relayed Open needs `admin`,
- * because only nodes relay for workers. */
+/* An Open, which starts a worker's session for sagas' runs, needs the same permissions as the Join
+ * request that it contains. A relayed Open needs `admin`, because only nodes relay for workers. */
 static bool authorize_open(const struct check *check)
 {
 	Troupe__Runs__Open *open = authorize_parse(check->in, &troupe__runs__open__descriptor);
@@ -414,8 +419,9 @@ bool td_authorize_all_runs(const struct td_principal *principal, const struct pr
 	return met;
 }
 
-/* A query about one entity's runs passes with any permission `events`, as a Cancel does with any
- * `command`. The shard makes the exact check, because only the shard knows which entity it is. */
+/* A query about one entity's saga runs passes with any permission `events`, as cancelling a run
+ * does with any `command`. The shard makes the exact check, because only it knows which entity a
+ * run belongs to. */
 static bool authorize_runs(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -474,8 +480,8 @@ static bool authorize_projection(const struct check *check)
 	return met;
 }
 
-/* A Hello needs the permission `work` for each type that it declares. The node also rejects a Hello
- * that cannot be parsed here. */
+/* A worker's Hello needs the permission `work` for each type that it declares. The node also
+ * rejects a Hello that cannot be parsed here. */
 static bool authorize_types(const struct check *check, struct rt_bytes hello)
 {
 	struct rt_bytes type;
@@ -518,7 +524,9 @@ static bool authorize_hello(const struct check *check)
 static const struct {
 	bool (*rule)(const struct check *check); /* NULL for MAY */
 	enum ac_verb verb;
-	uint32_t other_verbs; /* a bit for each verb of which any permission is enough too */
+	/* a bit for each verb, such as `work`; any permission with one of them allows the call
+	 * too */
+	uint32_t other_verbs;
 	bool is_public;
 } permissions[AC_OPERATIONS] = {
 #define ROW(id, kinds, type, name, server, feature, flags, permission) {permission},

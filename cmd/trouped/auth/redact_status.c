@@ -36,7 +36,7 @@ static const char *const strict_keys[] = {
 struct section {
 	const char *key;
 	enum ac_verb verb;
-	bool by_name; /* the permission must cover the "name" of each element */
+	bool by_name; /* an element is shown only if the permission covers its "name" */
 	bool strict;
 };
 
@@ -49,9 +49,10 @@ static const struct section sections[] = {
 	{PR_FIELD(tokens), AC_MAY_TOKENS, false, true},
 	{PR_FIELD(processes), AC_MAY_PROCESS, true, false},
 	{PR_FIELD(projections), AC_MAY_PROJECTION, true, false},
-	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false}, /* process managers need `process` */
+	/* The process managers among the consumers need the permission `process` instead. */
+	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false},
 	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
-	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* in the list of releases */
+	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* in `troupe release list` */
 };
 
 /* For each kind of alert: the permission that its sentence needs, and the summary that other
@@ -92,8 +93,9 @@ static const struct {
 	{"token_expiring", "A token expires soon, or has expired", AC_MAY_TOKENS},
 };
 
-/* If `name` is NULL, the permission must cover everything. Operators have to know which entity,
- * worker or token needs repair, so `cluster` also counts as `events` and `tokens` here. */
+/* Returns true if the principal has the permission `verb` for `name`, or for everything if `name`
+ * is NULL. Operators have to know which entity, worker or token needs repair, so `cluster` also
+ * counts as `events` and `tokens` here. */
 static bool redact_may_see(
 	const struct td_principal *principal, enum ac_verb verb, const char *name)
 {
@@ -167,8 +169,8 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 	walk = redact_enter(walk, key, value);
 	json_object_foreach(value, inner_key, inner)
 	{
-		/* The top-level "why" and the store's "id" come from the node, although these keys
-		 * hold user data elsewhere. */
+		/* The top-level "why" and the store's "id" are not redacted: the node writes them
+		 * itself, although these keys hold user data elsewhere. */
 		bool own =
 			(walk.depth == 1 && strcmp(inner_key, PR_FIELD(why)) == 0 &&
 				walk.section == NULL) ||
@@ -251,8 +253,8 @@ static void redact_json(
 
 /* ---- protobuf ---- */
 
-/* Empties a consumer's strings whose fields are not in plain_keys. The strings of its owners are
- * all in plain_keys. */
+/* Empties a consumer's strings whose fields are not in plain_keys, the keys that are always shown.
+ * The strings about its workers (`owners`) are all in plain_keys. */
 static void redact_consumer(Troupe__Consumers__Consumer *consumer)
 {
 	const ProtobufCMessageDescriptor *type = consumer->base.descriptor;

@@ -30,8 +30,8 @@ static struct rt_bytes principal_print_rights(const struct td_principal *princip
 }
 
 /* Hashes the expanded permissions, so the preset `read` and its four permissions have the same
- * hash. Records store the hash, so it leaves out `erase`, which the preset `admin` has not always
- * included. */
+ * hash. Stored records contain the hash, so it must not change between releases. It therefore
+ * leaves out `erase`, which the preset `admin` has not always included. */
 static uint32_t principal_hash_permissions(const struct td_principal *principal)
 {
 	uint64_t sum = 0;

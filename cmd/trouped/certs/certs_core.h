@@ -54,7 +54,7 @@ struct td_certs {
 	uv_mutex_t refresh_lock; /* guards the fields up to `thread`; held during file I/O */
 	/* Contents of the operator's files at the last check; owned. */
 	struct rt_bytes seen[TD_CERTS_FILES];
-	bool taken; /* the files in `seen` are installed */
+	bool taken; /* the certificate and key in `seen` are in use */
 	bool fit;   /* other nodes would accept the installed certificate */
 	struct rt_hostnames names;
 	uint64_t renew_ms, warned_ms;

@@ -326,7 +326,8 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 static void config_ephemeral_defaults(struct td_config *config)
 {
 	config->examples = false;
-	config->check_states = false; /* The checks cause replays that a test would not expect. */
+	/* Comparing snapshots with replays would cause replays that a test does not expect. */
+	config->check_states = false;
 	config->log_level = RT_LOG_WARN;
 	config->node.shards = 4;
 	config->node.threads = 1;

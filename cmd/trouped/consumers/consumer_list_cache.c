@@ -34,8 +34,8 @@ static void request_free(struct request *request)
 	free(request);
 }
 
-/* Returns true if some consumer's home shard has not responded. The search cannot match inside a
- * JSON string, where the quotes would be escaped. */
+/* Returns true if some consumer's state is unknown, because the shard that manages it has not
+ * responded. The search cannot match inside a JSON string, where the quotes would be escaped. */
 static bool cache_has_unknown(struct rt_bytes listing)
 {
 	static const char unknown[] = "\"state\":\"unknown\"";
@@ -44,7 +44,7 @@ static bool cache_has_unknown(struct rt_bytes listing)
 }
 
 /* Caches the response if it lists all consumers. The caller holds the lock. NOT_FOUND counts as an
- * empty list: it comes from a leader of an earlier release, which feeds no consumers. */
+ * empty list: it comes from a leader of an earlier release, which has no consumer service. */
 static void request_keep_listing(const struct request *request)
 {
 	struct td_consumers *consumers = request->consumers;
@@ -183,7 +183,8 @@ static bool cache_is_same_consumer(const json_t *a, const json_t *b)
 	return same;
 }
 
-/* While a home shard elects a leader, shows its consumers as the `earlier` list had them. */
+/* A consumer's state is unknown while the shard that manages it elects a leader. Shows such
+ * consumers as the `earlier` list had them. */
 static void cache_fill_unknown(json_t *list, const json_t *earlier)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {

@@ -28,8 +28,8 @@ struct td_consumers_options {
 
 RT_NODISCARD rt_err td_consumers_open(const struct td_consumers_options *options,
 	struct td_consumers **out, struct rt_errinfo *info);
-/* td_consumers_stop ends the verbs in progress and rejects later ones; td_consumers_free also frees
- * the object. Both accept NULL. */
+/* td_consumers_stop ends the `troupe projection` calls in progress and rejects later ones;
+ * td_consumers_free also frees the object. Both accept NULL. */
 void td_consumers_stop(struct td_consumers *consumers);
 void td_consumers_free(struct td_consumers *consumers);
 
@@ -40,9 +40,9 @@ void td_consumers_refresh(struct td_consumers *consumers);
  * array has the consumers of workers, from the cache, followed by the node's own, which are read
  * from "threads" and "projections" in `status`. */
 json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status);
-/* Selects the projections of workers from a result of td_consumers_list, in the form that the verb
- * "status" shows: one entry for each name and database, with the generation being built under
- * "rebuild". A NULL name selects all. The caller owns the result. */
+/* Selects the projections of workers from a result of td_consumers_list, in the form that `troupe
+ * projection status` gets: one entry for each name and database, with the generation being built
+ * under "rebuild". A NULL name selects all. The caller owns the result. */
 json_t *td_consumers_projections(const json_t *list, const char *name);
 
 /* Serves a call of KIND_PROJECTION, usually later and on another thread. A call that is not about a

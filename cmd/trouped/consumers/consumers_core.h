@@ -24,7 +24,8 @@ struct td_consumers {
 	struct rt_bytes listing;
 	uint64_t asked_ms; /* when the cached list was requested */
 	uint64_t fed_by;   /* the id of the node that sent the list */
-	/* While `listing` has unknown states, the last list that had none; otherwise empty. */
+	/* While some consumer's state in `listing` is "unknown", the last list without such a
+	 * state; otherwise empty. */
 	struct rt_bytes complete;
 	uint64_t complete_ms;
 };
@@ -35,7 +36,7 @@ struct td_consumers {
 /* Calls $consumers with a JSON payload. A response to List for "all" also updates the cache. */
 void td_consumers_call(struct td_consumers *consumers, const char *id, const char *name,
 	const char *json, uint64_t deadline_ms, struct ac_call *out);
-/* Runs the verb "list" on this node's views. */
+/* Lists the projections that run in this node, as `troupe projection list` does. */
 void td_consumers_call_views(
 	struct td_consumers *consumers, uint64_t deadline_ms, struct ac_call *out);
 /* Returns the cached consumers of workers in the form of the status. The caller owns the array. */

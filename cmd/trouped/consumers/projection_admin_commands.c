@@ -11,7 +11,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-/* after this timeout the cache is used, so that views can be operated without a quorum */
+/* The timeout for listing the consumers. After it the cached list is used, so that views can be
+ * operated without a quorum. */
 #define LIST_MS 1000u
 #define VERB_MS 60000u /* the timeout of a call without a deadline */
 
@@ -178,7 +179,8 @@ static bool verbs_views_have(const struct td_consumers *consumers, const char *n
 	return have;
 }
 
-/* An unknown name may belong to a worker that has joined since the cache was refreshed. */
+/* Returns true if workers run the projection. An unknown name refreshes the cached list, because it
+ * may belong to a worker that has just joined. */
 static bool verbs_is_for_workers(struct td_consumers *consumers, const char *name)
 {
 	return name != NULL && (verbs_workers_have(consumers, name, false) ||

@@ -239,7 +239,8 @@ static json_t *listing_rebuild(const json_t *builder)
 	return rebuild;
 }
 
-/* `live` is NULL if the first generation is being built, or the old generation's workers are
+/* Merges the status of a projection's live generation with that of the generation being built.
+ * `live` is NULL if the first generation is being built, or the old generation's workers are
  * gone. */
 static json_t *listing_projection(json_t *live, json_t *builder)
 {

@@ -99,8 +99,8 @@ static bool destination_has_connection(const struct td_destination *destination,
 	       uv_now(all->loop) >= destination->not_before_ms;
 }
 
-/* Returns the concurrency limit. Requests that hang at stalled paths raise it, to twice the
- * configured limit at most. */
+/* Returns the destination's concurrency limit. Each request that hangs at a stalled URL path raises
+ * it by one, to twice the configured limit at most. */
 static uint32_t destination_limit(const struct td_destination *destination)
 {
 	uint32_t limit = destination->all->limit, stalled = 0;
@@ -122,7 +122,8 @@ static bool destination_path_hangs(
 	       now_ms - path->progress_ms >= STALL_MS + STALL_LATENCIES * usual_ms;
 }
 
-/* Flags as stalled the longest path, if any, whose hanging requests fill a quarter of the limit. */
+/* Finds the longest URL prefix, if any, whose hanging requests fill a quarter of the destination's
+ * concurrency limit, and flags it as stalled, so that it gets no further requests. */
 static void destination_find_stall(struct td_destination *destination, uint64_t now_ms)
 {
 	struct td_path *found = NULL;

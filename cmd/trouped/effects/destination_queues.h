@@ -75,7 +75,7 @@ struct td_destinations {
 	TAILQ_HEAD(td_destination_list, td_destination) list;
 	struct td_paths paths;
 	uint32_t in_flight;
-	uint64_t bytes, probe_bytes; /* memory of all tasks, and of those that are probes */
+	uint64_t bytes, probe_bytes; /* memory of all tasks, and of circuit breakers' probes */
 };
 
 void td_destinations_init(struct td_destinations *all);

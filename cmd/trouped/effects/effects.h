@@ -30,10 +30,9 @@ struct td_effects_options {
 	/* Paths of the secrets file (NULL for no secrets) and of the CA file (NULL for the system's
 	 * CAs). */
 	const char *secrets, *authorities;
-	uint32_t limit;       /* maximum requests in flight to one destination */
-	const char *instance; /* this node's name in the status of outlets */
-	struct td_client
-		client; /* says where the nodes are; it is never opened (leader_transport.h) */
+	uint32_t limit;          /* maximum requests in flight to one destination */
+	const char *instance;    /* this node's name in the status of outlets */
+	struct td_client client; /* never opened; gives leader_transport.h the nodes' addresses */
 };
 
 /* Validates one value of --effects-allow. Returns RT_E_INVAL if it is malformed. */

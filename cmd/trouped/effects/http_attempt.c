@@ -20,7 +20,8 @@
 
 #define REDIRECTS_MAX   5u
 #define BODY_KEPT       16384u
-#define BODY_UNDECODED  ((size_t)2 * BODY_KEPT + 2) /* UTF-16 can shrink to half in UTF-8 */
+/* Bytes kept before conversion to UTF-8, which can halve the size of UTF-16. */
+#define BODY_UNDECODED  ((size_t)2 * BODY_KEPT + 2)
 /* beyond this, closing the connection is cheaper than reading on */
 #define BODY_READ       (1u << 20)
 #define HEAD_READ       (128u << 10)
@@ -68,7 +69,7 @@ struct td_attempt {
 	LIST_ENTRY(td_attempt) lookup;
 	bool looks_up, preferred;
 	uint32_t redirects;
-	bool elsewhere, bodiless; /* see request_headers.h; once set, they stay set */
+	bool elsewhere, bodiless; /* a redirect has changed the destination, or removed the body */
 	struct hop hop;
 };
 
@@ -201,7 +202,8 @@ static curl_socket_t attempt_open_socket(
 	hop->dialled = true;
 	int fd = rt_descriptors_socket(address->family, address->socktype, address->protocol);
 	hop->starved = hop->starved || (fd < 0 && (errno == EMFILE || errno == ENFILE));
-	/* libcurl would give each address half of NEVER_MS, so set a real connect timeout. */
+	/* libcurl would wait half of its near-infinite timeout (NEVER_MS) for each address of the
+	 * name, so set a real connect timeout. */
 	if (fd >= 0 && hop->target.name[0] != '\0') {
 		td_transfer_limit_connect(fd, uv_timer_get_due_in(&attempt->timeout) / 2);
 	}
@@ -284,8 +286,8 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
 	/* Any value makes libcurl decompress whatever the receiver has compressed. */
 	curl_easy_setopt(easy, CURLOPT_ACCEPT_ENCODING, "identity");
-	/* The last attempt uses a new connection: the receiver may be closing an idle one right
-	 * now. */
+	/* An effect's last attempt uses a new connection: no retry is left if the receiver closes
+	 * an idle one just as it is reused. */
 	curl_easy_setopt(
 		easy, CURLOPT_FRESH_CONNECT, (long)(task->tries + 1 == task->effect->tries));
 	/* The attempt has its own timer, because libcurl's timeout abandons a DNS lookup without

@@ -14,7 +14,8 @@
 #include "runtime/base/container.h"
 #include "runtime/base/text.h"
 
-#define CONN_SHARDS 64u /* shards per connection; each has 3 messages, and a node allows 256 */
+/* Shards per connection. Each has up to 3 messages in flight, and a node allows 256. */
+#define CONN_SHARDS 64u
 #define CONNS       64u
 #define URLS        16u
 #define GREETING_MS 3000u

@@ -19,13 +19,13 @@
 
 #define IDLE_WAIT_MS     20000u
 #define HOLD_WAIT_MS     2000u
-/* a call's timeout beyond its wait; the sum stays within the 10 s lease */
+/* added to a long poll's wait to give its timeout; the sum stays within the 10 s lease */
 #define ANSWER_MS        5000u
 #define STALE_MS         10000u
 #define PAUSE_MIN_MS     50u
 #define PAUSE_MAX_MS     2000u
 #define PAUSE_OLDER_MS   30000u /* the backoff if the leader's release has no effects */
-#define FAILURES_QUIET   5u     /* failures before a warning; an election may cause this many */
+#define FAILURES_QUIET   5u     /* failed calls before a warning; an election may cause this many */
 #define TASK_BYTES_MIN   4096u
 #define REFUSALS_QUICK   3u
 #define REFUSAL_PAUSE_MS 200u
@@ -38,7 +38,7 @@ struct held {
 	struct td_task task;
 	TAILQ_ENTRY(held) list;
 	struct td_polled_shard *shard;
-	bool reported; /* the Report in flight includes this task with its current ticket */
+	bool reported; /* the Report call in flight has this task, with its current lease ticket */
 };
 
 /* The retry state of a shard's Take or Report call. */
@@ -54,7 +54,7 @@ struct td_polled_shard {
 	uint32_t most; /* tasks to ask for per destination; 0 means the minimum */
 	TAILQ_HEAD(, held) held;
 	uint32_t ended;    /* how many tasks in `held` have ended */
-	uint32_t refusals; /* consecutive Takes whose tasks this node all refused */
+	uint32_t refusals; /* consecutive polls in which this node refused every offered effect */
 	struct call_state take, report;
 	uv_timer_t timer;
 };
@@ -90,8 +90,9 @@ static void lease_poll_add_shards(struct td_lease_poll *poller, uint32_t count)
 
 /* ---- tasks ---- */
 
-/* Returns true if tasks use less than this many quarters of the memory. Polling stops at three and
- * accepting at four, because Takes in flight may still bring tasks. */
+/* Returns true if the leased effects use less than this many quarters of their memory. Polling
+ * stops at three quarters and accepting at four, because polls in flight may still bring
+ * effects. */
 static bool lease_poll_has_space(const struct td_lease_poll *poller, uint32_t quarters)
 {
 	return poller->destinations.bytes < TD_EFFECTS_BYTES / 4 * quarters;
@@ -132,9 +133,10 @@ static void lease_poll_ended(struct td_task *task)
 	lease_poll_wake(held->shard);
 }
 
-/* Finds a task that this node already holds, as happens when a new leader leases out the old
- * leader's tasks again. An ended task does not match if its attempt count differs: `given` is then
- * the next attempt, which has overtaken the response to the Report. */
+/* Finds a leased effect (a task) that this node already holds, as happens when a new leader leases
+ * out the old leader's tasks again. An ended task does not match if its attempt count differs:
+ * `given` is then the next attempt, which has overtaken the response to the report of the last
+ * one. */
 static struct held *lease_poll_find(
 	const struct td_polled_shard *shard, const Troupe__Timers__Task *given)
 {
@@ -147,8 +149,8 @@ static struct held *lease_poll_find(
 	return held;
 }
 
-/* Takes ownership of *place if the task is new and there is memory for it. Returns the held task,
- * or NULL if the node refuses it. */
+/* Accepts an effect that a leader offers. Takes ownership of *place if the effect is new and there
+ * is memory for it. Returns the node's entry for it, or NULL if the node refuses it. */
 static struct held *lease_poll_hold(struct td_polled_shard *shard, Troupe__Timers__Task **place)
 {
 	struct td_lease_poll *poller = shard->poller;
@@ -201,7 +203,8 @@ static void lease_poll_clear_counts(const struct td_polled_shard *shard)
 	}
 }
 
-/* Returns true if a destination has all the tasks that this shard may give, and could use more. */
+/* Returns true if the node should ask this shard for more effects per destination: some destination
+ * has as many as the shard may give now, and could use more. */
 static bool lease_poll_wants_more(const struct td_polled_shard *shard)
 {
 	bool few = false;
@@ -225,8 +228,8 @@ static void lease_poll_accept_tasks(struct td_polled_shard *shard, Troupe__Timer
 		plenty = plenty && (held == NULL || held->task.destination->held > 4 * limit);
 		progress = progress || held != NULL;
 	}
-	/* Back off if every task is refused: an older leader ignores skips and offers them again at
-	 * once. */
+	/* Back off if this node refuses every effect: an older leader ignores the list of URLs to
+	 * skip, and offers the same effects again at once. */
 	shard->refusals = progress ? 0 : shard->refusals + 1;
 	if (shard->refusals >= REFUSALS_QUICK) {
 		shard->take.not_before_ms = lease_poll_now_ms(shard->poller) + REFUSAL_PAUSE_MS;
@@ -240,8 +243,8 @@ static void lease_poll_accept_tasks(struct td_polled_shard *shard, Troupe__Timer
 	}
 }
 
-/* Drops the waiting tasks that are surplus or stale. Their leases end when the next Take does not
- * list them. */
+/* Drops the leased effects that have not started, if there are too many or they have waited too
+ * long. Their leases end when the next poll (Take) does not renew them. */
 static void lease_poll_release(struct td_polled_shard *shard)
 {
 	const struct td_lease_poll *poller = shard->poller;
@@ -465,7 +468,8 @@ void td_lease_poll_stop(struct td_lease_poll *poller)
 	poller->destinations.stopping = true;
 }
 
-/* A Take without tickets ends the previous Take, and releases the tasks for other nodes. */
+/* A poll (Take) that renews no lease ends the previous poll, and releases this node's effects for
+ * other nodes. */
 void td_lease_poll_leave(struct td_lease_poll *poller)
 {
 	poller->leaving = true;

@@ -24,7 +24,8 @@
 struct td_lease_poll {
 	/* The owner sets these two fields. */
 	struct td_transport *transport;
-	struct td_destinations destinations; /* td_lease_poll_open sets its `ended` */
+	/* td_lease_poll_open sets the callback destinations.ended. */
+	struct td_destinations destinations;
 
 	uint64_t taker;
 	struct td_polled_shard **shards;

@@ -12,8 +12,9 @@
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"
 
-/* The node stops polling at three quarters of TD_EFFECTS_BYTES. The pools are well below that,
- * which leaves memory for the first effects of destinations that hold nothing. */
+/* The node stops polling at three quarters of TD_EFFECTS_BYTES. The limits on the memory that
+ * destinations share (the pools) are well below that, which leaves memory for the first effects of
+ * destinations that hold nothing. */
 #define GUARANTEED_BYTES      (32u * 1024u)
 #define POOL_BYTES            (TD_EFFECTS_BYTES / 8 * 2)
 #define POOL_RESPONSIVE_BYTES (TD_EFFECTS_BYTES / 8 * 5)
@@ -23,11 +24,12 @@
 #define VALID_MOVING_MS 50u
 #define PREFETCH_MS     (VALID_MS + 200u)
 
-/* Upper bounds for the parts of a packed Take. A leader rejects a Take that is too large. */
+/* Upper bounds for the parts of a packed Take, the poll for effects: its fixed fields, each lease
+ * that it renews (HOLD), and each URL to skip. A leader rejects a Take that is too large. */
 #define TAKE_BYTES  32u
 #define TAKE_FIELDS 3u
 #define HOLD_BYTES  11u
-#define SKIP_BYTES  13u /* not counting its two strings */
+#define SKIP_BYTES  13u /* not counting the destination and the path */
 #define SKIP_FIELDS 5u
 
 static bool shares_is_used_up(const struct td_destination *destination)
@@ -45,7 +47,8 @@ bool td_shares_probes_wait(const struct td_destinations *all)
 	return all->probe_bytes >= PROBE_BYTES;
 }
 
-/* Returns true if the path takes no task now. It takes a probe early_ms before its backoff ends. */
+/* Returns true if the node should lease no effect for this URL prefix now. With an open circuit
+ * breaker it leases one effect as the probe, from early_ms before the backoff ends. */
 static bool shares_path_refuses(
 	const struct td_destinations *all, const struct td_path *path, uint64_t early_ms)
 {
@@ -64,7 +67,9 @@ bool td_shares_accept(struct td_destinations *all, const Troupe__Timers__Task *g
 	const struct td_path *path = td_path_find(
 		&all->paths, &destination->root, ac_effect_path(rt_bytes_str(given->effect->url)));
 	if (given->left_ms == 0 && td_path_is_open(path)) {
-		return true; /* The effect has timed out, so it is parked at once. */
+		/* The effect has timed out, so accept it only to have it parked (dead-lettered) at
+		 * once. */
+		return true;
 	}
 	while (path != NULL && !shares_path_refuses(all, path, PREFETCH_MS)) {
 		path = path->parent;
@@ -82,8 +87,8 @@ bool td_shares_is_surplus(const struct td_task *task)
 	return path != NULL;
 }
 
-/* Adds a skip if it fits into the Take. Otherwise the leader offers those effects, and this node
- * refuses them. */
+/* Asks the leader to skip the effects for this URL prefix, if that still fits into the poll (Take).
+ * Otherwise the leader offers those effects, and this node refuses them. */
 static void skips_add(struct td_skips *skips, struct td_path *path, uint32_t valid_ms)
 {
 	struct td_destination *destination =
@@ -114,13 +119,14 @@ void td_skips_init(
 		.valid_ms = UINT32_MAX};
 	TAILQ_FOREACH (destination, &all->list, list) {
 		if (shares_is_used_up(destination)) {
-			/* Memory may be freed soon if its requests are recent or get responses. */
+			/* Ask again sooner if the destination's requests are recent or get
+			 * responses, since its memory may be freed soon. */
 			bool moving = uv_now(all->loop) - destination->root.progress_ms < VALID_MS;
 			skips_add(skips, &destination->root, moving ? VALID_MOVING_MS : VALID_MS);
 		}
 	}
-	/* The shard that supplied a path's last effect is asked for the probe first. If that shard
-	 * has an effect, the other shards need not read theirs. */
+	/* An open circuit breaker needs one effect as its probe. The shard that supplied the path's
+	 * last effect is asked first. If it has one, the other shards need not read theirs. */
 	LIST_FOREACH (path, &all->paths.restricted, restricted) {
 		if (shares_path_refuses(all, path, path->shard == shard ? PREFETCH_MS : 0)) {
 			skips_add(skips, path, VALID_MS);

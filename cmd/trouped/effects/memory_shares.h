@@ -3,8 +3,8 @@
  * of the others. Effects that the node does not lease stay on the leaders' disks.
  *
  * For a URL with an open circuit breaker, the node holds one effect, shortly before the probe. For
- * a stalled path it holds only the effects in flight. Any other destination may use 32 KiB, and
- * beyond that a quarter of the free part of a pool that all destinations share.
+ * a URL prefix at which requests hang, it holds only the effects in flight. Any other destination
+ * may use 32 KiB, and beyond that a quarter of the free part of a pool that all destinations share.
  *
  * Threads:  the effects thread.
  */
@@ -18,8 +18,9 @@
 struct td_skips {
 	Troupe__Timers__Skip *items, **pointers;
 	size_t count, cap;
-	size_t bytes, fields; /* upper bounds for the size and the field count of the Take so far */
-	/* The longest that the Take should wait with these skips; UINT32_MAX if there are none. */
+	size_t bytes, fields; /* upper bounds for the request's size and field count so far */
+	/* The longest that the poll should wait before this list is recomputed; UINT32_MAX if the
+	 * list is empty. */
 	uint32_t valid_ms;
 };
 
@@ -30,8 +31,8 @@ bool td_shares_is_surplus(const struct td_task *task);
 /* Returns true if circuit breaker probes must wait because the memory for them is used up. */
 bool td_shares_probes_wait(const struct td_destinations *all);
 
-/* Lists what td_shares_accept would refuse from a shard, as far as the list fits into a Take that
- * also carries `holds` lease tickets. */
+/* Lists the destinations and URL prefixes whose effects td_shares_accept would refuse from a shard,
+ * as far as the list fits into a poll (Take) that also renews `holds` leases. */
 void td_skips_init(
 	struct td_skips *skips, struct td_destinations *all, uint32_t shard, size_t holds);
 void td_skips_done(struct td_skips *skips);

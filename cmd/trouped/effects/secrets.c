@@ -19,7 +19,9 @@
 #define KEY_BYTES_MIN  24u /* the minimum of the Standard Webhooks specification */
 #define ITEMS_MAX      16u
 #define HEADER_MAX     8192u
-#define WORD_CHARS_MIN 8u /* a shorter word before another is a scheme or a name, not a secret */
+/* A shorter word of a header is not masked if another word follows: it is a scheme such as
+ * "Bearer", or a name. */
+#define WORD_CHARS_MIN 8u
 #define BETWEEN_WORDS  " \t,;=:\""
 
 /* ---- reading ---- */

@@ -218,7 +218,9 @@ void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms)
 	}
 }
 
-/* Returns true if a failure after connecting counts at `path`. `child` is NULL at the exact URL. */
+/* Returns true if a request that failed after connecting counts against the circuit breaker of
+ * `path`. `child` is the next longer prefix of the request's URL, or NULL if `path` is the exact
+ * URL. */
 static bool path_takes_blame(struct td_path *path, struct td_path *child, uint64_t now_ms)
 {
 	if (child == NULL) {

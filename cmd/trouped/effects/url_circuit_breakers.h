@@ -37,7 +37,7 @@ struct td_path {
 	uint64_t progress_ms; /* since this time, requests have been in flight without a response */
 	LIST_ENTRY(td_path) restricted;
 
-	/* These two fields are for the caller's use. */
+	/* For the caller's use: the shard of the path's last effect, and a scratch counter. */
 	uint32_t shard, counted;
 
 	/* The fields below are private to url_circuit_breakers.c. */
@@ -46,7 +46,9 @@ struct td_path {
 	LIST_ENTRY(td_path) sibling, bucket;
 	struct td_idle_paths *idle_in;
 	TAILQ_ENTRY(td_path) idle;
-	/* blamed_epoch is parent->epoch + 1 if the parent has counted this path's failure. */
+	/* `epoch` grows whenever the breaker closes. blamed_epoch is parent->epoch + 1 if the
+	 * parent's breaker has counted this path's failure since then, so that it counts only
+	 * once. */
 	uint32_t epoch, blamed_epoch;
 	bool shared, unreachable, listed, listed_open;
 };

@@ -13,10 +13,10 @@
 #include "runtime/base/duration.h"
 
 /* ---- handler_steps.c: the steps that the handlers share ---- */
-/* Refreshes this node's copy of what workers have declared about `type`, possibly at another node;
- * "" refreshes all types and NULL none. Call it first in a handler. Returns true if it has made a
- * call; the handler must then return, and runs again from step 0. If the catalog cannot be read, as
- * on a node that is joining, a request for one type ends with 503. */
+/* Refreshes this node's copy of what workers, at any node, have declared about `type`; "" refreshes
+ * all types and NULL none. Call it first in a handler. Returns true if it has made a call; the
+ * handler must then return, and runs again from its start. If the catalog cannot be read, as on a
+ * node that is joining, a request for one type ends with 503. */
 bool td_v1_fetch_types(struct td_request *request, const char *type);
 /* Returns false if `type` is certainly not an aggregate type, so that a misspelt type is not taken
  * for one without events. Returns true for NULL and "", which mean all types, and on a node that
@@ -77,8 +77,9 @@ void td_projections_consumers(struct td_request *request);
 /* Pauses, resumes or rebuilds a projection, and responds with a summary of its state. */
 void td_projections_control(struct td_request *request);
 void td_projections_rebuild_all(struct td_request *request);
-/* The remaining handlers call an operation (a verb) of actors/consumer/projection/projections.h,
- * and respond with its JSON. An action's verb is the last segment of its path. */
+/* The remaining handlers call an operation of actors/consumer/projection/projections.h, and respond
+ * with its JSON. The *_action handlers take the operation's name from the last segment of the
+ * path. */
 void td_projections_status(struct td_request *request);
 void td_projections_parked(struct td_request *request);
 void td_projections_action(struct td_request *request);

@@ -18,7 +18,7 @@
 #include "runtime/base/clock.h"
 
 #define SILENT_MS 2000u  /* a node whose shard thread is silent for longer is not ready */
-#define FRESH_MS  100u   /* how long the result is cached for callers who get no reasons */
+#define FRESH_MS  100u   /* how long readiness is cached for callers who may not see its reasons */
 #define STALE_MS  1000u  /* replaces FRESH_MS while a status call is in flight */
 #define STUCK_MS  30000u /* a node whose shard thread is silent for longer needs a restart */
 
@@ -259,10 +259,10 @@ void td_health_ready(struct td_request *request)
 		*cached = (struct td_ready_cache){
 			td_http_loop_of(request->conn)->now_ms, request->http.status == 200};
 	} else if (health_fail_not_open(request) || health_respond_cached(request, cached)) {
-		/* The response is set without a status call. */
+		/* One of those two functions has set the response. */
 	} else if (!td_auth_ready(server->options.auth)) {
 		health_unavailable(request, "this node has not loaded the cluster's tokens yet");
-		/* Skips health_redact, because no token can be checked yet. */
+		/* Show this reason to every caller, because no token can be checked yet. */
 		return;
 	} else if (silent_ms(server) > SILENT_MS) {
 		health_unavailable(request, "a shard thread is not responding");
