@@ -12,8 +12,11 @@
 #include "runtime/base/clock.h"
 
 #define REST_PERCENT_MAX 400u
-#define FILES_UNHURRIED  44u /* a compaction of command ids begins at 32 files */
-#define FILES_URGENT     60u /* a second compaction begins at 64 files */
+/* Compactions sleep the most up to this many level-0 files. A compaction of command ids begins at
+ * 32 files. */
+#define FILES_UNHURRIED  44u
+/* Compactions no longer sleep at this many level-0 files. A second compaction begins at 64. */
+#define FILES_URGENT     60u
 #define PACE_ROWS        512u
 #define PACE_WORK_MAX_NS 2000000u /* cap, to exclude idle time between compactions */
 

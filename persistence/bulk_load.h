@@ -12,8 +12,9 @@
 
 struct ps_bulk_load;
 
-/* Starts a bulk load into a store that was opened with leave_tail, which is borrowed. The records
- * are indexed the next time the store is opened without leave_tail. */
+/* Starts a bulk load into a store, which is borrowed. It must have been opened with
+ * ps_store_options.leave_tail. The records are indexed the next time it is opened without that
+ * option. */
 struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store);
 void ps_bulk_load_free(struct ps_bulk_load *fill); /* does nothing if the pointer is NULL */
 /* Appends a copy of the record to the given log. */

@@ -11,7 +11,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
-#define TABLES_MIB       110u /* total of one memtable per family, at the sizes below */
+#define TABLES_MIB       110u /* MiB for one memtable of each family, at the sizes below */
 #define TABLES_LEAST     2u   /* memtables per family: one is flushed while the next fills */
 #define TABLES_MAX       4u
 #define LOCK_TRIES       60
@@ -426,7 +426,8 @@ static rt_err make_options(
 		ps_legacy_detect(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
 				      : rocksdb_skip_any_corrupted_records_recovery);
 	rocksdb_options_set_create_if_missing(store->rocks.options[PS_TIMERS], create);
-	/* A rebuild may have crashed after it dropped a family and before it created it again. */
+	/* A rebuild of the indexes may have crashed after it dropped a column family and before it
+	 * created it again. */
 	rocksdb_options_set_create_missing_column_families(
 		store->rocks.options[PS_TIMERS], create || ps_rebuild_is_due(store));
 	return RT_OK;

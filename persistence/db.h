@@ -46,35 +46,41 @@ struct ps_shard {
 	_Atomic uint64_t watermark; /* last indexed */
 	/* Last offset queued for the indexer. The shard thread writes it; see ps_shard_stage. */
 	_Atomic uint64_t staged;
-	uint64_t committed;  /* under `tails`: the committed offset that the journal records */
+	/* Under the lock `tails`: the committed offset as last written to the journal. */
+	uint64_t committed;
 	struct ps_tail tail; /* under the lock `tails` */
-	/* Under `indexing`: a crash may have left index rows above the watermark, up to this
-	 * offset. */
+	/* Under the lock `indexing`: an indexer write that a crash interrupted may have left index
+	 * rows above the watermark, up to this offset. */
 	uint64_t chunk_end;
-	/* Under `indexing`: the timer rows have never held a timer from beyond this offset. */
+	/* Under the lock `indexing`: no record after this offset has had its timers written to
+	 * RocksDB, so a new timer there has no old row to replace. */
 	uint64_t timers_upto;
-	/* Under `indexing`: an index watermark that is not stored yet; 0 if there is none. */
+	/* Under the lock `indexing`: an index watermark that is not in RocksDB yet; 0 if none. */
 	uint64_t unsaved;
 	/* A sequence lock, which is odd while records are being removed from the log. */
 	_Atomic uint64_t cuts;
-	/* How often the log was wiped. Records staged under an earlier count are dropped. */
+	/* How often the log was wiped (emptied). The indexer drops records that were queued under
+	 * an earlier count. */
 	_Atomic uint32_t wipes;
-	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
+	/* The wipes whose completion the shard thread has seen. It puts this count on the records
+	 * that it queues for the indexer. */
 	uint32_t wipes_done;
 	bool dirty;                    /* under the journal's lock: has unsynced writes */
 	_Atomic uint8_t has_deletions; /* a bit for each family that may have range deletions */
-	_Atomic uint32_t replacements; /* under `indexing`: table files replaced by repairs */
-	uint64_t rebuild_upto;         /* if `was_rebuilt`: the committed offset at open */
+	_Atomic uint32_t replacements; /* table files that repairs replaced; under `indexing` */
+	/* If the store `was_rebuilt`: the committed offset at open. The rebuild is complete when
+	 * the watermark reaches it. */
+	uint64_t rebuild_upto;
 	struct ps_sweep_state sweep;
 };
 
-/* `staged` packs the offset with the low 16 bits of `wipes_done`, which say which incarnation of
- * the log the offset belongs to. */
+/* The field `staged` has the offset in its low 48 bits, and the low 16 bits of `wipes_done` above
+ * them, so that an offset from before a wipe is not applied to the new log. */
 #define PS_STAGED_BITS 48u
 static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 {
 	uint64_t word = (uint64_t)shard->wipes_done << PS_STAGED_BITS | offset;
-	/* Relaxed is enough, because other threads could see the record long before. */
+	/* Relaxed is enough: the record was visible to other threads long before this store. */
 	atomic_store_explicit(
 		&shard->staged, offset >> PS_STAGED_BITS == 0 ? word : 0, memory_order_relaxed);
 }
@@ -95,7 +101,8 @@ struct ps_rocks {
 /* The net effect of an append, which log.c computes before it writes. */
 struct ps_plan {
 	struct ps_change *changes; /* one for each shard in the batch */
-	struct ps_kept *kept;      /* records that no later cut or wipe in the batch removes */
+	/* records that survive later truncations and wipes in the batch */
+	struct ps_kept *kept;
 	size_t change_count, change_cap, kept_count, kept_cap;
 };
 
@@ -110,15 +117,16 @@ struct ps_checkpoint_state {
 	uint64_t most;          /* bytes of one checkpoint if disk space is ample */
 	_Atomic uint64_t bytes; /* bytes of one checkpoint, given the free disk space */
 	_Atomic uint64_t fresh; /* bytes appended since the last completed checkpoint began */
-	/* True while waiting for disk space. The writer then does not wait for the checkpoint. */
+	/* True while a checkpoint waits for disk space. The writer then does not wait for it. */
 	_Atomic bool waits;
 	_Atomic bool asked;        /* true if the checkpointer has work to do */
 	_Atomic uint32_t requests; /* a set of enum ps_checkpoint_request */
-	_Atomic uint64_t replaced; /* how often PS_CHECKPOINT_REPLACE has succeeded */
+	_Atomic uint64_t replaced; /* how often all journal segments were replaced on request */
 	uv_cond_t wake;            /* wakes the checkpointer; used with the store's lock */
-	/* last journal group whose meta rows and erasures are saved in RocksDB */
+	/* The number of the last journal write (group) whose meta rows and deletions are durable in
+	 * RocksDB. */
 	uint64_t saved;
-	bool erased; /* under `indexing`: rows were deleted since that save */
+	bool erased; /* under `indexing`: rows were deleted since `saved` last advanced */
 };
 
 /* Counters for the status pages. */
@@ -128,7 +136,7 @@ struct ps_counts {
 	_Atomic uint64_t staged, indexed; /* records queued for, and finished by, the indexer */
 	_Atomic uint64_t stall_ns;      /* the writer's total wait for the indexer or checkpoints */
 	struct rt_latency sync_times;   /* written under the journal's lock */
-	_Atomic uint64_t sync_began_ns; /* same lock; 0 if no sync is in progress */
+	_Atomic uint64_t sync_began_ns; /* under the journal's lock; 0 if no sync is in progress */
 };
 
 #define PS_READ_POOL_THREADS  7u
@@ -152,7 +160,7 @@ struct ps_store {
 	struct ps_journal *journal; /* NULL if a legacy store is opened read-only */
 	/* If true, RocksDB opens despite unreadable table files, and never compacts by itself. */
 	bool is_lenient;
-	bool was_rebuilt;    /* true if this open dropped derived families to rebuild them */
+	bool was_rebuilt;    /* this open dropped indexes, to rebuild them from the logs */
 	_Atomic bool loaded; /* true once RocksDB's threads may read `shards` */
 
 	struct ps_writing writing;
@@ -169,7 +177,8 @@ struct ps_store {
 	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* numbers the next table file in tmp_dir */
 	_Atomic bool space_low;
-	_Atomic uint32_t rest_percent; /* paces compactions of command ids; see background.h */
+	/* how long compactions of command ids sleep (background.h) */
+	_Atomic uint32_t rest_percent;
 	/* True while the indexer waits for disk space. The writer then does not wait for the
 	 * indexer. */
 	_Atomic bool index_waits;
@@ -178,15 +187,17 @@ struct ps_store {
 	uv_mutex_t lock;       /* guards `failure` and `sweep_stall`; used with `space` */
 	uv_cond_t space;       /* signalled when a backlog shrinks or the store fails */
 	char failure[256], sweep_stall[256];
-	/* Owned by the sweeper. `swept`: the stored format is that of a swept store.
-	 * `dedupe_is_stale`: a sweep has deleted many command ids. */
+	/* Owned by the thread that applies sweeps (removals of records). `swept`: the stored format
+	 * version already allows gaps in the logs. `dedupe_is_stale`: a sweep has deleted many
+	 * command ids. */
 	bool swept, dedupe_is_stale;
 	uv_mutex_t indexing; /* held while rows are added to RocksDB or erased */
 	uv_mutex_t tails;    /* guards the shards' tails (tail.h); held only briefly */
 	/* Readers hold this lock while they get the current list of the log's table files. A repair
 	 * holds it exclusively while it has removed a file and not yet added the replacement. */
 	uv_rwlock_t replacing;
-	/* True if a repair failed to replace a file, so a gap in a log may be lost data. */
+	/* True if a repair deleted a table file and failed to add its replacement. A gap in a log
+	 * may then be lost data, and not records that were removed on purpose. */
 	_Atomic bool has_hole;
 };
 

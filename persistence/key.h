@@ -64,7 +64,8 @@ static inline uint64_t ps_get_u64(const uint8_t *at)
 	return __builtin_bswap64(be);
 }
 
-/* Size of the watermark row's key. The key of the row with the chunk's end is one byte longer. */
+/* Size of the key of a shard's index watermark. The key of the row that says how far the indexer's
+ * current write reaches is one byte longer. */
 #define PS_KEY_MARK 3u
 static inline struct rt_bytes ps_key_mark(uint8_t out[PS_KEY_MARK + 1], uint32_t shard, bool chunk)
 {
@@ -109,7 +110,8 @@ static inline struct rt_bytes ps_key_dedupe(
 	return rt_bytes_of(out, PS_KEY_DEDUPE);
 }
 
-/* Encodes an id list's key. It sorts after all single ids, where older versions never look. */
+/* Encodes the key of a packed list of command ids (id_list.h). It sorts after the rows of single
+ * ids, where older versions never look. */
 static inline struct rt_bytes ps_key_id_list(
 	uint8_t out[PS_KEY_ID_LIST], uint32_t shard, uint64_t last)
 {

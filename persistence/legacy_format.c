@@ -108,7 +108,8 @@ static rt_err highwater_load(struct ps_store *store, uint64_t *marks, struct rt_
 	return err;
 }
 
-/* Completes an interrupted wipe. Its meta row holds the last offset that belongs to the new log. */
+/* Completes an interrupted wipe of a log, by deleting the rows before and after the new log. The
+ * row PS_META_WIPE holds the new log's last offset. */
 static rt_err legacy_finish_wipe(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	uint64_t first = 1;
@@ -153,7 +154,7 @@ rt_err ps_legacy_load(struct ps_store *store, const char *wal_names, struct rt_e
 
 /* ---- copying records into a journal ---- */
 
-/* Records that are buffered to be written to the journal as one run (group.h). */
+/* Consecutive records of one shard, buffered to be written to the journal together. */
 struct legacy_page {
 	struct rt_bytes records[PS_FETCH_MAX];
 	struct ps_run run;

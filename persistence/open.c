@@ -18,15 +18,16 @@
 #include "runtime/base/memory.h"
 
 #define FORMAT_JOURNAL  3u     /* the newest records are in a journal, unknown to older builds */
-#define FORMAT_TIMERS   4u     /* timers have rows, which older builds would not write */
-#define FORMAT_SWEPT    5u     /* sweeps have deliberately removed rows from the logs */
+#define FORMAT_TIMERS   4u     /* timers have RocksDB rows, which older builds would not write */
+#define FORMAT_SWEPT    5u     /* the logs have gaps, where records were removed on purpose */
 #define STORE_ROW_BYTES 40u    /* version u32, shard count u32, id */
 #define SLOW_READ_NS    35000u /* twice the time to decompress a block from the page cache */
 #define DIR_MAX         400u   /* maximum bytes of the data directory's path */
 #define SHARDS_MAX      65535u
 #define SHARDS_DEFAULT  64u
-/* Twice the size of the indexer's chunks. A chunk that a crash left half written thus lies within
- * the first chunk that is reindexed here, so its rows get the same keys again. */
+/* Open reindexes twice as many records in one write (a chunk) as the indexer does. A chunk that a
+ * crash left half written thus lies within the first chunk here, so its rows get the same keys
+ * again. */
 #define REINDEX_CHUNK   (2u * PS_CHUNK_RECORDS)
 
 static uint32_t shards_wanted(const struct ps_store_options *options)
@@ -450,7 +451,8 @@ rt_err ps_store_open(
 	return RT_OK;
 }
 
-/* Returns the remedy for a file that prevents the open. If that is a rebuild, also requests it. */
+/* Returns how to repair a damaged file that prevents the open. If that takes a rebuild from the
+ * logs, also requests it. */
 static enum ps_remedy open_diagnose(const struct ps_store_options *options, const char *file)
 {
 	char wal_names[WAL_NAMES_BYTES];

@@ -240,7 +240,8 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
 	case REC_SENDER:
-		/* Any other form is from a later release, and is skipped like an unknown field. */
+		/* Another type or size is from a later release, and is skipped like an unknown
+		 * field. */
 		if (f->wire == PR_WIRE_BYTES && f->bytes.size == SENDER_BYTES) {
 			record->permissions = (uint32_t)rt_get_le(f->bytes.data, 4);
 			record->fingerprint = rt_get_le(f->bytes.data + 4, 8);

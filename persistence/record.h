@@ -26,7 +26,8 @@ enum ps_kind {
 	 * module. */
 	PS_KIND_MEMBERS = 3,
 	PS_KIND_REMOVED = 4, /* the placeholder of a record that a sweep has removed (sweep.h) */
-	/* The records of a sweep. `answer` is a message of sweep.proto. */
+	/* A sweep: records that list earlier records to remove, and one that ends the list.
+	 * `answer` is a message of sweep.proto. */
 	PS_KIND_SWEEP_RANGE = 5,
 	PS_KIND_SWEEP_END = 6,
 	PS_KIND_PATCH = 7, /* changes earlier events of its entity (patch.h) */
@@ -44,7 +45,9 @@ enum ps_boundary {
 
 enum ps_stripped {
 	PS_STRIPPED_NOT,
-	PS_STRIPPED, /* a sweep removed data that may echo the command; it had no reply */
+	/* A sweep has removed data that may repeat the command's content. The record had no reply;
+	 * with PS_STRIPPED_REPLY it had one, which was removed. */
+	PS_STRIPPED,
 	PS_STRIPPED_REPLY
 };
 
@@ -103,21 +106,26 @@ struct ps_record {
 	struct rt_bytes traceparent; /* the W3C traceparent; empty if the command was not traced */
 	struct rt_bytes metadata;    /* the caller's own metadata as JSON; empty if none */
 	struct rt_bytes timers;      /* the encoded timers; see timer.h */
-	struct rt_bytes together;    /* see together.h; empty unless part of a transaction */
-	struct rt_bytes owners;      /* see actors/call/owners.h; empty in nearly all records */
+	/* The record's place in a transaction across entities (together.h); empty outside of
+	 * one. */
+	struct rt_bytes together;
+	/* Hashes of the people that the entity's earlier events named, so that an erasure still
+	 * finds them (actors/call/owners.h). Empty in nearly all records. */
+	struct rt_bytes owners;
 	/* Fingerprint of what the command asked for; 0 if the record has none. */
 	uint32_t content;
 	uint32_t permissions; /* hash of the sender's permissions; 0 if not recorded */
 	/* Hash of the command's name and payload; stored only along with `permissions`. */
 	uint64_t fingerprint;
-	/* The number of catalog entries that the leader knew; 0 in nearly all records. */
+	/* How many entries of the catalog of types and releases the leader knew. It holds for the
+	 * term's later records too, and so is 0 in nearly all records. */
 	uint64_t catalog_mark;
 	uint32_t boundary; /* an enum ps_boundary */
-	/* The number of a sweep that a log with this record must apply before it is served, or
-	 * 0. */
+	/* A replica with this record serves the shard only after it has applied the sweep (removal
+	 * of records) that ends at this offset; 0 for none. */
 	uint64_t needs_sweep;
 	uint32_t patches;  /* number of patches applied; ps_record_encode omits it */
-	uint32_t stripped; /* an enum ps_stripped, set by a sweep or a restore */
+	uint32_t stripped; /* whether a sweep or a restore removed data: an enum ps_stripped */
 };
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them

@@ -165,8 +165,8 @@ RT_NODISCARD rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_
 struct ps_log_hash {
 	uint64_t first, last; /* last < first if there are no records */
 	uint64_t hash;
-	/* The newest sweep that was applied. Two hashes are comparable only if this field is equal
-	 * and neither has `sweeping` set. */
+	/* The last sweep (removal of records) that was applied. Two hashes are comparable only if
+	 * this field is equal, and neither has `sweeping` set for a sweep that is still pending. */
 	uint64_t sweep;
 	bool sweeping;
 };

@@ -53,8 +53,8 @@ static Troupe__EventPage *idle_read_feed(
 		&troupe__event_page__descriptor, info);
 }
 
-/* Lowers *next_ms to the earliest due time among the items that `query` lists. Returns RT_E_AGAIN
- * if an item is due now. */
+/* Lowers *next_ms to the earliest due time among the timers, schedules or effects that `query`
+ * lists. Returns RT_E_AGAIN if one is due now. */
 static rt_err idle_check_items(struct td_idle *idle, const char *query, const char *what,
 	uint64_t *next_ms, struct rt_errinfo *info)
 {
@@ -79,7 +79,7 @@ static rt_err idle_check_items(struct td_idle *idle, const char *query, const ch
 		for (size_t i = 0; i < list->n_items; i++) {
 			const Troupe__Timers__Item *item = list->items[i];
 			if (item->due_ms == 0) {
-				continue; /* The item is paused. */
+				continue; /* a paused item has no due time */
 			}
 			if (item->due_ms <= td_idle_time_ms() ||
 				strcmp(item->state, "sending") == 0) {
@@ -119,8 +119,8 @@ static rt_err idle_check_consumer(struct td_idle *idle, const Troupe__Consumers_
 	read.notices = consumer->forgets;
 	read.changes = consumer->changes;
 	read.limit = 1;
-	/* During a short sleep a run stays in flight in its worker, so process managers are judged
-	 * by `busy` instead. */
+	/* A saga that sleeps briefly stays in flight in its worker, although it is idle. So for
+	 * process managers `busy` counts instead of `in_flight`. */
 	bool busy = consumer->position[0] == '\0' || consumer->rebuilding || consumer->halted > 0 ||
 		    (process ? consumer->busy : consumer->in_flight) > 0 ||
 		    due_ms <= td_idle_time_ms();

@@ -1,4 +1,5 @@
-/* status_names.c - the usual names of status fields. docs/upgrade.md has the same table. */
+/* status_names.c - the newer, conventional names of status fields, such as "alerts" for "troubles".
+ * docs/upgrade.md has the same table. */
 #include "cmd/trouped/status_names.h"
 
 #include "proto/status_fields.h"
@@ -23,8 +24,8 @@ static const struct {
 	{PR_FIELD(ailment), "diskFault"},
 };
 
-/* Appends the JSON with the usual names. The text is copied, not parsed and printed, so that the
- * old fields keep their order and their digits. */
+/* Appends the JSON, adding a copy of each renamed field under its new name. The text is copied, not
+ * parsed and printed, so that the old fields keep their order and their digits. */
 /* NOLINTNEXTLINE(misc-no-recursion): only "tries" contains a renamed field, and that is a string */
 static void status_names_copy(struct rt_bytes json, struct pr_buffer *out)
 {

@@ -32,8 +32,8 @@ struct ps_backup_block {
  * one round has all its causal dependencies within the ends of the next round. */
 struct ps_backup_end {
 	uint64_t first_asked, second_asked;
-	/* The end at the third round, which is the log's last record in this part; 0 if the log is
-	 * empty. */
+	/* The log's end at the third and last reading, which is its last record in this part; 0 if
+	 * the log is empty. */
 	uint64_t offset;
 	uint64_t hash; /* ps_backup_hash of the record at `offset` */
 };
@@ -55,7 +55,7 @@ struct ps_backup_part {
 	uint32_t number; /* the part's number, starting at 1 */
 	/* The latest clock reading of any leader while the logs' ends were first sampled. */
 	uint64_t time_ms;
-	uint64_t records, bytes;    /* what this part adds to the backup */
+	uint64_t records, bytes;    /* what this part (increment) adds to the backup */
 	struct ps_backup_end *ends; /* one for each log */
 	struct ps_backup_block *blocks;
 	uint32_t block_count, block_cap;
@@ -148,8 +148,8 @@ RT_NODISCARD rt_err ps_backup_begin(struct ps_backup *backup, const char *cluste
  * 1. */
 RT_NODISCARD rt_err ps_backup_add(
 	struct ps_backup *backup, uint32_t log, struct rt_bytes records, struct rt_errinfo *info);
-/* Completes and syncs the part. `asked` has, for each log, its ends at the first two rounds. After
- * a full part, `parts` has only that part. */
+/* Completes and syncs the part. `asked` has, for each log, the first two readings of its end (see
+ * struct ps_backup_end). After a full part, `parts` has only that part. */
 RT_NODISCARD rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	const struct ps_backup_end *asked, struct rt_errinfo *info);
 

@@ -54,9 +54,10 @@ RT_NODISCARD rt_err ps_part_head_decode(
 uint64_t ps_part_table_size(const struct ps_part_head *head);
 /* Returns the padded block table, malloc'd. part->bytes must be the size of header and blocks. */
 struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count);
-/* Decodes a block table. part->ends holds the previous part's ends on entry, and this part's on
- * return. Returns false if the table contradicts those ends or the header. If `alone` is set, the
- * previous part is unknown and the ends start as zeros, so the blocks' offsets are meaningless. */
+/* Decodes a part's block table. part->ends has each log's last offset: in the previous part on
+ * entry, and in this part on return. Returns false if the table contradicts those offsets or the
+ * header. If `alone` is set, the previous part is unknown and the offsets start as zeros, so the
+ * blocks' offsets are meaningless. */
 bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
 	struct ps_backup_part *part);
 /* Returns the bytes that tie an encrypted block to its place: its part, log and offsets. */

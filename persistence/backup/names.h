@@ -17,7 +17,7 @@ char *ps_names_key_path(const char *keys, uint64_t set, uint32_t generation);
 /* The result of a directory scan. The caller zeroes it first. */
 struct ps_names_scan {
 	uint32_t files, highest;
-	uint64_t bytes; /* counted only if `below` is less than UINT32_MAX */
+	uint64_t bytes; /* the files' total size; counted only if the scan's `below` < UINT32_MAX */
 };
 
 /* Finds the part files, or the key files of one backup, whose number is less than `below`. If

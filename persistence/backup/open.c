@@ -111,7 +111,9 @@ static rt_err finding_read_head(struct finding *finding, struct rt_errinfo *info
 	const struct ps_backup_part *part = &finding->part;
 	uint8_t bytes[PS_PART_HEAD] = {0};
 	size_t size = finding->left < sizeof(bytes) ? (size_t)finding->left : sizeof(bytes);
-	bool alone = finding->backup->is_dir; /* in a directory, only finished parts have a name */
+	/* In a directory a part's file gets its name only when it is finished, so an unfinished
+	 * part there is damage. */
+	bool alone = finding->backup->is_dir;
 	RT_TRY(ps_file_read_at(finding->fd, part->path, part->at, bytes, size, info));
 	if (!alone && finding->left <= sizeof(bytes) && memcmp(bytes, zeroes, sizeof(bytes)) == 0) {
 		return RT_E_AGAIN;

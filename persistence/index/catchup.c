@@ -28,8 +28,8 @@ static void catchup_end(struct ps_catchup *catchup, rt_err err)
 
 static void catchup_read_page(struct rt_thread *thread, struct rt_post *post);
 
-/* Stages the page's records. If the scan skipped the last offsets, also stages a no-op record,
- * which advances the index watermark past them. */
+/* Queues the page's records for the indexer. If the scan skipped the last offsets, also queues a
+ * no-op record, which advances the index watermark past them. */
 static void stage_page(struct ps_catchup *catchup)
 {
 	const struct ps_scan *scan = &catchup->scan;

@@ -39,7 +39,7 @@ struct ps_chunk {
 	size_t count, cap;
 	struct chunk_order by_id, by_entity;
 	uint64_t *last;  /* per shard: highest offset added, or 0 if none */
-	uint16_t *wipes; /* per shard: the wipe count of the added records */
+	uint16_t *wipes; /* per shard: its log's wipe count when the added records were queued */
 	size_t *start;   /* per shard: its position for the counting sort */
 	rocksdb_writebatch_t *batch;
 };
@@ -58,8 +58,9 @@ static size_t tags_size(const struct ps_record *record)
 	return size;
 }
 
-/* Stages a sweep's record or a patch: a pid of one byte, no events, and its tags. Returns the size
- * of the pid and tags, and writes them unless `at` is NULL. */
+/* Builds the indexer's copy of a sweep's record or a patch, which is indexed only by its tags: it
+ * gets the dummy pid "$" and no events. Returns the size of the pid and tags, and writes them
+ * unless `at` is NULL. */
 static size_t staged_put_sweep(struct ps_staged *at, const struct ps_record *record)
 {
 	struct ps_sweep_tags tags;
@@ -176,8 +177,8 @@ static void chunk_forget(struct ps_chunk *chunk, uint32_t shard)
 	chunk->last[shard] = 0;
 }
 
-/* Drops the records of logs that were wiped after they were staged. The caller holds `indexing`, so
- * no log is wiped until the rows are written. */
+/* Drops the records whose log was wiped after they were queued for the indexer. The caller holds
+ * the lock `indexing`, so no log is wiped until the rows are written. */
 static void forget_wiped(struct ps_chunk *chunk)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
@@ -228,7 +229,7 @@ static void sort_by_shard(struct ps_chunk *chunk)
 		const size_t at = start[chunk->items[i]->shard]++;
 		chunk->by_id.sorted[at] = chunk->by_entity.sorted[at] = chunk->items[i];
 	}
-	/* Each start now points to the end of its shard. */
+	/* start[i] is now the index after shard i's last record. */
 }
 
 /* Sorts a shard's records by the hash of their command id, or of their entity. The radix sort is
@@ -305,8 +306,9 @@ static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *v
 	return used;
 }
 
-/* Deletes stale index rows that begin at any of these records but the first. A crash may have left
- * such rows above the watermark, and they would overlap the row that now holds these records. */
+/* `items` are the records of one new index row. Deletes any row that begins at one of them but the
+ * first: a crash may have left such rows above the watermark, and they would overlap the new
+ * row. */
 static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
 	struct rt_errinfo *info)
 {
@@ -331,7 +333,9 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 		size_t size;
 		const struct ps_staged *first = items[i];
 		if (first->events == 0) {
-			i++; /* needs no index row; its command id is in the dedupe family */
+			/* A record without events needs no index row; its command id is in the
+			 * dedupe family. */
+			i++;
 			continue;
 		}
 		size_t used = index_row(&items[i], count - i, value, &size);
@@ -432,7 +436,7 @@ static rt_err write_tags(struct ps_chunk *chunk, struct rt_errinfo *info)
 	ps_table_init(&table, chunk->store, PS_TAGS, count);
 	for (size_t i = 0; i < count; i++) {
 		if (i > 0 && by_tag(&rows[i - 1], &rows[i]) == 0) {
-			continue; /* two events of a record with the same tag */
+			continue; /* two events of one record share this tag; one row is enough */
 		}
 		uint8_t key[PS_KEY_NAMED];
 		size_t size = ps_key_named(key, rows[i].shard, rows[i].tag, rows[i].offset);
@@ -451,7 +455,8 @@ static void put_mark(
 		&(struct ps_meta_row){key, rt_bytes_of(value, sizeof(value))});
 }
 
-/* Records the chunk's last offset in each shard before any index row is written: see drop_stale. */
+/* Stores the chunk's last offset in each shard before any index row is written, so that after a
+ * crash drop_stale knows how far leftover rows may reach. */
 static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
@@ -488,7 +493,8 @@ struct chunk_job {
 	struct rt_errinfo info[PS_CHUNK_PARTS];
 };
 
-/* Writes one part of a chunk. After a full disk all parts are retried, which is idempotent. */
+/* Writes one of a chunk's three kinds of rows. After a full disk all three are written again, which
+ * is idempotent. */
 static void chunk_write_part(void *arg, size_t index)
 {
 	static rt_err (*const parts[PS_CHUNK_PARTS])(struct ps_chunk *, struct rt_errinfo *) = {
@@ -505,8 +511,9 @@ static void chunk_write_part(void *arg, size_t index)
 static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	if (chunk->start[chunk->store->log_count - 1] == 0) {
-		/* The chunk has no rows, so only watermarks move. On a full disk, skip the id lists
-		 * rather than block: a gap in them only slows down the next start. */
+		/* No record of the chunk needs rows, so only the watermarks advance. On a full
+		 * disk, skip the lists of command ids (id_list.h) rather than block: a gap in them
+		 * only slows down the next start. */
 		return ps_store_space_low(chunk->store) ? RT_OK : write_dedupe(chunk, info);
 	}
 	struct chunk_job job = {.chunk = chunk};

@@ -73,9 +73,11 @@ static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size)
 /* ---- index ---- */
 
 struct index_walk {
-	uint64_t from_seq, watermark, next_seq; /* the next row must begin at next_seq */
+	uint64_t from_seq, watermark, next_seq; /* the next index row must begin at next_seq */
 	struct ps_offsets list;
-	bool sweeping; /* a sweep may have left gaps between rows, which the caller then checks */
+	/* A sweep that is removing records may have left gaps between the rows. The caller then
+	 * checks for gaps. */
+	bool sweeping;
 };
 
 /* Decodes the next record of an index row: its offset, stored as a delta from the previous one, and
@@ -96,7 +98,8 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	const uint8_t *end = at + value.size;
 	uint64_t offset = 0;
 	if (pr_varint_get(at, end, &offset) != NULL && offset > walk->watermark) {
-		return RT_E_FULL; /* the row is from an unfinished or interrupted chunk */
+		/* Stop here: the indexer's write of this row is unfinished or was interrupted. */
+		return RT_E_FULL;
 	}
 	if (walk->next_seq != 0 && seq != walk->next_seq && !walk->sweeping) {
 		return RT_E_CORRUPT; /* rows must follow each other without gap or overlap */
@@ -200,7 +203,7 @@ static void seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
 	size_t size = ps_key_named(key, span->shard, span->pid, UINT64_MAX);
 	bool found = seek_back(iter, key, size);
 	if (found && row_offset(iter) <= span->from) {
-		return; /* the last row matches, as for a reader near the end */
+		return; /* the usual case for a reader near the log's end */
 	}
 	uint64_t low = 0; /* bounds of the binary search, as sequence numbers */
 	uint64_t high = found ? derived_key_number(iter) - 1 : 0;

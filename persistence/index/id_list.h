@@ -27,8 +27,9 @@ struct ps_id_scan {
 	ps_visit_id_fn *visit;
 	void *arg;
 };
-/* Visits the selected ids up to the first gap in the lists, and advances scan->after past them. If
- * the visitor stops, scan->after becomes scan->upto. A damaged list counts as a gap. */
+/* Visits the command ids at the offsets that `scan` selects, up to the first offset that no stored
+ * list covers, and advances scan->after past them. If the visitor stops, scan->after becomes
+ * scan->upto. A damaged list counts as missing. */
 RT_NODISCARD rt_err ps_id_list_scan(
 	struct ps_store *store, struct ps_id_scan *scan, struct rt_errinfo *info);
 

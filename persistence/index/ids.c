@@ -17,7 +17,9 @@ struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
 {
 	struct ps_ids *ids = RT_MUST(calloc(1, sizeof(*ids)));
 	uint8_t end[PS_KEY_NAMED + 1];
-	*ps_put_u16(ids->key, shard) = 1; /* start after the shard's watermark rows */
+	/* The keys that continue with 0 hold the shard's watermarks, not entities, so start at
+	 * 1. */
+	*ps_put_u16(ids->key, shard) = 1;
 	const struct ps_range range = {
 		rt_bytes_of(ids->key, 3), ps_key_shard_end(end, shard), true, 0};
 	ps_iter_init(&ids->iter, store, PS_INDEX, &range);

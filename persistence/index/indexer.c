@@ -19,8 +19,9 @@
 #define BLOCKS_KEPT     128u
 #define TICK_MS         250u
 #define HOUSEKEEPING_MS 1000u
-#define RETRY_MS        500u           /* delay between attempts while the disk is full */
-#define FLUSH_RECORDS   524288u        /* records per flush; a crash may lose their index rows */
+#define RETRY_MS        500u /* delay between attempts while the disk is full */
+/* Memtables are flushed after this many records. A crash may lose the index rows since then. */
+#define FLUSH_RECORDS   524288u
 #define SNAPSHOT_BATCH  (256u * 1024u) /* bytes per write; this many queued wake the indexer */
 #define SNAPSHOT_BYTES  rt_budget(RT_BUDGET_SNAPSHOTS)
 
@@ -38,15 +39,17 @@ struct block {
 struct ps_stage {
 	struct ps_indexer *indexer;
 	struct block *tail;                        /* the shard thread appends here */
-	uint64_t unflushed;                        /* records that it staged since the last flush */
+	uint64_t unflushed;                        /* queued since the last ps_stage_flush */
 	_Alignas(RT_CACHELINE) struct block *head; /* the indexer reads here */
 };
 
 struct snapshot_node {
 	struct snapshot_node *next;
 	uint32_t shard;
-	uint32_t wipes; /* the shard's wipe count when the snapshot was staged */
-	uint64_t sweep; /* the newest sweep at that time; a later one may remove the events */
+	uint32_t wipes; /* the log's wipe count when the snapshot was queued */
+	/* The newest sweep (removal of records) at that time. A later one may remove the snapshot's
+	 * events. */
+	uint64_t sweep;
 	struct rt_bytes pid;
 	struct ps_snapshot snapshot;
 	size_t size;
@@ -77,7 +80,7 @@ struct ps_indexer {
 	uint64_t since_ms;  /* when the first pending record was added */
 	uint64_t unsaved;   /* records indexed since the index was last flushed */
 	uint64_t kept_ms;   /* when housekeeping last ran */
-	uint64_t syncs;     /* the journal's sync count when SYNCED was last synced */
+	uint64_t syncs;     /* the journal's sync count when the file SYNCED was last synced */
 	uint64_t full_ms;   /* when the disk was last full; 0 if it has space */
 	struct ps_tuning tuning;
 	struct ps_barrier *waiting;
@@ -385,8 +388,9 @@ static void indexer_housekeeping(struct ps_indexer *indexer)
 	}
 }
 
-/* Waits for work, and takes over the new barriers. Returns false if the thread must stop. Records
- * staged before a barrier were published before it, so the next drain_stage sees them. */
+/* Waits for work, and takes over the new barriers (requests to index a thread's queued records at
+ * once). Returns false if the thread must stop. Records queued before a barrier were published
+ * before it, so the next drain_stage sees them. */
 static bool indexer_wait_for_work(struct ps_indexer *indexer)
 {
 	uv_mutex_lock(&indexer->lock);

@@ -43,9 +43,9 @@ rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct 
 
 /* ---- the state of sweeps ---- */
 
-/* Recovers the state of sweeps by reading the log backwards to the newest sweep's last record. A
- * sweep changes rows only once that record is in RocksDB too, so no row above it is missing. All
- * sweeps are then applied again. */
+/* Recovers the state of sweeps (removals of records) by reading the log backwards to the newest
+ * sweep's last record. A sweep changes rows only once that record is in RocksDB too, so no row
+ * above it is missing. All sweeps are then applied again. */
 static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;
@@ -69,7 +69,7 @@ static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 		}
 		expected = offset - 1;
 	}
-	/* If part of the log is unreadable, assume that a sweep ends there. */
+	/* If part of the log is unreadable, assume that it hides the last record of a sweep. */
 	if (ps_iter_done(&iter, NULL, "read log") != RT_OK) {
 		if (expected == 0) {
 			(void)ps_live_files_find_end(store, shard, &expected);
@@ -87,8 +87,9 @@ static void rebuild_keep_sweeps(struct ps_store *store, uint32_t shard, bool is_
 	if ((ps_sweep_rows_load(store, shard, NULL) != RT_OK || state->begun == 0) && is_swept) {
 		rebuild_find_sweeps(store, shard);
 	}
-	/* A half-swept log may have a timer but not the record that cleared it, so the log must not
-	 * be served until the sweep is applied again. */
+	/* A log from which a sweep has removed only some records may have the record that set a
+	 * timer but not the one that cleared it. So it must not be served until the sweep is
+	 * applied again. */
 	state->needed = ps_sweep_state_source(state);
 	state->residue |= state->needed != 0 ? PS_RESIDUE_TIMERS : 0;
 }
@@ -121,7 +122,9 @@ static rt_err rebuild_drop_timers(struct ps_store *store, struct rt_errinfo *inf
 	uint8_t high[PS_KEY_NAMED + 1];
 	char *message = NULL;
 	memset(high, 0xff, sizeof(high));
-	if (rocksdb_delete_file == NULL) { /* This empties level 0, unless that is damaged. */
+	if (rocksdb_delete_file == NULL) {
+		/* RocksDB 10 cannot delete a level-0 file. A compaction empties that level, unless
+		 * it is damaged. */
 		ps_merge_family(store, PS_TIMERS);
 	}
 	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_TIMERS], "", 0,

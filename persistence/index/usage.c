@@ -15,7 +15,7 @@ struct log_usage {
 	uint64_t first, next,
 		end; /* offsets below `next` are counted; the pass stops before `end` */
 	uint32_t wipes;
-	uint64_t sweep; /* the newest applied sweep when the counting began */
+	uint64_t sweep; /* the last sweep (removal of records) applied when the counting began */
 };
 
 struct ps_usage {
@@ -120,7 +120,8 @@ static bool usage_count_record(void *arg, uint64_t offset, struct rt_bytes bytes
 	return slice->bytes_left > 0;
 }
 
-/* Extends the pass to the log's committed offset. Drops the counts of a wiped or swept log. */
+/* Lets the counting of one log continue up to its committed offset. Starts from zero if the log was
+ * wiped, or a sweep has removed records. */
 static void usage_begin_log(struct ps_usage *usage, uint32_t shard)
 {
 	struct ps_store *store = usage->store;
@@ -150,7 +151,9 @@ static rt_err usage_count_log(
 		err = ps_store_read_span(usage->store, &span, usage_count_record, slice, info);
 	}
 	if (atomic_load(&usage->store->shards[shard].wipes) != log->wipes) {
-		usage_begin_log(usage, shard); /* Ignore any error: it was about the old log. */
+		/* The log was wiped meanwhile. Count it again, and ignore any error from the old
+		 * log. */
+		usage_begin_log(usage, shard);
 		return RT_OK;
 	}
 	if (slice->malformed) {

@@ -37,7 +37,8 @@ struct ps_usage;
 struct ps_usage *ps_usage_new(struct ps_store *store);
 void ps_usage_free(struct ps_usage *usage);
 
-/* Begins a pass. It continues where an unfinished pass has stopped. */
+/* Begins a pass: a count of all logs up to their committed offsets. It continues where an
+ * unfinished pass has stopped. */
 void ps_usage_begin(struct ps_usage *usage);
 /* Counts records until they add up to `bytes`, or the pass is complete. Returns RT_E_CORRUPT or
  * RT_E_IO if a record cannot be read; the next call then fails at the same record. */
@@ -45,7 +46,7 @@ RT_NODISCARD rt_err ps_usage_count(struct ps_usage *usage, size_t bytes, struct 
 
 struct ps_usage_sum {
 	struct ps_type_usages types;
-	uint64_t counted, records; /* the pass is complete when they are equal */
+	uint64_t counted, records; /* records counted so far, and to count in all */
 	uint32_t shards;           /* shards that have records in this store */
 };
 /* Adds up the counts of all logs. The caller frees out->types. */

@@ -33,11 +33,14 @@ struct ps_group_head {
 };
 
 enum ps_run_flags {
-	PS_RUN = 1,      /* set in every run */
+	/* Set in every run (consecutive records of one shard). A meta entry begins with 0
+	 * instead. */
+	PS_RUN = 1,
 	PS_RUN_WIPE = 2, /* the log restarts at offset `from` */
-	/* With a wipe: RocksDB may have rows of the old log, which must be deleted. */
+	/* With PS_RUN_WIPE: RocksDB may have rows of the old log, which must be deleted. */
 	PS_RUN_ERASE = 4,
-	/* RocksDB's rows from offset `from` on must be deleted (legacy_format.h). */
+	/* RocksDB's rows from offset `from` on must be deleted, because an upgrade has copied them
+	 * into the journal (legacy_format.h). */
 	PS_RUN_VOID = 8,
 };
 struct ps_run {
@@ -70,7 +73,8 @@ size_t ps_group_put_meta(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct
 /* Returns true if the checksum that precedes the record matches this record, shard and offset. */
 bool ps_group_record_is_good(uint32_t shard, uint64_t offset, struct rt_bytes record);
 
-/* Callbacks for the entries of a group, which are borrowed. A run is followed by its records. */
+/* Callbacks for the entries of a group, which are borrowed. `run` announces consecutive records of
+ * one shard, which are then passed to `record`. */
 struct ps_group_visitor {
 	void (*run)(void *arg, const struct ps_run *run);
 	void (*record)(void *arg, uint32_t shard, struct rt_bytes record);

@@ -9,7 +9,7 @@
 
 #define DRAFT_BYTES   (1024u * 1024u)
 #define POSITION_MASK (UINT64_MAX >> PS_PLACE_SIZE_BITS)
-#define SPAN_OPEN     (POSITION_MASK / 2) /* `span` of a segment that is not full yet */
+#define SPAN_OPEN     (POSITION_MASK / 2) /* ps_segment.span until the segment is full */
 #define GAP_BYTES     1024u /* a smaller gap between records is read too, to save a call */
 #define SPARES_WANTED 2u
 #define SPARE_LEAST   (1024u * 1024u)

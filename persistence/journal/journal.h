@@ -93,9 +93,9 @@ void ps_journal_close(struct ps_journal *journal); /* NULL is a no-op */
 /* ---- writing ---- */
 void ps_journal_lock(struct ps_journal *journal);
 void ps_journal_unlock(struct ps_journal *journal);
-/* Starts a group. `entries` is the number of runs, records and meta rows that will follow, and
- * `bytes` their total size without headers. An error in begin or add is returned by ps_journal_end,
- * and described in `info`. */
+/* Starts a group: the data of one append. `entries` is the number of ps_journal_add_* calls that
+ * will follow, and `bytes` their total size without headers. An error in begin or add is returned
+ * by ps_journal_end, and described in `info`. */
 void ps_journal_begin(
 	struct ps_journal *journal, uint64_t entries, uint64_t bytes, struct rt_errinfo *info);
 void ps_journal_add_run(struct ps_journal *journal, const struct ps_run *run);

@@ -18,7 +18,8 @@
 #define FIRST_BYTES  (256u * 1024u)
 #define WINDOW_BYTES (1024u * 1024u)
 
-/* A group's head that was found after the journal's end. */
+/* The header of a group that lies beyond the last complete group. It was left by a torn write, or
+ * shows that an earlier group is damaged. */
 struct leftover {
 	const struct ps_segment *segment;
 	uint64_t at;
@@ -223,7 +224,9 @@ static rt_err reading_groups(struct reading *reading)
 
 /* ---- after the journal's end ---- */
 
-/* Adds the group heads that begin in [from, upto) to reading->leftovers. */
+/* Searches [from, upto), which lies beyond the last complete group, for group headers, and collects
+ * them in reading->leftovers to be zeroed later. Raises reading->synced to the newest group that
+ * they record as synced, which tells damage from a torn write. */
 static rt_err reading_search(
 	struct reading *reading, const struct ps_segment *segment, uint64_t from, uint64_t upto)
 {
@@ -252,8 +255,8 @@ static rt_err reading_search(
 	return RT_OK;
 }
 
-/* Reports the missing group. It belongs at the end of the current segment or at the start of the
- * next one; its head shows which, if that has survived. */
+/* Reports that the next group was synced, but cannot be read. It belongs at the end of the current
+ * segment or at the start of the next one; its header shows which, if that has survived. */
 static rt_err reading_damaged(struct reading *reading)
 {
 	const struct ps_journal *journal = reading->journal;
@@ -280,7 +283,8 @@ static rt_err reading_damaged(struct reading *reading)
 		other, (unsigned long long)reading->synced);
 }
 
-/* Overwrites the heads of leftover groups, so that none can later appear to follow a new group. */
+/* Zeroes the group headers that were found beyond the journal's end, so that none of these groups
+ * can later appear to follow a new group. */
 static rt_err reading_cut(struct reading *reading)
 {
 	static const uint8_t zeros[PS_GROUP_HEAD];
@@ -307,8 +311,8 @@ static rt_err reading_end(struct reading *reading)
 	uint64_t known = reading->options->synced;
 	reading->synced = journal->synced.number > known ? journal->synced.number : known;
 	for (size_t i = journal->current; i < journal->count; i++) {
-		/* Unsynced groups reach at most into the next segment. In later segments, check
-		 * only the first position. */
+		/* Groups that were never synced reach at most into the next segment. In later
+		 * segments, look for a group only at the start. */
 		RT_TRY(reading_search(reading, journal->segments[i],
 			i == journal->current ? journal->at : PS_SEGMENT_HEAD,
 			i <= journal->current + 1 ? UINT64_MAX : PS_SEGMENT_HEAD + 1));

@@ -17,7 +17,8 @@ struct replay {
 	rt_err err;
 };
 
-/* Applies a run to its shard's tail. tail.from is 0 until the shard's first run is replayed. */
+/* Applies the header of a run (consecutive records of one shard) to the shard's tail, the list of
+ * its records in the journal. tail.from is 0 until the shard's first run is replayed. */
 static void replay_run(void *arg, const struct ps_run *run)
 {
 	struct replay *replay = arg;

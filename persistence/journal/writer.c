@@ -1,5 +1,6 @@
 /*
- * writer.c - builds rounds on the shard threads, and commits them in groups on the writer thread.
+ * writer.c - collects each shard thread's records of one loop iteration in a round, and commits
+ * many rounds with one sync on the writer thread.
  */
 #include "persistence/journal/writer.h"
 
@@ -28,7 +29,7 @@ struct ps_writer {
 	struct ps_round *head, **tail;
 	struct ps_round *idle;
 	uint32_t idle_count;
-	uint32_t rounds_out; /* unreleased rounds; the last release frees a stopped writer */
+	uint32_t rounds_out; /* rounds in use; releasing the last one frees a stopped writer */
 	bool waiting, stopping, stopped;
 
 	/* Owned by the writer thread. */
@@ -186,7 +187,8 @@ void ps_round_release(struct ps_round *round)
 	}
 }
 
-/* Counts the round's wipes as done, so that records staged from now on belong to the new logs. */
+/* Counts the round's wipes as done, so that the records queued for the indexer from now on belong
+ * to the new logs. */
 static void writer_count_wipes(const struct ps_round *round)
 {
 	for (uint32_t i = 0; i < round->entry_count; i++) {
@@ -328,7 +330,7 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 			rt_thread_post(thread, first);
 		}
 	}
-	RT_ASSERT(rounds == NULL); /* every round belongs to a thread of this system */
+	RT_ASSERT(rounds == NULL); /* every round came from one of the threads above */
 }
 
 /* Returns true if the writer must wait for the indexer or a checkpoint. It does not wait for one

@@ -35,7 +35,9 @@ struct ps_entry {
 	uint32_t next;
 	uint64_t offset; /* the log offset, which the caller sets before submit */
 	enum ps_row_kind kind;
-	bool committed; /* As in struct ps_log_row. The caller sets it before submit. */
+	/* True if the log is known to be committed up to this record. The caller sets it before
+	 * submit. */
+	bool committed;
 };
 
 struct ps_round {

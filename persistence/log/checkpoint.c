@@ -10,9 +10,12 @@
 
 #define FILE_BYTES   (64u * 1024u * 1024u) /* record bytes per table file */
 #define SEGMENT_MAX  (32u * 1024u * 1024u)
-#define SEGMENTS     8u  /* journal segments per checkpoint */
-#define SHORT_SHARE  16u /* tails too short for a file total at most 1/16 of a checkpoint */
-#define RECENT_SHARE 16u /* the newest 1/16 of a checkpoint stays: it may be uncommitted */
+#define SEGMENTS     8u /* journal segments per checkpoint */
+/* A shard with few records in the journal gets no table file. Such records total at most 1/16 of a
+ * checkpoint's bytes. */
+#define SHORT_SHARE  16u
+/* The newest 1/16 of a checkpoint's bytes stays in the journal, since it may be uncommitted. */
+#define RECENT_SHARE 16u
 #define META_JOURNAL "\0journal"
 #define JOURNAL_BYTES \
 	24u /* of that row: first segment, its first group, the group that was saved */
@@ -29,7 +32,9 @@ struct checkpoint {
 	const _Atomic bool *stop;
 	struct rt_errinfo *info;
 	uint64_t bytes; /* journal growth at which a checkpoint is due */
-	uint64_t least; /* minimum bytes of a tail that gets a file; UINT64_MAX: sweeps only */
+	/* A shard gets a table file if it has this many committed bytes in the journal. With
+	 * UINT64_MAX, only the shards that ps_checkpoint_is_wanted selects get one. */
+	uint64_t least;
 	/* Guards `pieces`, the first error with its `info`, and the creation of spare segments. */
 	uv_mutex_t lock;
 	struct piece *pieces;
@@ -55,7 +60,8 @@ static uint64_t checkpoint_segment_bytes(const struct ps_store *store)
 	return size < SEGMENT_MAX ? size : SEGMENT_MAX;
 }
 
-/* Creates spare segments. If disk space is low and a spare exists, leaves the space to RocksDB. */
+/* Preallocates spare journal segments. If disk space is low and a spare exists, leaves the space to
+ * RocksDB. */
 static rt_err checkpoint_provide(struct ps_store *store, struct rt_errinfo *info)
 {
 	atomic_store(&store->checkpoint.asked, false);
@@ -64,7 +70,8 @@ static rt_err checkpoint_provide(struct ps_store *store, struct rt_errinfo *info
 	}
 	rt_err err = ps_journal_provide(store->journal, checkpoint_segment_bytes(store), info);
 	if (err == RT_E_NOSPACE) {
-		ps_store_update_space(store); /* reject commands before the spares run out */
+		/* Make the node reject commands before the spare segments run out. */
+		ps_store_update_space(store);
 		return err;
 	}
 	return ps_db_stop(store, err, info);
@@ -197,8 +204,8 @@ static void checkpoint_write_part(void *arg, size_t shard)
 	uv_mutex_unlock(&checkpoint->lock);
 }
 
-/* Ingests the finished files, and drops their records from the tails. The caller holds `indexing`,
- * so no log is erased meanwhile. */
+/* Ingests the finished table files, after which their records are no longer read from the journal.
+ * The caller holds the lock `indexing`, so no log is erased meanwhile. */
 static rt_err checkpoint_move_in(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;
@@ -249,8 +256,9 @@ static rt_err checkpoint_write_files(struct checkpoint *checkpoint)
 
 /* ---- tails that stay in the journal ---- */
 
-/* Rewrites a shard's tail at the end of the journal, as one run of one group, so that a replay also
- * replaces the whole old tail. The caller holds the journal's lock, so no tail changes. */
+/* Copies a shard's tail (its records that are only in the journal) to the journal's end. They form
+ * one run of one group, so that a replay also replaces the whole old tail. The caller holds the
+ * journal's lock, so no tail changes. */
 static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	struct ps_journal *journal = store->journal;
@@ -287,8 +295,8 @@ static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errin
 	return ps_db_stop(store, err, info);
 }
 
-/* Returns the segment in which the shard's tail begins, or `start` if that is earlier. The caller
- * holds the journal's lock. */
+/* Returns the segment with the shard's oldest record that is only in the journal, or `start` if
+ * that is earlier. The caller holds the journal's lock. */
 static const struct ps_segment *carry_begins(
 	struct ps_store *store, uint32_t shard, const struct ps_segment *start)
 {
@@ -298,9 +306,9 @@ static const struct ps_segment *carry_begins(
 	return segment->number < start->number ? segment : start;
 }
 
-/* Rewrites the tails that begin before *start, so that older segments can be dropped. If they
- * exceed half of the space that this frees, as while a long tail waits for a quorum, moves *start
- * back instead. */
+/* Copies a shard's tail (its records that are only in the journal) to the journal's end if it
+ * begins before *start, so that older segments can be dropped. If the tails exceed half of the
+ * space that this frees, as while a long tail waits for a quorum, moves *start back instead. */
 static rt_err checkpoint_carry(struct checkpoint *checkpoint, const struct ps_segment **start)
 {
 	struct ps_store *store = checkpoint->store;
@@ -401,7 +409,7 @@ rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info)
 
 /* ---- a checkpoint ---- */
 
-/* `recycles` says whether old segments may become spares. */
+/* Runs one checkpoint. With `recycles`, old journal segments may be reused instead of deleted. */
 static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force, bool recycles)
 {
 	struct ps_store *store = checkpoint->store;

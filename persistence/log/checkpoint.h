@@ -22,13 +22,13 @@
 
 #include "persistence/db.h"
 
-/* Creates spare segments, and runs a checkpoint if one is due or forced. A forced checkpoint writes
- * files for short tails too. `stop` may be NULL, and ends the checkpoint early when it becomes
- * true. After RT_E_NOSPACE, retry later. */
+/* Preallocates journal segments, and runs a checkpoint if one is due or forced. A forced checkpoint
+ * writes table files even for shards with few records. `stop` may be NULL, and ends the checkpoint
+ * early when it becomes true. After RT_E_NOSPACE, retry later. */
 RT_NODISCARD rt_err ps_checkpoint_step(
 	struct ps_store *store, bool force, const _Atomic bool *stop, struct rt_errinfo *info);
-/* Returns true if the shard has a committed, unapplied sweep whose record is still in the
- * journal. */
+/* Returns true if a committed sweep (removal of records) of the shard waits for a checkpoint: it
+ * cannot be applied while its own last record is only in the journal. */
 bool ps_checkpoint_is_wanted(struct ps_store *store, uint32_t shard);
 /* Makes all meta rows and erasures so far durable in RocksDB. */
 RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
@@ -42,13 +42,14 @@ struct ps_checkpointer;
 struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store);
 void ps_checkpointer_stop(struct ps_checkpointer *checkpointer); /* NULL is a no-op */
 enum ps_checkpoint_request {
-	PS_CHECKPOINT_SWEEPS = 1, /* checkpoint the shards that ps_checkpoint_is_wanted selects */
+	PS_CHECKPOINT_SWEEPS = 1, /* checkpoint the shards where a sweep waits for that */
 	PS_CHECKPOINT_REPLACE = 2 /* checkpoint, and delete all existing journal segments */
 };
 /* Asks the checkpointer for a checkpoint. The request stays in store->checkpoint.requests until the
  * checkpointer has attempted it. */
 void ps_checkpoint_request(struct ps_store *store, enum ps_checkpoint_request request);
-/* Accounts for an append of `bytes`. took_spare is true if the append began a new segment. */
+/* Counts `bytes` of journal growth towards the next checkpoint. took_spare is true if the append
+ * used up a preallocated segment. */
 void ps_checkpoint_note(struct ps_store *store, uint64_t bytes, bool took_spare);
 /* Returns true if the writer must wait for a checkpoint. The store's condition `space` is signalled
  * when that may have changed. */

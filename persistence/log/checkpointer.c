@@ -12,9 +12,12 @@
 #include "runtime/base/log.h"
 
 #define RETRY_MS    500u /* delay between attempts while the disk is full */
-#define SPACE_SHARE 8u   /* a checkpoint gets 1/8 of the space; the journal holds up to 3 */
+/* A checkpoint gets 1/8 of the usable disk space, since the journal holds up to three checkpoints'
+ * worth. */
+#define SPACE_SHARE 8u
 #define LEAST_BYTES (1024u * 1024u)
-#define MERGE_EVERY 16u /* checkpoints per merge plan, since planning lists all files */
+/* Merges are planned only after this many checkpoints, since planning lists all table files. */
+#define MERGE_EVERY 16u
 
 struct ps_checkpointer {
 	struct ps_store *store;

@@ -66,7 +66,8 @@ static struct ps_change *plan_shard(struct ps_store *store, struct ps_plan *plan
 	return change;
 }
 
-/* Applies one row to the shard's change. Returns false if a cut would remove committed records. */
+/* Folds one record, truncation or wipe into the batch's net change of its shard. Returns false if a
+ * truncation would remove committed records. */
 static bool plan_row(struct ps_plan *plan, struct ps_change *change, const struct ps_log_row *row)
 {
 	struct ps_run *run = &change->run;
@@ -95,7 +96,8 @@ static bool plan_row(struct ps_plan *plan, struct ps_change *change, const struc
 	return true;
 }
 
-/* Builds the plan. The caller holds `tails`, and no other thread changes these rows' logs. */
+/* Reduces the batch to one net change for each shard. The caller holds the lock `tails`, and no
+ * other thread changes these rows' logs. */
 static rt_err plan_rows(struct ps_store *store, struct log_batch *batch, struct rt_errinfo *info)
 {
 	struct ps_plan *plan = batch->plan;
@@ -250,8 +252,9 @@ static rt_err log_commit(
 	return batch->erases ? ps_log_sync(store, info) : RT_OK;
 }
 
-/* Plans and writes a batch. A wipe is durable before the first row is deleted. The indexer and the
- * checkpointer wait meanwhile, then see a new wipe count, and drop their data of the old log. */
+/* Reduces a batch to its net changes, and writes them. A wipe is durable before the first row is
+ * deleted. The indexer and the checkpointer wait meanwhile, then see a new wipe count, and drop
+ * their data of the old log. */
 static rt_err log_append(struct ps_store *store, struct log_batch *batch, struct rt_errinfo *info)
 {
 	const struct ps_plan *plan = batch->plan;

@@ -20,7 +20,7 @@ struct log_reader {
 	struct ps_store *store;
 	struct ps_shard *at;
 	struct rt_errinfo *info;
-	uint64_t cuts; /* the shard's `cuts` when the read began */
+	uint64_t cuts; /* the shard's seqlock of truncations and wipes when the read began */
 	uint32_t wipes;
 	uint64_t sure; /* records read up to this offset are known to be committed */
 	struct ps_fetch fetch;
@@ -41,8 +41,8 @@ static void read_begin(
 	reader->fetch.memory_cap = 0;
 }
 
-/* Returns true if the log was cut or wiped during this read. Call it after a record was found
- * missing: `cuts` changes before any record is removed. */
+/* Returns true if the log was truncated or wiped during this read. Call it after a record was found
+ * missing: the seqlock `cuts` changes before any record is removed. */
 static bool read_was_cut(const struct log_reader *reader)
 {
 	return reader->cuts % 2 != 0 || atomic_load(&reader->at->cuts) != reader->cuts;
@@ -59,8 +59,9 @@ static rt_err read_gap(const struct log_reader *reader, uint64_t offset)
 
 #define PLACEHOLDER_BYTES 32u
 
-/* Returns true if a row is missing because a sweep removed its record. A sweep raises `reach`
- * before it deletes rows, and a wipe likewise raises `wipes` first. */
+/* Returns true if a row is missing because a sweep removed its record on purpose. A sweep raises
+ * `reach`, the highest offset that it may remove, before it deletes rows. A wipe likewise raises
+ * `wipes` first. */
 static bool read_is_removed(const struct log_reader *reader, uint64_t offset)
 {
 	return offset <= reader->at->sweep.reach && reader->at->wipes == reader->wipes &&
@@ -99,8 +100,9 @@ static struct rt_bytes read_placeholder(
 
 /* ---- the journal ---- */
 
-/* Finds the journal places of up to `count` offsets of the fetch; the caller holds `tails`. Finds
- * none if records that were already read may have been replaced, as old and new would not match. */
+/* Finds where in the journal up to `count` of reader->fetch.offsets are; the caller holds the lock
+ * `tails`. Finds none if a truncation or wipe may have replaced records that were already read, as
+ * old and new would not match. */
 static void read_find_places(struct log_reader *reader, size_t count)
 {
 	struct ps_fetch *fetch = &reader->fetch;
@@ -170,7 +172,8 @@ struct log_visit {
 	uint64_t term; /* Raft term of the row before `next`; 0 if it is not known */
 };
 
-/* Visits the offsets up to `upto`, whose rows are missing. */
+/* Handles the offsets up to `upto`, which have no rows in RocksDB. If a sweep has removed their
+ * records, passes placeholders to the visitor. Otherwise ends the read. */
 static rt_err read_missing(struct log_reader *reader, struct log_visit *to, uint64_t upto)
 {
 	uint8_t bytes[PLACEHOLDER_BYTES];
@@ -228,7 +231,7 @@ static rt_err read_on(struct log_reader *reader, struct log_visit *to, uint64_t 
 	if (to->next < settled) {
 		return read_rows(reader, to, upto < settled ? upto : settled - 1, bytes);
 	}
-	to->go = fetch->count > 0; /* no records means that the log was cut meanwhile */
+	to->go = fetch->count > 0; /* no records: the log was truncated meanwhile */
 	for (size_t i = 0; to->go && i < fetch->count; i++) {
 		to->go = to->visit(to->arg, to->next++, fetch->records[i]);
 	}
@@ -286,7 +289,8 @@ static void pick_part(void *arg, size_t index)
  * slow enough to have come from the disk, the rest are read in parallel. */
 static void pick_get_all(struct ps_store *store, struct log_rows *rows)
 {
-	size_t parts = (rows->count - 1) / PART_ROWS; /* not counting the first part */
+	/* Counts the parts of PART_ROWS rows, except the first, which this thread reads itself. */
+	size_t parts = (rows->count - 1) / PART_ROWS;
 	if (parts < PARTS_LEAST) {
 		pick_get(rows, 0, rows->count);
 		return;
@@ -356,7 +360,9 @@ static rt_err pick_some(struct log_reader *reader, const struct ps_picks *picks,
 	size_t count = picks->count - *done < PS_FETCH_MAX ? picks->count - *done : PS_FETCH_MAX;
 	uint64_t settled;
 	memcpy(fetch->offsets, picks->offsets + *done, count * sizeof(*fetch->offsets));
-	reader->sure = UINT64_MAX; /* picked records are independent of each other */
+	/* The records need not be consistent with each other, so skip the check for a
+	 * truncation. */
+	reader->sure = UINT64_MAX;
 	RT_TRY(read_journal(reader, count, &settled));
 	for (size_t i = 0; i < fetch->count; i++) {
 		RT_TRY(take(arg, fetch->offsets[i], fetch->records[i]));

@@ -41,7 +41,7 @@ rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint
 	}
 	store->checkpoint.erased = true;
 	ps_key_log(low, shard, from);
-	ps_key_log(high, shard, end - 1); /* for this call the range includes its end */
+	ps_key_log(high, shard, end - 1); /* RocksDB's deletion of files includes the upper key */
 	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_LOG],
 		(const char *)low, sizeof(low), (const char *)high, sizeof(high), &message);
 	if (message != NULL) {

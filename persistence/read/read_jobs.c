@@ -80,7 +80,7 @@ struct loading {
 	struct load_page page;
 	uint64_t next_seq;
 	size_t max_bytes;
-	uint64_t applied; /* the shard's newest applied sweep when the load began */
+	uint64_t applied; /* the last sweep (removal of records) applied when the load began */
 };
 
 static bool load_is_being_swept(const struct loading *loading)

@@ -15,8 +15,9 @@
 #include <stdint.h>
 
 #define PS_READ_SHARE          4
-#define PS_READ_SHARE_SLICE_NS INT64_C(1000000)  /* the credit that a low-priority read needs */
-#define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* cap on credit and on debt */
+/* A waiting low-priority read may start once this much reader time is owed to such reads. */
+#define PS_READ_SHARE_SLICE_NS INT64_C(1000000)
+#define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* limit of credit_ns in both directions */
 
 struct ps_read_share {     /* zero it to initialize */
 	int64_t credit_ns; /* reader time that is owed to low-priority reads */

@@ -53,7 +53,7 @@ static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
 struct reader_current {
 	struct ps_job *job;
 	bool low_priority;
-	uint64_t began_ns; /* 0 unless jobs of both priorities were waiting */
+	uint64_t began_ns; /* when the job began, if jobs of both priorities were waiting; else 0 */
 };
 
 /* Finished jobs of one shard thread, which are handed back together. The shard thread then wakes
@@ -239,7 +239,8 @@ static uint64_t reader_cpu_ns(const struct reader_thread *one)
 uint64_t ps_reader_blocked_ms(struct ps_reader *reader, uint64_t elapsed_ms)
 {
 	uint64_t most_ms = 0;
-	uv_mutex_lock(&reader->lock); /* Keeps busy threads from exiting while they are read. */
+	/* The lock keeps busy threads from exiting while their CPU clocks are read. */
+	uv_mutex_lock(&reader->lock);
 	for (struct reader_thread *one = reader->threads;
 		one < reader->threads + reader->thread_count; one++) {
 		const uint64_t cpu_ns = one->is_working ? reader_cpu_ns(one) : 0;

@@ -51,7 +51,8 @@ RT_NODISCARD rt_err ps_reader_submit(
 /* A job that loads an entity: its newest snapshot with seq <= upto_seq if want_snapshot is set, and
  * the records after that, in pages of about max_bytes. While `more` is set, run it again with
  * from_seq = next_seq. If a sweep has removed the wanted events, the page begins with a later
- * record that has a boundary. RT_E_AGAIN means that a sweep removed them during the read. */
+ * record that needs no earlier ones (enum ps_boundary). RT_E_AGAIN means that a sweep removed them
+ * during the read. */
 struct ps_load {
 	struct ps_job job;
 	uint32_t shard;
@@ -154,8 +155,8 @@ struct ps_erase {
 };
 /* Does the work of an erase job. It may also be called directly, on a thread that may block. */
 void ps_erase_run(struct ps_erase *erase, struct ps_store *store);
-/* Completes an erasure. Call it on the thread that stages these shards' records, before that thread
- * stages another one. */
+/* Completes an erasure, so that records queued for the indexer from now on belong to the new logs.
+ * Call it on the thread that queues these shards' records, before it queues another one. */
 void ps_erase_done(const struct ps_erase *erase, struct ps_store *store);
 
 #endif

@@ -20,13 +20,14 @@ enum ps_remedy {
 	PS_REMEDY_DROP_SNAPSHOTS,
 	PS_REMEDY_REBUILD,
 	PS_REMEDY_FETCH,
-	PS_REMEDY_REFILL /* only a new store helps */
+	PS_REMEDY_REFILL /* only a new store helps, which the other nodes fill */
 };
 
 /* Returns how to repair a damaged file. `file` is the name in a struct ps_damage. */
 enum ps_remedy ps_repair_find_remedy(struct ps_store *store, const char *file);
 
-/* Counts a store's repairs since its creation. `cost` is the repair budget spent on `day`. */
+/* Counts a store's repairs since its creation. Repairs are limited for each day, and `cost` is how
+ * much of that limit was used on `day`. */
 struct ps_repair_tally {
 	uint64_t repairs, fetched_bytes, day, cost;
 };
@@ -57,16 +58,20 @@ bool ps_repair_is_exclusive(const struct ps_store *store);
 /* Asks a replica for a piece: its records from offset `from` on, as far as it can read them. */
 struct ps_piece_request {
 	uint64_t shard, from, upto;
-	uint64_t applied, reach; /* the requester's sweep status (sweep.h) */
-	/* The requester's hash of from..upto, or 0. A matching piece is sent without rows. */
+	/* The requester's last applied sweep, and the highest offset that its sweeps may have
+	 * removed (sweep.h). */
+	uint64_t applied, reach;
+	/* The requester's hash of from..upto, or 0. A replica whose records have the same hash
+	 * responds without them. */
 	uint64_t hash;
 };
 struct ps_piece {
-	uint64_t upto; /* the last offset that the piece covers; 0 if it covers none */
+	uint64_t upto; /* the last offset of this range of records; 0 if it is empty */
 	uint64_t hash;
 	struct rt_bytes rows; /* offset u64, size u32 and bytes of each record */
 };
-/* Serves a request, which may be invalid. The piece borrows its rows from `buffer`. */
+/* Reads the records that a repairing replica asks for; the request may be invalid. The result
+ * borrows its rows from `buffer`. */
 struct ps_piece ps_piece_read(
 	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer);
 
@@ -79,12 +84,13 @@ struct ps_repair_port {
 	/* Called between pieces. Returns false to abort the repair. */
 	bool (*proceed)(void *arg);
 	void *arg;
-	/* Returns true if the log's owner knows that the record at this offset has another term. */
+	/* Returns true if the Raft replica knows that its record at this offset has another
+	 * term. */
 	bool (*contradicts)(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t term);
 };
-/* Replaces a file whose remedy is PS_REMEDY_FETCH. Readable records are changed only where two
- * other replicas agree. Sets *out_reopens to true if the derived rows no longer match the log, so
- * that the store must be reopened.
+/* Replaces a damaged table file of a log (PS_REMEDY_FETCH), with records from other replicas.
+ * Readable records are changed only where two other replicas agree. Sets *out_reopens to true if
+ * the indexes no longer match the log, so that the store must be reopened.
  *
  * Returns RT_E_NOTFOUND if no replica sent a needed record, RT_E_AGAIN if other work must finish or
  * other damage must be repaired first, and RT_E_FULL like ps_rebuild_request. */

@@ -29,7 +29,8 @@ bool ps_live_file_find(
 	struct ps_store *store, const char *name, struct ps_live_file *out, bool *out_is_alone);
 /* Finds the last offset of a shard's log without reading a block. Returns false if it cannot. */
 bool ps_live_files_find_end(struct ps_store *store, uint32_t shard, uint64_t *out);
-/* Shortens the span to exclude files with a damaged footer, which RocksDB may misread. */
+/* Shortens a range of offsets to exclude table files with a damaged footer, which RocksDB may
+ * misread. */
 void ps_live_files_limit_span(struct ps_store *store, struct ps_span *span);
 
 #define PS_REPAIR_COST_FILE    1u

@@ -20,7 +20,8 @@
 #define PIECE_OFFSETS  (1u << 20)
 #define ROW_HEAD       12u
 #define REPLACEMENT    ".replacement"
-#define DIFFERS        " differs from the other replicas" /* in the damage text from a scrub */
+/* A damage report contains this text if a scrub found the record readable, but wrong. */
+#define DIFFERS        " differs from the other replicas"
 #define CHECK_DIR      "db.check"
 
 /* ---- pieces ---- */
@@ -31,16 +32,17 @@ struct piece_reader {
 	struct ps_piece piece;
 };
 
-/* Adds a record to a piece's hash. The hash ignores which sweep has changed the record, and skips
- * the placeholders of removed records. */
+/* Adds a record to the hash by which replicas compare a range of records. The hash ignores which
+ * sweep has changed the record, and skips the placeholders of removed records. */
 static uint64_t piece_add_to_hash(uint64_t hash, uint64_t offset, struct rt_bytes record)
 {
 	const uint64_t own = ps_sweep_hash(record);
 	return own == 0 ? hash : rt_hash_mix(hash + rt_hash_mix(own + offset)) | 1;
 }
 
-/* Adds a record to the piece. Omits a placeholder if the requester would read a missing row as the
- * same placeholder. The last placeholder is sent, because the last row of a log marks its end. */
+/* Adds a record to the response for a repairing replica. Omits the placeholder of a removed record
+ * if the requester would read a missing row as the same placeholder. The last placeholder is sent,
+ * because the last row of a log marks its end. */
 static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct piece_reader *reader = arg;
@@ -88,8 +90,8 @@ static struct ps_piece piece_read(
 struct ps_piece ps_piece_read(
 	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer)
 {
-	/* If this replica has applied fewer sweeps than the requester, it has records that the
-	 * requester has erased, so it sends nothing. */
+	/* If this replica has applied fewer sweeps (removals of records) than the requester, it
+	 * still has records that the requester has erased, so it sends nothing. */
 	if (request->shard >= store->log_count ||
 		store->shards[request->shard].sweep.applied < request->applied) {
 		return (struct ps_piece){0};
@@ -110,7 +112,8 @@ static bool piece_next_row(struct rt_bytes *rows, uint64_t *out_offset, struct r
 	return true;
 }
 
-/* Validates another replica's piece. Sets *out_sweep to the newest sweep that changed the piece. */
+/* Validates the records that another replica has sent. Sets *out_sweep to the newest sweep that has
+ * changed or removed one of them. */
 static bool piece_is_valid(
 	const struct ps_piece_request *request, const struct ps_piece *piece, uint64_t *out_sweep)
 {
@@ -145,13 +148,15 @@ struct replacement {
 
 	struct ps_table table;
 	uint64_t next; /* the first offset that the table does not cover */
-	uint64_t hash; /* of the table's keys and values */
+	uint64_t hash; /* of the new table file's keys and values, to verify it */
 	uint64_t fetched_bytes;
 	uint64_t sweep; /* the newest sweep that has changed a fetched record */
 	bool compares, must_compare, is_outvoted;
 
 	struct ps_piece_request request; /* the request in flight */
-	uint64_t dissent;                /* hash of a replica's differing piece, or 0 */
+	/* The hash of another replica's records that differ from the local ones, or 0. They are
+	 * taken if a second replica sends the same. */
+	uint64_t dissent;
 };
 
 static uint64_t replacement_add_to_hash(uint64_t hash, struct rt_bytes key, struct rt_bytes value)
@@ -171,7 +176,7 @@ static void replacement_put(struct replacement *job, const struct ps_piece *piec
 	job->next = piece->upto + 1;
 }
 
-/* Returns the term of the last row of a piece, or 0 if it has none. */
+/* Returns the Raft term of the last record in `piece`, or 0 if it has none. */
 static uint64_t piece_last_term(const struct ps_piece *piece, uint64_t *out_offset)
 {
 	struct rt_bytes rows = piece->rows, bytes = {0};
@@ -183,8 +188,9 @@ static uint64_t piece_last_term(const struct ps_piece *piece, uint64_t *out_offs
 	return term;
 }
 
-/* Returns true if the local log shows that the piece comes from another history. Logs with the same
- * term at an offset are identical up to that offset, and terms never decrease. */
+/* Returns true if the local log shows that another replica's records come from a log that has
+ * diverged. Logs with the same term at an offset are identical up to that offset, and terms never
+ * decrease. */
 static bool replacement_contradicts(const struct replacement *job, const struct ps_piece *piece)
 {
 	struct pr_buffer buffer = {0};
@@ -347,7 +353,8 @@ static rt_err replacement_again(const struct replacement *job)
 	return rt_errinfo_set(job->info, RT_E_AGAIN, "%s is being compacted", job->old.name);
 }
 
-/* Checks that the block after the file's key range is readable, because an ingestion reads it. */
+/* Checks that the block after the file's key range is readable, because RocksDB reads it when it
+ * ingests the replacement. */
 static rt_err replacement_check_successor(const struct replacement *job)
 {
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_NAMED + 1];
@@ -391,7 +398,8 @@ static rt_err replacement_exchange(struct replacement *job, const char *path)
 	return err;
 }
 
-/* Needs the lock `indexing`, so that no wipe, checkpoint or sweep changes the log. */
+/* Swaps the new table file for the damaged one. Needs the lock `indexing`, so that no wipe,
+ * checkpoint or sweep changes the log. */
 static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 {
 	struct ps_store *store = job->store;
@@ -409,7 +417,8 @@ static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 		RT_TRY(ps_rebuild_request(store, PS_REMEDY_REBUILD, job->info));
 		ps_sweep_state_note(&at->sweep, 0, &(struct ps_record){.needs_sweep = job->sweep});
 	}
-	/* This makes a running sweep restart, since it may have passed these records. */
+	/* This makes a running sweep restart: it may already have passed these offsets, and would
+	 * miss records to remove in the new file. */
 	at->replacements++;
 	char *name = ps_concat(job->old.name, REPLACEMENT), *path = ps_path(store->db_dir, name);
 	rt_err err = ps_db_stop(
@@ -453,8 +462,8 @@ rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 		job.compares = true;
 		RT_TRY(replacement_write(&job));
 	}
-	/* If a later sweep has changed the fetched records, the derived rows must be rebuilt. Only
-	 * the removed records could tell which rows were derived from them. */
+	/* If the fetched records reflect a sweep that is not applied here, the indexes must be
+	 * rebuilt: only the removed records could tell which index rows belong to them. */
 	*out_reopens = job.is_outvoted || job.sweep > job.applied;
 	rt_err err = replacement_verify(&job);
 	if (err == RT_OK) {

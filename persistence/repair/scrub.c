@@ -19,7 +19,9 @@
 
 #define HASH_BYTES (1024u * 1024u)
 #define BLOB_BYTES (16u * 1024u * 1024u) /* read between two pauses */
-#define OUTVOTED   "outvoted"            /* file with a time; a future time means the next start */
+/* This file says that a record differed from the other replicas. It holds the time before which
+ * views may have read that record; a future time stands for the next start. */
+#define OUTVOTED   "outvoted"
 
 void ps_scrub_enter(void)
 {
@@ -170,8 +172,8 @@ struct scrub_sum {
 	size_t bytes;
 };
 
-/* A copied log may have records that were changed by a sweep that its state does not list yet.
- * `sweeping` reports this case. */
+/* Adds a record to the hash. A log copied from another replica may have records that were changed
+ * by a sweep not yet applied here. `sweeping` then says that the hash cannot be compared. */
 static bool scrub_hash_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct scrub_sum *sum = arg;
@@ -180,7 +182,8 @@ static bool scrub_hash_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	sum->out->sweeping |= needs > sum->out->sweep;
 	const uint64_t hash = needs == 0 ? rt_hash(bytes.data, bytes.size) : ps_sweep_hash(bytes);
 	if (hash != 0) {
-		/* Skip placeholders: their number in a gap depends on how the gap is stored. */
+		/* Placeholders of removed records hash to 0, and are skipped: their number in a gap
+		 * depends on how the gap is stored. */
 		sum->out->hash = rt_hash_mix(sum->out->hash + rt_hash_mix(hash + offset));
 	}
 	sum->out->last = offset;
@@ -240,8 +243,8 @@ bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
 	char *path = scrub_find_record(store, shard, offset);
-	/* Record the cause now: a wrong record in the journal leads to a refill of the store, and
-	 * the refill does not know why it was started. */
+	/* Record now that views may have read a wrong record: if it is in the journal, the whole
+	 * store is replaced from the other nodes, by code that does not know why. */
 	if (path == NULL || ps_scrub_note_outvoted(store, info) != RT_OK) {
 		free(path);
 		return false;

@@ -61,7 +61,8 @@ RT_NODISCARD rt_err ps_scrub_hash(struct ps_store *store, uint32_t shard, uint64
 bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info);
 
-/* Durably records, for the next start, that readers of the log may have read a wrong record. */
+/* Durably records, for the next start, that a record differed from the other replicas, so that
+ * readers of the log may have read wrong data. */
 RT_NODISCARD rt_err ps_scrub_note_outvoted(struct ps_store *store, struct rt_errinfo *info);
 /* Sets *out_ms to the Unix time before which views may have been built from a wrong record, or to 0
  * if no wrong record was found. Call it at startup, before any view reads the store in `dir`. */

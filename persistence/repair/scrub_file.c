@@ -172,7 +172,8 @@ static rt_err scrub_block_read(struct scrub_reader *reader, struct scrub_window 
 	if (scrub_block_is_good(*out, block.size)) {
 		return RT_OK;
 	}
-	/* An ingestion overwrites this property without updating the checksum, so zero it again. */
+	/* RocksDB overwrites this property when it ingests a file, without updating the checksum,
+	 * so zero it again. */
 	if (ps_block_find(rt_bytes_of(*out, block.size), "rocksdb.external_sst_file.global_seqno",
 		    &number) &&
 		number.size > 0) {

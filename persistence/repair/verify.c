@@ -25,10 +25,14 @@ struct verify {
 	struct ps_verify_report report;
 	/* The state for the shard that is being checked: */
 	uint32_t shard;
-	uint64_t trimmed;   /* true if the log does not begin at 1, so first seqs are unknown */
-	uint64_t next;      /* the next offset to check */
-	uint64_t applied;   /* the newest sweep that was applied */
-	bool sweeping;      /* a sweep is half done, here or in the source of this copied log */
+	/* True if the log does not begin at offset 1, so an entity may begin at any sequence
+	 * number. */
+	uint64_t trimmed;
+	uint64_t next;    /* the next offset to check */
+	uint64_t applied; /* the newest sweep that was applied */
+	/* A sweep (removal of records) is half done, here or in the replica that this log was
+	 * copied from. */
+	bool sweeping;
 	uint64_t watermark; /* records above this offset may be uncommitted, and need no rows */
 	struct known *known;
 	size_t known_count, known_cap;
@@ -123,7 +127,8 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	if (known == NULL) {
 		return false;
 	}
-	/* A sweep, or the source of an import, may have removed the records before a boundary. */
+	/* A sweep, or the source of an import, may have removed an entity's records before a
+	 * tombstone, or before a record that gives its whole state. */
 	bool follows =
 		record.first_seq == known->seq + 1 || verify->sweeping ||
 		(known->seq == 0 && (verify->trimmed || record.boundary != PS_BOUNDARY_NONE));
@@ -131,7 +136,8 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		verify_problem(
 			verify, offset, "sequence number does not follow the entity's last one");
 	}
-	/* After a tombstone that a sweep is about to remove, the id may be used again. */
+	/* After a tombstone that a sweep is about to remove, a new entity may reuse the id and
+	 * start again at sequence number 1. */
 	known->seq =
 		record.boundary == PS_BOUNDARY_ENDS ? 0 : record.first_seq + record.event_count - 1;
 	return true;

@@ -88,7 +88,7 @@ static int patches_compare(const void *one, const void *other)
 						(a->patch->patches < b->patch->patches);
 }
 
-/* Returns how many targets are below the offset. */
+/* Returns how many of the patches' changes are to records below the offset. */
 static size_t patches_search(struct ps_patches *patches, uint64_t offset)
 {
 	size_t low = 0;

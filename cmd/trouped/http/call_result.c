@@ -38,7 +38,7 @@ static int answer_status_of(uint32_t code)
 		return 504; /* the command may have been written */
 	case TROUPE__CODE__CODE_TOO_LARGE:
 		return 413;
-	case TROUPE__CODE__CODE_GONE: /* the position belongs to another history of this store */
+	case TROUPE__CODE__CODE_GONE: /* the position is from a log that has diverged */
 		return 410;
 	case TROUPE__CODE__CODE_UNAUTHENTICATED:
 		return 401;
@@ -161,7 +161,8 @@ static void answer_take_message(struct td_request *request, struct troupe_http_a
 	}
 }
 
-/* Returns the number of parked events, which the view's result does not reflect. */
+/* Returns the field "parked" of a view's JSON result: how many events the projection has set aside,
+ * and the result therefore does not reflect. */
 static uint64_t parked_in(struct rt_bytes view)
 {
 	static const char name[] = "],\"position\":";
@@ -192,7 +193,8 @@ void td_answer_decode(struct td_request *request)
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW) {
 		request->parked = parked_in(out->payload);
 	}
-	/* These system types return a Listing, which the route parses and which has no position. */
+	/* Calls about timers, runs and consumers return a protobuf Listing, which the route parses
+	 * itself and which has no position. */
 	const enum ac_server server = ac_call_server(&request->call);
 	bool lists = server == AC_BY_TIMERS || server == AC_BY_RUNS || server == AC_BY_CONSUMERS;
 	if (request->call.in.kind == TROUPE__KIND__KIND_VIEW || request->json || lists) {

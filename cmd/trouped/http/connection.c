@@ -14,7 +14,7 @@
 #define BODY_MS              10000u
 #define BODY_RATE            16u
 #define RETRY_MS             1000u  /* the shortest delay that Retry-After can express */
-#define LINGER_MS            10000u /* the limit for a client that sends before it reads */
+#define LINGER_MS            10000u /* how long input is still discarded before a close */
 #define ENDING_MS            1000u  /* the longest timeout during shutdown */
 #define OVERFLOW_MS          250u /* how long an overflow connection waits for its request header */
 #define UNTRUSTED_READ_BYTES 4096u
@@ -70,15 +70,16 @@ void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state s
 	if (conn->state != TD_CONN_CLOSED) {
 		conn->state = state;
 		conn->since_ms = td_http_loop_of(conn)->now_ms;
-		/* re-adding moves it to the list's end */
+		/* Remove and add again, which moves the connection to the end of the stalled
+		 * list. */
 		td_net_conn_set_stalled(&conn->base, false);
 		td_net_conn_set_stalled(&conn->base, state == TD_CONN_SENDING);
 		http_conn_start_timer(conn);
 	}
 }
 
-/* On a shard thread this only sets the flag, and td_http_conn_continue then moves an untrusted
- * connection to the accept loop. */
+/* An untrusted (unauthenticated) connection belongs in the handshake queue. On a shard thread this
+ * only sets the flag, and td_http_conn_continue then moves such a connection to the accept loop. */
 void td_http_conn_set_trusted(struct td_http_conn *conn, bool trusted)
 {
 	struct td_net_conn *base = &conn->base;

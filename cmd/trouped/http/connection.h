@@ -55,7 +55,8 @@ enum td_http_conn_state {
 };
 
 struct td_http_conn {
-	/* base.slot is TD_SLOT_NONE while the request is counted as a stream. */
+	/* base.slot is TD_SLOT_NONE while the request counts against the limit on event streams and
+	 * long polls instead of the connection limit. */
 	struct td_net_conn base;
 	struct td_http_server *server;
 	struct td_request *request; /* NULL between requests */
@@ -67,8 +68,8 @@ struct td_http_conn {
 	bool trusted;
 	bool close_after; /* close after the current response */
 	bool lingers;     /* enter TD_CONN_LINGERING before closing */
-	/* A request was served. If the connection is untrusted, its next request waits in the
-	 * handshake queue. */
+	/* A request was served. If the connection is still unauthenticated, its next request waits
+	 * in the handshake queue (net/net.h). */
 	bool served_once;
 	/* When the state began, and when the timer fires (UINT64_MAX if it is not running). */
 	uint64_t since_ms, timer_ms;

@@ -52,7 +52,7 @@ struct td_http_server {
 	struct td_router *router;
 	char url[300];
 	struct td_caller internal_caller;
-	uint32_t groups; /* the enum td_group bits that are served */
+	uint32_t groups; /* the route groups that --routes enables, as enum td_group bits */
 	struct td_http_metrics metrics;
 	struct td_idempotency_cache *idempotency;
 

@@ -20,7 +20,7 @@
 
 #define IDLE_REQUESTS      2048u /* the most request structs that one loop keeps for reuse */
 #define ARENA_BYTES        2048u
-#define HANDSHAKE_QUEUE_NS (5 * RT_NS_PER_MS) /* the time limit for each loop iteration */
+#define HANDSHAKE_QUEUE_NS (5 * RT_NS_PER_MS) /* time for the handshake queue per loop iteration */
 
 /* ---- calls ---- */
 
@@ -81,8 +81,8 @@ static bool http_server_forward(const struct td_client *client, struct ac_call *
 			in->kind != TROUPE__KIND__KIND_FEED)) {
 		return false;
 	}
-	/* Not forwarded: a session would get this node's token, which may read more than the
-	 * caller's. */
+	/* Calls about consumers and runs are not forwarded: a consumer's session would get this
+	 * node's token, which may read more than the caller's. */
 	if ((ac_call_server(call) == AC_BY_CONSUMERS && call->operation != AC_OP_CONSUMERS_LIST) ||
 		ac_call_server(call) == AC_BY_RUNS) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
@@ -387,7 +387,8 @@ void td_http_server_close(struct td_http_server *server)
 		}
 	}
 	td_net_close(&server->net);
-	while (server->in_flight > 0) { /* requests that began at the last moment */
+	while (server->in_flight > 0) {
+		/* Wait for the requests that began just before their connections were closed. */
 		uv_sleep(1);
 	}
 	td_net_done(&server->net);

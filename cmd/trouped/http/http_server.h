@@ -52,7 +52,9 @@ struct td_http_server_options {
 	/* Returns true if the views have caught up; /health/ready calls it with views.arg. NULL if
 	 * the node runs no views. */
 	bool (*caught_up)(void *arg);
-	struct td_client client; /* not open yet; forwards reads if `node` is NULL */
+	/* Forwards reads to other nodes if `node` is NULL. Pass it filled in, but not yet
+	 * opened. */
+	struct td_client client;
 	/* The routes that accept file uploads, as a NULL-terminated list. May be NULL. */
 	const struct td_upload_route *const *uploads;
 	/* If true, only the routes of applications, /health and /openapi.json are served, and no

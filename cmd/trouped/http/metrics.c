@@ -5,7 +5,8 @@
 #include "cmd/trouped/http/route_groups.h"
 #include "proto/troupe.pb-c.h"
 
-/* The counters' first route indexes are fixed; the router's routes start at FIRST_ROUTE. */
+/* The indexes under which responses are counted: requests that match no route, static pages, and
+ * from FIRST_ROUTE on the router's routes. */
 enum {
 	NO_ROUTE,
 	PAGE,
@@ -110,7 +111,8 @@ void td_http_metrics_count_call(struct td_request *request)
 	request->called_ns = 0;
 }
 
-/* Reads the clock only if the request began in this callback, where its latency would be 0. */
+/* Uses the loop's cached time, unless the request began in this same callback: its latency would
+ * then be 0, so the clock is read. */
 void td_http_metrics_count_response(struct td_request *request, int status)
 {
 	struct td_http_server *server = request->server;
@@ -146,7 +148,8 @@ static void http_metrics_respond(struct td_request *request, enum td_metrics_for
 		td_http_auth_forbid(request, "status");
 	} else {
 		struct ac_call *call = td_http_deferred_call(request);
-		/* a kind whose response has no side effects here */
+		/* The call only carries the result. Completing a PING has no side effects on the
+		 * request. */
 		call->in.kind = TROUPE__KIND__KIND_PING;
 		td_metrics_ask(request->server->metrics.metrics, form, call);
 	}

@@ -52,11 +52,11 @@ static const char *pages_type_of(const char *name)
 	return "application/octet-stream";
 }
 
-/* If only --routes excludes the examples, their pages are still served and explain why they
- * fail. */
+/* Examples whose routes --routes has turned off still count: their pages are served, and explain
+ * why they do not work. */
 bool td_pages_have_examples(const struct td_http_server *server)
 {
-	/* The examples are added first. */
+	/* The examples are registered first, so it is enough to check the first type. */
 	const struct ac_registry *registry = server->options.registry;
 	return ac_example_state_of_type(registry, ac_registry_known_at(registry, 0)) !=
 	       AC_EXAMPLE_NONE;

@@ -22,11 +22,12 @@
 
 struct td_position {
 	uint64_t offsets[SH_SHARDS_MAX]; /* The highest offset named so far in each shard. */
-	/* The history marks of those offsets; 0 if not given. */
+	/* For each offset, its history mark, which tells logs apart that have diverged after a
+	 * restore (proto/position.h); 0 if not given. */
 	uint32_t marks[SH_SHARDS_MAX];
 	struct rt_bytes rest; /* the text that is not parsed yet */
-	/* The feed tokens parsed so far. They are limited because each costs a pass over all
-	 * shards. */
+	/* How many of the items so far were whole feed positions. Their number is limited, because
+	 * each costs a pass over all shards. */
 	uint32_t tokens;
 	/* The event to look up after TD_POSITION_EVENT. */
 	struct rt_bytes type, id;

@@ -32,7 +32,8 @@ static bool lookup_may_know(const struct td_request *request, const struct td_po
 	return may;
 }
 
-/* Reads the named event, and waits for it unless the lookup is blind. */
+/* Reads the event that the header names. Waits for it only if the caller may learn whether it
+ * exists. `rests` is true for X-Depends-On, which needs that permission. */
 static void lookup_ask(struct td_request *request, bool rests)
 {
 	const struct td_position *position = request->positions.looking;

@@ -150,7 +150,9 @@ bool td_preconditions_allow(
 	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected)
 {
 	if (preconditions->exists) {
-		*expected = 0; /* an entity that exists never stops existing */
+		/* Any sequence number will do now, since an entity that exists never stops
+		 * existing. */
+		*expected = 0;
 		return seq > 0;
 	}
 	*expected = seq + 1;

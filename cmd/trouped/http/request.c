@@ -87,9 +87,10 @@ void td_request_call_internal(struct td_request *request, uint32_t within_ms)
 	td_http_submit_call(request, true);
 }
 
-/* Returns the fingerprint by which a retry is recognized. An application's handler may build its
- * commands from what it has read, so the fingerprint is that of the request. For a built-in route
- * the body is the command, and the result is 0. */
+/* Returns the hash that the entity stores with a command, to tell a retry from another use of the
+ * same command id. An application's handler may build its commands from what it has read, so the
+ * hash is that of the request. For a built-in route the body is the command, and the result is
+ * 0. */
 static uint32_t content_of(const struct td_request *request)
 {
 	return request->match.route->builtin != NULL
@@ -135,8 +136,8 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->metadata = request_metadata(request);
 		td_route_parts_expect(request);
 	} else if (kind == TROUPE__KIND__KIND_QUERY && request->match.route->builtin != NULL) {
-		/* Pass the metadata on, so that the node rejects it on a query. An application's
-		 * route is exempt, since it may query before it sends a command. */
+		/* A query takes no metadata. Pass it on anyway, so that the node rejects it. An
+		 * application's route is exempt, since it may query before it sends a command. */
 		in->metadata = request_metadata(request);
 	} else if (kind == TROUPE__KIND__KIND_VIEW) {
 		in->position = request->positions.must_see;
@@ -272,7 +273,8 @@ static bool request_retry_if_match(struct td_request *request)
 	return true;
 }
 
-/* Resumes a request after it has moved, or after its token has been looked up. */
+/* Resumes a request after its connection has moved to the accept loop, or after its token has been
+ * looked up. */
 static void http_request_resume(struct td_request *request)
 {
 	request->server->awaiting -= request->moves ? 0 : 1;
@@ -297,7 +299,9 @@ void td_request_answered(struct td_request *request)
 	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS && !request->call.auth.limited &&
 		code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
 		code != TROUPE__CODE__CODE_FORBIDDEN) {
-		request->server->status_asked_ms = 0; /* any response counts, even an error */
+		/* Any status response, even an error, ends the readiness check's wait for the shard
+		 * threads. */
+		request->server->status_asked_ms = 0;
 	}
 	if (request->stream != NULL) {
 		td_sse_answered(request);

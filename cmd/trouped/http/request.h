@@ -71,10 +71,12 @@ struct td_body {
 struct td_request_positions {
 	struct rt_bytes must_see, depends_on;
 	struct td_position *looking; /* The header being resolved, or NULL. */
-	/* The caller may not learn whether the event being looked up exists. */
+	/* The caller lacks the permission to learn whether the event being looked up exists, so the
+	 * lookup neither waits for it nor reports it as missing. */
 	bool blind;
 	uint32_t lookups; /* the number of events looked up so far */
-	/* The call in flight asks for the feed's end, which the view must then reach. */
+	/* The call in flight asks where the feed ends now. The view must catch up to that position
+	 * before it is queried. */
 	bool seeks_end;
 };
 
@@ -85,7 +87,7 @@ struct td_request {
 	enum td_request_state state;
 	/* The request is routed, and waits for its connection to move to the accept loop. */
 	bool moves;
-	/* The request waits for events and is counted as a stream. */
+	/* The request waits for events, and counts against the limit on event streams. */
 	bool waits;
 	/* The token whose fair share the stream counts against, or NULL. */
 	struct td_principal *stream_owner;
@@ -115,14 +117,15 @@ struct td_request {
 	/* A hash of the request's content, to detect a reused Idempotency-Key. 0 if there is none,
 	 * or if the entity checks it. */
 	uint64_t content;
-	/* The kind of call that a built-in handler wants, where http.want does not determine it. */
+	/* The troupe.Kind of the next call, for built-in handlers that make a call which http.want
+	 * cannot express. */
 	uint32_t kind;
 	bool json; /* the call's payload and response are JSON */
 	/* The call returns a page of events, which becomes the response. */
 	bool shows_events;
 	/* The positions of the request's commands, for the X-Position response header. */
 	struct pr_buffer written;
-	/* The number of parked events that the queried view lacks, for X-Parked. */
+	/* For X-Parked: how many events the queried view's projection has set aside unapplied. */
 	uint64_t parked;
 
 	/* The response reports that a limit of the token was reached. */

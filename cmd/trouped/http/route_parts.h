@@ -9,7 +9,8 @@
 
 struct td_request;
 
-/* Moves the expected sequence number (from If-Match) from the call to its first command. */
+/* Moves the expected sequence number (from If-Match) from the transaction's call to the first
+ * command within the transaction. */
 void td_route_parts_expect(struct td_request *request);
 /* Fills request->in with the result of each command in the completed transaction, and adds the
  * commands' entities to the X-Position header. */

@@ -45,8 +45,8 @@ struct td_builtin_route {
 	/* The enum td_group by which --routes enables this route. */
 	uint8_t group;
 	bool open; /* The route can be called without a token. */
-	/* If true, an application's route with the same method and path replaces this route,
-	 * because the application may be older than this route. */
+	/* If true, an application's route with the same method and path replaces this built-in
+	 * route, since the application may have used the path before Troupe did. */
 	bool yields;
 	/* A newer route replaces this one, which is kept for existing clients. */
 	bool deprecated;

@@ -186,9 +186,9 @@ static void put_id(struct td_request *request, const char *position)
 	request->stream->id_ms = rt_clock_now_ms();
 }
 
-/* Moves one shard of the cursor to `offset`. If the page's start and end have the same history
- * mark, that mark holds for every offset between them. Otherwise the mark between them is unknown
- * (0). */
+/* Moves one shard of the cursor to `offset`, and updates its history mark, which tells logs apart
+ * that have diverged after a restore. If the page's start and end have the same mark, it holds for
+ * every offset between them. Otherwise the mark between them is unknown (0). */
 static void move_shard(struct td_sse_cursor *sse_cursor, uint32_t shard, uint64_t offset)
 {
 	sse_cursor->offsets[shard] = offset;
@@ -301,7 +301,8 @@ static void sse_refuse(struct td_request *request)
 	}
 }
 
-/* Begins the response. Only the position of the first page is used; its events are read again. */
+/* Begins the response once the feed has confirmed the starting position by returning a first page.
+ * That page's events are not sent yet; they are read again later. */
 static void sse_begin(struct td_request *request)
 {
 	struct td_sse *stream = request->stream;

@@ -83,7 +83,8 @@ static bool limits_admit_command(struct td_request *request)
 		in.id = rt_bytes_str(AC_TIMERS_ALL);
 		in.name = rt_bytes_str("Add");
 	} else if (route->builtin->handle == td_v1_command && path[0][0] != '$') {
-		/* For the types that begin with $ the permission depends on the payload. */
+		/* System types, whose names begin with $, are not checked here: their permission
+		 * depends on the payload. */
 		in.type = rt_bytes_str(path[0]);
 		in.id = rt_bytes_str(path[1]);
 		in.name = rt_bytes_str(path[2]);

@@ -19,7 +19,7 @@
 
 /* The number of kinds of call, and one more for all unknown kinds. */
 #define KINDS        (TROUPE__KIND__KIND_ENTITIES + 2u)
-#define TYPED_KINDS  (TROUPE__KIND__KIND_STATE + 1u) /* the kinds that address an entity */
+#define TYPED_KINDS  (TROUPE__KIND__KIND_STATE + 1u) /* kinds of call that name an entity */
 #define TYPES        (AC_TYPES_MAX + AC_PUBLISHED_MAX)
 #define CODES        32u
 /* The pseudo-code under which BUSY is counted if a token's limit caused it, and not the node. */

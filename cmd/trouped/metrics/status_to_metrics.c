@@ -21,7 +21,7 @@ struct family {
 	const char *name, *help;
 	const struct place *place;
 	const char *field;
-	const struct place *also; /* a second source with the same label, or NULL */
+	const struct place *also; /* a second place to read, with the same label; or NULL */
 	const char *also_field;
 	const char *is; /* If set, a string counts as 1 only if it equals this text. */
 	bool most;      /* Take the maximum instead of the sum. */
@@ -30,8 +30,10 @@ struct family {
 };
 
 struct place {
-	const char *path[3];     /* JSON keys from the root; an array selects all its elements */
-	const char *label, *key; /* the metric's label, and the field with its value; or NULL */
+	const char *path[3]; /* JSON keys from the root; an array selects all its elements */
+	/* The name of the metric's label, and the JSON field that holds the label's value; or
+	 * NULL. */
+	const char *label, *key;
 };
 
 static const struct place top = {{NULL}, NULL, NULL};

@@ -99,7 +99,8 @@ void td_net_reject(struct td_net_conn *conn)
 	}
 }
 
-/* Rejects the oldest overflow connection. Returns false if there is none, or if it is too new. */
+/* Rejects the oldest of the connections that were accepted over the limit. Returns false if there
+ * is none, or if it is younger than grace_ms. */
 static bool acceptor_evict_overflow(struct td_net *net)
 {
 	struct td_net_conn *oldest = TAILQ_FIRST(&net->overflow);
@@ -210,7 +211,8 @@ static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 		acceptor_pause(net);
 		return;
 	}
-	/* The kernel's backlog is not fair, so accept more at once while handshakes are queued. */
+	/* Unlike the handshake queue, the kernel's listen backlog is not fair among client
+	 * addresses. So accept more at once while handshakes are queued. */
 	uint32_t most = TAILQ_EMPTY(&net->handshakes.waiting) ? ACCEPTS : 32 * ACCEPTS;
 	for (uint32_t i = 1; i < most; i++) {
 		if (acceptor_overflow_full(net) || acceptor_accept(net, socket) != 0) {

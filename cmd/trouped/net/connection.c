@@ -30,7 +30,8 @@ static void net_conn_on_poll(uv_poll_t *poll, int status, int events)
 		return;
 	}
 	net_conn_ops(conn)->ready(conn, events);
-	/* Yields, because libuv would serve all ready sockets first and so delay heartbeats. */
+	/* Lets the thread do its other work, because libuv would serve all ready sockets first and
+	 * so delay heartbeats. */
 	if (loop->read_bytes >= YIELD_BYTES) {
 		loop->read_bytes = 0;
 		rt_thread_yield(loop->thread);
@@ -202,7 +203,8 @@ void td_net_conn_move(struct td_net_conn *conn)
 	if (conn->state == TD_NET_SERVED) {
 		net_conn_leave(conn, TD_NET_MOVING, net_conn_on_left);
 	} else if (conn->state == TD_NET_CLOSED) {
-		/* There is no socket to move, but later posts go to the accept loop. */
+		/* The socket is closed, so only redirect later td_net_post calls to the accept
+		 * loop. */
 		atomic_store(&conn->loop, td_net_conn_loop(conn)->net->accept_loop);
 	}
 }

@@ -16,7 +16,8 @@ struct td_net_limits td_net_limits_for_rpc(uint32_t wanted, uint32_t for_http, b
 	uint32_t overflow = MIN(all / 32 + 1, RPC_OVERFLOW_MAX);
 	uint32_t most = all - all / 8 - overflow;
 	if (wanted == 0) {
-		uint64_t memory = rt_budget(RT_BUDGET_CONNECTIONS) * 2 / 3; /* HTTP has the rest. */
+		/* RPC gets two thirds of the memory for connections, and HTTP the rest. */
+		uint64_t memory = rt_budget(RT_BUDGET_CONNECTIONS) * 2 / 3;
 		uint64_t fit = memory / (tls ? RT_BUDGET_TLS_BYTES : RT_BUDGET_CONNECTION_BYTES);
 		wanted = (uint32_t)MIN(most - MIN(for_http, all / 4), fit);
 	} else if (wanted > most) {

@@ -105,14 +105,14 @@ struct td_net_ops {
 
 	/* The socket is ready for these libuv events. */
 	void (*ready)(struct td_net_conn *conn, int events);
-	/* The connection's turn in the handshake queue has come. */
+	/* Serves an unauthenticated connection whose turn in the handshake queue has come. */
 	void (*serve_queued)(struct td_net_conn *conn);
 	void (*timeout)(struct td_net_conn *conn);
-	/* Sends an overflow connection its last response. The connection is closed afterwards,
-	 * unless it has been admitted meanwhile. */
+	/* Sends a last response on a connection that was accepted over the limit. The connection is
+	 * closed afterwards, unless it has been admitted meanwhile. */
 	void (*reject)(struct td_net_conn *conn);
-	/* Closes an unauthenticated client that is not in the handshake queue, unless it is
-	 * `favoured` or new. Returns false if none was closed. May be NULL. */
+	/* Makes room for `favoured` by closing another unauthenticated client that is not in the
+	 * handshake queue. Spares new clients. Returns false if none was closed. May be NULL. */
 	bool (*evict_other)(const struct td_net_conn *favoured);
 };
 
@@ -121,8 +121,9 @@ struct td_net_options {
 	struct td_net_limits limits;
 	/* If not NULL, clients may speak TLS on the TCP sockets. */
 	struct rt_tls *tls;
-	bool queues; /* New connections start in the handshake queue. */
-	bool evicts; /* Connections in that queue are evicted at the connection limit. */
+	/* New connections wait in the handshake queue until they have authenticated. */
+	bool queues;
+	bool evicts; /* Connections in the handshake queue are evicted at the connection limit. */
 	/* How long a new connection is safe from eviction, so that it can get a response. */
 	uint32_t grace_ms;
 };
@@ -184,7 +185,8 @@ bool td_net_admit(struct td_net_conn *conn);
 /* Counts the connection as `slot` from now on, whatever the limit. On a shard thread, neither the
  * old nor the new value may be TD_SLOT_OVERFLOW. */
 void td_net_set_slot(struct td_net_conn *conn, enum td_net_slot slot);
-/* Calls ops->reject for an overflow connection, and closes it unless that call has admitted it. */
+/* Calls ops->reject for a connection that was accepted over the limit, and closes it unless that
+ * call has admitted it. */
 void td_net_reject(struct td_net_conn *conn);
 
 /* ---- connection.c ---- */

@@ -90,8 +90,9 @@ static ssize_t stream_write(const struct td_stream *stream, struct rt_bytes byte
 ssize_t td_stream_flush(struct td_stream *stream)
 {
 	size_t unsent = td_stream_unsent(stream);
-	/* Writes during a TLS handshake only if the handshake is blocked on a write. Otherwise
-	 * reads must drive the handshake, because they are scheduled by the handshake queue. */
+	/* Writes during a TLS handshake only if the handshake is blocked on a write. Otherwise only
+	 * reads may advance it, because a write would bypass the fair queue that schedules
+	 * handshakes. */
 	if (unsent == 0 || stream->offer != NULL ||
 		(td_stream_in_handshake(stream) && !stream->blocked)) {
 		return 0;

@@ -88,7 +88,8 @@ void td_attributes_source(const char *cluster, char out[TD_CLOUD_SOURCE_TEXT])
 
 void td_attributes_of(const struct pr_event *event, const char *source, struct td_attributes *out)
 {
-	/* The other attributes have the same names in both forms, apart from the prefix. */
+	/* An attribute that CloudEvents and Troupe's own headers share has the same name in both,
+	 * but only CloudEvents have the prefix "ce_". */
 	const size_t skip = source[0] != '\0' ? 0 : strlen(TD_CLOUD_PREFIX);
 	out->count = 0;
 	out->used = 0;

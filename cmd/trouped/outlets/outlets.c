@@ -117,7 +117,8 @@ static void outlet_drop_report(struct td_outlet *outlet)
 	outlet->report = (struct rt_bytes){0};
 }
 
-/* Keeps the report if it has changed: the next delivery may finish while a Report is in flight. */
+/* Handles the response to a Report of a delivery's result. Keeps the pending report if it has
+ * changed, since the next delivery may finish while a Report is in flight. */
 static void outlet_on_reported(void *arg, const struct pr_answer *answer)
 {
 	struct td_outlet *outlet = arg;

@@ -207,8 +207,8 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 	const struct td_peer *peer = request->peer;
 	const struct td_rpc_server *server = peer->server;
 	const struct td_rpc_server_options *options = &server->options;
-	/* WORK calls get extra capacity, because all the calls that fill the node may be waiting
-	 * for a worker's results. */
+	/* Workers' calls get extra capacity, because all the calls that fill the node may be
+	 * waiting for a worker's results. */
 	bool is_worker =
 		message->count == 1 && message->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
 	uint32_t calls = atomic_load_explicit(&server->open_calls, memory_order_relaxed);

@@ -181,7 +181,9 @@ static void connection_send_answer(struct td_peer *peer, const struct td_reply_r
 	(void)route;
 	connection_check_trusted(peer);
 	if (conn->state != TD_NET_SERVED) {
-		connection_free_if_unused(peer); /* A moving connection is flushed on arrival. */
+		/* The connection is closed, or is moving to another thread, which flushes it on
+		 * arrival. */
+		connection_free_if_unused(peer);
 	} else if (conn->stream.blocked) {
 		connection_update(conn);
 	} else if (td_stream_unsent(&conn->stream) >= OUTPUT_EAGER_BYTES) {
@@ -264,7 +266,9 @@ static void connection_receive(struct td_net_conn *conn)
 		}
 		if (connection->answered || conn->stream.blocked) {
 			connection_update(conn);
-		} else { /* Sends the greeting, which was held back until TLS was settled. */
+		} else {
+			/* Sends the protocol's greeting, which had to wait until it was known
+			 * whether the client speaks TLS. */
 			connection_send_now(conn);
 		}
 	}
@@ -341,7 +345,7 @@ static void connection_closed(struct td_net_conn *conn)
 	connection_free_if_unused(&connection->peer);
 }
 
-/* Only flushes, because each call of an overflow connection has already received BUSY. */
+/* Only flushes: the connection is over the limit, so each of its calls has already got BUSY. */
 static void connection_reject(struct td_net_conn *conn)
 {
 	(void)rpc_connection_flush(conn);

@@ -45,7 +45,8 @@ static uint32_t dispatch_pause_after(const struct ac_call *call)
 	return call->auth.limited ? LIMITED_PAUSE_MS : refused ? TD_REFUSED_PAUSE_MS : 0;
 }
 
-/* Adds routing to each response, fails reads beyond ANSWERS_MAX, and returns the total size. */
+/* Adds to each response the Route that tells the client which node served the call. Fails the reads
+ * whose responses would exceed ANSWERS_MAX in total, and returns the total size. */
 static size_t dispatch_answers_size(struct td_message *message)
 {
 	const struct sh_node *node = message->server->options.node;

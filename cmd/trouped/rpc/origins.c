@@ -87,8 +87,9 @@ bool td_origins_allow_host(
 {
 	char name[NAME_BYTES];
 	const char *port;
-	/* Without --allowed-hosts, accepts any name from a verified sender or a remote program: the
-	 * node cannot know all the names that other machines use for it. */
+	/* Without --allowed-hosts, accepts any name if tokens or TLS make DNS rebinding useless, or
+	 * from a remote client that is not a browser: the node cannot know all the names that other
+	 * machines use for it. */
 	if (settings->host_count == 0 &&
 		(sender.verified || (!sender.browser && !sender.loopback))) {
 		return true;

@@ -83,7 +83,7 @@ struct td_rpc_server {
 	struct td_net net;
 	_Alignas(RT_CACHELINE) struct td_rpc_server_options options;
 	char *urls[TD_URLS_MAX];      /* the URLs that clients connect to */
-	struct td_counters *counters; /* Shared with options.beside, if that is set. */
+	struct td_counters *counters; /* the local socket's server shares the main server's */
 	struct td_ws *ws;             /* NULL without a ws:// URL */
 
 	uint64_t last_id;   /* the id of the newest peer */

@@ -32,7 +32,9 @@ struct td_views_options {
 	const char *const *names;
 	/* This process's name, which must be unique among the processes that share the views. */
 	const char *instance;
-	struct td_client client; /* not open yet; fetches the catalog if this process has no node */
+	/* Fetches the catalog of types if this process has no node. Pass it filled in, but not yet
+	 * opened. */
+	struct td_client client;
 };
 
 /* Starts the thread pools, but no projection yet. Fails as td_client_open does, or with

@@ -150,7 +150,8 @@ static void add_parameters(struct pr_buffer *out, const struct td_route *at, con
 	}
 	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields &&
 		      at->builtin->handle != td_v1_together;
-	if (orders) { /* An operator's action takes no Idempotency-Key. */
+	if (orders) {
+		/* An operator's action takes none of the headers below, such as Idempotency-Key. */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
 		pr_buffer_str(out, "]");
 		return;
@@ -213,7 +214,7 @@ static uint64_t missed_by(struct rt_arena *arena, const struct troupe_route *rou
 	}
 	for (unsigned i = 0; i < route->body->n_fields; i++) {
 		if (route->body->fields[i].label == PROTOBUF_C_LABEL_REQUIRED) {
-			return 0; /* The message declares its required fields itself. */
+			return 0; /* the .proto file says which fields are required */
 		}
 	}
 	ProtobufCMessage *body = rt_arena_alloc(arena, route->body->sizeof_message);

@@ -36,7 +36,7 @@ struct typed {
 	const struct ac_type *type; /* the aggregate type that is being written */
 	const char *source;         /* see openapi_type_source */
 	json_t *paths, *schemas;
-	json_t *references; /* the $ref of each form of this type, keyed by its address */
+	json_t *references; /* each struct form's $ref, keyed by its descriptor's address */
 	json_t *taken;      /* schema names in use, normalized as client generators compare them */
 	struct form *empty; /* schemas yet to be filled; a list, since messages may be recursive */
 	size_t count, cap;
@@ -115,8 +115,8 @@ static json_t *openapi_type_component(
 	return openapi_type_reference("schemas", name);
 }
 
-/* Returns a $ref to the form's schema, which it creates on first use. OpenAPI 3.0 cannot make a
- * $ref nullable, so a nullable form gets a separate schema. */
+/* Returns a $ref to the schema of a message or enum type, and creates the schema on first use.
+ * OpenAPI 3.0 cannot make a $ref nullable, so a nullable type gets a separate schema. */
 static json_t *openapi_type_refer(struct typed *typed, struct form form)
 {
 	const char *behind = form.nullable                    ? ".OrNull"

@@ -28,9 +28,11 @@ struct td_schemas {
 	struct {
 		const ProtobufCMessageDescriptor *message;
 		enum td_schema_use use;
-		/* True once td_schemas_require has set `missed` for at least one route. */
+		/* True once `missed` is valid: td_schemas_require has been called for at least one
+		 * route with this request message. */
 		bool looked;
-		/* A bit for each field that the routes require although the message does not. */
+		/* A bit for each field that is optional in the .proto file, but without which the
+		 * routes' handlers reject a request. */
 		uint64_t missed;
 	} at[TD_SCHEMAS_MAX];
 	uint32_t count;

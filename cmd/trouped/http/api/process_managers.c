@@ -76,14 +76,15 @@ static bool processes_is_listed(const struct troupe_http_answer *answer)
 	return listed;
 }
 
-/* The cluster accepts a Skip for any name, so this handler first checks that the name exists. */
+/* Sends an operator's command to a process manager. The cluster accepts a Skip for any name, so
+ * this handler first checks that the process manager exists. */
 void td_processes_action(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
 	const char *verb = td_v1_operation(request);
-	/* If the caller lacks the permission (the same as for Continue), skips the lookup, so that
-	 * the authorization check rejects the command. */
+	/* A caller that may not send Skip (it needs the same permission as Continue) gets no check
+	 * of the name, so that authorization rejects its command. */
 	bool looks =
 		strcmp(verb, "skip") == 0 && td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND,
 						     AC_CONSUMERS_TYPE, name, "Continue");

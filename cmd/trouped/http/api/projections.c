@@ -28,7 +28,7 @@ static void projections_api_call(
 	json_decref(fields);
 }
 
-/* Calls the verb that the path names, on the projection that the path names. */
+/* Calls the operation that the URL path names, on the projection that it names. */
 static void projections_api_call_by_path(struct td_request *request, json_t *fields)
 {
 	projections_api_call(request, td_v1_operation(request), request->in.path[0], fields);
@@ -141,8 +141,8 @@ void td_projections_control(struct td_request *request)
 	}
 }
 
-/* Starts one rebuild in each step of the handler, and counts the rebuilds in `keep`. Step 0 first
- * checks that the caller may rebuild every view. */
+/* Rebuilds every view. Each step (invocation) of this handler starts one rebuild, and
+ * request->in.keep counts them. Step 0 first checks that the caller may rebuild every view. */
 void td_projections_rebuild_all(struct td_request *request)
 {
 	const struct ac_registry *registry = request->server->options.registry;
@@ -156,7 +156,9 @@ void td_projections_rebuild_all(struct td_request *request)
 			.payload = request->http.payload,
 			.json = true};
 		if (!td_auth_may(request->server->options.auth, &request->identity.caller, &in)) {
-			return; /* The pending call will be rejected before any rebuild starts. */
+			/* Leave this forbidden call as the handler's next one: authorization then
+			 * rejects the request before any rebuild starts. */
+			return;
 		}
 		ac_exchange_begin(&request->http);
 	}

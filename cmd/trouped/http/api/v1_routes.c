@@ -151,7 +151,8 @@ static const char *parameters_as_json(
 	return request->http.want == AC_EXCHANGE_NOTHING ? json : NULL;
 }
 
-/* Finds a release of the type that has the query. During a deploy, some releases may lack it. */
+/* Finds a release (a deployed version) of the aggregate type that has the query named in the path.
+ * During a deploy, some releases may lack it. */
 static const struct ac_type *v1_type_of_query(struct td_request *request, int *out_query)
 {
 	const struct ac_registry *registry = request->server->options.registry;
