@@ -113,8 +113,9 @@ rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const ch
 	rocksdb_ingest_external_file_cf(
 		store->rocks.db, store->rocks.family[family], paths, count, options, &message);
 	rocksdb_ingestexternalfileoptions_destroy(options);
-	/* Damage in an existing file counts as a failed read, and does not fail the store: RocksDB
-	 * reads the block that follows each new file before it changes anything. */
+	/* Ingestion may meet damage in an existing file, because RocksDB reads the block that
+	 * follows each new file. Nothing has changed by then, so this counts as a failed read, and
+	 * does not fail the store. */
 	char file[PS_FILE_NAME_BYTES];
 	if (message != NULL && family == PS_LOG && strncmp(message, "Corruption", 10) == 0 &&
 		ps_health_find_file(message, file)) {

@@ -11,9 +11,10 @@
 #include "proto/together.h"
 
 #define PS_TOGETHER_BYTES 64u /* maximum size of ps_together_pack's output */
-/* The pid and queue of the timers that store locks and verdicts. A lock has its part's prepared
- * record in `what`, and the message for the next part in `payload`. A verdict has a Together in
- * `what`, and no payload. */
+/* A transaction's locks on entities and its verdict (commit or failure) are stored as timers with
+ * this pid and queue. A lock has in `what` the record that its entity's command has prepared, and
+ * in `payload` the message for the next entity. A verdict has a Together in `what`, and no
+ * payload. */
 #define PS_TOGETHER_PID   "$together|all"
 #define PS_TOGETHER_QUEUE "$together"
 
@@ -30,8 +31,8 @@ struct rt_bytes ps_together_pack(
 /* Returns false if the bytes are empty or malformed. */
 bool ps_together_unpack(struct rt_bytes packed, struct ps_together *out);
 
-/* Returns true if the record takes a lock. *out is then the prepared record, which is written when
- * the lock is released. */
+/* Returns true if the record locks an entity for a transaction. *out is then the record that the
+ * entity's command has prepared, which is written when the lock is released. */
 bool ps_together_prepared(const struct ps_record *record, struct ps_record *out);
 
 #endif

@@ -11,8 +11,8 @@
 #include "persistence/db.h"
 
 #define PS_CACHE_BASE_BYTES (UINT64_C(32) << 20)
-#define PS_CACHE_BUSY_LOADS 100u /* this many entity loads between two calls grow the cache */
-#define PS_CACHE_CALM_CALLS 10u  /* the cache shrinks after this many calls with fewer loads */
+#define PS_CACHE_BUSY_LOADS 100u /* the cache grows at this many entity loads between checks */
+#define PS_CACHE_CALM_CALLS 10u  /* it shrinks after this many checks with fewer loads */
 
 struct ps_tuning {      /* zero it to initialize */
 	uint64_t loads; /* the store's count of entity loads at the last call */

@@ -34,7 +34,8 @@ enum {
 	PAGE_MORE,
 };
 
-/* Extends *run to the end of this tag. *run spans all tags, including any fields between them. */
+/* Extends *run, the slice of the event that holds its encoded tags, to the end of this tag. The
+ * slice includes any other fields between the tags. */
 static bool take_tag(const struct pr_field *field, const uint8_t *start, struct rt_bytes *run)
 {
 	if (field->wire != PR_WIRE_BYTES || !pr_utf8_valid(field->bytes)) {

@@ -26,8 +26,8 @@ RT_NODISCARD rt_err pr_json_load_wide(struct rt_bytes text, json_t **out, struct
 
 enum pr_json_nul {
 	PR_NUL_ANYWHERE,
-	/* Checks only keys. The error names only the outermost field, so it reveals no key of a
-	 * map. */
+	/* Checks only the keys of objects. The error names only the outermost field, so that it
+	 * does not reveal a key of a user's map. */
 	PR_NUL_IN_KEYS
 };
 /* Returns RT_E_INVAL, and names the field, if a string of the JSON text has an escaped NUL. */

@@ -182,7 +182,8 @@ static bool plain_value(struct plain *scan, uint32_t depth, uint64_t *hash)
 	       plain_number(scan, hash);
 }
 
-/* Returns true if the text is plain JSON without whitespace around it. */
+/* Returns true if the fast path can validate and hash the text: JSON without escapes, exponents,
+ * objects with many keys, or whitespace around it. */
 static bool json_value_is_plain(struct rt_bytes text, uint64_t *hash)
 {
 	if (text.size == 0 || text.data[0] == ' ') {

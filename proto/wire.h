@@ -47,13 +47,14 @@ struct pr_call {
 	 * anew. */
 	bool settled;
 	/* True if the command id was generated for this call, and is resent only until a response
-	 * arrives. */
+	 * arrives. The node then need not store a command that changes nothing. */
 	bool made;
-	/* Fingerprint by which a retry of the command is recognized; 0 to compare name and
-	 * payload. */
+	/* The client's own fingerprint of the command, if a retry may have a different payload. The
+	 * node compares it to recognize a retry; with 0 it compares name and payload. */
 	uint32_t content;
-	/* Hashes of the sender's permissions and of the command, which nodes pass to each other
-	 * (actors/call/command_sender.h). The auth layer overwrites a client's values. */
+	/* Hashes of the sender's permissions and of the command, which tell a retry from another
+	 * sender's command with the same id (actors/call/command_sender.h). Nodes pass them to each
+	 * other; the auth layer overwrites a client's values. */
 	uint32_t permissions;
 	uint64_t fingerprint;
 	struct pr_trace trace;

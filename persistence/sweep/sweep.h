@@ -38,25 +38,29 @@ void ps_sweep_tags_of(const struct ps_record *record, struct ps_sweep_tags *out)
 struct ps_sweep_status {
 	uint64_t newest;  /* the newest sweep that is committed here; 0 if there is none */
 	uint64_t applied; /* all sweeps up to this one have been applied */
-	uint64_t needed;  /* the log is inconsistent until this sweep has been applied */
-	uint64_t patched; /* the newest patch committed here; pending if it is above `applied` */
+	/* a copied, partly swept log is inconsistent until it applies this sweep */
+	uint64_t needed;
+	/* Offset of the newest committed patch (an edit of stored events, see patch.h). If it is
+	 * above `applied`, no sweep has written it to the files yet. */
+	uint64_t patched;
 	bool has_residue; /* files may still hold data that the applied sweeps have removed */
 	uint64_t reach;   /* no record above this offset has been removed */
 	bool is_current;
 };
 struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard);
 
-/* Records whether the committed log has caught up with its leader. If it has, a placeholder that
- * needs a sweep beyond the log's end dates from before a restore or a recovery, and that sweep will
- * never arrive. */
+/* Records whether the committed log has caught up with its leader. If it has, and the placeholder
+ * of a removed record still names a sweep beyond the log's end, then that placeholder dates from
+ * before a restore or a recovery, and the sweep will never arrive. */
 void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_current);
 
 /* Applies all pending sweeps, and purges the removed data from the files. The store must have no
  * writer and be fully indexed. Blocks. After a failure the store is as usable as before. */
 RT_NODISCARD rt_err ps_sweeps_finish(struct ps_store *store, struct rt_errinfo *info);
 
-/* Returns true if a leader that has staged all committed records must wait for a sweep before it
- * serves. A needed sweep that is missing from the log was lost in a recovery, and is ignored. */
+/* Returns true if a leader whose store has all committed records must apply a sweep before it
+ * serves, because its log was copied while partly swept. If the log lacks the needed sweep, that
+ * sweep was lost in a recovery, and is ignored. */
 static inline bool ps_sweep_blocks_leader(struct ps_sweep_status status)
 {
 	return status.applied < status.needed && status.applied < status.newest;

@@ -10,7 +10,8 @@ struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t
 {
 	RT_ASSERT(shard < store->log_count);
 	const struct ps_sweep_state *state = &store->shards[shard].sweep;
-	/* Read `applied` before `residue`, because they are written in the opposite order. */
+	/* Read `applied` before `residue`. They are written in the opposite order, so a sweep is
+	 * never seen as applied without the leftover data that it still has in the files. */
 	const uint64_t applied = state->applied;
 	return (struct ps_sweep_status){state->newest, applied, state->needed, state->patched,
 		state->residue != 0, state->reach, state->is_current};
@@ -22,8 +23,9 @@ void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_curren
 	if (atomic_load_explicit(&state->is_current, memory_order_relaxed) != is_current) {
 		state->is_current = is_current;
 	}
-	/* A rebuild that could not read the log has guessed which sweep had begun. Once the index
-	 * has passed all records up to the guess, `newest` is the real sweep. */
+	/* A rebuild of the index that could not read the log has guessed the offset of the sweep
+	 * that had begun. Once all records up to that offset are indexed, `newest` is the real
+	 * sweep. */
 	uint64_t begun = state->guessed, needed = begun;
 	if (begun != 0 && store->shards[shard].watermark >= begun) {
 		const uint64_t meant = state->newest < begun ? state->newest : begun;
@@ -40,7 +42,8 @@ struct rt_bytes ps_patch_tag(char out[PS_PATCH_TAG_BYTES], uint64_t hash)
 	return rt_bytes_str(out);
 }
 
-/* A patch also gets the tag of tombstones, so a feed that follows a tag finds both the same way. */
+/* A patch (an edit of stored events) is also indexed under the tag of deletions, so a feed that
+ * follows a tag finds edits and deletions in the same way. */
 void ps_sweep_tags_of(const struct ps_record *record, struct ps_sweep_tags *out)
 {
 	out->count = 0;
@@ -163,7 +166,7 @@ struct sweep_pass {
 	struct ps_sweep_run *run;
 	struct ps_sweep_window *window;
 	struct ps_sweep_record part;
-	const struct ps_sweep_range *range; /* NULL outside of the ranges */
+	const struct ps_sweep_range *range; /* NULL for offsets that no range of the sweep covers */
 	struct pr_buffer replacement;
 	rt_err err;
 };
@@ -204,7 +207,8 @@ static rt_err sweep_take_record(struct sweep_pass *pass, uint64_t offset, struct
 	return err;
 }
 
-/* Applies the patches to the records from..upto, which lie outside all ranges of the sweep. */
+/* Applies the patches (edits of stored events) to the records from..upto. No range of the sweep
+ * covers these records, so nothing else changes in them. */
 static rt_err sweep_apply_patches(struct sweep_pass *pass, uint64_t from, uint64_t upto)
 {
 	struct ps_sweep_run *run = pass->run;
@@ -275,7 +279,8 @@ rt_err ps_sweep_step(struct ps_sweep_run *run)
 		     : ends          ? ps_sweep_rows_end(run)
 				     : sweep_apply_window(run);
 	if (run->wipes != run->store->shards[run->shard].wipes) {
-		err = RT_E_FENCED; /* Any error concerned the log before the wipe. */
+		/* The log was wiped meanwhile, so any other result is about data that is gone. */
+		err = RT_E_FENCED;
 	}
 	if (err == RT_OK && !ends) {
 		return RT_E_AGAIN;

@@ -22,11 +22,11 @@ struct ps_sweep_run {
 	uint64_t sweep; /* the sweep's number; 0 before the first step */
 	struct ps_sweep_part {
 		uint64_t offset, from, upto;
-	} * parts; /* the ranges that are left, ascending */
+	} * parts; /* the sweep's SweepRange records that are not applied yet, ascending */
 	size_t count, cap;
-	struct ps_patches patches;  /* the patches since the previous sweep */
-	uint64_t below;             /* the records from this offset on are done */
-	uint64_t reach;             /* the highest offset that the sweep describes */
+	struct ps_patches patches;  /* edits of events, logged since the previous sweep */
+	uint64_t below;             /* sweeping goes backwards, and is done from this offset on */
+	uint64_t reach;             /* the highest offset that the sweep covers */
 	uint64_t examined, removed; /* counts of records so far */
 	struct rt_errinfo info;
 };
@@ -39,13 +39,15 @@ RT_NODISCARD rt_err ps_sweep_step(struct ps_sweep_run *run);
 void ps_sweep_run_done(struct ps_sweep_run *run);
 
 /* ---- the store's side (sweep_rows.c) ---- */
-/* Durably records that the sweep has begun, by raising `begun` and `reach` in the shard's state. */
+/* Durably records in the shard's state that the sweep has begun (`begun`), and up to which offset
+ * records may from now on be missing from the log (`reach`). */
 RT_NODISCARD rt_err ps_sweep_rows_begin(struct ps_sweep_run *run);
 /* Records that the sweep is complete, by raising `applied` in the shard's state. */
 RT_NODISCARD rt_err ps_sweep_rows_end(struct ps_sweep_run *run);
 
 struct ps_sweep_window;
-/* Opens a window that ends at `upto`, and sets *out_from to its first offset. */
+/* Opens a window: a span of offsets whose records are rewritten in one step. The window ends at
+ * `upto`, and *out_from is set to its first offset. */
 RT_NODISCARD rt_err ps_sweep_window_open(
 	struct ps_sweep_run *run, uint64_t upto, uint64_t *out_from, struct ps_sweep_window **out);
 /* Adds an edit to the window. Edits must come in ascending order of offsets. `replacement` is the

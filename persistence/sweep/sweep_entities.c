@@ -11,9 +11,10 @@ struct entity_trim {
 	struct rt_errinfo *info;
 };
 
-/* Writes a new index row for the records that remain of a trimmed row. `rest` begins with the event
- * count of the record at `offset`. If the key already has a row, that row belongs to a later entity
- * with the same id, and is kept: the next sweep removes these records anyway. */
+/* An index row lists several records of an entity. If only the first of them were removed, this
+ * writes a new row for the others. `rest` begins with the event count of the record at `offset`. If
+ * the key already has a row, that row belongs to a later entity with the same id, and is kept: the
+ * next sweep removes these records anyway. */
 static rt_err entity_trim_put_rest(
 	const struct entity_trim *trim, uint64_t seq, uint64_t offset, struct rt_bytes rest)
 {
@@ -93,8 +94,9 @@ static rt_err entity_trim_index(const struct entity_trim *trim)
 	return ended != RT_OK ? ended : err;
 }
 
-/* Deletes all numbered snapshot rows, which older versions wrote. Also deletes the current
- * snapshot, unless it is newer than the removed events and no event was patched. */
+/* Deletes the entity's snapshot rows that are keyed by sequence number, which older versions wrote.
+ * Also deletes the current snapshot, unless it is newer than the removed events and no event was
+ * edited by a patch. */
 static rt_err entity_trim_snapshots(const struct entity_trim *trim)
 {
 	rocksdb_column_family_handle_t *family = trim->store->rocks.family[PS_SNAPSHOTS];

@@ -13,7 +13,7 @@
 struct ps_sweep_entity {
 	struct rt_bytes pid;
 	uint64_t offset, seq;
-	bool patched; /* true if events were patched, so all its snapshots must be deleted */
+	bool patched; /* true if a patch has edited its events, so all its snapshots must go */
 };
 
 /* Drops all of an entity's records up to removed->offset from the index, since a sweep always

@@ -193,8 +193,8 @@ static bool sweep_range_strips(
 	       numbers_have(&range->stripped, offset);
 }
 
-/* Returns true if PS_SWEEP_REDUCES would remove anything from the record. Every command's record
- * has a command id. */
+/* Returns true if cutting the record down to its timers (PS_SWEEP_REDUCES) would remove anything.
+ * Every command's record has a command id. */
 static bool sweep_record_is_reducible(const struct ps_record *record)
 {
 	return record->event_count > 0 || record->command_id.size > 0;
@@ -261,8 +261,8 @@ static void sweep_put_timers(const struct ps_sweep_edit *edit, struct pr_buffer 
 	pr_buffer_clear(&timers);
 }
 
-/* Writes the fields before the timers. A stripped or reduced record loses the command's hashes,
- * because they could be used to confirm a guess of the erased payload. */
+/* Writes the fields before the timers. A record that loses its reply or its events also loses the
+ * command's hashes, because they could be used to confirm a guess of the erased payload. */
 static void sweep_put_head(const struct ps_sweep_edit *edit, struct pr_buffer *out)
 {
 	const bool whole = edit->effect == PS_SWEEP_CLEARS;
@@ -302,8 +302,8 @@ void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct p
 						       : PS_STRIPPED);
 		ps_record_copy_fields(edit->bytes, PS_FIELD_STRIPPED + 1, UINT32_MAX, &last);
 	}
-	/* needs_sweep nearly always fits, because the record has lost a timer or a hash, and a
-	 * patch leaves space for this field. */
+	/* The field needs_sweep nearly always fits within PS_RECORD_MAX: the rewrite has removed a
+	 * timer or a hash, or it applies a patch, which leaves space for this field. */
 	if (out->size + pr_wide_number_size(sweep) + last.size <= PS_RECORD_MAX) {
 		ps_record_put_number(out, PS_FIELD_NEEDS_SWEEP, sweep);
 	}

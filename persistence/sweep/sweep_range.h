@@ -20,8 +20,11 @@ struct ps_sweep_range {
 	uint64_t from, upto;
 	/* Ascending pairs of offsets: the start and the exclusive end of each removed interval. */
 	struct ps_numbers removed;
-	struct ps_numbers pending;  /* tickets of the timers that stay set, ascending */
-	struct ps_numbers stripped; /* offsets of the records to strip, ascending */
+	/* The tickets (ps_ticket) of the timers that stay set, ascending. */
+	struct ps_numbers pending;
+	/* The offsets of the records to strip, ascending. These records lose their reply, the text
+	 * of their refusal and the hashes of their command. */
+	struct ps_numbers stripped;
 };
 void ps_sweep_range_done(struct ps_sweep_range *range);
 
@@ -30,14 +33,15 @@ void ps_sweep_range_remove(struct ps_sweep_range *range, uint64_t from, uint64_t
 void ps_sweep_range_keep_timer(struct ps_sweep_range *range, uint64_t ticket);
 void ps_sweep_range_strip(struct ps_sweep_range *range, uint64_t offset);
 
-/* Return the malloc'd `answer` of a record of the kind PS_KIND_SWEEP_RANGE or PS_KIND_SWEEP_END. */
+/* Return a packed SweepRange or SweepEnd (sweep.proto), malloc'd. It goes into the field `answer`
+ * of a record of the kind PS_KIND_SWEEP_RANGE or PS_KIND_SWEEP_END. */
 struct rt_bytes ps_sweep_range_pack(const struct ps_sweep_range *range);
 struct rt_bytes ps_sweep_end_pack(uint64_t first);
 
 /* A record of a sweep, as read from the log. */
 struct ps_sweep_record {
 	uint64_t offset;
-	uint32_t kind;               /* PS_KIND_REMOVED if a later sweep has replaced it */
+	uint32_t kind;               /* PS_KIND_REMOVED if a later sweep has removed this record */
 	struct ps_sweep_range range; /* for PS_KIND_SWEEP_RANGE; the caller frees it */
 	uint64_t first;              /* for PS_KIND_SWEEP_END: the sweep's first offset */
 };
@@ -50,7 +54,9 @@ RT_NODISCARD rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard,
 
 enum ps_sweep_effect {
 	PS_SWEEP_KEEPS,
-	PS_SWEEP_CLEARS,  /* the record is kept, but stripped or with its ended timers cleared */
+	/* The record is rewritten but keeps its events: its ended timers are cleared, its reply is
+	 * dropped, or a patch is applied. */
+	PS_SWEEP_CLEARS,
 	PS_SWEEP_REDUCES, /* the record loses everything but its timers */
 	PS_SWEEP_REMOVES
 };
@@ -62,20 +68,24 @@ bool ps_sweep_range_has_timer(const struct ps_sweep_range *range, uint64_t ticke
 /* A record that a sweep changes or removes. */
 struct ps_sweep_edit {
 	uint64_t offset;
-	struct rt_bytes bytes;              /* the encoded record, with patches applied */
-	struct ps_record record;            /* the decoded record, without new patches */
-	const struct ps_sweep_range *range; /* NULL if the timers stay as they are */
+	struct rt_bytes bytes;   /* the encoded record, after patches have edited it */
+	struct ps_record record; /* the record as stored, before those edits */
+	/* the range that covers it; NULL leaves its timers alone */
+	const struct ps_sweep_range *range;
 	enum ps_sweep_effect effect;
 	bool patched; /* `bytes` differ from what is stored */
 	bool strips;
 };
-/* Computes edit->effect and edit->strips from edit->range, which may be NULL. A patched record
- * never gets PS_SWEEP_KEEPS, because it must be rewritten. */
+/* Decides what the sweep does to the record: sets edit->effect, and edit->strips if the record
+ * loses its reply. edit->range may be NULL. A record that a patch has edited never gets
+ * PS_SWEEP_KEEPS, because it must be rewritten. */
 void ps_sweep_edit_judge(struct ps_sweep_edit *edit);
-/* Replaces the content of `out` with the record that results from PS_SWEEP_CLEARS or
- * PS_SWEEP_REDUCES. Sets the record's needs_sweep to `sweep`. */
+/* Replaces the content of `out` with the record as rewritten by PS_SWEEP_CLEARS or
+ * PS_SWEEP_REDUCES. Sets the record's needs_sweep to `sweep`, so that a copy of the log knows which
+ * sweep to apply. */
 void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct pr_buffer *out);
-/* Returns a hash of a record that ignores which sweep changed it, or 0 for a placeholder. */
+/* Returns a hash of a record that ignores which sweep changed it. Returns 0 for the placeholder
+ * that stands for a removed record. */
 uint64_t ps_sweep_hash(struct rt_bytes bytes);
 
 #endif

@@ -19,13 +19,14 @@
 #include "runtime/base/hash.h"
 
 #define STATE_NUMBERS    8u
-#define STATE_LEAST      6u /* the fewest numbers that a stored row may have */
+#define STATE_LEAST      6u /* the fewest numbers that a stored ps_sweep_state may have */
 #define WINDOW_OFFSETS   (1u << 20)
 #define WINDOW_BYTES     (128u << 20) /* most bytes of table files to rewrite for one window */
 #define ENTITIES_BYTES   (8u << 20)
-#define ENTITIES_AT_ONCE 128u /* trimmed under one lock, while the indexer waits */
-/* The lists of command ids are dropped when more than 1 in ID_LISTS_SHARE records has been removed,
- * by one sweep or by all sweeps since the lists were last dropped. */
+#define ENTITIES_AT_ONCE 128u /* entities whose index rows are edited while the indexer waits */
+/* The packed lists of command ids (id_list.h) still hold the ids of removed records. They are
+ * dropped when more than 1 in ID_LISTS_SHARE records has been removed, by one sweep or by all
+ * sweeps since the lists were last dropped. */
 #define ID_LISTS_SHARE   8u
 
 struct ps_sweep_window {
@@ -96,7 +97,8 @@ rt_err ps_sweep_rows_save(struct ps_store *store, uint32_t shard, struct rt_erri
 	return err;
 }
 
-/* Takes the lock `indexing`, unless the log was wiped or repaired, or the store has failed. */
+/* Takes the lock `indexing`, which keeps the indexer out. Returns an error instead if the log was
+ * wiped or repaired since the sweep began, or if the store has failed. */
 static rt_err sweep_lock(struct ps_sweep_run *run)
 {
 	uv_mutex_lock(&run->store->indexing);
@@ -116,8 +118,8 @@ static rt_err sweep_unlock(struct ps_sweep_run *run, rt_err err)
 	return err;
 }
 
-/* Also saves the index watermark. Otherwise, after a crash, the indexer would read records that set
- * timers, but miss the removed records that ended them. */
+/* Also saves the offset up to which the log is indexed. Otherwise, after a crash, the indexer would
+ * read records that set timers, but miss the removed records that ended them. */
 rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 {
 	struct ps_sweep_state *state = &run->store->shards[run->shard].sweep;
@@ -129,8 +131,8 @@ rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 	return ps_chunk_save(run->store, true, &run->info);
 }
 
-/* Drops the lists of command ids. The next start then reads the remaining ids from their own
- * rows. */
+/* Drops the packed lists of command ids (id_list.h), which only speed up a start. The next start
+ * then reads the remaining ids from their own rows. */
 static rt_err sweep_drop_id_lists(struct ps_sweep_run *run)
 {
 	uint8_t low[PS_KEY_ID_LIST], high[PS_KEY_ID_LIST];
@@ -141,7 +143,8 @@ static rt_err sweep_drop_id_lists(struct ps_sweep_run *run)
 rt_err ps_sweep_rows_end(struct ps_sweep_run *run)
 {
 	struct ps_sweep_state *state = &run->store->shards[run->shard].sweep;
-	/* Compact again, in case a crash came between a window's ingestion and its compaction. */
+	/* Compact again, in case a crash came after rewritten records were ingested but before the
+	 * compaction that drops their old bytes. */
 	ps_merge_down(run->store, &(struct ps_log_file){run->shard, 1, run->reach, 0});
 	RT_TRY(ps_db_check_background(run->store, &run->info));
 	RT_TRY(sweep_lock(run));
@@ -181,8 +184,9 @@ static void window_delete_tag(struct ps_sweep_window *window, struct rt_bytes ta
 		rt_bytes_of(key, ps_key_named(key, window->run->shard, tag, offset)));
 }
 
-/* Deletes the rows of the named timer if they still have this ticket. This happens for the timers
- * of a deleted entity, and in a copied log that lacks the record which ended the timer. */
+/* Deletes the rows of the named timer, unless it was set again and so has another ticket
+ * (ps_ticket). Such rows remain for the timers of a deleted entity, and in a copied log that lacks
+ * the record which ended the timer. */
 static rt_err window_end_timer(
 	struct ps_sweep_window *window, struct rt_bytes name, uint64_t ticket)
 {
@@ -378,7 +382,8 @@ static rt_err window_flush_derived(struct ps_sweep_window *window)
 	return RT_OK;
 }
 
-/* First verifies the files' blocks outside the window, because the compaction reads whole files. */
+/* Replaces the window's records in the log, and compacts their files. First verifies the blocks
+ * that those files have outside the window, because the compaction reads whole files. */
 static rt_err window_commit(struct ps_sweep_window *window)
 {
 	struct ps_sweep_run *run = window->run;

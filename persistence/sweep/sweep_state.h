@@ -1,11 +1,11 @@
 /*
  * sweep_state.h - the store's state of one shard's sweeps (sweep.h). Private to this module.
  *
- * The state is one row in the index family. So on disk it is never behind the index watermark, and
- * a wipe erases it.
+ * The state is one row in the index's column family. So on disk it reflects at least the records
+ * that are indexed, and wiping the shard's log erases it.
  *
- * Threads: the shard's thread raises `newest`, `needed` and `patched` as it stages records. The
- *          other fields change under the lock `indexing`. Any thread may read.
+ * Threads: the shard's thread raises `newest`, `needed` and `patched` as it hands committed records
+ *          to the store. The other fields change under the lock `indexing`. Any thread may read.
  */
 #ifndef PERSISTENCE_SWEEP_SWEEP_STATE_H
 #define PERSISTENCE_SWEEP_SWEEP_STATE_H
@@ -15,7 +15,7 @@
 #include "persistence/record.h"
 
 enum ps_residue {
-	PS_RESIDUE_TIMERS = 1, /* removed data remains in the journal and the timers' family */
+	PS_RESIDUE_TIMERS = 1, /* removed data remains in the journal and the files of timers */
 	PS_RESIDUE_EVENTS = 2  /* it also remains in the index, the tags and the snapshots */
 };
 
@@ -24,13 +24,14 @@ struct ps_sweep_state {
 	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
 	/* Up to this offset a row that is missing from the log is a removed record. */
 	_Atomic uint64_t reach;
-	/* The value that a rebuild guessed for `begun` and `needed` of an unreadable log, or 0. */
+	/* If a rebuild of the index could not read the log, the offset that it guessed for `begun`
+	 * and `needed`; otherwise 0. */
 	_Atomic uint64_t guessed;
-	_Atomic uint64_t residue; /* a set of enum ps_residue */
+	_Atomic uint64_t residue; /* bits of enum ps_residue: where removed data remains */
 	_Atomic bool is_current;  /* see ps_sweep_set_current */
-	_Atomic bool unsaved;     /* `newest`, `needed` or `patched` is ahead of the row */
-	/* Counts the command ids removed since the start that are still in the lists of
-	 * id_list.h. */
+	_Atomic bool unsaved;     /* `newest`, `needed` or `patched` changed since the last save */
+	/* Counts the command ids that sweeps have removed since the node started, but that the
+	 * packed lists of id_list.h still hold. */
 	_Atomic uint64_t stale_ids;
 };
 
@@ -52,7 +53,8 @@ static inline void ps_sweep_state_note(
 	}
 }
 
-/* Returns the sweep that a copy of this log must apply: the needs_sweep of its placeholders. */
+/* Returns the sweep that a copy of this log must apply to be consistent. The placeholders that
+ * stand for removed records name it in needs_sweep. */
 static inline uint64_t ps_sweep_state_source(const struct ps_sweep_state *state)
 {
 	const uint64_t begun = state->begun, needed = state->needed;

@@ -17,7 +17,8 @@
 #define IDLE_MS  250u
 #define WAIT_MS  10u /* poll interval while waiting for the checkpointer */
 #define RETRY_MS 5000u
-/* A purge waits this long, plus the duration of the last purge, for sweeps of further shards. */
+/* A purge (a rewrite of the files that still hold removed data) waits this long, plus the duration
+ * of the last purge, so that one purge serves the sweeps of several shards. */
 #define QUIET_MS 1000u
 
 struct ps_sweeper {
@@ -178,7 +179,7 @@ static rt_err sweeper_set_blob_cutoff(
 	return message == NULL ? RT_OK : ps_db_error(message, info, "set options");
 }
 
-/* Compacts a family. This needs free space for a full copy, since the old files are deleted
+/* Compacts a column family. This needs free space for a full copy, since the old files are deleted
  * last. */
 static rt_err sweeper_compact(struct ps_sweeper *sweeper, enum ps_family family)
 {
@@ -212,7 +213,9 @@ static rt_err sweeper_compact_events(struct ps_sweeper *sweeper)
 	return sweeper_set_blob_cutoff(sweeper->store, "0.25", &sweeper->run.info);
 }
 
-/* Clearing `residue` at the end loses nothing, because only this thread adds to it. */
+/* Rewrites the files that still hold removed data: the journal, and the column families derived
+ * from the log. Clearing `residue` at the end loses nothing, because only this thread adds to
+ * it. */
 static rt_err sweeper_purge(struct ps_sweeper *sweeper)
 {
 	struct ps_store *store = sweeper->store;

@@ -1,6 +1,7 @@
 /*
  * committed.c - detects that the files of an open SQLite view have reverted to an earlier commit.
- * All page checksums are then valid, but the caller would continue from its position in memory.
+ * All page checksums are then valid, but the caller would continue from its position in memory, and
+ * so skip events.
  *
  * A generation has one writer, and only a reset lowers an offset, so the sum of the offsets
  * identifies the position. The readers in this process find the writer in a global list.
@@ -15,7 +16,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards `writers` and
 static LIST_HEAD(, ps_view) writers;
 static uint64_t forgotten; /* counts the removals from `writers` */
 
-/* The mask keeps the sum from overflowing. */
+/* Reads the sum of all shards' offsets. The mask keeps the sum from overflowing. */
 static rt_err committed_read(struct ps_sql *sql, int64_t *out, struct rt_errinfo *info)
 {
 	return ps_sql_ask(

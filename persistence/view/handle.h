@@ -10,7 +10,8 @@
 #include "persistence/view/sql.h"
 #include "persistence/view/tx.h"
 
-#define PS_META_SKIPPED "skipped_notice" /* the row of troupe_view for ps_view_note_skipped */
+/* The row of troupe_view which says that a $Deleted or $Changed event was skipped. */
+#define PS_META_SKIPPED "skipped_notice"
 
 #define PS_SLOT_NAME_MAX 56u
 
@@ -31,7 +32,7 @@ struct ps_view {
 	struct ps_view_schema schema;
 
 	uint64_t generation, created_ms;
-	uint64_t instead_of; /* as in struct ps_view_options */
+	uint64_t instead_of; /* for a build: the live generation to replace; 0 for any */
 	enum ps_view_phase phase;
 	enum ps_view_state state;
 	struct ps_sql *sql; /* NULL after the connection was lost */
@@ -40,21 +41,22 @@ struct ps_view {
 
 	/* SQLite only (committed.c): */
 	LIST_ENTRY(ps_view) link;
-	int64_t committed; /* sum of the offsets at the last commit; if 0, `link` is unused */
-	bool is_in_doubt;  /* a later commit has failed, but may have been stored */
+	/* sum of the offsets at the last commit; 0 if not in the writers' list */
+	int64_t committed;
+	bool is_in_doubt; /* a later commit has failed, but may have been stored */
 
 	struct rt_errinfo damage; /* see ps_view_damage */
-	bool repairs;             /* as in struct ps_view_options */
+	bool repairs;             /* for a build: true if the live generation is damaged */
 
 	bool begun;   /* true between begin and commit or rollback */
-	bool forgets; /* ps_view_forget was called since the last commit */
+	bool forgets; /* parked events were dropped, and SQLite's WAL may still hold them */
 	bool in_db;   /* true once the first statement has opened the database's transaction */
 	bool spoiled; /* true for a build that has failed, and must be restarted */
-	bool apart;   /* true if the generation to be replaced belongs to another history */
+	bool apart;   /* true if the swap skips the comparison of offsets (ps_view_replace) */
 	struct troupe_tx tx;
 	uint64_t *advanced; /* each shard's new offset in this transaction; 0 if unchanged */
-	int64_t *marks;     /* the marks of those offsets, encoded by ps_meta_mark */
-	uint32_t *moved;    /* the shards whose `advanced` is not 0 */
+	int64_t *marks;     /* their history marks (proto/position.h), packed by ps_meta_mark */
+	uint32_t *moved;    /* the shards that have a new offset in `advanced` */
 	uint32_t moved_count;
 };
 
@@ -63,13 +65,13 @@ struct ps_view_reader {
 	char *url, *projection, *instance;
 	char name[PS_SLOT_NAME_MAX]; /* the slot's name */
 	uint32_t slot;
-	bool empty;      /* true if the last snapshot failed because the slot has no generation */
+	bool empty;      /* true if the last query failed to start because no generation exists */
 	bool lacks_file; /* true if it failed because the live generation's file is missing */
 	uint32_t shard_count;
 	struct ps_sql *sql; /* NULL before the first query, and after the connection was lost */
 	uint64_t generation;
 	char *dir;      /* SQLite only: DIR/NAME */
-	uint64_t stamp; /* SQLite only: ps_current_stamp at the time that CURRENT was read */
+	uint64_t stamp; /* SQLite only: changes when the file CURRENT is replaced by a swap */
 };
 
 /* Functions without a comment implement the function of view.h with the same name. */
@@ -120,7 +122,8 @@ static inline int64_t ps_meta_mark(uint64_t offset, uint32_t mark)
 		       ? 0
 		       : (int64_t)((offset & ((UINT64_C(1) << 39) - 1)) << 24 | (mark & 0xffffffu));
 }
-/* Decodes a stored mark. Returns 0 if it was stored for another offset. */
+/* Decodes a history mark that ps_meta_mark has encoded. Returns 0 if it was stored for another
+ * offset. */
 static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
 {
 	uint32_t mark = (uint32_t)(stored & 0xffffff);
@@ -173,7 +176,8 @@ rt_err ps_committed_check(struct ps_view *view, struct rt_errinfo *info);
 rt_err ps_committed_check_reader(struct ps_view_reader *reader, struct rt_errinfo *info);
 /* Like ps_sql_end, and remembers the committed position for ps_committed_check. */
 rt_err ps_committed_end(struct ps_view *view, rt_err err, struct rt_errinfo *info);
-/* Forgets the committed position. Call it before lowering an offset or closing the view. */
+/* Forgets the position that ps_committed_check compares with. Call it before closing the view, and
+ * before lowering an offset, which would otherwise look like a lost commit. */
 void ps_committed_forget(struct ps_view *view);
 
 /* Makes sure that the view has a connection, and reconnects if it was lost. */

@@ -102,7 +102,8 @@ static bool find_mark(void *arg, const struct ps_view_row *row)
 	return false;
 }
 
-/* Adds the column `mark` to a view that was created before offsets had history marks. */
+/* Adds the column `mark` to a view from an older version. A history mark tells apart logs that have
+ * diverged after a restore (proto/position.h). */
 static rt_err add_marks(struct ps_view *view, struct rt_errinfo *info)
 {
 	bool there = false;

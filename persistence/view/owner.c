@@ -1,4 +1,6 @@
-/* owner.c - names a view's slots, and stores and probes the owner of each slot's generation. */
+/* owner.c - each cluster that shares a database has its own slot: a separate set of a view's
+ * generations. This file names the slots, and stores and reads the text that says which cluster
+ * owns a generation. */
 #include <stdio.h>
 #include <string.h>
 

@@ -23,7 +23,7 @@
 #define RESERVED_AT   20 /* offset of the reserved bytes count in the database header */
 #define LAST_WRITER   96 /* offset of the last writer's SQLite version in that header */
 #define PAGE_MIN      512
-#define LOCK_PAGE_AT  0x40000000 /* SQLite never writes this page */
+#define LOCK_PAGE_AT  0x40000000 /* SQLite's lock-byte page, which it never writes */
 #define WAL_HEADER    32
 #define WAL_SALT_AT   16
 #define FRAME_HEADER  24
@@ -31,11 +31,13 @@
 #define FRAME_SALT_AT 8
 #define FRAME_SUM_AT  16
 #define INDEX_BYTES   32768
-#define FLOORS_BYTES  1024 /* the unit in which floors are read and written */
+/* the unit in which pages' lowest allowed versions are read and written */
+#define FLOORS_BYTES  1024
 
-/* Values of the field at LAST_WRITER. A Troupe release that knows only SHIM_MARKER takes MARKER for
- * an SQLite version, and reads the file without checks. No single bit flip turns either marker into
- * a real version. */
+/* Markers that this VFS writes at LAST_WRITER to say that the file has checksums. SHIM_MARKER
+ * stands for the older format, that of SQLite's checksum shim. A Troupe release that knows only
+ * SHIM_MARKER takes MARKER for an SQLite version, and reads the file without checks. No single bit
+ * flip turns either marker into a real version. */
 #define MARKER       0x003c5452u
 #define SHIM_MARKER  0x54525650u
 #define VERSION_MIN  3000000u
@@ -64,17 +66,18 @@ struct checked_file {
 	const char *name;
 	/* Used only for a database: */
 	enum file_state state;
-	bool has_room; /* its pages have the size and the reserved bytes of a checked file */
+	bool has_room; /* true if the page size and reserved bytes leave space for checksums */
 	bool is_shim, rejects_zeros;
 	bool is_new;       /* this connection builds the file, without a WAL */
-	int versions;      /* the descriptor of the versions file, or -1 */
+	int versions;      /* descriptor of the PS_PAGE_VERSIONS file, or -1 */
 	sqlite3_file *wal; /* NULL unless it is open */
 	bool is_checkpointing;
-	int checkpoint_rc; /* once it is SQLITE_IOERR_DATA, all later writes fail */
+	int checkpoint_rc; /* once a checkpoint meets damage, all later writes fail */
 	int read_rc;       /* the result code of the last failed read */
 	sqlite3_int64 scrub_at;
-	/* Caches one part of the versions file, unless floors_at is -1. Other connections raise
-	 * floors, so the cache is dropped whenever this connection's locks change. */
+	/* Caches one part of the file of floors (each page's lowest allowed version), unless
+	 * floors_at is -1. Other connections raise floors, so the cache is dropped whenever this
+	 * connection's locks change. */
 	uint8_t floors[FLOORS_BYTES];
 	off_t floors_at;
 	bool has_new_floors;
@@ -82,7 +85,8 @@ struct checked_file {
 	uint8_t header[FRAME_HEADER]; /* header of the frame that is being written */
 	sqlite3_int64 page_at;        /* offset of that frame's page; 0 once it is written */
 	sqlite3_int64 chained_to;     /* committed frames before this offset have valid checksums */
-	/* like chained_to, but includes the open transaction; 0 if that rewrote a frame */
+	/* Frames before this offset have valid checksums, including those of the open transaction;
+	 * 0 if that transaction has rewritten a frame. */
 	sqlite3_int64 summed_to;
 	uint32_t sum[2]; /* checksum of the frame before summed_to */
 };
@@ -112,8 +116,9 @@ static void pages_add(uint32_t sum[2], const uint8_t *bytes, size_t size, bool i
 	sum[1] = second;
 }
 
-/* Computes a page's last 8 bytes. Except in the shim's format, the checksum is never 0, so a page
- * of zeros is invalid. */
+/* Computes a page's last 8 bytes: its version and checksum. That checksum is never 0, so a page of
+ * zeros is invalid. In the older format of SQLite's checksum shim, the bytes are a plain
+ * checksum. */
 static void pages_make_trailer(const struct checked_file *database, const uint8_t *page,
 	uint32_t number, uint32_t version, uint8_t out[SUM_SIZE])
 {
@@ -195,7 +200,7 @@ static int pages_write_floors(struct checked_file *database)
 	return is_written ? SQLITE_OK : errno == ENOSPC ? SQLITE_FULL : SQLITE_IOERR_WRITE;
 }
 
-/* Reads the lowest version that a page may have; 0 if none is recorded. */
+/* Reads a page's floor: the lowest version that the page may have, or 0 if none is recorded. */
 static int pages_get_floor(struct checked_file *database, uint32_t number, uint32_t *out)
 {
 	const off_t at = (off_t)number * 4, part_at = at - at % FLOORS_BYTES;
@@ -218,8 +223,8 @@ static int pages_get_floor(struct checked_file *database, uint32_t number, uint3
 	return SQLITE_OK;
 }
 
-/* Sets a page's floor to its version. Call pages_get_floor for the page before, and
- * pages_write_floors afterwards. */
+/* Makes the page's current version the lowest that it may have (its floor). Call pages_get_floor
+ * for the page before, and pages_write_floors afterwards. */
 static void pages_put_floor(struct checked_file *database, uint32_t number, const uint8_t *page)
 {
 	memcpy(database->floors + (off_t)number * 4 % FLOORS_BYTES, page + TRAILER_AT, 4);
@@ -297,9 +302,9 @@ static int pages_raise_floor(struct checked_file *database, uint32_t index, cons
 	return rc;
 }
 
-/* Verifies the frames that a checkpoint will copy, and durably stores their versions as the floors.
- * At this point SQLite has synced the WAL, copied no page, and has no reader of an older
- * snapshot. */
+/* Verifies the frames that a checkpoint will copy, and durably stores their versions as the lowest
+ * that these pages may have, so that a lost write is detected. At this point SQLite has synced the
+ * WAL, copied no page, and has no reader of an older snapshot. */
 static int pages_raise_floors(sqlite3_file *file)
 {
 	struct checked_file *database = pages_file_of(file);
@@ -316,8 +321,9 @@ static int pages_raise_floors(sqlite3_file *file)
 }
 
 /* ---- reading ---- */
-/* Sets the file's state from its header. Checks are turned off only if the marker was replaced by
- * an SQLite 3 version number, so a damaged marker does not disable them. */
+/* Decides from the header whether the file's checksums are verified. They are ignored only if
+ * another program has replaced this VFS's marker with an SQLite 3 version number, so a damaged
+ * marker does not disable them. */
 static void pages_note_header(struct checked_file *database, const uint8_t *page, int size)
 {
 	const uint32_t writer = pages_word(page + LAST_WRITER, true);
@@ -463,10 +469,10 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_in
 	return is_next ? SQLITE_OK : pages_chain_frames(file, end);
 }
 
-/* Writes the version and checksum into a page. In the WAL, the version is the floor plus the
- * frame's number. It exceeds all earlier versions of the page, because floors never fall, and cover
- * all frames when the WAL is reset. A write to a file that is neither new nor in WAL mode may be
- * rolled back, and so keeps the version. */
+/* Writes the version and checksum into a page. In the WAL, the version is the page's floor (its
+ * version at the last checkpoint) plus the frame's number. That exceeds all earlier versions,
+ * because floors never fall, and cover all frames when the WAL is reset. A write to a file that is
+ * neither new nor in WAL mode may be rolled back, and so keeps the version. */
 static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 {
 	struct checked_file *self = pages_file_of(file), *database = self->database;
@@ -543,7 +549,8 @@ static int pages_map_index(
 	return rc;
 }
 
-/* Drops the cached floors. Every transaction and checkpoint takes a lock, and so rereads them. */
+/* Drops the cache of the pages' lowest allowed versions, which other connections may raise. Every
+ * transaction and checkpoint takes a lock, and so rereads them. */
 static int pages_lock_index(sqlite3_file *file, int first, int count, int flags)
 {
 	pages_file_of(file)->floors_at = -1;
@@ -560,8 +567,8 @@ static int pages_close(sqlite3_file *file)
 	return self->base->xClose(file);
 }
 
-/* Opens the versions file. It is created only for a new database, because in an existing database,
- * versions that restart from zero would look old. */
+/* Opens the file that holds each page's lowest allowed version. It is created only for a new
+ * database, because in an existing database, versions that restart from zero would look old. */
 static int pages_open_versions(struct checked_file *database, const char *name, int flags)
 {
 	char *path = ps_concat(name, PS_PAGE_VERSIONS);

@@ -31,7 +31,7 @@
 #include <stdint.h>
 
 #define PS_PAGE_SIZE     4096
-#define PS_PAGE_VERSIONS "-versions" /* suffix of the versions file, which holds the floors */
+#define PS_PAGE_VERSIONS "-versions" /* suffix of the file of pages' lowest allowed versions */
 
 /* Registers the VFS once, and returns its name. The other functions need a connection that uses
  * it. */
@@ -42,8 +42,9 @@ int ps_pages_reserve(sqlite3 *db);
 bool ps_pages_are_checked(sqlite3 *db);
 /* Returns the result code of the last read that failed since the last call, or SQLITE_OK. */
 int ps_pages_take_failure(sqlite3 *db);
-/* Sets whether a page of zeros counts as damage. In the shim's format its checksum is valid. Only a
- * free page or the end of a long BLOB can be all zeros, so enable this only if neither is read. */
+/* Sets whether a page of zeros counts as damage; in the older format of SQLite's checksum shim such
+ * a page has a valid checksum. Only a free page or the end of a long BLOB can be all zeros, so
+ * enable this only if neither is read. */
 void ps_pages_reject_zeros(sqlite3 *db, bool rejects);
 /* Verifies the next `count` pages of the database file, bypassing the WAL and SQLite's cache, and
  * wraps around at the end. Returns false if a checksum failed, perhaps in an unused page. */

@@ -121,8 +121,8 @@ rt_err ps_view_parked_each(struct ps_view *view,
 
 /* ---- settings ---- */
 
-/* The settings that describe the generation itself. A swap copies all other settings to the new
- * generation. */
+/* The settings that describe one generation, and so stay with it. When a rebuilt generation is
+ * swapped in, it gets a copy of all other settings. */
 #define STAYS "'gone', 'hold', 'rebuild'"
 
 static bool parked_stays(const char *name)
@@ -145,8 +145,8 @@ rt_err ps_view_setting_put(
 	RT_TRY(ps_view_connect(view, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
 	rt_err err = ps_sql_run(view->sql, &query, info);
-	/* Check for fencing after the write, because the write waits for a swap in progress, and
-	 * that swap has copied only the earlier settings. */
+	/* Check only after the write that the generation is still live. The write may have waited
+	 * for a swap, which has then copied the settings to the new generation without this one. */
 	if (err == RT_OK && !parked_stays(name)) {
 		err = view->backend->check(view, info);
 	}

@@ -182,7 +182,7 @@ static rt_err postgres_build_view(struct ps_view *view, struct rt_errinfo *info)
 static rt_err postgres_reopen(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = connect_for(view, info);
-	/* Another builder may have had the lock meanwhile, and written rows. */
+	/* Another process may have built meanwhile, so the Bloom filter of keys may lack rows. */
 	ps_write_set_unwatch(&view->tx.write_set);
 	if (err == RT_OK && view->phase != PS_PHASE_LIVE) {
 		err = lock_build(view, info);
@@ -312,7 +312,8 @@ static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection
 		&(struct ps_settings_place){sql, target}, info);
 }
 
-/* Only one generation can be live, so the old generation becomes "kept" first. */
+/* Makes the built generation live. Only one can be live, so the old generation first gets the state
+ * "kept", from which it can be swapped back. */
 static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 {
 	const char *name = view->name;
@@ -402,7 +403,7 @@ static rt_err postgres_sizes(
 		view->sql, err == RT_OK ? ps_sql_run(view->sql, &query, info) : err, info);
 }
 
-/* Drops a slot's generations. The live generation is dropped only if with_live is true. */
+/* Drops the generations of the view `name`, but the live one only if with_live is true. */
 static rt_err postgres_drop_states(
 	struct ps_sql *sql, const char *name, bool with_live, struct rt_errinfo *info)
 {

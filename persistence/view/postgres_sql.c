@@ -34,7 +34,7 @@ const struct ps_postgres_type ps_postgres_types[5] = {
 };
 
 struct statement {
-	uint64_t hash; /* of the text and the parameter types; 0 if the entry is free */
+	uint64_t hash; /* hash of the text and the parameter types; 0 if the entry is free */
 	char *text;
 	int count;
 	Oid types[PARAMETERS_MAX];

@@ -45,9 +45,10 @@ static rt_err sqlite_connect(
 	return rt_errinfo_set(info, err, "%s", why.text);
 }
 
-/* A writer without checksums is detected when it writes the first page (page_checksums.h), as every
- * schema change does. These triggers force that write when it changes any of the rows that an older
- * Troupe changes first: they allocate pages, and the first page holds the page count. */
+/* A program that writes without checksums, such as an older Troupe, is detected only when it writes
+ * the first page (page_checksums.h). Every schema change does that. These triggers force it also
+ * for the rows that an older Troupe changes before any others: they allocate pages, and the first
+ * page holds the page count. */
 static rt_err sqlite_add_triggers(struct ps_sql *sql, struct rt_errinfo *info)
 {
 	static const char *const changes[] = {"INSERT ON troupe_view", "UPDATE ON troupe_view",
@@ -85,8 +86,8 @@ static rt_err seal_file(struct ps_view *view, struct rt_errinfo *info)
 	return sqlite_connect(view, PS_SQLITE_WRITE, info);
 }
 
-/* Recreates a missing CURRENT. It names the newest sealed generation that was not rejected, or else
- * a new, empty generation. */
+/* Recreates the file CURRENT, which names the live generation, if it is missing. It then names the
+ * newest generation that was fully built and not swapped back from, or else a new, empty one. */
 static rt_err make_current(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
@@ -158,8 +159,8 @@ static rt_err sqlite_drop_kept(const char *dir, struct ps_current *current, stru
 	return err;
 }
 
-/* Resumes a sealed generation that was not swapped in yet. If the generation is unreadable or has
- * another declaration, deletes it and sets *out_resumed to false. */
+/* Resumes a generation that was made crash-safe (sealed) but is not live yet. If it is unreadable
+ * or its tables were declared differently, deletes it and sets *out_resumed to false. */
 static rt_err sqlite_resume(struct ps_view *view, bool *out_resumed, struct rt_errinfo *info)
 {
 	rt_err err = sqlite_connect(view, PS_SQLITE_WRITE, info);
@@ -188,13 +189,15 @@ static rt_err build_next(
 	return resumed ? RT_OK : make_file(view, info);
 }
 
-/* Starts a build. An unfinished generation keeps its number, so builders contend for one lock. */
+/* Starts a build. An earlier build that is not live yet keeps its generation number, so that
+ * competing builders contend for the same lock. */
 static rt_err build_live(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
 	struct ps_view_files found;
 	rt_err err = ps_current_read(view->dir, current, info);
 	if (err == RT_E_CORRUPT && view->repairs) {
-		/* The build then resumes the newest sealed generation that was not rejected. */
+		/* Without CURRENT, the build resumes the newest crash-safe generation that no
+		 * swap-back has rejected. */
 		*current = (struct ps_current){0};
 		err = ps_file_remove(view->dir, "CURRENT", info);
 	}
@@ -284,7 +287,7 @@ static rt_err carry_to_kept(
 	return err;
 }
 
-/* Runs `step` on a slot's directory, under the lock that guards its CURRENT. */
+/* Runs `step` on a view's directory, under the lock that guards its file CURRENT. */
 static rt_err sqlite_with_lock(const char *dir,
 	rt_err (*step)(const char *dir, struct rt_errinfo *info), struct rt_errinfo *info)
 {
@@ -343,8 +346,8 @@ static rt_err sqlite_sizes(struct ps_view *view, struct ps_view_sizes *out, stru
 	return RT_OK;
 }
 
-/* Drops all generations but the live one, unless a build is running. A builder holds the lock of
- * the unfinished generation, or else of the highest generation. */
+/* Drops all generations but the live one, unless a build is running. A running build holds the lock
+ * of the generation that it has resumed, or else of the highest generation. */
 static rt_err sqlite_drop_unused(
 	struct ps_view *view, struct ps_current *current, struct rt_errinfo *info)
 {
@@ -365,8 +368,8 @@ static rt_err sqlite_drop_old(struct ps_view *view, struct rt_errinfo *info)
 	return in_directory(view, sqlite_drop_unused, info);
 }
 
-/* Deletes a slot's generations. The lock files stay, so that an instance which opens the slot
- * meanwhile waits until the deletion is complete. */
+/* Deletes all generations in a view's directory. The lock files stay, so that an instance which
+ * opens the view meanwhile waits until the deletion is complete. */
 static rt_err sqlite_empty_slot(const char *dir, struct rt_errinfo *info)
 {
 	struct ps_current current;
@@ -398,7 +401,7 @@ static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 	return sqlite_connect(view, PS_SQLITE_WRITE, info);
 }
 
-/* An orderly close seals a build, so that the next build can resume it, unless it is damaged. */
+/* An orderly close makes an undamaged build crash-safe, so that the next build can resume it. */
 static void sqlite_close_view(struct ps_view *view)
 {
 	const bool is_damaged = view->damage.code != RT_OK;
@@ -474,8 +477,9 @@ rt_err ps_view_verify(const char *dir, bool *out_checked, struct rt_errinfo *inf
 }
 
 /* ---- reading ---- */
-/* Connects the reader to the live generation. The stamp is taken before CURRENT is read, so if
- * CURRENT changes in between, the next query reads it again. */
+/* Connects the reader to the live generation, which the file CURRENT names. The stamp that detects
+ * a replaced file is taken before the file is read, so a change in between is noticed by the next
+ * query. */
 static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *info)
 {
 	struct ps_current current;

@@ -45,18 +45,20 @@ rt_err ps_current_write(const char *dir, const struct ps_current *current, struc
 uint64_t ps_current_stamp(const char *dir);
 struct ps_view_files {
 	uint64_t highest; /* the highest generation that has a file */
-	/* The highest sealed generation that is neither live, kept nor rejected; or 0. */
+	/* The highest generation that a build can resume, or 0. It is crash-safe (sealed), and is
+	 * neither live, nor the previous live one, nor rejected by a swap-back. */
 	uint64_t unfinished;
 };
 rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps_view_files *out,
 	struct rt_errinfo *info);
-/* Removes the files of all generations except the live one, the kept one and `generation`. */
+/* Removes the files of all generations but the live one, the previous one and `generation`. */
 rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t generation,
 	struct rt_errinfo *info);
 rt_err ps_view_file_remove(
 	const char *dir, const char *kind, uint64_t generation, struct rt_errinfo *info);
-/* Prepares a swap-back to `next`: flags next->kept as rejected, and clears that flag of next->live.
- * A rejected generation is not chosen as the live generation if CURRENT is lost. */
+/* Prepares to swap back to the previous generation; `next` is what CURRENT will then say. Flags the
+ * abandoned generation (next->kept) as rejected, and clears that flag of next->live. A rejected
+ * generation is not chosen as the live generation if CURRENT is lost. */
 rt_err ps_view_file_reject(const char *dir, const struct ps_current *next, struct rt_errinfo *info);
 /* Syncs build-<n>.db, which must be closed, and durably renames it to view-<n>.db. */
 rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo *info);

@@ -34,7 +34,7 @@ struct sqlite {
 	sqlite3 *db;
 	char *path;
 	bool guarded;
-	bool lacks_blobs; /* for a reader: true if no projection table has a BLOB column */
+	bool lacks_blobs; /* for a reader: no table has a BLOB column, so a zeroed page is damage */
 	uint64_t deadline_ns;
 	uint32_t next; /* selects the cached statement to evict next */
 	struct statement statements[STATEMENTS];

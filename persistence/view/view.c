@@ -359,7 +359,8 @@ rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info)
 	}
 	if (err == RT_OK && view->forgets && view->sql->ops->purge != NULL) {
 		const rt_err purged = ps_sql_script(view->sql, view->sql->ops->purge, NULL);
-		view->forgets = purged != RT_OK; /* On failure, the next commit retries. */
+		/* If truncating the WAL fails, the next commit retries. */
+		view->forgets = purged != RT_OK;
 	}
 	err = failed ? err : ps_view_classify_error(view, err);
 	view_end(view);

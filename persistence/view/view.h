@@ -47,8 +47,9 @@ struct ps_view_options {
 	const char *instance;
 	/* For a build: the live generation that it is meant to replace; 0 for any. */
 	uint64_t instead_of;
-	uint32_t slot; /* the slot to use, below PS_VIEW_SLOTS */
-	/* For a build: true if the live generation is damaged, so CURRENT may be damaged too. */
+	uint32_t slot; /* selects this cluster's set of generations; below PS_VIEW_SLOTS */
+	/* For a build: true if the live generation is damaged, so the file CURRENT, which names it,
+	 * may be damaged too. */
 	bool repairs;
 };
 
@@ -80,12 +81,13 @@ enum ps_view_state {
  * and RT_E_AGAIN if another handle has the SQLite file open for writing. */
 RT_NODISCARD rt_err ps_view_open(const struct ps_view_options *options, struct ps_view **out,
 	enum ps_view_state *out_state, struct rt_errinfo *info);
-/* Opens a generation to build, and drops the kept generation. The build is either new and empty, or
- * resumes an earlier one with the same declaration, so read its offsets. This instance owns all its
- * shards. Until ps_view_seal, writes are fast but not crash-safe, and there are no indexes: a crash
- * restarts the build, while an orderly close keeps it.
+/* Opens a generation to build, and drops the previous live generation, which was kept for swapping
+ * back. The build is either new and empty, or resumes an earlier one with the same declared tables,
+ * so read its offsets. This instance owns all its shards. Until ps_view_seal, writes are fast but
+ * not crash-safe, and there are no indexes: a crash restarts the build, while an orderly close
+ * keeps it.
  *
- * Returns RT_E_AGAIN if another instance is building or has the kept generation open, and
+ * Returns RT_E_AGAIN if another instance is building or has that previous generation open, and
  * RT_E_FENCED if the live generation is not `instead_of`. */
 RT_NODISCARD rt_err ps_view_build(
 	const struct ps_view_options *options, struct ps_view **out, struct rt_errinfo *info);
@@ -166,10 +168,11 @@ RT_NODISCARD rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info);
  * shard, because readers would see older data. In PostgreSQL the comparison and the swap are
  * atomic; with SQLite the live generation's writer must pause meanwhile. */
 RT_NODISCARD rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info);
-/* Like ps_view_swap without comparing offsets, for a live generation that belongs to another
- * history or is damaged. Settings that cannot be read are lost. */
+/* Like ps_view_swap without comparing offsets. Use it if the live generation is damaged, or was
+ * built from a log that has since diverged, as after a restore. Settings that cannot be read are
+ * lost. */
 RT_NODISCARD rt_err ps_view_replace(struct ps_view *view, struct rt_errinfo *info);
-/* Swaps the kept generation with the live one. Returns RT_E_NOTFOUND if none is kept. */
+/* Makes the previous live generation live again. Returns RT_E_NOTFOUND if none was kept. */
 RT_NODISCARD rt_err ps_view_swap_back(
 	const struct ps_view_options *options, struct rt_errinfo *info);
 
@@ -182,10 +185,11 @@ struct ps_view_sizes {
 };
 RT_NODISCARD rt_err ps_view_sizes(
 	struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
-/* Drops the kept generation, and the remains of an aborted build. Returns RT_E_AGAIN if an instance
- * is building. Call it outside a transaction, on the live generation. */
+/* Drops the previous live generation, and the remains of an aborted build. Returns RT_E_AGAIN if an
+ * instance is building. Call it outside a transaction, on the live generation. */
 RT_NODISCARD rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info);
-/* Drops all generations of another slot. The caller must have checked that no instance uses it. */
+/* Drops all generations of another slot, which holds another cluster's copy of the view. The caller
+ * must have checked that no instance uses it. */
 RT_NODISCARD rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info);
 
 /* ---- the owner of a generation ---- */
@@ -206,14 +210,14 @@ struct ps_view_position {
 	bool *mine;
 };
 
-/* Information about the live generation of a slot, filled in by ps_view_probe. */
+/* What ps_view_probe finds out about the live generation of one slot (one cluster's copy). */
 struct ps_view_probe {
 	/* The caller provides the arrays. They are not filled if the view's shard_count differs. */
 	struct ps_view_position position;
 	uint64_t generation; /* the live generation; 0 if the slot is empty */
 	uint32_t shard_count;
 	bool in_use; /* true if another instance is writing the generation, or did within ttl_ms */
-	char *owner; /* the stored owner, malloc'd; NULL if the slot is empty or on an error */
+	char *owner; /* as from ps_view_owner_get; NULL if the slot is empty or on an error */
 };
 struct ps_view_reader;
 /* Inspects the reader's slot without writing anything. Errors are those of ps_view_query. */
@@ -249,8 +253,8 @@ RT_NODISCARD rt_err ps_view_unpark(
  * of SQLite's write-ahead log, unless a query is reading them. */
 RT_NODISCARD rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id,
 	uint64_t seq, struct rt_errinfo *info);
-/* Records in the open transaction that the generation has skipped a $Deleted or $Changed notice,
- * and so may keep removed data. The flag stays until a reset empties the tables. */
+/* Records in the open transaction that the projection has skipped a $Deleted or $Changed event, so
+ * its tables may still hold deleted or erased data. The flag stays until a reset empties them. */
 RT_NODISCARD rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info);
 /* Passes each parked event to `each`, ordered by shard, offset and index. The event is borrowed for

@@ -34,7 +34,7 @@ struct ps_write_set_row {
 	uint64_t hash;
 	uint64_t saved; /* the last savepoint after which the row was saved for undo */
 	enum ps_row_state state;
-	bool dirty; /* true if the row differs from the database's, as always in state MERGE */
+	bool dirty; /* true if the row must be written; always so in state PS_ROW_MERGE */
 	bool fresh; /* true if the database is known to have no row with this key */
 	struct troupe_value values[];
 };
@@ -76,8 +76,8 @@ void ps_write_set_unwatch(struct ps_write_set *write_set);
 void ps_write_set_mark(struct ps_write_set *write_set);
 void ps_write_set_undo(struct ps_write_set *write_set);
 
-/* Returns the entry for a key, creating it in state NONE if needed. Returns NULL if out of memory
- * or over the limit. */
+/* Returns the entry for a key, and adds an empty one (PS_ROW_NONE) if needed. Returns NULL if out
+ * of memory or over PS_WRITE_SET_BYTES. */
 struct ps_write_set_row *ps_write_set_row(
 	struct ps_write_set *write_set, uint32_t table, const struct troupe_value *key);
 /* Saves a row for undo, before it is changed. Returns false if out of memory. */

@@ -138,8 +138,9 @@ struct troupe_client *troupe_client_open(
 	return troupe_client_open_with(options, NULL, error, error_size);
 }
 
-/* Returns true if a response is still expected on a live connection. If `lingers` is true, only
- * responses on nng sockets count; otherwise all count except long polls. Needs the lock. */
+/* Returns true if a response is still expected on a live connection. With `lingers`, only nng
+ * sockets count, since nng must not close them while a response arrives. Otherwise all requests
+ * count except long polls. Needs the lock. */
 static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;
@@ -212,7 +213,8 @@ static void client_end(struct troupe_client *client)
 	 * that is still used by a thread leaving nng_ctx_send, or by nng's own thread that expires
 	 * an aio. Only nng_aio_free waits for the latter. */
 	pr_nodes_close(&client->nodes);
-	nng_aio_free(client->kick); /* Closing pipes could use this aio until now. */
+	/* Freed only now, because closing a socket may still schedule this aio. */
+	nng_aio_free(client->kick);
 	for (const struct pr_request *request = client->all_requests; request != NULL;
 		request = request->next) {
 		free(request->calls);
@@ -257,7 +259,8 @@ void troupe_client_close(struct troupe_client *client)
 	client->closing = true;
 	pthread_mutex_unlock(&client->lock);
 	client_drain(client);
-	/* Pairs with pr_client_unlock. After this loop no thread starts work on an aio. */
+	/* Wait for the threads that pr_client_unlock has let into nng without the lock. After this
+	 * loop no thread starts work on an aio. */
 	while (atomic_load_explicit(&client->launching, memory_order_acquire) != 0) {
 		nng_msleep(1);
 	}

@@ -11,7 +11,8 @@
 #include "runtime/base/text.h"
 
 #ifdef PR_LIBRARY
-/* In libtroupe.a this table has its own object file, which needs OpenSSL. */
+/* In libtroupe.a the table of TLS functions has its own object file, which needs OpenSSL. The
+ * reference is weak, so that a program without TLS links without it. */
 #pragma weak troupe_tls
 #endif
 
@@ -30,7 +31,7 @@
 #define DIAL_TICKS       3u /* ticks to wait for a connection before dialling the next node too */
 #define REDIAL_TICKS     200u
 #define REDIAL_TICKS_MAX 3200u
-#define REASK_TICKS      50u /* ticks before a busy direct node is asked for its route again */
+#define REASK_TICKS      50u /* ticks until a shard leader that sent no route is asked again */
 
 /* The timeout of a first attempt. It is longer than an election, so that few calls are sent twice
  * when a leader is lost. */
@@ -214,7 +215,8 @@ static void nodes_watch(struct pr_node *node, uint64_t now_ms, struct pr_node_ac
 {
 	node->doubt_ticks -= node->doubt_ticks > 0;
 	if (!pr_node_connected(node)) {
-		pr_node_heard(node); /* A later reconnect will prove that the node is alive. */
+		/* Reset the silence timer, since a reconnect will prove that the node is alive. */
+		pr_node_heard(node);
 		return;
 	}
 	if (node->direct && !nodes_has_told(node) && node->doubt_ticks == 0) {
@@ -262,8 +264,9 @@ static void ping_done(void *arg)
 	}
 }
 
-/* Handles a ping's response, which for a direct node has its route. A node that has just started
- * may not know its route yet, and is asked again later. A node that rejects the token is not. */
+/* Handles a ping's response. A shard leader that is dialled directly responds with its own route,
+ * which the client needs before it sends calls there. A node that has just started may not know its
+ * route yet, and is asked again later. A node that rejects the token is not asked again. */
 static void ping_answered(struct pr_node *node, struct rt_bytes message)
 {
 	struct pr_answer answer = {0};

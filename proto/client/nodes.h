@@ -47,17 +47,21 @@ struct pr_nodes;
 struct pr_node {
 	struct pr_nodes *nodes;
 	uint32_t index;
-	/* Index of the URL whose host name resolved to this address; otherwise equal to `index`. */
+	/* Index of the configured URL that this node stands for. It differs from `index` only for
+	 * the further addresses of a host name. */
 	uint32_t given;
-	struct pr_connection *connection; /* if TLS or direct: replaces socket, dialer and aio */
+	/* For TLS, and for a shard leader that is dialled directly: replaces socket, dialer and
+	 * aio. */
+	struct pr_connection *connection;
 	nng_socket socket;
 	nng_dialer dialer;
-	atomic_int pipes; /* Above 0 while connected. Written by nng's threads or the TLS thread. */
+	atomic_int pipes; /* Open connections. Written by nng's threads or the TLS thread. */
 
 	char url[PR_URL_MAX];
 	bool dialled;
 	uint32_t apart_ticks; /* ticks since the node was dialled without success */
-	/* The value of apart_ticks at which the dialer is replaced; 0 for the initial limit. */
+	/* How long (in apart_ticks) nng's dialer may fail to connect before it is replaced; 0 for
+	 * the initial limit. */
 	uint32_t redial_ticks;
 	bool silent;               /* true while a ping is overdue */
 	uint32_t outstanding;      /* requests that have no response yet */
@@ -79,15 +83,16 @@ struct pr_node {
 	struct pr_node *direct_next;
 	atomic_uint changes; /* counts the connections made and lost */
 	/* The value of `changes` when the last ping was sent (asked_at), and when the last ping
-	 * that got a final response was sent (told_at). */
+	 * that got a final response was sent (told_at). They tell whether the node's response came
+	 * over the current connection. */
 	uint32_t asked_at, told_at;
-	uint64_t route_key; /* the hash of the route in that response; 0 if it had none */
+	uint64_t route_key; /* hash of the Route that the node sent for itself; 0 if it sent none */
 };
 
 struct pr_nodes {
 	struct pr_node all[PR_NODES_MAX];
 	uint32_t count, current;
-	struct pr_node *direct; /* a list, linked by direct_next */
+	struct pr_node *direct; /* shard leaders that are dialled directly, linked by direct_next */
 	uint32_t dial_ticks;    /* ticks until another node may be dialled */
 	pthread_mutex_t *lock;
 	bool tls; /* true if a configured URL is tls+tcp */
@@ -117,13 +122,15 @@ RT_NODISCARD rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 void pr_nodes_stop(struct pr_nodes *nodes);
 void pr_nodes_close(struct pr_nodes *nodes);
 
-/* Initializes a zeroed struct as a direct node, which has no URL yet. `ping` is the borrowed
- * message that asks the node for its route. Returns false if this client cannot have direct nodes;
- * otherwise the node must live until pr_nodes_close. */
+/* Initializes a zeroed struct as a direct node: a shard leader that the client dials itself, once
+ * it has learned the URL. `ping` is the borrowed message that asks the node for its route. Returns
+ * false if this client cannot have direct nodes; otherwise the node must live until
+ * pr_nodes_close. */
 bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt_bytes ping);
-/* Dials a direct node at this URL, unless it is connected or being dialled. */
+/* Dials a shard leader at this URL, unless it is connected or being dialled. */
 void pr_node_dial_direct(struct pr_node *node, const char *url);
-/* Returns true if a direct node is usable, and has confirmed the route whose hash is `key`. */
+/* Returns true if this directly dialled shard leader is usable, and has responded to a ping with
+ * the same Route that another node gave for it. `key` is the hash of that Route. */
 bool pr_node_has_route(const struct pr_node *node, uint64_t key);
 
 bool pr_node_connected(const struct pr_node *node);

@@ -12,7 +12,8 @@
 #include "runtime/base/queue.h"
 
 #define POSITION_MAX   PR_POSITION_MAX(4096u)
-#define VIEW_MARGIN_MS 50u /* lets a view's TIMEOUT arrive before the call's own deadline */
+/* a view query times out this much earlier, so its TIMEOUT arrives in time */
+#define VIEW_MARGIN_MS 50u
 
 static struct rt_bytes text_or_empty(const char *text)
 {

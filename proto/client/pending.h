@@ -19,7 +19,9 @@
 /* The resolution of the wheel: how late a deadline or the end of a backoff may be noticed. */
 #define PR_WHEEL_TICK_MS 10u
 
-#define PR_PENDING_OVERHEAD 26u /* bytes for tag, length, call_id, timeout_ms and `settled` */
+/* The bytes that each attempt adds to a call: field tag, length, call_id, timeout_ms and
+ * `settled`. */
+#define PR_PENDING_OVERHEAD 26u
 
 struct pr_request;
 struct pr_route;
@@ -78,8 +80,9 @@ int pr_pending_check_metadata(
 	const struct troupe_call *call, struct rt_bytes metadata, struct rt_errinfo *info);
 /* Encodes one attempt, in at most body_size + PR_PENDING_OVERHEAD bytes. Its call_id is index + 1,
  * its place in the request. Its timeout is the time left until the deadline, but at most most_ms.
- * If an earlier attempt may still be in transit, the node is asked to remember a refusal; otherwise
- * it would decide the earlier attempt again. */
+ * If an earlier attempt may still be in transit, the node is asked to store a refusal. Otherwise
+ * the earlier attempt could arrive later and be accepted, after the caller was told of a
+ * refusal. */
 uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t index, uint64_t now,
 	uint64_t most_ms);
 

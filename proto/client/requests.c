@@ -14,10 +14,12 @@
 #include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* a larger message takes no more calls */
-#define SPREAD_AT      8u                         /* smaller batches are not split */
+/* fewer calls are not split over several requests */
+#define SPREAD_AT      8u
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
-/* An aio's timeout is this much longer, so that the wheel expires the calls first. */
+/* nng's timeout of a request is this much longer than its calls' deadlines, so that the client's
+ * own timer wheel expires the calls first. */
 #define GRACE_MS       100u
 
 /* Extra wait after an attempt's timeout. A node that has forwarded the call waits 0.5 s longer for
@@ -261,8 +263,8 @@ void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending)
 }
 
 /* Finishes the call, or adds it to *again for a retry, with due_ms set to the delay that the node
- * asked for. An error that the node flags as `lasting` is retried only until the call has had as
- * many attempts as there are nodes. */
+ * asked for. If the node says that it never serves such calls (`lasting`), the call is retried only
+ * until it has had as many attempts as there are nodes. */
 static void requests_finish_call(const struct pr_request *request, struct pr_pending *pending,
 	const struct pr_answer *view, struct pr_pending **again)
 {
@@ -334,8 +336,8 @@ static struct pr_pending *deliver_message(
 	return again;
 }
 
-/* Lock held. Takes the request's unfinished calls out of the wheel. The caller must then finish or
- * requeue them. */
+/* Lock held. Takes the request's unfinished calls out of the timer wheel. The caller must then
+ * finish or requeue them. */
 static void requests_unhook(struct pr_request *request)
 {
 	pr_node_request_ended(request->node, !request->slow);
@@ -351,7 +353,8 @@ static void requests_unhook(struct pr_request *request)
 
 /* Lock held. Schedules the retries. A node that served no call of a message, or keeps rejecting a
  * call, may be partitioned or stopping, so the client fails over. After UNAVAILABLE the first retry
- * goes to the next node without backoff. A route is dropped at any error but BUSY. */
+ * goes to the next node without backoff. If the message went directly to a shard leader, any error
+ * but BUSY makes the client forget which shards that node leads. */
 static void requests_retry(struct pr_request *request, struct pr_pending *again, uint32_t asked,
 	struct pr_node_actions *actions)
 {
@@ -406,7 +409,9 @@ static void requests_arrived(struct pr_request *request, struct rt_bytes message
 		pr_routes_learn(
 			&client->routes, request->node, hints.all[i].hash, hints.all[i].route);
 	}
-	if (request->node->connection == NULL) { /* Otherwise the `delivered` callback pumps. */
+	if (request->node->connection == NULL) {
+		/* Send the waiting calls. On a pr_connection, the `delivered` callback does
+		 * that. */
 		pr_client_pump(client, &deferred);
 	}
 	pr_client_unlock(client, &deferred);
@@ -466,7 +471,8 @@ static void request_done(void *arg)
 {
 	struct pr_request *request = arg;
 	int result = nng_aio_result(request->aio);
-	bool sending = request->state == PR_REQUEST_SENDING; /* Only this callback ends SENDING. */
+	/* No lock is needed, because only this callback moves a request out of SENDING. */
+	bool sending = request->state == PR_REQUEST_SENDING;
 	if (result == 0 && sending) {
 		requests_receive(request);
 	} else if (result == 0) {
@@ -616,7 +622,8 @@ static int requests_open(struct troupe_client *client, struct pr_request *reques
 				      : nng_aio_alloc(&request->aio, request_done, request);
 }
 
-/* Allocates the route's requests on first use. Returns false if that has failed, now or earlier. */
+/* Allocates the requests that carry calls directly to the route's leader, on first use. Returns
+ * false if that has failed, now or earlier. */
 static bool requests_open_route(struct troupe_client *client, struct pr_route *route)
 {
 	if (route->requests == NULL) {

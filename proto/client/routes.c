@@ -14,8 +14,8 @@
 #define FORWARDED_MIN 32u
 #define REDIAL_MS     500u /* first redial backoff; doubles until a call uses the route */
 #define REDIAL_MAX_MS 8000u
-/* A disconnected route may be reused this long after its last dial. The time must exceed
- * REDIAL_MAX_MS and the timeout of a dial. */
+/* If the connection to a leader is down, its entry may be reused for another leader this long after
+ * the last dial. The time must exceed REDIAL_MAX_MS and the timeout of a dial. */
 #define REUSE_MS      10000u
 
 void pr_routes_init(
@@ -163,8 +163,8 @@ static struct pr_route *routes_take(struct pr_routes *routes, uint64_t now_ms)
 void pr_routes_learn(struct pr_routes *routes, const struct pr_node *from, uint64_t hash,
 	struct rt_bytes message)
 {
-	/* Only clients on tcp learn routes. A client on the local socket may have no token, since
-	 * it needs none there, and a client on ws:// does not want tcp. */
+	/* Only clients on tcp learn the leaders' addresses. A client on the local socket may have
+	 * no token, since it needs none there, and a client on ws:// does not want tcp. */
 	if (routes->off || !routes_is_tcp(from->url) ||
 		(routes->count == 0 && ++routes->forwarded < FORWARDED_MIN)) {
 		return;

@@ -35,7 +35,7 @@ struct pr_routes {
 	struct pr_nodes *nodes;
 	bool off;
 	bool plaintext_allowed; /* true if tcp without TLS may reach another machine */
-	uint32_t forwarded;     /* responses with a route, counted until routing starts */
+	uint32_t forwarded;     /* calls that nodes have forwarded, counted until routing starts */
 	uint32_t shard_count, count;
 	struct pr_route *all[PR_ROUTES_MAX];
 	struct pr_route *of_shard[PR_ROUTES_SHARDS];

@@ -9,7 +9,8 @@
 #include "runtime/base/memory.h"
 
 #define MIB       (UINT64_C(1) << 20)
-/* The limit is divided into this many parts, of 1 MiB each on the smallest supported machine. */
+/* Budgets are counted in parts of the memory limit. This is the number of parts, which have 1 MiB
+ * each on the smallest supported machine. */
 #define PARTS     512u
 /* The number of parts that all budgets together may use. The rest is for read models and the
  * kernel's page cache. */
@@ -24,7 +25,7 @@ static const struct {
 	[RT_BUDGET_BLOCKS] = {16, 1, 1024},
 	[RT_BUDGET_MEMTABLES] = {40, 8, 440},
 	[RT_BUDGET_UNINDEXED] = {24, 4, 128},
-	[RT_BUDGET_SNAPSHOTS] = {16, 13, 64}, /* the largest state must fit */
+	[RT_BUDGET_SNAPSHOTS] = {16, 13, 64}, /* the largest entity state must fit */
 	[RT_BUDGET_IDS] = {48, 1, 8192},
 	[RT_BUDGET_REPLICAS] = {12, 1, 4096},
 	[RT_BUDGET_PEERS] = {24, 6, 384},

@@ -27,14 +27,14 @@ enum rt_budget {
 	RT_BUDGET_REPLICAS,
 	RT_BUDGET_PEERS,   /* frames that wait to be sent, for two peer nodes */
 	RT_BUDGET_TAILS,   /* the newest records, which are cached for feeds */
-	RT_BUDGET_PAGES,   /* cached feed pages that no request owns yet */
+	RT_BUDGET_PAGES,   /* other nodes' feed pages, kept for a reader's next request */
 	RT_BUDGET_VIEWS,   /* all memory that SQLite uses for views */
 	RT_BUDGET_BATCHES, /* events that projections have not written yet */
 	RT_BUDGET_CALLS,   /* calls in flight, counted as RT_BUDGET_CALL_BYTES each */
 	/* The payloads of calls in flight. Clients may use half; the other half is kept for
 	 * workers. */
 	RT_BUDGET_MESSAGES,
-	RT_BUDGET_HELD, /* partly received messages, and unread responses */
+	RT_BUDGET_HELD, /* RPC: partly received messages, and unread responses */
 	RT_BUDGET_HTTP, /* half for request bodies, half for unread responses */
 	RT_BUDGET_CONNECTIONS,
 	RT_BUDGETS

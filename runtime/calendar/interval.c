@@ -202,7 +202,8 @@ rt_err rt_interval_read(const char *words, struct rt_parsed_rule *parsed, struct
 	if (!interval_is_sum(words)) {
 		return interval_refuse_offset(first, parsed->every_ms, info);
 	}
-	if (parsed->every_ms % 10 != 0) { /* The stored form has two decimals. */
+	if (parsed->every_ms % 10 != 0) {
+		/* The stored text gives seconds with only two decimals. */
 		return rt_scan_expected("a multiple of 10ms", rt_bytes_str(words), info);
 	}
 	interval_print(parsed);

@@ -81,7 +81,7 @@ enum rt_system_state {
 /* What rt_system_stop asks of the threads. */
 enum rt_stop_phase {
 	RT_STOP_NONE,
-	RT_STOP_DRAIN, /* signal `idle` when parking */
+	RT_STOP_DRAIN, /* signal the system's condition `idle` before going to sleep */
 	RT_STOP_EXIT   /* leave the event loop */
 };
 

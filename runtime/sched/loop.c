@@ -26,8 +26,8 @@ void rt_loop_notify(struct rt_thread *thread)
 		return;
 	}
 	if (thread == rt_thread_current) {
-		loop_unpark(
-			thread); /* The caller is a descriptor's callback: the thread is awake. */
+		/* An I/O callback of this same thread is calling, so the thread is awake. */
+		loop_unpark(thread);
 	} else {
 		rt_wake_send(&thread->loop.wake);
 	}

@@ -22,9 +22,9 @@ static uint64_t slice_update_time(struct rt_thread *thread)
 	return now_ns;
 }
 
-/* Runs the flush hook, but postpones it for a few rounds while more work waits. The hook then makes
- * fewer and larger writes and frames, which raises a busy machine's command throughput by a
- * fifth. */
+/* Runs the flush hook, with which a node proposes its accumulated records to Raft. While more work
+ * waits, the hook is postponed for a few rounds. It then makes fewer and larger writes and frames,
+ * which raises a busy machine's command throughput by a fifth. */
 static void slice_flush_if_due(struct rt_thread *thread)
 {
 	uint32_t most = rt_slice_limit(thread, FLUSH_ROUNDS);

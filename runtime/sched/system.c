@@ -91,7 +91,8 @@ static void system_request_stop(struct rt_system *system, enum rt_stop_phase pha
 	atomic_store_explicit(&system->stopping, phase, memory_order_relaxed);
 	for (uint32_t i = 0; i < system->thread_count; i++) {
 		if (system->threads[i]->loop.threaded) {
-			rt_loop_notify(system->threads[i]); /* Its release publishes `stopping`. */
+			/* The release in this call makes `stopping` visible to the thread. */
+			rt_loop_notify(system->threads[i]);
 		}
 	}
 }

@@ -21,7 +21,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-/* A connection that has been served this many times loses its priority within its origin. */
+/* A connection that has been served this many times goes behind the others from its address. */
 #define RT_HANDSHAKE_STEPS   8u
 #define RT_HANDSHAKES_MAX    1024u
 /* Source addresses (for IPv6 the /64 prefix) are hashed into this many buckets, called origins. */

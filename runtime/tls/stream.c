@@ -38,7 +38,7 @@ struct rt_tls_stream {
 	uint64_t carried; /* total plaintext bytes read and written */
 	uint64_t control_messages;
 	bool gathering; /* true while records are buffered to be sent together */
-	bool drained;   /* true once a recv in the current call came up short */
+	bool drained;   /* true once a recv in the current call got fewer bytes than it asked for */
 	bool heard, foreign, hung_up;
 	bool established, read_ended;
 	bool failed; /* after a fatal error OpenSSL must not be called; see SSL_get_error(3) */

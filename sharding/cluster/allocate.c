@@ -225,8 +225,8 @@ static uint32_t fewest_leads(const struct plan *plan)
 	return fewest;
 }
 
-/* Moves leaderships along the shortest chain from `first` that improves the balance. Returns false
- * if there is no such chain. */
+/* Takes one leadership from the node `first` and gives one to a node that leads at least two fewer
+ * groups, through the shortest chain of handovers. Returns false if there is no such chain. */
 static bool shift_leaders(struct plan *plan, uint32_t first)
 {
 	struct chain chain = {.head = 0, .tail = 1};
@@ -317,7 +317,8 @@ static uint64_t best_to_drop(const struct plan *plan, const struct sh_alloc_grou
 	return best;
 }
 
-/* Keeps the target's unusable nodes in `out` where no replacement was found for them. */
+/* Copies the dead or draining nodes of the current placement into `out`, where no replacement was
+ * found for them. */
 static void keep_others(
 	const struct plan *plan, const struct sh_placement *target, struct sh_placement *out)
 {
@@ -333,7 +334,8 @@ static void keep_others(
 			}
 		}
 	}
-	/* Keep one dead replica if the live ones are even in number; allocate.h says why. */
+	/* Keep one dead replica if the live ones are even in number. The quorum is the same without
+	 * it, and the node need not copy the shard when it returns. */
 	for (uint32_t i = 0; i < target->count && !away_kept && living % 2 == 0 &&
 			     out->count == living && out->count < plan->in->replication;
 		i++) {
@@ -369,7 +371,7 @@ static void allocate_repair(
 		plan->load[at]++;
 	}
 	keep_others(plan, &target, out);
-	if (out->count == 0) { /* No node can take the group now. */
+	if (out->count == 0) { /* No node can take the group now, so keep its placement. */
 		*out = target;
 	}
 }
@@ -425,8 +427,8 @@ static void allocate_refine(struct plan *plan)
 	}
 }
 
-/* Plans the repair of all groups, so that the moves that begin now fit the later moves. Then
- * reverts the moves that exceed the budget. */
+/* Plans the replacement of lost replicas for all groups, so that the moves that begin now fit the
+ * later moves. Then reverts the moves that exceed the limit on groups moving at once. */
 static void repair_all(struct plan *plan)
 {
 	const struct sh_allocation *in = plan->in;
@@ -557,9 +559,9 @@ static void move_into_copyset(struct plan *plan, uint32_t g, uint32_t from)
 	plan->load[best]++;
 }
 
-/* Moves all of a group's replicas into its copyset at once, because the next coordinator derives
- * the copysets from the targets, and a half-moved group would mislead it. Returns false if the
- * group has to wait. */
+/* Moves all of a group's replicas into its copyset (the set of nodes chosen for it) at once. The
+ * next coordinator derives the copysets from the placements, and a half-moved group would mislead
+ * it. Returns false if the group has to wait. */
 static bool gather(struct plan *plan, uint32_t g)
 {
 	struct sh_placement *placement = &plan->next[g];

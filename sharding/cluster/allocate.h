@@ -40,7 +40,7 @@ struct sh_alloc_group {
 	struct sh_members actual; /* the members as last reported by the leader; empty if unknown */
 	/* 0 if the group has no leader now; its replicas then stay in place. */
 	uint64_t leader;
-	/* The group has long had no leader, and does not count as moving. */
+	/* The group has long had no leader, so it does not count against moves_max. */
 	bool lost;
 };
 

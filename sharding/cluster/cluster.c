@@ -469,8 +469,9 @@ static bool decide_configure(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* Repeats the state as events, so that a sweep can remove the earlier events. The feature level
- * keeps its own event, which makes older versions refuse the store and its backups. */
+/* Emits the whole state as events, so that a sweep can remove the earlier events. The feature level
+ * gets an event of its own, because that event makes older versions refuse the store and its
+ * backups. */
 static bool cluster_decide_carry(const Troupe__Cluster__ClusterState *state, struct troupe_out *out)
 {
 	Troupe__Cluster__ClusterState event = *state;

@@ -20,7 +20,7 @@ struct sh_pending_call {
 	uint64_t at_ms;
 };
 
-/* The newest table that a node was sent. */
+/* Which version of the cluster table (members, placements, leaders) a node was last sent. */
 struct sh_pushed_table {
 	uint64_t node, at_ms, version, routes;
 	bool left; /* the node has just left the cluster, and must get the table that says so */
@@ -36,7 +36,7 @@ struct sh_coordinator {
 	Troupe__Cluster__ClusterState *state; /* NULL until the entity has responded */
 	uint64_t version;                     /* sequence number of that state */
 	bool stale;                           /* a newer state exists, and must be queried */
-	/* When the state was last queried; time before which no command is sent. */
+	/* asked_ms is when the state was last queried. No command is sent before hold_ms. */
 	uint64_t asked_ms, hold_ms;
 	struct sh_pending_call query, command;
 	bool asking; /* a call of port->ask is in progress */

@@ -117,8 +117,8 @@ static bool decide_leave(struct sh_coordinator *coordinator, const Troupe__Clust
 	return sh_coordinator_command(coordinator, "Leave", &message.base);
 }
 
-/* Removes a dead, empty member that a new node with the same address and name has replaced. The
- * address alone is not enough, since nodes may have swapped their addresses. */
+/* Removes a dead member that holds no replica, if a new node with the same address and name has
+ * replaced it. The address alone is not enough, since nodes may have swapped their addresses. */
 static bool decide_retire(struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
 {
 	Troupe__Cluster__Remove message = TROUPE__CLUSTER__REMOVE__INIT;

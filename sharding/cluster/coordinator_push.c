@@ -15,7 +15,7 @@ static struct sh_pushed_table *push_told(struct sh_coordinator *coordinator, uin
 	}
 	if (at == coordinator->told_count) {
 		if (at == SH_CLUSTER_KNOWN_MAX) {
-			/* Reuse the entry of a node that the cluster forgot. */
+			/* Reuse the entry of a node that is no longer in the member list. */
 			at = 0;
 			while (sh_cluster_node(coordinator->state, coordinator->told[at].node)) {
 				at++;

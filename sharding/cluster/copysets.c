@@ -12,7 +12,7 @@
 struct survey {
 	const struct sh_allocation *in;
 	uint64_t zone[SH_CLUSTER_NODES_MAX];      /* for each node, all nodes of its zone */
-	uint64_t replicas[SH_CLUSTER_GROUPS_MAX]; /* the nodes of each group's target */
+	uint64_t replicas[SH_CLUSTER_GROUPS_MAX]; /* the nodes that each group is placed on */
 	uint16_t shared[SH_CLUSTER_NODES_MAX]
 		       [SH_CLUSTER_NODES_MAX]; /* number of groups that both nodes hold */
 	uint64_t *sets;                        /* the copysets */
@@ -88,7 +88,8 @@ static bool survey_groups(struct survey *survey)
 	return true;
 }
 
-/* Returns the sum, over all zones, of min(the zone's nodes in `set` * each, most). */
+/* Returns how much the nodes in `set` can take in all, if a node takes at most `each` and a zone at
+ * most `most`. */
 static uint32_t zone_sum(const struct survey *survey, uint64_t set, uint32_t each, uint32_t most)
 {
 	uint32_t sum = 0;
@@ -110,8 +111,8 @@ static uint32_t shared_with(const struct survey *survey, uint32_t node, uint64_t
 }
 
 /* Returns true if `set` can grow to a full copyset, and leave unused nodes in enough zones for
- * `later` more copysets. Each copyset takes at most one node of a zone, so a zone's nodes beyond
- * `later` are spare. */
+ * `later` more copysets. A copyset takes at most one node of a zone, so the later ones need at most
+ * `later` nodes of any zone, and the zone's other nodes are spare. */
 static bool form_can_finish(
 	const struct survey *survey, uint64_t set, uint64_t unused, uint32_t later)
 {
@@ -126,9 +127,9 @@ static bool form_can_finish(
 	return open >= missing && wanted >= size * later + missing - least(spare, missing);
 }
 
-/* Grows one of the `left` remaining copysets from the node `seed`, by adding the unused nodes that
- * share the most groups with it. Returns 0 if no copyset with `seed` leaves enough zones for the
- * other copysets. */
+/* Forms a copyset, starting from the node `seed` and adding the unused nodes that share the most
+ * Raft groups with it. `left` copysets remain to be formed, including this one. Returns 0 if no
+ * copyset with `seed` leaves enough zones for the others. */
 static uint64_t form_from(
 	const struct survey *survey, uint32_t seed, uint64_t unused, uint32_t left)
 {
@@ -194,7 +195,9 @@ static bool form_all(struct survey *survey, uint32_t count)
 
 /* ---- dividing the groups ---- */
 
-/* Returns the fraction of a copyset's groups (WHOLE is all) that its most loaded node must hold. */
+/* Returns the fraction of a copyset's groups (WHOLE is 100 %) of which its most loaded node must
+ * hold a replica. It is below 100 % only if the copyset has more nodes than a group has
+ * replicas. */
 static uint32_t divide_share(const struct survey *survey, uint64_t set)
 {
 	const uint32_t all = survey->in->replication * WHOLE;
@@ -206,8 +209,8 @@ static uint32_t divide_share(const struct survey *survey, uint64_t set)
 }
 
 /* Computes how many groups each copyset gets. Each group in turn goes to the copyset with the
- * lowest load per node. Ties go to a copyset in which no node would be two above that load, and
- * then to a copyset that already holds that many groups. */
+ * lowest load per node. Ties go to a copyset in which no node would end up two groups above that
+ * load, and then to one that holds more groups now than it has been given, which saves a move. */
 static void divide_quotas(const struct survey *survey, uint32_t count, uint32_t *quota)
 {
 	uint32_t share[SH_CLUSTER_NODES_MAX], holds[SH_CLUSTER_NODES_MAX] = {0};
@@ -230,7 +233,7 @@ static void divide_quotas(const struct survey *survey, uint32_t count, uint32_t 
 	}
 }
 
-/* Returns the copyset of the group's pinned leader, or NONE. */
+/* Returns the copyset that contains the group's leader if an operator has pinned it, or NONE. */
 static uint8_t divide_pinned(const struct survey *survey, uint32_t g)
 {
 	const struct sh_placement *target = &survey->in->groups[g].target;
@@ -244,7 +247,8 @@ static uint8_t divide_pinned(const struct survey *survey, uint32_t g)
 	return c;
 }
 
-/* Returns a copyset that has quota left and holds `there` of the group's replicas, or NONE. */
+/* Returns a copyset that may take another group and already holds exactly `there` of this group's
+ * replicas, or NONE. */
 static uint8_t divide_holder(
 	const struct survey *survey, const uint32_t *quota, uint32_t g, uint32_t there)
 {
@@ -267,8 +271,8 @@ static void divide_groups(const struct survey *survey, uint32_t count, uint8_t *
 			quota[of_group[g]]--;
 		}
 	}
-	/* Groups with the most replicas in place choose first. Among them the meta group, which has
-	 * the last index, goes first. */
+	/* Groups that already have the most replicas in one copyset get their copyset first. Among
+	 * them the meta group, which has the last index, goes first. */
 	for (uint32_t there = in->replication + 1; there-- > 0;) {
 		for (uint32_t g = in->group_count; g-- > 0;) {
 			const uint8_t c =

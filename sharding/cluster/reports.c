@@ -61,8 +61,8 @@ Troupe__Cluster__Build sh_reports_build(const struct sh_seen_node *seen)
 
 uint64_t sh_reports_recipient(uint64_t self, uint64_t named, uint64_t leader)
 {
-	/* A table that names this node dates from when this node was the coordinator. Another node
-	 * may have a newer table, so the report goes to all nodes. */
+	/* If the cluster table names this node as the coordinator, it dates from when this node
+	 * was. Another node may have a newer table, so the report goes to all nodes. */
 	return leader != 0 ? leader : named != self ? named : 0;
 }
 
@@ -194,7 +194,7 @@ static struct sh_seen_node *reports_add(
 	uint32_t at = 0;
 	if (reports->node_count < SH_CLUSTER_KNOWN_MAX) {
 		at = reports->node_count++;
-	} else { /* Reuse the entry of a node that the cluster has forgotten. */
+	} else { /* Reuse the entry of a node that is no longer in the member list. */
 		while (sh_cluster_node(state, reports->nodes[at].node) != NULL) {
 			at++;
 			RT_ASSERT(at < reports->node_count);

@@ -41,7 +41,7 @@ struct sh_seen_group {
 	uint64_t led_by; /* the node that reported itself as leader; 0 if it no longer leads */
 	/* When the leader last reported; initially, when the coordinator started. */
 	uint64_t led_at_ms;
-	uint64_t led_version; /* version of the table that the leader had at that report */
+	uint64_t led_version; /* version of the leader's cluster table at that report */
 	uint64_t commit, last;
 	struct sh_members actual; /* the group's members; empty if no leader has reported */
 	uint64_t match[SH_MEMBERS_MAX];

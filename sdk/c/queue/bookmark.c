@@ -149,7 +149,8 @@ static rt_err bookmark_save(const struct pr_bookmark *b)
 	return RT_OK;
 }
 
-/* Keeps one position that is older than the window, and one for each eighth of the window. */
+/* Thins out the saved positions. Of those older than window_ms it keeps one, and of the others one
+ * for each eighth of that time. */
 static void thin_out(struct pr_bookmark *b, uint64_t now_ms)
 {
 	while (b->count > 1 && is_before(b, 1, now_ms)) {

@@ -39,8 +39,8 @@ RT_NODISCARD rt_err pr_bookmark_open(struct pr_bookmark *b, const char *path, ui
 void pr_bookmark_close(struct pr_bookmark *b);
 /* Returns the newest position, or NULL if there is none yet. */
 const char *pr_bookmark_newest(const struct pr_bookmark *b);
-/* Returns the newest position that is at least window_ms older than the newest one, or else the
- * oldest. Returns NULL if there is none. */
+/* Returns where the replay after a restart begins: the newest position that is at least window_ms
+ * older than the newest one, or else the oldest. Returns NULL if there is none. */
 const char *pr_bookmark_before(const struct pr_bookmark *b);
 /* Adds a position and rewrites the file. After RT_E_IO the old file is intact. */
 RT_NODISCARD rt_err pr_bookmark_put(

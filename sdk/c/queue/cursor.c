@@ -9,8 +9,8 @@
 #define SAVE_EVENTS 250u
 #define SAVE_MS     50u
 
-/* Returns the offsets at which the replay ends. If `newest` cannot be parsed, all offsets are
- * UINT64_MAX, so the replay runs to the end of the feed. */
+/* Returns the offsets up to which a restarted sender rereads the feed: those of `newest`, its last
+ * saved position. If that cannot be parsed, all are UINT64_MAX, so it rereads to the feed's end. */
 static uint64_t *cursor_make_goal(const char *newest)
 {
 	uint64_t *goal = RT_MUST(calloc((size_t)2 * PR_CURSOR_SHARDS_MAX, sizeof(*goal)));

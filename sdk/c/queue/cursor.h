@@ -20,8 +20,8 @@
 struct pr_cursor {
 	char *position; /* where the next feed read starts */
 	bool replays;
-	/* Where the replay ends: each shard's newest offset, followed by scratch space of the same
-	 * size. */
+	/* Where the replay after a restart ends: each shard's offset in the last saved position,
+	 * followed by scratch space of the same size. */
 	uint64_t *goal;
 	struct pr_bookmark bookmark;
 	bool unsaved; /* true if `position` is not saved yet */

@@ -146,7 +146,8 @@ void pr_heads_again(struct pr_heads *h)
 	move_all(&h->quiet, &h->again);
 }
 
-/* Returns an entity that is due to be announced, or NULL. *next becomes the entity's next stage. */
+/* Returns an entity whose latest sequence number is due to be announced, or NULL. *next becomes its
+ * next stage, which counts the announcements made in the current schedule. */
 static struct pr_headed *next_due(struct pr_heads *h, uint64_t now_ms, uint32_t *next)
 {
 	*next = 0;

@@ -21,7 +21,7 @@
 #include "sdk/c/queue/delivery.h"
 
 #define PR_HEADS_STAGES    4u
-/* The number of intervals from an entity's last event until it is quiet. */
+/* The intervals from an entity's last event to its last announcement: 1 + 2 + 4 + 8. */
 #define PR_HEADS_INTERVALS 15u
 
 struct pr_headed;
@@ -36,8 +36,11 @@ struct pr_heads {
 	uint64_t slot_mask;
 	uint32_t count, entities_max;
 	uint64_t interval_ms;
-	struct pr_headed_list stages[PR_HEADS_STAGES]; /* each sorted by due time */
-	struct pr_headed_list again;                   /* entities that are due at once */
+	/* The entities that await their first, second, ... announcement, each list sorted by due
+	 * time. */
+	struct pr_headed_list stages[PR_HEADS_STAGES];
+	/* entities to announce at once, after a reconnect */
+	struct pr_headed_list again;
 	struct pr_headed_list quiet;
 };
 

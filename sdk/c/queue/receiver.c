@@ -28,7 +28,8 @@
 #define FETCHES_MAX      64u
 #define RECONNECT_MS     20
 #define RECONNECT_MAX_MS 500
-#define REST_MS          130 /* not a multiple of the senders' announcement interval */
+/* The pause before connections are closed; not a multiple of the senders' announcement interval. */
+#define REST_MS          130
 
 struct troupe_queue {
 	/* Set at creation. */
@@ -317,7 +318,8 @@ static void start_fetches(struct troupe_queue *q)
 	}
 }
 
-/* Adds an entity. While the table is full, fetches gaps to make space. Returns NULL if closing. */
+/* Starts to track an entity. An entity with missing events cannot be evicted, so while the table is
+ * full, this fetches such events. Returns NULL if the queue is closing. */
 static struct pr_entity *add_entity(
 	struct troupe_queue *q, struct rt_bytes type, struct rt_bytes id, uint64_t current)
 {

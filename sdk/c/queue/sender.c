@@ -226,7 +226,9 @@ static size_t sender_put_request(const struct pr_sender *s, uint8_t *at)
 	 * arrives, because a restart resumes there. */
 	bool wait = !s->cursor.replays && strcmp(s->cursor.position, "end") != 0;
 	at = pr_number_put(at, 5, wait ? WAIT_MS : 0);
-	at = pr_number_put(at, 12, 1); /* ask for marks: the state file may outlive the store */
+	/* Ask for positions with history marks (proto/position.h), because the saved position may
+	 * outlive the store. */
+	at = pr_number_put(at, 12, 1);
 	return (size_t)(at - begin);
 }
 
@@ -261,7 +263,8 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 	} else if (code == TROUPE_GONE) {
 		stop_gone(s, answer);
 	} else if (code == TROUPE_BAD_REQUEST && pr_position_unmark(s->cursor.position)) {
-		s->next_read_ms = 0; /* An older node rejects marks, so retry without them. */
+		/* An older node rejects history marks, so retry without them. */
+		s->next_read_ms = 0;
 	} else if (code == TROUPE_BAD_REQUEST || code == TROUPE_NOT_FOUND) {
 		sender_stop(s, RT_E_INVAL, answer);
 	} else if (code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) {
@@ -280,8 +283,9 @@ static bool sender_has_space(const struct pr_sender *s)
 	return s->push.bytes + MESSAGE_SOFT <= s->push.bytes_max;
 }
 
-/* Sends one message of heads that are due; returns false if none is due. The heads then count as
- * announced, so the caller must ensure that the message fits the send queue. */
+/* Sends one message with the heads (entities' latest sequence numbers) that are due; returns false
+ * if none is due. They then count as announced, so the caller must ensure that the message fits the
+ * send queue. */
 static bool announce_some(struct pr_sender *s, uint64_t now)
 {
 	struct pr_head head;
@@ -357,7 +361,7 @@ static void sender_turn(struct pr_sender *s, const struct news *news)
 	if (!news->answered || news->code != TROUPE_OK) {
 		char why[sizeof(s->stats.distrust)];
 		pr_client_trust_error(s->client, why, sizeof(why));
-		/* The reason stays until a read succeeds, also during a retry. */
+		/* Keep the last certificate error until a read succeeds, also during a retry. */
 		if (why[0] != '\0') {
 			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%s", why);
 		}

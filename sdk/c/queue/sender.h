@@ -37,9 +37,11 @@ struct pr_sender_options {
 	const char *from;
 	const char *type, *tag; /* filters for the events; NULL matches all */
 	const char *state;      /* path of the state file, or NULL for none */
-	uint32_t heads_ms;      /* the base interval of announcements; 0 means 200 */
-	uint32_t page;          /* maximum events in one feed read; 0 means 500 */
-	size_t queue_bytes;     /* maximum size of the send queue; 0 means 8 MiB */
+	/* Delay from an entity's last event until its sequence number is first announced; 0 means
+	 * 200. */
+	uint32_t heads_ms;
+	uint32_t page;      /* maximum events in one feed read; 0 means 500 */
+	size_t queue_bytes; /* maximum size of the send queue; 0 means 8 MiB */
 };
 
 struct pr_sender_stats {

@@ -56,7 +56,8 @@ struct pr_entity {
 	uint64_t current; /* last sequence number that was delivered */
 	uint64_t head;    /* highest sequence number known to exist; >= current */
 	uint64_t touched_ms;
-	struct pr_stashed *stash, *stash_last; /* ascending, all beyond current + 1 between calls */
+	/* The events that arrived early, ascending. Between calls, all are beyond current + 1. */
+	struct pr_stashed *stash, *stash_last;
 	uint32_t stashed;
 	uint32_t empty_fetches;
 	enum pr_fetching fetching;

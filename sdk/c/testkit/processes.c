@@ -15,7 +15,8 @@ struct tk_processes {
 	size_t event, process; /* indexes of the next log event and process manager to run */
 	bool is_open;
 	struct ac_jobs jobs[RUNS];
-	struct ac_job *job[RUNS]; /* NULL if the process manager sent no command */
+	/* One for each of the two times that an event is handled; NULL if no command was sent. */
+	struct ac_job *job[RUNS];
 };
 
 void tk_processes_free(struct tk_processes *processes)

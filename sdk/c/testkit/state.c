@@ -10,7 +10,7 @@
 #include "sdk/c/testkit/test.h"
 
 #define STEPS_CHECKED 100u /* an entity's first steps are all checked, whatever its size */
-#define STEP_BYTES    256u /* each later step earns the credit to check this much state */
+#define STEP_BYTES    256u /* later, a state is checked every (its size / STEP_BYTES) steps */
 
 struct tk_state {
 	size_t bytes; /* bytes from troupe_alloc; must be the first member */

@@ -39,8 +39,9 @@ struct tk_entity {
 	bool is_deleted;
 	struct tk_state *state;
 	const ProtobufCMessage *origin; /* the snapshot that the entity started from, or NULL */
-	size_t first, end;          /* the range of the test's log that holds the entity's events */
-	size_t steps, credit_bytes; /* the budget for checks, kept by tk_state_is_due */
+	size_t first, end; /* the range of the test's log that holds the entity's events */
+	/* with these, tk_state_is_due checks a large state less often */
+	size_t steps, credit_bytes;
 	struct tk_plans timers, effects; /* pending, oldest first */
 	/* This entity's outcome of the last step that advanced the time or sent commands
 	 * together. */
@@ -59,10 +60,10 @@ struct tk_call {
 	struct rt_bytes payload;
 	const char *command_id; /* NULL to use the test's command id */
 	bool is_query;
-	/* If true, a reply that is declared but not given is returned as a message of default
-	 * values. */
+	/* If true, and the command has a reply type but sets no reply, the result is a message of
+	 * default values. */
 	bool wants_defaults;
-	/* True if troupe_never_alone does not apply, as for a part of a transaction. */
+	/* True to accept a command that troupe_never_alone allows only within a transaction. */
 	bool may_be_alone;
 	bool is_trial;        /* the command is decided, but does not take effect */
 	const char *together; /* as in struct ac_projection_event */
@@ -178,9 +179,9 @@ RT_NODISCARD rt_err tk_together_call(struct troupe_test *test, const struct tk_c
 struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct rt_bytes outcome);
 void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_buffer *out);
 const char *tk_plan_show_command(struct tk_entity *entity, const struct ps_timer *plan);
-/* Makes the plans pending, as if the next log record contained them. */
+/* Makes these packed timers and effects pending, as if the next log record contained them. */
 void tk_plans_keep(struct tk_entity *entity, struct rt_bytes plans);
-/* Sends the plan's command to its entity, as the caller whose command created the plan. */
+/* Sends the command of a timer or effect to its entity, as the caller whose command created it. */
 void tk_plan_fire(
 	const struct tk_plan *plan, struct rt_bytes payload, struct troupe_http_answer *out);
 
