@@ -55,8 +55,9 @@ static void feed_end(struct sh_feed_request *request)
 	ac_answer(feed->options.host, call);
 }
 
-/* Fails the read of an example's stream, and returns true, if a worker may have written the page.
- * Other nodes' parts of the page have already told this node whether its catalog is behind. */
+/* Fails a read of a built-in example's events, and returns true, if a worker may have taken over
+ * the example's type name and written them (example_names.h). The responses of other nodes have
+ * already told this node whether its catalog is behind. */
 static bool feed_refuses_example(struct sh_feed_request *request)
 {
 	const struct ac_registry *registry = request->feed->options.host->codec.registry;
@@ -282,7 +283,8 @@ static void read_by_threads(struct sh_feed_request *request)
 		request->pieces[i].job.low_priority = low_priority;
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		/* If the reader queue rejects some pieces, the accepted pieces read all shards. */
+		/* The jobs take shards from a shared counter, so if the reader queue rejects some
+		 * jobs, the accepted jobs still read all shards. */
 		request->pieces_left += ac_host_read(host, &request->pieces[i].job) == RT_OK;
 	}
 	if (request->pieces_left == 0) {

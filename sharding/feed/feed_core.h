@@ -55,7 +55,7 @@ struct sh_feed_request {
 	 * since the position may have advanced. NULL if the request needs no marks. */
 	uint32_t *marks;
 	uint64_t *marked_at;
-	bool marked; /* the response's position is to include marks */
+	bool marked; /* the response's position is to include history marks (history.h) */
 	bool unsure; /* some shards are not local, so the position is rechecked before each read */
 	bool part;   /* the request comes from another node, and is never passed on */
 	/* State for shards that are not local; NULL if there never were any. */
@@ -113,7 +113,8 @@ struct sh_feed {
 	/* Statistics. Shard thread 0 writes them, and any thread may read them (relaxed). */
 	_Atomic uint64_t reads, spot, threads, woken;
 
-	struct rt_timer quiet; /* frees the tails when no request came for a while */
+	/* Frees the cached newest records (tail.h) when no request has come for a while. */
+	struct rt_timer quiet;
 	uint64_t asked_ms;
 
 	/* Number of requests that wait for commits. */

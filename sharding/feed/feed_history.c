@@ -27,7 +27,8 @@ static void history_read_done(struct ps_job *job, void (*next)(struct sh_feed_re
 		next(request);
 		return;
 	}
-	request->call->out.retry_after_ms = 100; /* Most likely the log is being copied again. */
+	/* The read has most likely failed because a snapshot install is replacing the log. */
+	request->call->out.retry_after_ms = 100;
 	sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
 		rt_errinfo_text(&request->mark_read.info, err));
 }
@@ -58,7 +59,8 @@ static bool feed_history_fits(struct sh_feed_request *request, uint32_t shard)
 	uint64_t upto = sh_feed_committed(request->feed, shard);
 	uint32_t mark = sh_feed_mark_at(request, shard);
 	uint32_t own = 0;
-	/* A local log has at least its first leader's entry, so 0 means the shard is not local. */
+	/* A local log has at least its first leader's no-op, so upto is 0 only if this node has no
+	 * replica of the shard. */
 	if (upto == 0 || offset > upto) {
 		sh_feed_note_remote(request, shard);
 		return true;
@@ -106,7 +108,8 @@ void sh_feed_mark(struct sh_feed_request *request)
 			continue;
 		}
 		switch (sh_history_mark(history, i, request->position[i], &mark)) {
-		case SH_HISTORY_AHEAD: /* The mark came from the node that has the shard. */
+		/* Only another node has this offset, so keep the mark that came from it. */
+		case SH_HISTORY_AHEAD:
 			sh_feed_set_mark(request, i, sh_feed_mark_at(request, i));
 			break;
 		case SH_HISTORY_UNREAD:

@@ -20,16 +20,17 @@
 
 struct sh_feed_part {
 	struct sh_feed_part *next; /* in a list of feed->parts, by reader */
-	/* NULL after the request has ended, until another adopts it */
+	/* The request that this part serves. NULL after that request has ended, until the same
+	 * reader's next request takes the part over. */
 	struct sh_feed_request *request;
 	struct rt_bytes reader; /* identifies the reader (see reader_of); malloc'd */
 	uint64_t id, node, until_ms;
 	uint64_t shards[SH_BITS];
-	/* each shard's offset before and after the read; one block with `marks` */
+	/* Each shard's offset before and after the read. They share an allocation with `marks`. */
 	uint64_t *from, *upto;
 	uint32_t *marks;
 	bool waits;  /* a long poll: there were no events when it began */
-	bool behind; /* there was more to read when it began */
+	bool behind; /* when it was sent, some of its shards had more events to read */
 	bool answered;
 
 	/* The response, valid once `answered` is set. */
@@ -268,7 +269,9 @@ void sh_parts_adopt(struct sh_feed_request *request)
 			part->request = request;
 			feed->kept_bytes -= part->bytes.size;
 			sh_bits_union(remote->asked, part->shards);
-			if (part->waits) { /* A long poll would have returned any events. */
+			if (part->waits) {
+				/* The part is a long poll, which returns as soon as these shards
+				 * have events, so their state is known. */
 				sh_bits_union(remote->clear, part->shards);
 			}
 			if (part->behind) {
@@ -483,7 +486,8 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 		if (part->code != TROUPE__CODE__CODE_OK) {
 			take_failure(request, part);
 		} else if (!stands_there(request, part)) {
-			/* This node has read these events locally in the meantime. */
+			/* The request's position has left the part's start, because this node has
+			 * read these events locally in the meantime. */
 			sh_bits_subtract(request->remote->clear, part->shards);
 		} else if (!feed_parts_add(request, part, page)) {
 			page->more = true; /* The part stays for the next page. */

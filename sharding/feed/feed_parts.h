@@ -56,7 +56,7 @@ struct sh_feed_remote {
 	uint64_t shards[SH_BITS];    /* to be read at other nodes */
 	uint64_t stay[SH_BITS];   /* the position is ahead of the local log, which will catch up */
 	uint64_t at_end[SH_BITS]; /* the position is "end", whose offset is not known yet */
-	uint64_t asked[SH_BITS];  /* included in a part */
+	uint64_t asked[SH_BITS];  /* already requested from another node */
 	uint64_t clear[SH_BITS];  /* it is known whether the shard has new events */
 	uint64_t more[SH_BITS];   /* the shard has more events */
 	uint64_t placed[SH_BITS]; /* the region was asked for the shard's leader */
@@ -73,7 +73,8 @@ void sh_parts_begin(struct sh_feed_request *request);
 /* Sends a part for these shards to the node, which may wait up to wait_ms for events. */
 void sh_parts_ask(
 	struct sh_feed_request *request, uint64_t node, const uint64_t *shards, uint32_t wait_ms);
-/* Takes over the parts that an earlier request of the same reader left. */
+/* Takes over the parts (reads at other nodes) that the same reader's previous request left behind
+ * when it ended. */
 void sh_parts_adopt(struct sh_feed_request *request);
 /* Returns true if a part that is not a long poll still awaits its response. */
 bool sh_parts_pending(const struct sh_feed_request *request);

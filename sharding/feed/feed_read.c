@@ -9,9 +9,13 @@
 struct shard_read {
 	struct sh_feed_piece *piece;
 	uint32_t shard;
-	size_t stop;      /* page size at which to move on to the next shard */
-	uint64_t needs;   /* the newest sweep that a placeholder needs; set only with since_ms */
-	bool is_changing; /* ac_example_is_changing, after the records were committed */
+	size_t stop; /* page size at which to move on to the next shard */
+	/* The newest sweep that has replaced a record of this read by a placeholder. Set only if
+	 * the filter has since_ms. */
+	uint64_t needs;
+	/* A worker may be taking over a built-in example's type name (ac_example_is_changing). Read
+	 * after the records were committed. */
+	bool is_changing;
 };
 
 static bool has_enough(const struct shard_read *read)
@@ -37,7 +41,8 @@ static rt_err feed_read_note_placeholder(
 	return RT_OK;
 }
 
-/* Returns true if this node cannot tell yet whether an example or a worker wrote the record. */
+/* Returns true if the record has the type name of a built-in example, and this node cannot tell yet
+ * whether a worker has taken over that name and written the record (example_names.h). */
 static bool feed_read_is_unsure(const struct shard_read *read, const struct ps_record *record)
 {
 	struct rt_bytes type, id;
@@ -137,7 +142,8 @@ static rt_err feed_read_check_horizons(struct shard_read *read, uint64_t from)
 		indexed = ps_store_index_watermark(piece->store, shard);
 		sweeps = ps_sweep_status_of(piece->store, shard);
 	}
-	/* A read through the index sees no placeholders, so use the store's sweep status. */
+	/* A read by tag or entity uses the index, and so never sees the placeholders of removed
+	 * records. The store's sweep status tells instead which sweep they need. */
 	if (filter->tag.size + filter->pid.size > 0 && from <= indexed && from < sweeps.needed &&
 		sweeps.needed > sweeps.applied && sweeps.needed > read->needs) {
 		read->needs = sweeps.needed;

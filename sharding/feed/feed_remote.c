@@ -31,8 +31,9 @@ static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
 
 /* ---- shards that this node lacks ---- */
 
-/* Returns when the request fails if a shard is still not found. That is just before the caller's
- * timeout if this is short, but never before the end of the request's long poll. */
+/* Returns the time at which the request fails if no node has been found for one of its shards. That
+ * is just before the caller's timeout if this is short, but never before the end of the request's
+ * long poll. */
 static uint64_t feed_remote_deadline(const struct sh_feed_request *request)
 {
 	uint64_t until = feed_remote_now_ms(request) + PATIENCE_MS;
@@ -133,9 +134,9 @@ static bool is_open(const struct sh_feed_request *request, uint32_t shard, bool 
 	       (!clear || sh_bits_has(remote->clear, shard)) && request->feed->routes[shard] != 0;
 }
 
-/* Sends one part to each node that has shards which were not requested yet. With wait_ms, only
- * shards known to have no events now are requested. A request from another node is never passed on.
- * Returns false if there was no such shard. */
+/* Sends one read (a part, feed_parts.h) to each node that has shards which were not requested yet.
+ * With wait_ms, only shards known to have no events now are requested. A request from another node
+ * is never passed on. Returns false if nothing was sent. */
 static bool feed_remote_ask(struct sh_feed_request *request, uint32_t wait_ms)
 {
 	struct sh_feed *feed = request->feed;
@@ -192,7 +193,8 @@ static bool feed_remote_take_place(struct sh_feed_request *request, const struct
 		request->feed->routes[place->shard] = place->node;
 	}
 	if (place->here && (request->part || place->node == 0)) {
-		sh_bits_add(remote->stay, place->shard); /* The local log will catch up. */
+		/* Wait until the local log reaches the position, instead of asking another node. */
+		sh_bits_add(remote->stay, place->shard);
 		sh_bits_remove(remote->shards, place->shard);
 	} else if (request->part) {
 		feed_remote_fail(request, place->shard);

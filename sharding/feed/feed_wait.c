@@ -62,7 +62,8 @@ static void unlink_all(struct sh_feed_request *request)
 	request->link_count = 0;
 }
 
-/* No record committed during the wait matched the request, so its position skips those records. */
+/* Ends a long poll's wait. No record up to feed->seen has matched the request during the wait, so
+ * the request's position skips those records. */
 void sh_feed_stop_waiting(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;

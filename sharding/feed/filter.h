@@ -34,10 +34,12 @@ struct sh_filter {
 	uint32_t type_count;  /* number of entries in types; 0 matches any type */
 	uint32_t part, parts; /* match only partition `part` out of `parts`; parts 0 matches all */
 	bool notices;         /* tombstones of deleted entities pass, whatever the tag is */
-	bool changes;         /* patches (erasures, redactions) pass, whatever the tag is */
-	uint64_t since_ms;    /* if not 0, fail if a later sweep removed events (ReadFeed) */
-	bool every;           /* the filter includes all shards */
-	uint32_t count;       /* number of shards that can have matching events */
+	/* Records that erase or redact earlier events (patches) pass, whatever the tag is. */
+	bool changes;
+	/* If not 0, the read fails if a sweep after this time has removed events that it wants. */
+	uint64_t since_ms;
+	bool every;     /* the filter includes all shards */
+	uint32_t count; /* number of shards that can have matching events */
 	uint64_t shards[SH_BITS];
 };
 

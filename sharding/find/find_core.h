@@ -14,7 +14,7 @@
 #include "persistence/pid_table.h"
 #include "sharding/find/find.h"
 
-/* One scope of a search, narrowed to the requested id prefix. */
+/* A pair of patterns for the types and ids to search, narrowed to the requested id prefix. */
 struct sh_find_scope {
 	struct ac_pattern type, id;
 };

@@ -112,7 +112,8 @@ static bool ids_of_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	(void)offset;
 	if (ps_record_peek(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND) {
 		ac_pid_split(record.pid, &type, &id);
-		/* A stored refusal has no events, so it does not create an entity. */
+		/* The record of a refused command has no events, so it does not create an
+		 * entity. */
 		if (sh_find_covers(listing->finding, type, id) &&
 			ps_pid_table_find(&listing->deleted.read, record.pid) == NULL &&
 			ps_record_begin(bytes, &record) == RT_OK &&
@@ -164,7 +165,8 @@ static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, 
 	return err;
 }
 
-/* Fills in the sequence number of each hit that has no record above the index watermark. */
+/* Reads from the index the sequence number of each hit that has none yet, because all of that
+ * entity's records are already indexed. */
 static rt_err ids_read_seqs(struct sh_find_job *finding, struct ps_store *store)
 {
 	struct ps_ids *ids = ps_ids_open(store, finding->shard);

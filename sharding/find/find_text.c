@@ -89,7 +89,8 @@ static void text_take_hits(struct scan *scan, bool through)
 	}
 }
 
-/* Searches the `count` records up to found.left, and moves found.left back if all were read. */
+/* Searches the `count` records that end at found.left, the newest offset not searched yet. Moves
+ * found.left back past them if all were read. */
 static rt_err text_window(struct scan *scan, struct ps_store *store, uint64_t count)
 {
 	struct sh_find_job *finding = scan->finding;
@@ -155,7 +156,9 @@ rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store)
 	ac_codec_done(&scan.codec);
 	sh_words_free(scan.words);
 	found->back_to_ms = scan.oldest_ms;
-	if (found->n_hits == search->limit) { /* The last window's older hits were dropped. */
+	if (found->n_hits == search->limit) {
+		/* The page is full, so older hits may have been dropped. The next step resumes just
+		 * before the last hit that is returned. */
 		found->left = finding->hits[found->n_hits - 1]->offset - 1;
 		found->back_to_ms = UINT64_MAX;
 		for (size_t i = 0; i < found->n_hits; i++) {

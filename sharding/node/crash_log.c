@@ -31,9 +31,10 @@ static struct {
 	sem_t wake;
 	_Atomic bool stopping, unsaved;
 
-	uint8_t own[AC_CRASH_BYTES];     /* this process's crash note */
-	_Atomic bool dying;              /* true once `own` is filled in */
-	_Atomic uint32_t told, receipts; /* nodes that were sent `own`; nodes that echoed it */
+	uint8_t own[AC_CRASH_BYTES]; /* this process's crash note */
+	_Atomic bool dying;          /* true once `own` is filled in */
+	/* How many nodes were sent this process's crash note, and how many have sent it back. */
+	_Atomic uint32_t told, receipts;
 } crash_log;
 
 /* Writes notes at the file offset `at`. The function is async-signal-safe. */
@@ -76,7 +77,9 @@ static void crash_log_broadcast(void)
 	bool unsaved = atomic_exchange(&crash_log.unsaved, false);
 	size_t size = ac_crashes_encode(frame + 1);
 	if (crash_log.dying) {
-		sh_peers_recall(crash_log.peers); /* so that acknowledgements are still read */
+		/* The crashed thread may be the one that reads the peers' sockets, so let the
+		 * transport's thread read their acknowledgements. */
+		sh_peers_recall(crash_log.peers);
 		memcpy(frame + 1 + size, crash_log.own, AC_CRASH_BYTES);
 		crash_log.told = sh_peers_send_all(
 			crash_log.peers, rt_bytes_of(frame, 1 + size + AC_CRASH_BYTES));

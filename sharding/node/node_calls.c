@@ -158,7 +158,7 @@ static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 	return true;
 }
 
-/* Serves a call to a service about all shards. */
+/* Passes a call that spans all shards (a search, or timers, sweeps or runs) to its service. */
 static void node_calls_take_all(struct sh_node *node, struct ac_call *call)
 {
 	const enum ac_server server = ac_call_server(call);
@@ -182,7 +182,8 @@ static void node_calls_scrub(struct sh_node *node, struct ac_call *call)
 	sh_scrub_answer(node->scrub, call);
 }
 
-/* The operations of AC_BY_NODE, except those of answer_at_once. */
+/* The handlers of the operations that the node itself serves (AC_BY_NODE), except those that
+ * answer_at_once completes on the submitting thread. */
 static void (*const handlers[AC_OPERATIONS])(struct sh_node *node, struct ac_call *call) = {
 	[AC_OP_STATUS] = sh_node_answer_status,
 	[AC_OP_TYPES] = sh_node_answer_catalog,

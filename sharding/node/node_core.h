@@ -50,7 +50,7 @@ struct sh_membership {
 	Troupe__Cluster__Build build;
 	_Atomic bool heard;           /* a cluster table has arrived since the start */
 	struct sh_presences *seeking; /* asks for the other nodes' current addresses */
-	uint32_t rounds;              /* how many times `seeking` has asked */
+	uint32_t rounds;              /* how often `seeking` has polled the --join URLs */
 	/* The warning that a --join URL belongs to another cluster has been logged. */
 	bool foreign_said;
 	bool is_join_settled;  /* the --join URLs lead to this node's cluster, or once did */
@@ -65,7 +65,8 @@ struct sh_catalog {
 	struct rt_timer timer;
 	uint64_t committed; /* the meta group's committed offset at the last read */
 	uint32_t ticks;
-	/* For each published type: ticks for which only other releases of it have had workers. */
+	/* For each workers' type: for how many ticks the release that the catalog shows to clients
+	 * has had no worker, while another release of the type has had one. */
 	uint8_t gone_ticks[AC_PUBLISHED_MAX];
 	/* Remembers a release check that may outlast the worker's wait for its hello. The worker
 	 * gets the result at its next hello. */
@@ -138,7 +139,8 @@ uint64_t sh_node_random(void);
 /* ---- node_calls.c ---- */
 /* Completes a call that was not counted as in flight: runs its `done`. */
 void sh_node_return(struct ac_call *call);
-/* Resumes a process manager's command after its check against "$journal" (positional.h). */
+/* Resumes the command of a process manager that numbers its commands by position, once it has been
+ * compared with the command recorded for that number (positional.h). */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- services/catalog.c ---- */

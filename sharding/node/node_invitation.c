@@ -143,8 +143,8 @@ static bool invite_is_member(
 	return false;
 }
 
-/* Continues once the cluster's state has been read. A new node trusts only members whose identity
- * it is told, so this node's identity must be recorded. */
+/* Continues once the cluster's state has been read. The invited node trusts only members whose TLS
+ * identity it is told, so the state must already have this node's identity. */
 static void invite_looked(struct ac_call *step)
 {
 	struct invite *invite = (struct invite *)step;

@@ -28,7 +28,7 @@
 /* how long a cluster counts as just founded */
 #define FRESH_NS         (600u * UINT64_C(1000000000))
 #define ROUNDS           3u   /* minimum number of polling rounds in sh_node_find_peers */
-#define ROUNDS_UNSETTLED 30u  /* that minimum while --join may name another cluster */
+#define ROUNDS_UNSETTLED 30u  /* the same, while --join may name another cluster */
 #define CHECK_MS         500u /* how long startup waits for the --join nodes to respond */
 #define CHECK_STEP_MS    5u
 /* The file that holds a newly joined node's first cluster table until the store has that table. */
@@ -248,8 +248,8 @@ static void peers_left(void *arg)
 }
 
 /* Handles a connection from a node of another cluster. If this node founded its cluster moments ago
- * and is alone in it, it has most likely lost its data, and stops serving. An older node merely has
- * an address that the other cluster once used. */
+ * and is alone in it, it has most likely lost its data, and stops serving. Otherwise this node
+ * merely has an address that the other cluster once used. */
 static void membership_on_foreign(void *arg, const struct sh_foreign_node *who)
 {
 	struct sh_node *node = arg;

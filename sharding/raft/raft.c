@@ -233,7 +233,8 @@ static bool entries_fit(const struct sh_raft_message *m, const struct sh_raft_en
 	return m->log_term <= m->term && (m->index == 0) == (m->log_term == 0);
 }
 
-/* Returns how many term runs or membership sets the entries may add; nearly always 1. */
+/* Returns how many changes of term, or of membership if those are more, the entries may add to the
+ * core's log; nearly always 1. */
 static uint32_t raft_changes(const struct sh_raft_message *m, const struct sh_raft_entry *entries)
 {
 	uint32_t runs = 1;

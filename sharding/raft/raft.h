@@ -84,11 +84,11 @@ struct sh_raft_message {
 	uint64_t index;
 	/* Term of the entry at index, in APPEND, VOTE, INSTALL and the last CHUNK. */
 	uint64_t log_term;
-	/* In APPEND: the leader's commit index. In APPEND_RESULT: the sender's nonce, if it has
-	 * amnesia. */
+	/* In APPEND: the leader's commit index. In APPEND_RESULT: if the sender has amnesia (may
+	 * have forgotten votes and entries), its nonce, a number that differs at each start. */
 	uint64_t commit;
-	/* In a rejecting APPEND_RESULT: the index to retry from. In APPEND: the receiver's nonce,
-	 * once its fence is committed. */
+	/* In a rejecting APPEND_RESULT: the index to retry from. In APPEND to a member with
+	 * amnesia: its nonce, once an entry newer than its data loss (its fence) is committed. */
 	uint64_t hint;
 	/* Number of the heartbeat round that confirms leadership; a result echoes the newest round
 	 * that its sender has seen. */
@@ -197,7 +197,8 @@ enum sh_peer_state {
 	SH_PEER_PIPELINE,
 	SH_PEER_INSTALL
 };
-/* Appends in flight to a peer are counted in batches of SH_INFLIGHT_GROUP; at most 64 in all. */
+/* The leader limits the appends in flight to a peer to 64. It tracks them in groups of
+ * SH_INFLIGHT_GROUP messages, and remembers only where each group ends. */
 #define SH_INFLIGHT_GROUPS 8u
 #define SH_INFLIGHT_GROUP  8u
 
@@ -209,9 +210,9 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	/* The newest heartbeat round that the peer confirmed, and when the round began. */
 	uint64_t round, stamp;
 	uint64_t install_at; /* when the last INSTALL was sent to the peer */
-	/* Last log index of each full group of appends in flight. */
+	/* For each full group of SH_INFLIGHT_GROUP appends in flight, its last log index. */
 	uint64_t group_end[SH_INFLIGHT_GROUPS];
-	/* Number of full groups in flight, and of messages in the group being filled. */
+	/* Number of entries in group_end, and of appends sent since the last full group. */
 	uint8_t group_count, group_messages;
 	uint8_t state;
 	bool probing; /* in state PROBE: a probe is in flight */
@@ -222,7 +223,8 @@ struct sh_raft_peer { /* The leader's view of one member's replication progress.
 	/* The peer's last response had SH_FLAG_LISTENS (sh_raft_set_listens). */
 	bool listens;
 	uint64_t commit_sent; /* the newest commit index that was sent to the peer */
-	/* The peer's nonce and the index of its fence; fence is 0 unless the peer has amnesia. */
+	/* For a peer with amnesia: the number that identifies its start, and the index of the entry
+	 * that must be committed before it takes part again. Otherwise fence is 0. */
 	uint64_t nonce, fence;
 };
 
@@ -232,7 +234,8 @@ struct sh_raft_entry_id {
 	uint64_t index, term;
 };
 
-/* The value of vote_floor.term for a member with amnesia. No log is ever that up to date. */
+/* The value of vote_floor.term for a member that may have forgotten entries (amnesia). No
+ * candidate's log is ever that up to date, so the member grants no vote. */
 #define SH_TERM_UNKNOWN UINT64_MAX
 
 /* Lists the indexes at which the term (runs) and the membership (sets) change. The first element of
@@ -442,9 +445,11 @@ static inline bool sh_raft_has_amnesia(const struct sh_raft *raft)
 {
 	return raft->vote_floor.term == SH_TERM_UNKNOWN;
 }
-/* Returns true if the log has reached the vote floor, and so makes up for all lost entries. */
+/* Returns true if the log is again as up to date as any log that this node has discarded or lost
+ * (vote_floor). */
 bool sh_raft_is_whole(const struct sh_raft *raft);
-/* Returns true if this node leads, and a peer with amnesia waits for it to append any entry. */
+/* Returns true if this node leads, and must append an entry of any kind: a peer that has lost data
+ * takes part again only once an entry newer than the loss is committed. */
 bool sh_raft_needs_fence(const struct sh_raft *raft);
 /* Asserts every invariant of the struct. For debugging and the simulator. */
 void sh_raft_check(const struct sh_raft *raft);

@@ -47,7 +47,8 @@ void sh_core_log_push(
 void sh_core_log_truncate(struct sh_raft *raft, uint64_t from);
 void sh_core_log_reset(
 	struct sh_raft *raft, uint64_t floor, uint64_t term, const struct sh_raft_set *set);
-/* Raises the vote floor to this entry, before a log that reached it is discarded. */
+/* Call it before discarding a log that reached this entry. From then on the node votes only for
+ * logs that are at least as up to date as the entry (vote_floor). */
 void sh_core_raise_vote_floor(struct sh_raft *raft, uint64_t term, uint64_t index);
 bool sh_core_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index);
 uint64_t sh_core_run_first(const struct sh_raft *raft, uint64_t index);

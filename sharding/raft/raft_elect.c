@@ -64,10 +64,10 @@ bool sh_raft_is_whole(const struct sh_raft *raft)
 	return up_to_date(raft, sh_raft_term_at(raft, raft->last), raft->last);
 }
 
-/* A node may campaign if its log has reached its vote floor, and it is one of these: a voter; a
- * member that is being demoted or removed, since it may be the only node with that entry [D 4.2.2]
- * (another node with the entry says so in its response); or a learner whose promotion is only in
- * the older log of a candidate that needs its vote. */
+/* A node may campaign if its log is as up to date as any that it has discarded, and it is one of
+ * these: a voter; a member that is being demoted or removed, since it may be the only node with
+ * that entry [D 4.2.2] (another node with the entry says so in its response); or a learner whose
+ * promotion is only in the older log of a candidate that needs its vote. */
 bool sh_core_may_campaign(const struct sh_raft *raft)
 {
 	return !raft->removed && !raft->install.running && sh_raft_is_whole(raft) &&
@@ -221,7 +221,8 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_raft_set *newest = sh_raft_members(raft);
 	const struct sh_raft_set *set = sh_raft_members_at(raft, raft->commit);
-	/* A new leader's commit index may lag, so no other set may lie between these two. */
+	/* A new leader's commit index may lag, so any set after `set` may be committed already.
+	 * Only `set` and `newest` are checked, so no other set may lie between them. */
 	if (raft->role != SH_LEADER || newest - set > 1 ||
 		sh_members_find(&set->members, m->from) >= 0 ||
 		sh_members_find(&newest->members, m->from) >= 0) {
@@ -234,9 +235,9 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	return true;
 }
 
-/* Lets this learner campaign if it keeps blocking an election, because the voters that could win
- * without it are gone or have amnesia. It leads only until its first entry is committed
- * (sh_core_advance), by which time the voters have its log. */
+/* Lets this learner campaign if it keeps refusing its vote to a candidate with an older log, and
+ * the voters that could win without that vote are gone or have lost data. It leads only until its
+ * first entry is committed (sh_core_advance), by which time the voters have its log. */
 static void note_blocking(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -330,8 +331,9 @@ static bool removal_is_current(const struct sh_raft *raft, uint64_t index)
 		       sh_members_find(&committed->members, raft->settings.node) < 0);
 }
 
-/* A failed transfer may leave this node one term ahead of the leader that then removes it. The node
- * would ignore that leader's REMOVED forever, so it sends a refusal to force a newer term. */
+/* A failed leadership transfer may leave this node one term ahead of the leader that then removes
+ * it. The node would ignore that leader's REMOVED as stale forever, so it responds with a refused
+ * vote, which makes the leader enter the newer term. */
 static void tell_newer_term(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const uint64_t newer = raft->term;

@@ -24,15 +24,17 @@ static struct sh_raft_message *follower_answer(struct sh_raft *raft, uint64_t to
 	return result;
 }
 
-/* The nonce differs at each start, so its echo proves that the fence follows the data loss. */
+/* Returns the number that a member with amnesia sends to the leader. It differs at each start, so
+ * its echo proves that the leader has committed an entry (the fence) after the data was lost. */
 static uint64_t follower_nonce(const struct sh_raft *raft)
 {
 	return raft->settings.seed >> 2 | 1;
 }
 
-/* A member with amnesia may have voted in a newer term, so it neither acknowledges entries nor
- * confirms rounds. Returns true once the others have committed its fence, which becomes its vote
- * floor. No election or commit that relied on the forgotten state can succeed after that. */
+/* A member that has lost data (amnesia) may have voted in a newer term, so it neither acknowledges
+ * entries nor confirms heartbeats. Returns true once the others have committed an entry newer than
+ * the loss (the fence); the member then votes only for logs that have that entry. No election or
+ * commit that relied on the forgotten state can succeed after that. */
 static bool follower_is_fenced(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (m->hint != follower_nonce(raft)) {
@@ -170,9 +172,9 @@ void sh_core_on_append(
 	}
 }
 
-/* Raises the vote floor before the whole log is discarded. The part of the log that matches the
- * leader's ends below the leader's floor, and the rest is uncommitted, so the vote floor need not
- * exceed the leader's floor. */
+/* Keeps the end of the log as vote_floor, which restricts later votes, before the whole log is
+ * discarded. The part that matches the leader's log ends below m->index, up to which the leader has
+ * compacted, and the rest is uncommitted. So vote_floor need not exceed the entry at m->index. */
 static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	uint64_t term = sh_raft_term_at(raft, raft->last);

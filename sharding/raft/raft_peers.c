@@ -217,9 +217,9 @@ void sh_core_peers_reset(struct sh_raft *raft)
 	}
 }
 
-/* Existing peers keep their progress. A new member starts at the end of the log and at the newest
- * round. So its responses from an earlier membership in this term, when it may have had another
- * log, carry an older round and are ignored. */
+/* Existing peers keep their progress. A new member starts at the end of the log and at a new
+ * heartbeat round number. If it was a member earlier in this term, perhaps with another log, its
+ * late responses from then carry an older number and are ignored. */
 void sh_core_peers_sync(struct sh_raft *raft)
 {
 	struct sh_raft_peer old[SH_MEMBERS_MAX];
@@ -239,7 +239,8 @@ void sh_core_peers_sync(struct sh_raft *raft)
 	}
 }
 
-/* Resets the progress of a peer that lost data. A new round invalidates its earlier responses. */
+/* Resets the progress of a peer that lost data. Its earlier responses are ignored from now on,
+ * because they carry an older heartbeat round number. */
 static void peer_forget(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	raft->round++;
@@ -329,8 +330,8 @@ static void on_match(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t i
 	}
 }
 
-/* Handles a peer with amnesia. Its fence is the next entry, which it cannot have acknowledged
- * yet. */
+/* Handles a peer that reports lost data. It may take part again once its fence is committed: the
+ * leader's next entry, which the peer cannot have acknowledged before the loss. */
 static void on_amnesia(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t nonce)
 {
 	if (peer->nonce != nonce || peer->fence == 0) {
@@ -340,8 +341,8 @@ static void on_amnesia(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t
 	}
 }
 
-/* Returns true if the peer rejects entries that it had acknowledged. The newer round proves that
- * the rejection is not merely late. */
+/* Returns true if the peer rejects entries that it had acknowledged. A newer heartbeat round number
+ * proves that the rejection was sent after the acknowledgement, and is not merely late. */
 static bool has_lost_entries(const struct sh_raft_peer *peer, const struct sh_raft_message *m)
 {
 	return (m->flags & SH_FLAG_REJECT) != 0 && m->round > peer->round &&

@@ -65,7 +65,8 @@ void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *re
 	ac_catalog_save(registry, catalog_rows_keep, region);
 }
 
-/* A record that differs from its row was never committed, nor were the records after it. */
+/* Applies a catalog entry from the meta group's log. Stops at a record that differs from the node's
+ * stored copy of that entry: it was never committed, nor were the records after it. */
 static bool catalog_rows_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_record record;
@@ -104,7 +105,9 @@ static void catalog_rows_add_record(void *arg, uint64_t seq, struct rt_bytes ent
 	}
 }
 
-/* The prefix of the rows of actors/entity/catalog_mark.c. A fence's key has three more bytes. */
+/* The prefix of the rows in which shards store the catalog length that their records need
+ * (actors/entity/catalog_mark.c). The key has three more bytes if the record is a fence, which
+ * stops a built-in example from writing (example_names.h). */
 static const char mark_prefix[] = "catalog-mark";
 
 struct catalog_marks {
@@ -121,8 +124,9 @@ static bool catalog_rows_take_mark(void *arg, struct rt_bytes key, struct rt_byt
 	return true;
 }
 
-/* If the shards have a fence and are ahead of the catalog, a worker may have written under an
- * example's name. Nothing tells under which, so the examples lose all their names. */
+/* Turns all built-in examples off if a worker has begun to take over an example's type name (a
+ * shard has a fence), and the shards need catalog entries that this node lacks. The worker may have
+ * written under that name, and nothing tells which name it is. */
 static rt_err catalog_rows_end_examples(
 	struct ps_store *store, const struct ac_registry *registry, struct rt_errinfo *info)
 {

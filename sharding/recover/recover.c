@@ -29,7 +29,7 @@ struct group {
 	struct ps_store *store;
 	uint32_t number;
 	uint64_t last, term;
-	bool whole; /* by its own log, this node is a voter and is not being refilled */
+	bool whole; /* by its own log, this node is a voter, and is not refetching lost entries */
 	bool alone; /* `whole`, and this node is the only voter */
 	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
 	uint8_t record[SH_CONTROL_BYTES];
@@ -89,8 +89,8 @@ static rt_err recover_look(struct group *group, uint64_t node, struct rt_errinfo
 	const struct sh_raft *raft = sh_replica_raft(replica);
 	group->last = raft->last; /* 0 if removed, never stored here, or only partly installed */
 	group->term = raft->term + 1;
-	/* An old copy of the data that no leader has contacted yet has amnesia, but is still
-	 * complete. */
+	/* A replica on an old copy of the data has amnesia (raft.h) until a leader contacts it, but
+	 * its log still counts as complete. */
 	const bool is_filled = sh_raft_has_amnesia(raft) || sh_raft_is_whole(raft);
 	group->whole = raft->last > 0 && is_filled &&
 		       sh_members_votes(&sh_raft_members(raft)->members, node);
@@ -220,8 +220,8 @@ static void recover_put_runs(struct recovery *recovery, const struct group *grou
 	}
 }
 
-/* Appends a committed membership entry that makes this node the only member, and moves the Raft
- * floor to that entry. An empty log stays empty, as if it were new. */
+/* Appends a committed membership entry that makes this node the only member, and compacts the Raft
+ * state up to that entry. An empty log stays empty, as if it were new. */
 static rt_err recover_take_over(struct recovery *recovery, struct group *group, bool anew)
 {
 	struct sh_mark mark = {.base.members = {.node = {1}, .count = 1, .voters = 1}};
@@ -301,7 +301,8 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	for (uint32_t i = 0; i < positions->count; i++) {
 		sh_positions_record(positions, i, kept);
 	}
-	/* One row for each log, the meta group's kept records, its new membership, and the runs. */
+	/* The batch has one row for each group, the meta group's kept records and new membership,
+	 * and the records that repair runs. */
 	size_t rows = (size_t)recovery->group_count + kept->records.count + 1 +
 		      recovery->runs.record_count;
 	recovery->rows = RT_MUST(calloc(rows, sizeof(*recovery->rows)));

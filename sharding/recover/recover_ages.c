@@ -113,7 +113,8 @@ rt_err sh_ages_remembered(struct ps_store *store, const uint64_t *last, uint64_t
 		}
 		forgotten_ms = its_ms > forgotten_ms ? its_ms : forgotten_ms;
 	}
-	/* A process manager's command is written after the event that caused it. */
+	/* A process manager's command is written after the event that caused it. So the commands
+	 * for events after forgotten_ms are still deduplicated. */
 	for (uint32_t i = 0; i < shards; i++) {
 		out_offsets[i] = forgotten_ms > 0 ? last[i] : 0;
 		RT_TRY(ages_find(store, i, forgotten_ms, &out_offsets[i], info));

@@ -28,7 +28,9 @@
 /* The state of one pass over the meta group's log. */
 struct reading {
 	struct sh_positions *positions;
-	uint64_t doubt_ms;  /* the rewind time: pass 2 reads earlier positions; 0 in pass 1 */
+	/* The time to which the process managers are rewound. It is 0 in the first pass; the second
+	 * pass reads their positions before that time. */
+	uint64_t doubt_ms;
 	uint64_t newest_ms; /* time of the last progress record */
 };
 
@@ -71,8 +73,8 @@ static void take_fork_point(struct sh_manager_position *position, struct rt_byte
 	}
 }
 
-/* Adds the registered process managers. A manager that uses runs may have no progress entity and no
- * rows, although its commands survive. */
+/* Adds the process managers in the consumer registry. A manager that uses runs may have left no
+ * checkpoint and no run in the surviving logs, although commands that it sent survive. */
 static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_positions *positions = arg;
@@ -100,7 +102,8 @@ static bool positions_take_registry(void *arg, uint64_t offset, struct rt_bytes 
 	return true;
 }
 
-/* Keeps each shard's last row of finished events. Ignores rows from before an earlier recovery. */
+/* Keeps, for each process manager and shard, the last row that says which events beyond the
+ * checkpoint are finished. Ignores rows from before an earlier recovery. */
 static bool positions_take_finished(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct sh_positions *positions = arg;
@@ -173,9 +176,10 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	bool first_pass = reading->doubt_ms == 0;
 	struct sh_manager_position *position = positions_find(reading->positions, record.pid);
 	const bool is_carry = record.boundary == PS_BOUNDARY_BEGINS;
-	/* Pass 2 skips records from the rewind time on, except those of a recovery, which have
-	 * several events. A carry record repeats earlier events, which are removed only when days
-	 * old, so it is skipped too if an earlier record was read. */
+	/* The second pass skips records from the rewind time on, except those that a recovery
+	 * wrote, which have several events. A carry record restates the state so that a sweep can
+	 * remove earlier events, which are then days old. So it is skipped too if an earlier record
+	 * was read. */
 	if (!first_pass && record.time_ms >= reading->doubt_ms &&
 		(record.event_count == 1 || (is_carry && position->has_earlier))) {
 		return true;
@@ -202,8 +206,8 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 
 /* ---- computing the new positions ---- */
 /* Clamps the positions to the ends of the logs, since new events will reuse the offsets of lost
- * ones. Lowers *whole_ms to the end time of each log that has lost events. A log that starts empty
- * has lost its entities too, so no command is resent for its sake. */
+ * ones. Lowers *whole_ms to the end time of each log that has lost events. A log of which nothing
+ * survives has lost its entities too, so it is no reason to resend commands. */
 static rt_err positions_end_at_logs(struct ps_store *store, struct sh_positions *positions,
 	uint64_t *whole_ms, struct rt_errinfo *info)
 {
@@ -388,8 +392,8 @@ static struct rt_bytes pack_reached(
 	return packed;
 }
 
-/* Returns true if the skipped event is still ahead, and not lost: a new event would get its
- * offset. */
+/* Returns true if the event that the manager was told to skip lies after its position, and is still
+ * in the log. If it is lost, a new event would get its offset and be skipped instead. */
 static bool is_still_to_skip(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct rt_bytes payload)
 {
@@ -408,8 +412,9 @@ static struct ps_event_out positions_event(const char *manifest, struct rt_bytes
 		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
 }
 
-/* Rewrites the rows of finished events for the new log. Clamps each row to the end of its shard's
- * log, because new events will reuse the later offsets. */
+/* Copies the rows that say which events beyond its checkpoint the manager has finished into the new
+ * log. Clamps each to the end of its shard's log, because new events will reuse the later
+ * offsets. */
 static void positions_record_finished(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct sh_meta_log *log)
 {
@@ -460,7 +465,8 @@ void sh_positions_record(
 		events[count++] = positions_event(PARTED, pr_pack(&position->forks[i]->base));
 	}
 	events[count++] = positions_event(PARTED, now);
-	/* If a skip does not fit into the record, the manager stops at that event again. */
+	/* If the record has no room for an event that is to be skipped, the manager gets stuck at
+	 * that event again. */
 	for (uint32_t i = 0; i < position->skips.count && count < PS_EVENTS_MAX; i++) {
 		if (is_still_to_skip(positions, position, position->skips.at[i])) {
 			events[count++] = positions_event(SKIPPED, position->skips.at[i]);

@@ -34,7 +34,7 @@ struct sh_manager_position {
 	struct rt_bytes pid;
 	uint32_t key;      /* see ac_process_key */
 	uint64_t *offsets; /* the position: one offset for each shard */
-	uint64_t *sure;    /* the position as it was before the rewind time */
+	uint64_t *sure;    /* the position at the time to which the manager is rewound */
 	struct rt_byte_list skips;
 	Troupe__Consumer__Finished **finished; /* by shard; NULL where there is no row */
 	Troupe__Process__Parted **forks;
@@ -66,13 +66,15 @@ struct rt_bytes sh_positions_name(const struct sh_manager_position *position);
 /* Raises the process manager's position in the shard, and adds the manager if it is unknown. */
 void sh_positions_raise(
 	struct sh_positions *positions, const char *name, uint32_t shard, uint64_t offset);
-/* Adds fork points (Parted) at offset 0 until a known process manager has `count` of them. */
+/* Pads a known process manager's list of earlier recoveries to `count`, with Parted events that say
+ * that the logs forked at offset 0. */
 void sh_positions_assume_forks(struct sh_positions *positions, uint32_t key, uint32_t count);
 uint32_t sh_positions_forks_before(
 	const struct sh_manager_position *position, uint32_t shard, uint64_t offset);
 /* Returns the offset at which the previous recovery forked the shard's log, or 0. */
 uint64_t sh_positions_last_fork(const struct sh_positions *positions, uint32_t shard);
-/* Returns true if `offset` lies past the end of the shard's log, unless that log starts empty. */
+/* Returns true if `offset` lies past the end of the shard's log. Returns false if nothing of that
+ * log survives. */
 bool sh_positions_have_lost(const struct sh_positions *positions, uint32_t shard, uint64_t offset);
 
 /* Appends records to the meta group's new log. They hold the position of the process manager at

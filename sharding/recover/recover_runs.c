@@ -112,7 +112,8 @@ static void journal_set_names(
 	(void)rt_bytes_put(rt_bytes_put(journal->text, process), entity);
 }
 
-/* Sets *out to the Head or the Op in the row that the ticket (ps_ticket) identifies. */
+/* Sets *out to the run's Head or Op (run_rows.proto) that is stored at `ticket`, which is a
+ * record's offset and a row's index in that record (ps_ticket). */
 static rt_err journal_read_row(
 	struct repair *repair, struct journal *journal, uint64_t ticket, void **out)
 {
@@ -127,7 +128,7 @@ static rt_err journal_read_row(
 		has = ps_timers_next(&record.timers, &packed, &timer);
 	}
 	has = has && ac_stored_row_peek(&timer, &row) && ac_stored_row_unpack(&timer, &row);
-	RT_ASSERT(has); /* The census has already decoded this row. */
+	RT_ASSERT(has); /* The scan of the logs (run_census.h) has already decoded this row. */
 	*out = row.head != NULL ? (void *)row.head : row.own;
 	if (ticket == journal->run->head) {
 		journal_set_names(journal, row.name.process, row.entity);
@@ -140,7 +141,8 @@ static rt_err journal_read_row(
 	return RT_OK;
 }
 
-/* Takes the operations from an earlier head. A skipped or cleared run's last head may lack them. */
+/* Takes the run's operations from an earlier version of its Head row. The last version may lack
+ * them if the run was skipped or cleared. */
 static rt_err journal_borrow_ops(struct repair *repair, struct journal *journal)
 {
 	Troupe__Rows__Head *head = journal->head, *earlier = NULL;
@@ -180,7 +182,8 @@ static rt_err journal_read(struct repair *repair, struct journal *journal, bool 
 	return RT_OK;
 }
 
-/* Creates a head for a run that has lost all its rows, from the event that triggered the run. */
+/* Creates the Head (a run's main row) for a run that has lost all its rows, from the event that
+ * triggered the run. */
 static rt_err journal_begin(struct repair *repair, struct journal *journal)
 {
 	const struct ac_process_step *trigger = &journal->trigger;
@@ -201,7 +204,8 @@ static rt_err journal_begin(struct repair *repair, struct journal *journal)
 		head->event = RT_MUST(strndup(rt_bytes_chars(event.manifest), event.manifest.size));
 		head->time_ms = record.time_ms;
 		head->history = journal->run->history;
-		/* The run must not overtake earlier runs that also lack a head. */
+		/* The run waits for its entity's earlier runs, which may have lost their rows
+		 * too. */
 		head->redo = true;
 		journal_set_names(journal,
 			sh_positions_name(
@@ -236,15 +240,18 @@ static void journal_reopen(struct journal *journal)
 	journal->is_changed = true;
 }
 
-/* Returns true if the operation's command or awaited event may be lost. A finished run's last
- * outcomes are in no row, so for those only `depends_on` is known, for the shard as a whole. */
+/* Returns true if the operation's command or awaited event may be lost. A finished run does not
+ * store the outcomes of its last operations. For those, it is only known whether some record of the
+ * run's shard depends on a lost record in the target's shard. */
 static bool journal_has_lost(
 	const struct repair *repair, const struct journal *journal, const Troupe__Rows__Op *op)
 {
 	const struct sh_positions *positions = repair->census.positions;
 	const uint64_t *lost_from = repair->census.shards[journal->trigger.shard].lost_from;
 	struct ac_op_targets targets;
-	if (!ac_op_lacks_outcome(op)) { /* A wait that got no event stores its watch's offset. */
+	if (!ac_op_lacks_outcome(op)) {
+		/* A wait that got no event is never lost: its offset is that of the row that
+		 * watched for the event. */
 		return (ac_op_is_command(op) || op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_OK ||
 			       op->outcome == TROUPE__RUNS__OUTCOME__OUTCOME_DELETED) &&
 		       sh_positions_have_lost(positions, op->shard, op->offset);
@@ -288,8 +295,8 @@ static void journal_mark_lost(struct repair *repair, struct journal *journal)
 	}
 }
 
-/* Restarts the waits that lost their event or watch, since new events reuse lost sequence
- * numbers. */
+/* Restarts the run's waits that have lost their event, or the row that watches for it. They restart
+ * from their first sequence number, since new events reuse the lost numbers. */
 static void journal_rewind_waits(struct journal *journal)
 {
 	const struct sh_census_run *run = journal->run;
@@ -399,7 +406,7 @@ static const struct sh_manager_position *repair_find_sender(
 }
 
 /* Returns true if a run sent this command, but has lost the operation that records it. Process
- * managers without run rows record their commands in "$journal" instead. */
+ * managers that do not use runs record their commands in "$journal" (positional.h) instead. */
 static bool repair_needs_entry(
 	struct repair *repair, const struct ac_process_step *trigger, struct rt_bytes id)
 {
@@ -488,8 +495,8 @@ static rt_err repair_read_all(struct repair *repair, sh_census_visit_fn *visit)
 
 /* ---- all shards ---- */
 
-/* Clears `needs_watch` in the wait that this watch belongs to, or deletes the watch if it has
- * none. */
+/* A watch is the row by which a shard knows that a run waits for one of its events. Clears
+ * `needs_watch` in that run's wait, or deletes the watch if no such wait survives. */
 static void repair_match_watch(struct repair *repair, const struct sh_census_watch *watch)
 {
 	const struct sh_census *census = &repair->census;
@@ -517,8 +524,9 @@ static void repair_match_watch(struct repair *repair, const struct sh_census_wat
 		NULL);
 }
 
-/* Lowers partition->finished to just before an unfinished run. Unlike a checkpoint, a position in
- * process/NAME asserts that all earlier events are fully handled. */
+/* Lowers partition->finished to just before an unfinished run. A checkpoint in a shard may pass
+ * unfinished runs, but the position in the entity process/NAME asserts that all earlier events are
+ * fully handled. */
 static void repair_note_unfinished(const struct repair *repair, const struct sh_census_run *run)
 {
 	const struct ac_process_step trigger = sh_census_trigger(run);

@@ -26,13 +26,14 @@ struct sh_recovered_runs { /* how many runs were repaired in each way */
 struct sh_runs_recovery {
 	/* The caller sets these fields, and zeroes the others. */
 	struct ps_store *store;
-	struct sh_positions
-		*positions; /* gets the checkpoints, and every process manager with rows */
+	/* Receives the shards' checkpoints, and every process manager that has rows in a shard. */
+	struct sh_positions *positions;
 	/* Returns true if the entity was erased after the restore point. May be NULL. */
 	bool (*is_erased)(void *arg, struct rt_bytes pid);
 	void *arg;
 
-	/* Out: for each shard, the `timers` field of each AC_RUNS_PID record to append. */
+	/* Out: for each shard, the repaired rows of runs. Each item is the `timers` field of one
+	 * AC_RUNS_PID record to append. */
 	struct rt_byte_list *rows;
 	uint32_t record_count;
 	struct sh_recovered_runs counts;

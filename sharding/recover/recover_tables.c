@@ -105,7 +105,8 @@ static bool tables_take(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-/* Records a removal for each type in `untold`. The restored meta log may predate the erasure. */
+/* Adds a row to the table of removals for each type in which the restore has repeated an erasure
+ * (`untold`). The restored meta log may predate the erasure. */
 static void tables_note_untold(struct rows *rows)
 {
 	const struct rt_bytes *type;

@@ -16,7 +16,7 @@
 
 /* Appends a record for each table row to the meta group's new log. `untold`, which may be NULL,
  * lists the types in which a restore repeated an erasure from after the restore point. Projections
- * of those types miss the erasure's notice, so they are listed as "not told" until rebuilt. */
+ * of those types never learn of the erasure, so they are listed as "not told" until rebuilt. */
 RT_NODISCARD rt_err sh_tables_records(struct ps_store *store, const struct sh_positions *positions,
 	const struct ps_pid_table *untold, struct sh_meta_log *log, struct rt_errinfo *info);
 

@@ -18,7 +18,8 @@ struct sh_torn {
 	struct pr_buffer listed; /* the first SH_TORN_LISTED, as the items of a JSON array */
 };
 
-/* Returns true if the record is a transaction's part or lock whose cause is lost. */
+/* Returns true if the record is a part or a lock of a transaction, and the transaction's preceding
+ * record, in another shard, is lost. */
 bool sh_torn_is(const struct ps_record *record, const uint64_t *last, uint32_t shard_count,
 	struct ps_together *out);
 /* Searches all shards' logs for torn transactions. last[shard] is the end of each log. */

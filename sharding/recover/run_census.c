@@ -137,9 +137,9 @@ static void census_set_row(const struct sh_census *census, struct sh_census_run 
 	}
 }
 
-/* Applies one row of a run. A cleared run stays in the table only if it may depend on a lost
- * record. In a record that a sweep has rewritten, a superseded row looks like a row that clears the
- * run. */
+/* Applies one row of a run. A run whose rows were deleted (cleared) stays in the table only if it
+ * may depend on a lost record. In a record that a sweep has rewritten, a superseded row looks like
+ * such a deletion. */
 static void census_take_run(const struct census_pass *pass, const struct ps_timer *timer,
 	struct ac_stored_row *row, uint64_t ticket)
 {
@@ -212,8 +212,9 @@ static void census_take_watch(
 
 /* ---- records ---- */
 
-/* Notes the first record that depends on a lost record of each other shard. A log that starts empty
- * does not count: it has lost its entities too, so no command is resent to it. */
+/* For each other shard, notes the first record here that depends on a lost record there. A log of
+ * which nothing survives does not count: it has lost its entities too, so no command is resent to
+ * it. */
 static void census_take_causes(
 	const struct census_pass *pass, uint64_t offset, const struct ps_record *record)
 {

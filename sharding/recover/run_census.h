@@ -17,30 +17,34 @@
 
 struct sh_census_wait {
 	uint32_t op, round;
-	uint64_t after;   /* Op.after in the wait's oldest row */
-	bool needs_watch; /* the wait is pending, and relies on the watch numbered `round` */
+	uint64_t after; /* the sequence number after which the wait began to look for its event */
+	/* The wait is pending, and relies on a Watch row (run_rows.h) with the number `round`. */
+	bool needs_watch;
 };
 
 struct sh_census_run {
-	struct rt_bytes key;    /* see sh_census_find */
-	uint64_t head, journal; /* tickets of its last Head, and of the last one with operations */
-	uint64_t *ops;          /* tickets of its Op rows by index, or 0 */
+	struct rt_bytes key; /* see sh_census_find */
+	/* Where the logs have its last Head row (run_rows.h), and the last that lists operations. A
+	 * location is a ps_ticket: a record's offset, and a row's index in that record. */
+	uint64_t head, journal;
+	uint64_t *ops; /* locations of its operations' rows by index, or 0 */
 	uint32_t op_count, op_cap;
 	struct sh_census_wait *waits;
 	uint32_t wait_count, wait_cap;
-	uint32_t slots;   /* all its command numbers are below this value */
+	uint32_t slots;   /* all numbers in the ids of its commands are below this value */
 	uint64_t written; /* offset of the last record that set or cleared one of its rows */
 	bool has_ended, is_cleared;
 	bool is_swept; /* a sweep found the run cleared, and may have removed its last rows */
-	/* Older workers send transactions and effects without recording their positions. If the run
-	 * has any, this is the earliest time at which a target shard's log ends; otherwise 0. */
+	/* Older workers do not record at which offsets a run's transactions and effects were
+	 * written. If the run has any, this is the earliest time at which a target shard's log
+	 * ends; otherwise 0. */
 	uint64_t blind_ms;
-	bool is_doubtful; /* the run ended near or after blind_ms, so those commands may be lost */
+	bool is_doubtful; /* the run ended near or after blind_ms, so such writes may be lost */
 	/* its entity, or a target of its operations, was erased after the restore point */
 	bool is_erased;
 
-	/* Set by the caller: items for Head.unjournaled, and the fork count in those commands'
-	 * ids. */
+	/* Set by the caller: the run's commands that survive although its record of them is lost
+	 * (Head.unjournaled), and the number of earlier recoveries in those commands' ids. */
 	struct pr_buffer unjournaled;
 	uint32_t history;
 	bool is_torn; /* set by the caller: one of the run's transactions lost an earlier part */
@@ -99,8 +103,8 @@ struct ac_process_step sh_census_trigger(const struct sh_census_run *run);
 /* Returns the process manager with this key in the shard, or NULL if it has no checkpoint there. */
 struct sh_census_partition *sh_census_partition(
 	const struct sh_census *census, uint32_t key, uint32_t shard);
-/* Returns true if a sweep found the row with this ticket replaced or cleared. A backup or a replica
- * may still have such a row, and lack the record that cleared it. */
+/* Returns true if a sweep found the row at this location (ps_ticket) replaced or deleted. A backup
+ * or a replica may still have such a row, and lack the record that deleted it. */
 bool sh_census_is_swept(const struct sh_census *census, uint32_t shard, uint64_t ticket);
 /* Passes each decodable record of a shard to `visit`. Stops at corruption, and sets is_damaged. */
 typedef void sh_census_visit_fn(

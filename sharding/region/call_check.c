@@ -27,8 +27,8 @@ void sh_region_place(struct ac_call *call, uint32_t shard_count)
 		uint32_t log = sh_log_of(call->in.id, shard_count);
 		call->shard = log < shard_count ? log : shard_count;
 	} else if (server == AC_BY_COORDINATOR || ac_stored_in_meta_group(call->in.type)) {
-		call->shard =
-			shard_count; /* so the cluster's own entities are in no shard's feed */
+		/* Use the meta group, so that the cluster's own entities are in no feed. */
+		call->shard = shard_count;
 	} else {
 		call->shard = sh_shard_of_hash(call->hash, shard_count);
 	}
@@ -102,7 +102,8 @@ static bool check_metadata(const struct ac_registry *registry, struct ac_call *c
 		call->in.metadata = (struct rt_bytes){0};
 		return true;
 	}
-	/* A forwarding node has checked the feature, and may know of the upgrade first. */
+	/* A node that forwards the call has checked that the metadata feature is on, and may have
+	 * learned of the cluster's upgrade before this node. */
 	if (call->forwarded || ac_feature_is_on(registry, AC_FEATURE_METADATA)) {
 		return true;
 	}
@@ -131,7 +132,8 @@ static rt_err check_part(const struct pr_part *part, struct rt_errinfo *info)
 				 part->index);
 }
 
-/* Validates a "$Together" and addresses it to its first part, or fails it and returns false. */
+/* Validates a transaction (the command "$Together"), and addresses it to the entity of its first
+ * part. Otherwise fails the call and returns false. */
 static bool check_together(const struct ac_registry *registry, struct ac_call *call)
 {
 	struct pr_call *in = &call->in;
@@ -166,7 +168,8 @@ static bool check_together(const struct ac_registry *registry, struct ac_call *c
 	return true;
 }
 
-/* Returns true if the command must be rejected because only a sweep may send it. An older node
+/* Returns true if the command must be rejected: either it compacts an entity of the meta group,
+ * which only a sweep may do, or it logs an erasure while that feature is off, so that an older node
  * could not replay its events. A forwarding node has already checked the feature. */
 static bool check_is_for_sweeps(const struct ac_registry *registry, const struct ac_call *call)
 {

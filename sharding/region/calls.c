@@ -143,8 +143,8 @@ static void calls_timers(struct sh_group *group, struct ac_call *call)
 	}
 }
 
-/* Returns true unless the call must wait for a leadership transfer. A worker's reads of runs do not
- * wait, because its session serves other shards too. */
+/* Returns true unless the call must wait for a leadership transfer. A worker's queries about runs
+ * do not wait, because that would stall its session, which serves other shards too. */
 static bool calls_pass_transfer(const struct sh_group *group, const struct ac_call *call)
 {
 	return group->transfer.to == 0 ||
@@ -186,7 +186,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 	} else if (server == AC_BY_CONSUMERS && group->consumers != NULL) {
 		ac_consumers_call(group->consumers, call);
 	} else {
-		ac_shard_call(&group->shard, call); /* The shard fails it: there is no such type. */
+		/* No service takes the call, so the shard rejects its type as unknown. */
+		ac_shard_call(&group->shard, call);
 	}
 }
 
@@ -244,7 +245,8 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (sh_region_is_dropped(region)) {
-		ac_shard_call(&group->shard, call); /* The shard fails the call with the reason. */
+		/* The shard has been stopped too, and fails the call with the reason for that. */
+		ac_shard_call(&group->shard, call);
 	} else if (calls_take_anywhere(group, call)) {
 		/* The call has been handled. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
@@ -279,7 +281,8 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 void sh_calls_again(struct sh_region *region, struct ac_call *call)
 {
 	ac_calls_add(&region->calls.again, call);
-	sh_calls_sweep_soon(region); /* This ensures another turn of the loop. */
+	/* Starting the timer makes the loop run again, so that the call is routed. */
+	sh_calls_sweep_soon(region);
 }
 
 void sh_calls_turn(struct sh_region *region)

@@ -9,10 +9,10 @@
 #include "sharding/region/region_core.h"
 
 #define TICK_MAX_MS   250u
-#define OUTRUN_MS     2000u  /* a write hangs after this, if other replicas have committed it */
-#define STUCK_MS      5000u  /* any other write hangs after this */
-#define HELD_MS       30000u /* the limit while waiting for the indexer or a checkpoint */
-#define BLOCKED_MS    2500u  /* a read hangs after this */
+#define OUTRUN_MS     2000u  /* a write counts as hung after this, if others have committed it */
+#define STUCK_MS      5000u  /* any other write counts as hung after this */
+#define HELD_MS       30000u /* the same, while the writer waits for the indexer or a checkpoint */
+#define BLOCKED_MS    2500u  /* a read counts as hung after this */
 #define SLOWER_TIMES  4u
 #define SLOWER_MS     100u
 #define LOST_RACES    5u
@@ -75,7 +75,8 @@ void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submi
 	if (round == disk->race.round) {
 		disk_end_race(region, now_ms);
 	}
-	/* A sick node leads no group and so has no races. Use the limit from its last lost race. */
+	/* A node with a sick disk leads no group, so it cannot time its writes against followers.
+	 * Use the limit from the last write that was too slow by that measure. */
 	if (disk->ailment == PS_WELL || disk->limit_ms == 0 ||
 		now_ms - submitted_ms <= disk->limit_ms) {
 		disk->slow_since_ms = 0;

@@ -9,7 +9,8 @@
 
 #define GRACE_MS     500u /* lets the other node's own timeout respond first */
 #define FORWARDS_MAX 65536u
-#define MOVES_MAX    2u /* immediate redirects; two nodes may point at each other */
+/* Redirects that a call follows at once; limited, since two nodes may name each other as leader. */
+#define MOVES_MAX    2u
 
 /* The id of a forwarded call packs the thread, the table index and the entry's reuse counter
  * (`generation`), so that the response finds its call. */

@@ -10,9 +10,9 @@ bool sh_group_is_member(const struct sh_group *group)
 	       sh_members_find(&set->members, raft->settings.node) >= 0;
 }
 
-/* Returns true if this node's replica knows the leader better than a report of `term` does. A
- * removed member may believe in an old leader forever, so a report of a newer term wins, as does a
- * report of the same term if the replica knows no leader. */
+/* Returns true if this node's replica knows the leader better than another node that names a leader
+ * for `term`. A removed member may believe in an old leader forever, so a newer term wins, as does
+ * the same term if the replica knows no leader. */
 static bool leader_is_heard(const struct sh_group *group, uint64_t term)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
@@ -32,7 +32,8 @@ uint64_t sh_leader_term(const struct sh_group *group)
 							  : group->leader.term;
 }
 
-/* Returns the next reachable replica, or 0. With no leader known here, it may know more. */
+/* Returns the next reachable node with a replica of the group, or 0. When this node knows no
+ * leader, that node may know one. */
 static uint64_t leader_guess(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -94,8 +95,9 @@ void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term)
 	}
 }
 
-/* A node that knows no leader names itself, as in any other response. Believing that would make
- * sh_leader_hint ignore the term's real leader. */
+/* Ignores a redirect in which `from` names itself: every response carries its sender's id by
+ * default, so `from` knows no leader. Recording it as leader would make sh_leader_hint ignore the
+ * term's real leader. */
 void sh_leader_redirected(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term)
 {
 	if (node == from) {
@@ -108,8 +110,8 @@ void sh_leader_redirected(struct sh_group *group, uint64_t from, uint64_t node, 
 }
 
 /* ---- for feeds ---- */
-/* Returns true if the offset was never committed. A position is committed before it is given out,
- * so a node that certainly leads has it in its log. */
+/* Returns true if the offset was certainly never committed. Feed readers get only committed
+ * offsets, so a node that certainly leads has all of them in its log. */
 static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);

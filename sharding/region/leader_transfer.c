@@ -9,7 +9,7 @@
 #define TRANSFERS_MIN       2u
 #define GROUPS_PER_TRANSFER 64u
 #define QUIET_MS            5000u /* backoff after a failed transfer */
-#define HOLD_OFF_MS         3000u /* pause after this node begins to serve a group */
+#define HOLD_OFF_MS         3000u /* wait after this node begins to serve, before it transfers */
 #define NEAR_ENTRIES        1000u
 #define READY_ENTRIES       64u
 #define SICK_WAIT_MS        100u
@@ -50,8 +50,8 @@ static uint64_t transfer_best(const struct sh_raft *raft, bool behind_too)
 	return best;
 }
 
-/* Returns the preferred leader if it is ready, or else any ready voter unless this node `stays`.
- * Returns 0 if there is no such node. */
+/* Returns the preferred leader if it could serve at once. Otherwise, if this node is leaving the
+ * group (`stays` is false), returns any voter that could. Returns 0 if there is no such node. */
 static uint64_t transfer_ready(
 	const struct sh_raft *raft, const Troupe__Cluster__Placement *target, bool stays)
 {

@@ -110,7 +110,8 @@ static bool fetches_may_begin(struct sh_region *region)
 	return fetches->busy == 0 && wait_ns == 0;
 }
 
-/* Charges the rate limit in advance, so that credit from commands during the read pays for it. */
+/* Charges the rate limit for the whole read in advance. The credit that commands earn during the
+ * read (sh_pace_credit) then pays that debt off. */
 static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
 {
 	struct sh_replica_read *read = &fetch->read;

@@ -109,9 +109,9 @@ static inline uint64_t sh_pace_wait_ns(struct sh_pace *pace, uint64_t now_ns)
 	return paid_ns - now_ns < SH_PACE_WAIT_NS ? paid_ns - now_ns : SH_PACE_WAIT_NS;
 }
 
-/* Returns how many pieces the next read should have, after a read of `pieces`. Doubles the number
- * if commands earned the read's cost while it ran, because a peer would never catch up with reads
- * of that size. Otherwise lowers the number by one. */
+/* Returns the size of the next read, in pieces of SH_PIECE_RECORDS, after a read of `pieces`.
+ * Doubles the size if commands wrote enough during the read to pay for it, because a peer would
+ * never catch up with such reads. Otherwise lowers the size by one. */
 static inline uint32_t sh_pace_pieces(struct sh_pace *pace, uint64_t now_ns, uint32_t pieces)
 {
 	if (sh_pace_is_idle(pace, now_ns) || sh_pace_wait_ns(pace, now_ns) > 0) {

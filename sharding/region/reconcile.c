@@ -60,7 +60,9 @@ static void reconcile_change(struct sh_group *group, const struct sh_members *ne
 {
 	uint64_t index = 0;
 	if (group->shard.entry_count > 0) {
-		return; /* The shard's unproposed records already have the next offsets. */
+		/* Records that are not proposed yet already have the next offsets, so the change
+		 * must wait. */
+		return;
 	}
 	/* Reserve the offset first. A smaller quorum may commit records or confirm reads at once,
 	 * and a transaction may then append a record before the proposal returns. */
@@ -122,7 +124,8 @@ static bool reconcile_is_unfit(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
-	/* The state is still SH_NOT_LEADING if the disk hangs at the term's first record. */
+	/* Ask Raft whether this node leads: serve.state is still SH_NOT_LEADING if the disk hangs
+	 * while it writes the term's first record. */
 	if (region->disk.gives_up && group->transfer.to == 0 && sh_raft_leads(raft) &&
 		raft->lead.transferee == 0 && sh_transfer_is_possible(group)) {
 		return true;
@@ -133,9 +136,9 @@ static bool reconcile_is_unfit(const struct sh_group *group)
 			       region->transfers.done == NULL && sh_transfer_is_possible(group)));
 }
 
-/* Returns true if the group needs no more refilling. An empty replica may still be a member of a
- * group that is moving away. Only the leader's messages show that, so the leader must be
- * reachable. */
+/* Returns true if this node, after losing data (refill.h), has got back all that it should have of
+ * the group. Even if its replica is empty and the target placement omits it, the node may still be
+ * a member. Only the leader's messages show that, so the leader must be reachable. */
 static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_region *region = group->region;
@@ -153,8 +156,8 @@ static bool reconcile_is_filled(const struct sh_group *group, uint64_t now_ms)
 	return wire != NULL && wire->up(wire->arg, leader);
 }
 
-/* Counts the groups still to be refilled. The count stays above 0 until all leaders had time to
- * send. */
+/* Counts the groups whose lost records this node still has to get back. The count stays above 0 for
+ * two more election timeouts, so that every leader has had time to contact this node. */
 static void reconcile_count_unfilled(struct sh_region *region, uint64_t now_ms)
 {
 	uint32_t count = 0;

@@ -43,7 +43,7 @@ static void region_serve(struct sh_region *region)
 	if (!sh_region_is_dropped(region)) {
 		sh_transfers_turn(region, sh_region_now_ms(region));
 	}
-	sh_rounds_submit(region); /* Submits what the transfers wrote. */
+	sh_rounds_submit(region); /* Starting a leadership transfer may have written more. */
 }
 
 static void region_end_turn(struct rt_thread *thread, void *arg)
@@ -77,7 +77,8 @@ static void region_end_turn(struct rt_thread *thread, void *arg)
 }
 
 /* ---- life cycle ---- */
-#define LEAP_MIN 16u /* minimum for sh_raft_settings.leap; more terms than an election uses */
+/* Minimum number of terms to skip (sh_raft_settings.leap); more than an election uses. */
+#define LEAP_MIN 16u
 
 static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct rt_errinfo *info)
 {
@@ -86,7 +87,9 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	group->region = region;
 	ac_shard_init(&group->shard, &region->host, shard);
 	sh_serve_open(group);
-	for (uint32_t i = 0; i < 2; i++) { /* The secret applies unless the log has an older one. */
+	for (uint32_t i = 0; i < 2; i++) {
+		/* Derive a secret for the shard (shard_secret.c). It is replaced if the log already
+		 * has one. */
 		const uint32_t name[2] = {shard, i};
 		group->shard.secret[i] = rt_hash_keyed(options->secret, name, sizeof(name));
 	}

@@ -57,8 +57,8 @@ struct sh_region_options {
 	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
 	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
 	struct ac_runs *runs;           /* drives the runs of this thread; may be NULL */
-	/* The region adds `thread`, `shard` and `is_open`, and makes an instance of the consumer
-	 * service for each group. It makes none if `load` is NULL. */
+	/* Options for the consumer service, of which each group gets an instance. The region fills
+	 * in `thread`, `shard` and `is_open`. If `load` is NULL, there is no such service. */
 	struct ac_consumers_options consumers;
 
 	/* ---- this node ---- */
@@ -188,7 +188,8 @@ void sh_region_together(const struct sh_region *region, struct pr_buffer *out);
 /* Returns the shard's replica, or NULL if another thread owns the shard. For the status and the
  * simulator's checks. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
-/* Returns the number of entities spared by the last sweeps, plus failures (ac_sweeps_missed). */
+/* Returns how many entities the shards' last sweeps skipped, plus how many of those sweeps
+ * failed. */
 uint64_t sh_region_sweeps_missed(const struct sh_region *region);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Returns how many of the region's groups have no known leader that can be reached, or are led by

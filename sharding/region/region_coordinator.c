@@ -90,7 +90,8 @@ static rt_err region_coord_entity(void *arg, const char *name, bool command,
 	call->done = ask_done;
 	sh_region_address(call, meta);
 	atomic_fetch_add_explicit(region->options.calls, 1, memory_order_relaxed);
-	/* As a forwarded call, it goes to no other node if this node stops leading. */
+	/* Flag the call as already forwarded, so that it is not passed on to another node if this
+	 * node stops leading. */
 	call->forwarded = true;
 	sh_calls_again(region, call);
 	return RT_OK;

@@ -49,8 +49,8 @@ struct sh_unknown_types {
 /* Admits a call to the region. Routes it at once if its type is known, otherwise after a read of
  * the catalog. */
 void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
-/* Checks the response to a forwarded call. NOT_FOUND for a workers' type that this node knows
- * becomes UNAVAILABLE, since the other node must be of an older release. */
+/* Checks the response to a forwarded call. If this node knows the worker-declared type, NOT_FOUND
+ * becomes UNAVAILABLE, since the other node must run an older version of Troupe. */
 void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
 
 /* ---- calls.c: routing of calls ---- */
@@ -90,7 +90,8 @@ static inline void sh_forwards_flushed(struct sh_forwards *forwards)
 {
 	forwards->flushes++;
 }
-/* Holds the calls forwarded to the node in this turn again, because their frame was not sent. */
+/* Puts the calls that were forwarded to the node in this loop turn back among those that wait for a
+ * leader, because their frame could not be sent. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node);
 void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_bytes answers);
 /* Gives up the calls forwarded to a node that became unreachable: reads are retried, commands end
@@ -161,8 +162,8 @@ extern const struct sh_replica_port sh_region_port;
 /* ---- commit_notices.c: commit notices for followers with feed readers ---- */
 struct sh_notices {
 	struct rt_timer timer;
-	uint64_t busy_until_ms; /* a notice before this time is piggybacked */
-	bool lone;              /* this turn's notices are sent at once */
+	uint64_t busy_until_ms; /* until then, a commit notice waits to share another frame */
+	bool lone;              /* this turn's commit notices are sent at once */
 };
 void sh_notices_open(struct sh_notices *notices);
 /* Like sh_outgoing_alloc, for a commit notice, which may be delayed to share a frame. */
@@ -188,7 +189,7 @@ struct sh_serve {
 	/* The term in which this node campaigned because of a leadership transfer. */
 	uint64_t transfer_term;
 	uint32_t dedupe_epoch; /* incremented whenever the stored command ids must be reloaded */
-	uint32_t catch_epoch;  /* dedupe_epoch when the catch-up began */
+	uint32_t catch_epoch;  /* dedupe_epoch when `catchup` began to read */
 	/* Why this node cannot decode all of the log, which a newer node wrote; empty if it can.
 	 * While it is set, the node keeps its copy, does not serve the shard, and gives leadership
 	 * away. */
@@ -210,7 +211,7 @@ void sh_serve_wiped(struct sh_group *group, uint64_t first);
 /* Stops serving a removed replica, and treats its log as empty. The log is erased later. */
 void sh_serve_removed(struct sh_group *group);
 void sh_serve_installed(struct sh_group *group, uint64_t last);
-/* Stops serving because the replica rejected the proposal of the open round's records. */
+/* Stops serving, because the replica refused to propose the records written in this loop turn. */
 void sh_serve_refused(struct sh_group *group, const char *why);
 /* Starts serving if this node leads the group and all preconditions are met. */
 void sh_serve_prepare(struct sh_group *group);
@@ -219,7 +220,8 @@ void sh_serve_drop(struct sh_group *group, const char *why);
 /* Records that the log holds something that this node cannot decode. Logs that once, until the log
  * is replaced. */
 void sh_serve_cannot_read(struct sh_group *group, const char *why);
-/* Returns true if the replica may serve stale reads, because it does not need a sweep first. */
+/* Returns true if the replica may serve stale reads: it has applied every sweep that its records
+ * depend on, and is not being rebuilt. */
 bool sh_serve_is_consistent(const struct sh_group *group);
 /* Acts on the sweeps that the store has applied since the last call. */
 void sh_serve_tick(struct sh_region *region);
@@ -235,8 +237,8 @@ struct sh_secret {
 	bool found;          /* `found` and `words` belong to the job during a search */
 	uint64_t words[2];
 };
-/* Returns true if a group that is about to serve has its secret. Otherwise the log is searched, and
- * sh_serve_prepare is called afterwards. */
+/* Returns true if a group that is about to serve has the secret that seeds its commands' `random`
+ * (shard_secret.c). Otherwise the log is searched, and sh_serve_prepare is called afterwards. */
 bool sh_secret_is_ready(struct sh_group *group);
 /* Retries the searches that were postponed because the readers' queue was full. */
 void sh_secret_tick(struct sh_region *region);
@@ -306,8 +308,8 @@ uint32_t sh_transfers_max(uint32_t groups);
 bool sh_transfer_is_possible(const struct sh_group *group);
 /* Starts a leadership transfer to any node that could serve at once. */
 void sh_transfer_away(struct sh_group *group, uint64_t now_ms);
-/* Starts a leadership transfer to the target's preferred leader, or to any ready node unless this
- * node `stays` in the group. */
+/* Starts a leadership transfer to the preferred leader in `target`. If this node is leaving the
+ * group (`stays` is false), any node that could serve at once will do. */
 void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
 	bool stays, uint64_t now_ms);
 /* Postpones transfers of a group that has just begun to serve here. */
@@ -354,7 +356,7 @@ void sh_timeouts_set(struct sh_region *region);
 struct sh_fetches {
 	STAILQ_HEAD(, sh_fetch) waiting; /* reads that wait for the rate limit */
 	uint32_t busy;
-	uint32_t pieces; /* size of the next multi-piece read, in pieces (pace.h) */
+	uint32_t pieces; /* size of the next read that may exceed one piece (pace.h), in pieces */
 	struct rt_timer timer;
 };
 void sh_fetches_open(struct sh_fetches *fetches);
@@ -376,7 +378,7 @@ void sh_reset_tick(struct sh_region *region, uint64_t now_ms);
 struct sh_upkeep {
 	struct rt_timer slow;  /* checks disk space and idle entities */
 	struct rt_timer timer; /* erases removed logs, changes members, sends reports */
-	bool wanted;           /* some work is urgent */
+	bool wanted;           /* some work needs `timer` to fire soon */
 	bool soon;             /* the timer is set to the short interval */
 	/* When `timer` is due, or 0 if it is not set; any thread may read it. */
 	_Atomic uint64_t due_ms;
@@ -398,26 +400,30 @@ void sh_space_tick(struct sh_region *region);
 /* ---- disk_health.c: a disk that hangs, fails or is slow ---- */
 struct sh_disk_health {
 	enum ps_ailment ailment; /* the node's disk problem at the last tick */
-	/* transfer leadership: the problem is acute, and peers had time to report theirs */
+	/* Give leadership away: the disk problem is acute, and has lasted long enough for the peers
+	 * to report whether their disks are sick too. */
 	bool gives_up;
 	uint64_t ticked_ms, sick_ms;
 	uint64_t failed_reads, stall_ns; /* the store's counters at the last tick */
 	uint64_t held_ms;  /* how long the writer has waited for the indexer or a checkpoint */
 	uint32_t rounds;   /* rounds submitted to the writer and not yet durable */
 	uint64_t stuck_ms; /* how long the writer has finished none of those rounds */
-	/* Times one round at a time against the followers of a group that this node leads. */
+	/* A race times one local write batch (round) against the followers of a group that this
+	 * node leads. It is lost if they commit the records long before the write ends. */
 	struct sh_race {
 		const void *round; /* the round being timed, or NULL */
 		const struct sh_group *group;
 		uint64_t term, offset, began_ms, stall_ns;
-		uint64_t limit_ms; /* a longer local write is slow; 0 until the records commit */
+		/* The race is lost after this long; 0 until the records commit. */
+		uint64_t limit_ms;
 	} race;
-	uint32_t lost_races;    /* consecutive races that this node's write has lost */
-	uint64_t lost_since_ms; /* when the first of those races began */
-	uint64_t limit_ms;      /* race.limit_ms of the last lost race */
-	uint64_t slow_since_ms; /* since when all rounds have exceeded limit_ms, or 0 */
+	uint32_t lost_races;    /* consecutive writes that were much slower than the followers' */
+	uint64_t lost_since_ms; /* when the first of those slow writes began */
+	uint64_t limit_ms;      /* the time limit that the last of them exceeded */
+	uint64_t slow_since_ms; /* since when all writes have exceeded limit_ms, or 0 */
 };
-/* Notes a round given to the writer. `led` is a group in it that this node leads, or NULL. */
+/* Notes that a write batch (round) was submitted, and may begin to time it. `led` is a group in the
+ * batch that this node leads, or NULL. */
 void sh_disk_submitted(struct sh_region *region, const void *round, const struct sh_group *led);
 void sh_disk_durable(struct sh_region *region, const void *round, uint64_t submitted_ms);
 void sh_disk_turn(struct sh_region *region); /* called at the end of each turn */
@@ -438,8 +444,8 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed);
 /* Updates the list of reachable nodes. */
 void sh_report_link(struct sh_region *region, uint64_t node, bool up);
 void sh_report_tick(struct sh_region *region, uint64_t now_ms);
-/* Sends the newer table to a node whose report shows an old version. That node might otherwise
- * refuse the new coordinator as an unknown member. */
+/* Sends this node's cluster table to a node whose report shows an older version. That node might
+ * otherwise refuse the new coordinator as an unknown member. */
 void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes report);
 /* Returns the shard's target placement from the cluster table, or NULL if it is not known. */
 const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *region, uint32_t shard);
@@ -482,7 +488,7 @@ struct sh_group {
 	struct sh_replica *replica;
 	struct sh_region *region;
 	bool starts_node;     /* region.c: the node's start waits until this group has a leader */
-	bool in_round;        /* write_rounds.c: the group has writes in the open round */
+	bool in_round;        /* write_rounds.c: the group has writes in this turn's batch */
 	bool timeout_changed; /* timeouts.c: the replica's timeout may have changed in this turn */
 	bool reset;           /* replica_reset.c: the replica was removed, and awaits its reset */
 	/* replica_reset.c: a peer has contacted the removed replica, so reset it at once. */

@@ -34,7 +34,8 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 		if (sh_region_owns(region, message.shard)) {
 			struct sh_group *group = sh_region_group(region, message.shard);
 			sh_reset_heard(group);
-			/* Request commit notices, or feeds would wait for the next heartbeat. */
+			/* While feeds read at this node, ask the leader to announce each commit at
+			 * once, or they would wait for the next heartbeat. */
 			sh_replica_set_listens(
 				group->replica, sh_tails_wanted(region->options.tails));
 			sh_region_check(group, sh_replica_recv(group->replica,
@@ -83,7 +84,9 @@ void sh_region_frame(
 			region->options.feed(region->options.arg, from, frame);
 		}
 		return;
-	default: /* Ignore a kind from a newer version, which also sends a form known here. */
+	/* Ignore an unknown kind of frame. The newer node that sent it also sends a form that this
+	 * version knows. */
+	default:
 		return;
 	}
 }

@@ -8,7 +8,8 @@
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-/* Records which event versions and releases a peer's record needs, also in the store. */
+/* Notes which event versions, and how many catalog entries, are needed to read a record from a
+ * peer. Adds that to the write batch too. */
 static rt_err port_note_versions(struct sh_group *group, struct rt_bytes bytes)
 {
 	struct ac_host *host = &group->region->host;
@@ -101,7 +102,9 @@ static void port_send(void *arg, const struct sh_message *message)
 		head->type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
 	if (head->type == SH_MSG_INSTALL &&
 		ps_health_is_damaged(region->host.store, group->shard.index)) {
-		return; /* The peer would drop its log, which the repair may need. Raft retries. */
+		/* This log is damaged. INSTALL would make the peer discard its copy, which the
+		 * repair may need. Raft sends the message again later. */
+		return;
 	}
 	if (head->type == SH_MSG_VOTE && (head->flags & SH_FLAG_TRANSFER) != 0) {
 		sh_serve_note_transfer(&group->serve, head->term);

@@ -48,8 +48,8 @@ bool sh_time_has_peers(struct ps_store *store)
 	return several;
 }
 
-/* A shard's only replica leads at once, before any peer has sent its clock, so expect those
- * clocks. */
+/* Expects clock readings from the peers if the node had peers before the start. A shard's
+ * only replica leads at once, before any peer has sent a clock to check this node's against. */
 void sh_time_start(struct sh_region *region)
 {
 	if (region->had_peers) {

@@ -287,7 +287,8 @@ static void report_send(struct sh_region *region, uint64_t to, enum sh_frame_kin
 	free(bytes);
 }
 
-/* Samples the commit offsets. The status calls a follower behind if it lacks the older sample. */
+/* Samples each group's commit offset at intervals. The status reports a follower as behind if its
+ * log has not reached the older of the last two samples. */
 static void report_note_commits(struct sh_region *region, uint64_t now_ms)
 {
 	for (uint32_t i = 0; i < region->count; i++) {

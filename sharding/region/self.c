@@ -1,5 +1,5 @@
-/* self.c - reads and writes the row "self" and the file with the join key, and reads the stored
- * feature level. */
+/* self.c - reads and writes the metadata row "self", which says which node of which cluster owns
+ * the store, and the file with the join key. Also reads the stored feature level. */
 #include "sharding/region/self.h"
 
 #include <string.h>

@@ -21,8 +21,8 @@ static void serve_stage(struct sh_group *group);
 void sh_serve_open(struct sh_group *group)
 {
 	struct ps_store *store = group->region->host.store;
-	/* Records above the watermark may be uncommitted. They are staged once known to be
-	 * committed. */
+	/* Records that are not indexed yet may be uncommitted. They are passed to the indexer
+	 * (staged) once they are known to be committed. */
 	group->serve.staged = ps_store_index_watermark(store, group->shard.index);
 	group->shard.dedupe.complete = ps_store_last_offset(store, group->shard.index) == 0;
 }
@@ -39,9 +39,9 @@ bool sh_serve_is_consistent(const struct sh_group *group)
 	       !ps_health_is_rebuilding(group->region->host.store, group->shard.index);
 }
 
-/* This node should not become leader while it catches up, needs a sweep or cannot decode the log;
- * during the dedupe warm-up, whose reads would delay its calls; or while its disk is sick, or too
- * full to accept commands. */
+/* This node should not become leader while its indexer catches up, or it lacks a sweep that its log
+ * depends on, or cannot decode the log; while it loads the command ids for deduplication, which
+ * would delay its calls; or while its disk is sick, or too full to accept commands. */
 void sh_serve_set_behind(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -63,7 +63,7 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		return;
 	}
 	if (serve->dedupe_epoch != serve->catch_epoch) {
-		/* The log was replaced, though the writer may not have done that yet. */
+		/* The log was replaced during the read, though that may not be on disk yet. */
 		err = RT_E_FENCED;
 	}
 	if (err == RT_OK) {
@@ -72,7 +72,8 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		sh_warmup_restart(&region->warmup);
 	} else if (err == RT_E_CORRUPT &&
 		   ps_health_find_file(catchup->scan.info.text, (char[PS_FILE_NAME_BYTES]){0})) {
-		serve->catching = true; /* until the file is repaired; sh_serve_tick retries */
+		/* Stay in catch-up until the damaged file is repaired; sh_serve_tick retries. */
+		serve->catching = true;
 		catchup->done = NULL;
 		return;
 	} else if (err != RT_E_FENCED && err != RT_E_CLOSED) {
@@ -110,8 +111,9 @@ static void serve_catch_up(struct sh_group *group)
 		.done = serve_caught_up,
 		.arg = group};
 	if (!sh_region_is_meta(group->region, group->shard.index)) {
-		sh_tails_clear(group->region->options.tails,
-			group->shard.index); /* The records to catch up on may include a sweep. */
+		/* The records to catch up on may include a sweep, which would make the records
+		 * cached for feeds stale. */
+		sh_tails_clear(group->region->options.tails, group->shard.index);
 	}
 	ps_catchup_start(&serve->catchup);
 }
@@ -169,8 +171,8 @@ static void serve_stage(struct sh_group *group)
 		} else if (record.kind == PS_KIND_PATCH) {
 			ac_shard_note_patch(&group->shard, serve->staged, &record);
 		}
-		/* Do not cache a placeholder for a later sweep, which a waiting reader would
-		 * skip. */
+		/* Keep the placeholder of a removed record from the feeds' cache until its sweep
+		 * has arrived, or a waiting reader would skip it. */
 		if (record.needs_sweep <= serve->staged) {
 			serve_keep_for_feeds(group, serve->staged);
 		}
@@ -275,7 +277,8 @@ static void serve_stop(struct sh_group *group, const char *why)
 {
 	struct ac_shard *shard = &group->shard;
 	if (group->serve.state == SH_SERVING) {
-		/* Proposed records may still commit; those in the open round never will. */
+		/* Records already proposed to Raft may still commit; those that are only in this
+		 * turn's write batch never will. */
 		serve_drop_shard(group, why, ac_shard_proposed(shard));
 		if (sh_region_is_meta(group->region, shard->index)) {
 			sh_coord_follow(group);
@@ -294,7 +297,8 @@ void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, con
 {
 	serve_stop(group, why);
 	group->serve.state = SH_NOT_LEADING;
-	/* If the replica knows no leader, keep the leader that other nodes have reported. */
+	/* If the replica knows no leader, forget the recorded leader only if it is this node. A
+	 * leader that other nodes have reported stays. */
 	if (leader == 0) {
 		sh_leader_moved(group, group->region->options.node, 0, 0);
 	} else {
@@ -308,7 +312,8 @@ void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, con
 void sh_serve_refused(struct sh_group *group, const char *why)
 {
 	serve_stop(group, why);
-	/* If Raft still says that this node leads, it serves again unless it is replaced. */
+	/* If Raft still says that this node leads, it prepares to serve again, unless another
+	 * leader replaces it first. */
 	group->serve.state =
 		sh_raft_leads(sh_replica_raft(group->replica)) ? SH_PREPARING : SH_NOT_LEADING;
 	if (group->serve.state == SH_NOT_LEADING) {
@@ -322,7 +327,8 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	struct sh_region *region = group->region;
 	uint32_t shard = group->shard.index;
 	group->serve.committed = upto;
-	/* Clear the flag before publishing the offset, so that a feed never sees it wrongly set. */
+	/* Clear the flag that says that this log is up to date before publishing the offset, so
+	 * that a feed never sees it wrongly set. */
 	const bool is_current = sh_raft_is_current(sh_replica_raft(group->replica), upto);
 	if (!is_current) {
 		ps_sweep_set_current(region->host.store, shard, false);

@@ -54,8 +54,9 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	const struct sh_group *group = sh_region_group(region, shard->index);
 	const struct sh_members *set = &sh_raft_members(sh_replica_raft(group->replica))->members;
 	uint64_t transfer_target = group->transfer.to;
-	/* Send no outdated snapshot. A follower that lacks a later patch would store the patched
-	 * state beside the old events, and a recovery from that node would use that state. */
+	/* Send no snapshot whose events a sweep or an erasure may have changed. A follower that
+	 * lacks the erasure would store the changed state beside the old events, and a recovery
+	 * from that node would use that state. */
 	if (set->count < 2 || snapshot->state.size > STATE_MAX ||
 		(transfer_target == 0 && !snapshots_is_due(region, snapshot->seq)) ||
 		snapshots_is_outdated(group, snapshot->offset)) {
@@ -131,7 +132,8 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 	kept->next = group->snapshots;
 	group->snapshots = kept;
 	region->snapshot_bytes += kept->size;
-	sh_snapshots_committed(group); /* The snapshot may be committed already. */
+	/* Store the snapshot now if its record is already committed. */
+	sh_snapshots_committed(group);
 }
 
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body)

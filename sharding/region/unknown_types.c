@@ -46,7 +46,7 @@ static void unknown_types_give_up(struct sh_region *region, struct ac_call *call
 	sh_calls_answer(region, call);
 }
 
-/* Routes the waiting calls whose type has been published meanwhile, in their original order. */
+/* Routes the waiting calls whose type this node has learned meanwhile, in their original order. */
 static void unknown_types_release(struct sh_region *region)
 {
 	struct sh_unknown_types *unknown_types = &region->unknown_types;
@@ -56,8 +56,8 @@ static void unknown_types_release(struct sh_region *region)
 	for (size_t i = 0; i < 2 && published != unknown_types->published; i++) {
 		for (uint32_t left = lists[i]->count; left > 0; left--) {
 			struct ac_call *call = ac_calls_take(lists[i]);
-			/* Skip types published during this loop, whose first calls were already
-			 * passed over. */
+			/* Skip a type that became known during this loop: its earlier calls were
+			 * already passed over, and must not be overtaken. */
 			if (ac_registry_published_index(registry, call->in.type) < published &&
 				call->operation != AC_OP_TOGETHER) {
 				sh_calls_route(region, call);

@@ -129,8 +129,8 @@ static bool rounds_collect(struct sh_region *region, const struct ac_shard *shar
 	return true;
 }
 
-/* Removes a shard's records from the round after this node has lost the shard's leadership. The
- * callers of those commands have been told. */
+/* Removes a shard's records from the write batch after this node has lost the shard's leadership.
+ * The callers of those commands have already been told of the failure. */
 static void rounds_take_back(struct ps_round *round, const struct ac_shard *shard)
 {
 	uint32_t at = shard->first_entry;

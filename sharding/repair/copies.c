@@ -1,5 +1,6 @@
-/* copies.c - sends, stores and compares stamps. The key of each row contains the cluster's id, so
- * that a store recovered into a new cluster starts without these rows. */
+/* copies.c - sends, stores and compares stamps, which say how far a node's store has come
+ * (timelines.h). The key of each stored row contains the cluster's id, so that a store recovered
+ * into a new cluster starts without these rows. */
 #include "sharding/repair/copies.h"
 
 #include <fcntl.h>
@@ -37,7 +38,9 @@ struct sh_copies {
 	uint32_t group_count;
 	struct sh_divergence *divergences;
 	uint64_t timeline; /* id of the timeline that this start begins */
-	bool is_refilled;  /* this start begins a refill, and so a new era (timelines.h) */
+	/* This start begins to fetch lost data from peers, which voids older stamps
+	 * (timelines.h). */
+	bool is_refilled;
 	uint64_t exported; /* hash of the file STAMPS; only the exporting thread uses it */
 
 	/* Only shard thread 0 uses these fields. */
@@ -46,7 +49,8 @@ struct sh_copies {
 	uint64_t told;         /* the progress that was last sent to the peers */
 	uint8_t *saved_rivals; /* the stored value of ROW_DIVERGED */
 	bool is_writing;
-	bool bars_rollback; /* the row "self" has SH_SELF_REFILLING, which older releases refuse */
+	/* The store is flagged with SH_SELF_REFILLING, so that older releases refuse it. */
+	bool bars_rollback;
 
 	uv_mutex_t lock; /* guards the timelines and the peers */
 	struct sh_timelines timelines;
@@ -228,8 +232,8 @@ bool sh_copies_check(struct sh_copies *copies, const struct sh_identity *peer, c
 	struct sh_stamp stamp = {0};
 	const char *url = copies_parse(peer->stamp, &stamp);
 	uv_mutex_lock(&copies->lock);
-	/* Eras are wall-clock times, and the clock may have been set back before a refill. So a
-	 * node that is being refilled also accepts a stamp of a later era. */
+	/* A stamp's era is the wall-clock time of the last refill (timelines.h), and the clock may
+	 * have been set back since. So a node that is being refilled also accepts a later era. */
 	const bool is_whole = url == NULL || sh_timelines_include(&copies->timelines, &stamp) ||
 			      (copies->is_refilled && stamp.era > copies->timelines.era);
 	uv_mutex_unlock(&copies->lock);
@@ -256,15 +260,15 @@ bool sh_copies_is_cut_off(const struct sh_copies *copies)
 static void copies_on_saved(struct ps_round *round, rt_err err)
 {
 	struct sh_copies *copies = round->arg;
-	/* After a failed write the timeline may not be durable. is_writing then stays set, so that
-	 * no more stamps are sent. */
+	/* After a failed write, this start's timeline (timelines.h) may not be durable. is_writing
+	 * then stays set, so that the peers are not told of any more progress. */
 	copies->is_writing = copies->is_writing && err != RT_OK;
 	ps_round_release(round);
 }
 
 static void copies_on_noted(struct ps_round *round, rt_err err)
 {
-	(void)err; /* The regions report a failed store. */
+	(void)err; /* Ignore a failed write: the regions fail too, and report it. */
 	ps_round_release(round);
 }
 
@@ -281,8 +285,9 @@ static void copies_write(struct sh_copies *copies, struct rt_bytes key, struct r
 	RT_ASSERT(err == RT_OK);
 }
 
-/* Advances the timeline to the store's progress. Metadata rows do not count as progress, so idle
- * nodes do not keep each other writing stamps. The caller holds the lock. */
+/* Extends this start's timeline (timelines.h) to the store's write progress. Metadata rows do not
+ * count as progress, or idle nodes would keep storing each other's progress reports. The caller
+ * holds the lock. */
 static void copies_advance(struct sh_copies *copies, struct ps_round **round)
 {
 	char key[KEY_BYTES];

@@ -41,10 +41,11 @@ void sh_copies_recall(struct sh_copies *copies, uint64_t node, char out[SH_STAMP
  * damaged store was replaced still detects a peer that runs on an old copy, and does not adopt that
  * peer's history. Only one thread may call this function. */
 void sh_copies_export(struct sh_copies *copies);
-/* Compares this node's directory with the stamp that an authenticated peer remembers for this node.
- * Returns false if the two nodes must not connect. */
+/* Checks that this node's store has come as far as an authenticated peer remembers (the stamp in
+ * its handshake). Returns false if the two nodes must not connect. */
 bool sh_copies_check(struct sh_copies *copies, const struct sh_identity *peer, const char *own_url);
-/* Returns true once the node knows that it is a copy. It must not send or receive anything then. */
+/* Returns true once the node knows that it runs on an old copy of its data directory. It must not
+ * send or receive anything then. */
 bool sh_copies_is_cut_off(const struct sh_copies *copies);
 
 /* Returns the divergence state of all Raft groups, as an array indexed by group. */

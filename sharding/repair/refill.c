@@ -21,13 +21,16 @@
  * file MEMBER holds the incarnation, the number of replaced stores and the day of the last
  * replacement, the key, and a Joined message as JSON. */
 #define MEMBER       "members.last"
-/* Exists while a replica has diverged; read if the store does not open. */
+/* A file that exists while a replica's committed log contradicts its leader's (divergence.h). It is
+ * read if the store does not open. */
 #define DIVERGED     "diverged"
 #define MEMBER_BYTES (256u * 1024u)
 #define REASON_BYTES 400u
 #define KIND_LETTERS "od"
-#define HAS_BEGUN    'b' /* replaces the kind's letter once the replicas have amnesia */
-#define REPLICAS_MIN 3u  /* so that the other replicas form a majority */
+/* Replaces the kind's letter in the file SH_REFILLING, once the replicas are barred from voting
+ * until they have caught up (amnesia). */
+#define HAS_BEGUN    'b'
+#define REPLICAS_MIN 3u /* so that the other replicas form a majority */
 #define STORES_A_DAY 10u
 #define DAY_MS       86400000u
 #define LOOK_NS      (200u * RT_NS_PER_MS)
@@ -343,7 +346,7 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 {
 	struct sh_refill *refill = node->refill;
 	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(node->store);
-	/* The first table of a new store has nothing but members. */
+	/* A new store's first cluster table has only members, and no shard count; skip it. */
 	if (table != NULL && table->state->shard_count != 0) {
 		sh_refill_note_state(node, table->state);
 	}
@@ -352,7 +355,7 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 	if (!refill->is_running) {
 		return RT_OK;
 	}
-	/* The key differs, so the store that had the loss has been replaced. Drop the refill. */
+	/* The key differs, so this is no longer the store that lost data. Abandon the refill. */
 	if (refill->key[0] != '\0' && strcmp(refill->key, node->self.key) != 0) {
 		refill->is_running = false;
 		RT_TRY(ps_file_remove(node->options.dir, MEMBER, info));

@@ -23,7 +23,7 @@
 struct sh_node;
 
 enum sh_refill_kind {
-	SH_REFILL_OLD_COPY, /* the store is kept */
+	SH_REFILL_OLD_COPY, /* the data is an outdated copy; the store is kept */
 	SH_REFILL_DAMAGED   /* the store is replaced */
 };
 

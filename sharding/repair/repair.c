@@ -390,7 +390,8 @@ rt_err sh_repair_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	rt_log(RT_LOG_WARN, "node", "%s", why);
 	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 	sh_peers_mute(node->membership.peers);
-	repair->silent_asks = 0; /* Earlier responses may have gone unread. */
+	/* Reset the count of unanswered requests: earlier responses may have gone unread. */
+	repair->silent_asks = 0;
 	repair_read_ends(node->store);
 	const bool has_thread = rt_background_start(&repair->thread, repair_thread_run, repair);
 	bool (*const stopped)(void *) = node->options.cluster.stopped;

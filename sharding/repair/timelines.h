@@ -24,10 +24,11 @@ struct sh_stamp {
 	uint64_t era, timeline, progress;
 };
 
-/* All zero for a new store. */
+/* One entry for each start of the node that changed a log, with the progress that the store reached
+ * in it. All zero for a new store. */
 struct sh_timelines {
 	uint64_t era;
-	uint64_t floor; /* the end of the newest timeline that was forgotten */
+	uint64_t floor; /* the progress at the end of the newest timeline that was dropped */
 	bool is_open;   /* the last timeline has not ended */
 	uint32_t count;
 	struct sh_timeline {
@@ -35,9 +36,11 @@ struct sh_timelines {
 	} all[SH_TIMELINES];
 };
 
-/* Sets the end of the open timeline, and begins one with this id if none is open. */
+/* Records that the store has reached `progress` in this start's timeline. Begins that timeline,
+ * with this id, unless it is already open. */
 void sh_timelines_advance(struct sh_timelines *timelines, uint64_t id, uint64_t progress);
-/* Ends the open timeline, if there is one. `progress` is the store's progress at this start. */
+/* Closes the timeline of the previous start, if it is still open. `progress` is how far the store
+ * had come when this start began. */
 void sh_timelines_end(struct sh_timelines *timelines, uint64_t progress);
 struct sh_stamp sh_timelines_newest(const struct sh_timelines *timelines);
 /* Returns false if the stamp shows that the directory has lost data. */

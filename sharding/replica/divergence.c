@@ -12,7 +12,8 @@ static bool divergence_differs(const struct sh_raft *raft, uint64_t index, uint6
 
 static void divergence_note_rival(struct sh_divergence *divergence, uint64_t rival)
 {
-	divergence->heard = 0; /* That commit index may belong to the other history. */
+	/* The commit index last heard from a leader may belong to that leader's conflicting log. */
+	divergence->heard = 0;
 	atomic_store_explicit(&divergence->rival, rival, memory_order_relaxed);
 }
 
@@ -64,9 +65,9 @@ bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft
 	if (divergence_elects_short_log(divergence, raft, head)) {
 		return false;
 	}
-	/* A diverged replica ignores INSTALL and REMOVED, which would discard its log. It also
-	 * ignores the rival's elections, which would never end, since the winner could commit
-	 * nothing. */
+	/* A replica whose committed log a leader (the rival) has contradicted ignores INSTALL and
+	 * REMOVED, which would discard that log. It also ignores the rival's elections, which would
+	 * never end, since the winner could commit nothing. */
 	const uint64_t rival = atomic_load_explicit(&divergence->rival, memory_order_relaxed);
 	return rival == 0 || head->type == SH_MSG_APPEND ||
 	       (head->from != rival && head->type != SH_MSG_INSTALL &&
@@ -100,7 +101,9 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 	const uint64_t index = sh_divergence_doubts(divergence, raft, notice);
 	struct ps_record record;
 	if (index == 0) {
-		return; /* The campaign may have ended meanwhile. The next notice is compared. */
+		/* Nothing is left to compare, for example because this node's pre-vote has ended.
+		 * The leader's next INSTALL or REMOVED is checked anew. */
+		return;
 	}
 	if (head->index == index && head->count > 0 &&
 		ps_record_peek(chunk->records[0], &record) == RT_OK) {
@@ -109,7 +112,8 @@ void sh_divergence_compare(struct sh_divergence *divergence, const struct sh_raf
 		} else {
 			divergence->agreed = notice->term;
 		}
-	} else if (head->hint > index) { /* The leader's log begins after that index. */
+	} else if (head->hint > index) {
+		/* The leader's log begins after `index`, so it has no record to compare. */
 		divergence->agreed = notice->term;
 	}
 }

@@ -33,7 +33,8 @@ struct sh_divergence {
 bool sh_divergence_admits(struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_message *message);
 
-/* Returns the index at which the logs must be compared before the core gets this notice, or 0. */
+/* Returns the index at which this log must be compared with the leader's before an INSTALL or
+ * REMOVED (`notice`) may discard it. Returns 0 if no comparison is needed. */
 uint64_t sh_divergence_doubts(const struct sh_divergence *divergence, const struct sh_raft *raft,
 	const struct sh_raft_message *notice);
 /* Compares the log with a CHUNK from the notice's sender. Sets `agreed` or `rival`, unless the

@@ -103,8 +103,8 @@ static rt_err install_finish(struct sh_replica *replica)
 	uint64_t end = in->next - 1;
 	rt_err err = sh_raft_installed(&replica->raft, end, in->end_term, &in->set);
 	if (err != RT_OK) {
-		/* The stored marker already declares the install complete, but the core has refused
-		 * it, so the replica must end. */
+		/* The restart marker on disk already declares the install complete, but the Raft
+		 * core has refused it, so the replica must shut down. */
 		return sh_replica_end(replica);
 	}
 	if (in->set.index == 0) {
@@ -245,8 +245,8 @@ static void send_chunk(struct sh_replica *replica, const struct sh_install_peer 
 			.index = serve->from,
 			.hint = replica->port->first(replica->arg),
 			.round = serve->request_id}};
-	/* A chunk can be the last only if it reaches the floor, because the core has forgotten the
-	 * terms below the floor. */
+	/* The last chunk carries the term at its end, so it must reach raft->floor: the core has
+	 * compacted away the terms below that index. */
 	if (end >= serve->upto && end >= raft->floor &&
 		sh_raft_members_at(raft, end)->members.voters != 0) {
 		chunk.head.flags = SH_FLAG_LAST;

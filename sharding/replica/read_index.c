@@ -9,7 +9,8 @@
 
 static void add_confirmed(struct sh_reads *reads, struct sh_read read)
 {
-	/* Each of the two later ranges makes space by moving its first read to its end. */
+	/* Inserts the read after the confirmed reads. The two groups of unconfirmed reads that
+	 * follow each make space by moving their first read to their end. */
 	reads->items[reads->count++] = reads->items[reads->asked];
 	reads->items[reads->asked++] = reads->items[reads->confirmed];
 	reads->items[reads->confirmed++] = read;

@@ -212,8 +212,8 @@ static uint64_t quiet_due(const struct sh_replica *replica)
 }
 
 /* Returns when the next restart marker is due. The store saves the commit index with the next
- * record. If no record follows, a marker must save it, or after a restart the replica could not
- * defend its last records against a diverged leader. */
+ * record. If no record follows, a marker must save it. Otherwise, after a restart, the replica
+ * would let a leader with a conflicting log overwrite its last committed records (divergence.h). */
 static uint64_t mark_due(const struct sh_replica *replica)
 {
 	const bool is_needed = replica->divergence != NULL && replica->install == NULL &&
@@ -272,7 +272,7 @@ static rt_err replica_describe(const struct sh_message *message, struct sh_raft_
 		if (record.kind != PS_KIND_MEMBERS) {
 			continue;
 		}
-		if (*sets == NULL) { /* allocate one set for each remaining record */
+		if (*sets == NULL) { /* Allocate enough memberships for all remaining records. */
 			*sets = set = calloc(message->head.count - i, sizeof(*set));
 		}
 		if (set == NULL) {

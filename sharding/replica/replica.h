@@ -74,8 +74,8 @@ struct sh_replica_port {
 	 * valid only during the call. */
 	void (*send)(void *arg, const struct sh_message *message);
 	/* ---- the owner ---- */
-	/* Returns the shard's secret, two 64-bit words for the first record of a term
-	 * (control_record.h). The callback may be NULL. */
+	/* Returns the secret that seeds the `random` of the shard's commands: two 64-bit words for
+	 * the first record of a term (control_record.h). The callback may be NULL. */
 	const uint64_t *(*secret)(void *arg);
 	/* Reports that this node now leads the shard. The log ends at index `last`, and all of it
 	 * is committed. */

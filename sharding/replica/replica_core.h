@@ -39,7 +39,8 @@ struct sh_replica_disk {
 	/* Numbers of the newest write, and of the newest durable write. */
 	uint64_t written, durable;
 	uint64_t hard; /* number of the newest write of term and vote */
-	/* Number of the write that records the removal; 0 if it is durable or there is none. */
+	/* Number of the write that records this node's removal from the group; 0 if it is durable
+	 * or there is none. */
 	uint64_t tombstone;
 	/* A ring of the log writes that are not durable yet. Each covers the entries up to `index`;
 	 * `generation` is the core's count of truncations at that write. */
@@ -118,9 +119,9 @@ static inline bool sh_replica_inert(const struct sh_replica *replica)
 {
 	return replica->state != SH_REPLICA_RUNS;
 }
-/* Starts to read the records from..upto, at most one piece, for a peer. Returns the ticket of the
- * read, or NULL if it cannot start now. A ticket is a number, not a pointer, so a read that
- * completes after its requester is gone matches nothing. */
+/* Starts to read the records from..upto for a peer: at most SH_PIECE_RECORDS or, with `several`, a
+ * multiple of that. Returns the read's ticket, or NULL if it cannot start now. A ticket is a
+ * number, not a pointer, so a read that completes after its requester is gone matches nothing. */
 void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several);
 
 /* ---- replica_write.c ---- */
@@ -139,7 +140,7 @@ RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
 /* Initialises an empty core that keeps only the settings, term, vote and vote floor of `old`, and
  * the initial members. */
 RT_NODISCARD rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old);
-/* Frees the replica's transient memory: parked messages, installs and the cache. */
+/* Frees the replica's transient memory: held-back messages, installs and the cache. */
 void sh_replica_forget(struct sh_replica *replica);
 /* Deletes the log, and writes a restart marker for an empty log. */
 RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);

@@ -162,7 +162,8 @@ static bool take_runs(struct rt_bytes *rest, const struct sh_mark *mark, struct 
 		}
 		last = runs[i];
 	}
-	/* No entry has term 0, so a log that begins at index 1 needs a term change there. */
+	/* No entry has term 0, so a marker that describes the log from index 1 must list a term
+	 * that begins there. */
 	return mark->floor > 0 || mark->mark == 0 || (mark->run_count > 0 && runs[0].first == 1);
 }
 

@@ -35,12 +35,12 @@ struct sh_mark {
 	uint64_t floor, floor_term;
 	/* Index up to which the marker describes the log; at least the floor. */
 	uint64_t mark;
-	/* End of a discarded log that still restricts votes (struct sh_raft). */
+	/* End of a log that this node discarded; it votes only for logs at least as up to date. */
 	struct sh_raft_entry_id vote_floor;
 	struct sh_raft_set base;
-	/* Membership changes with floor < index <= mark, ascending. */
+	/* The membership changes in the log after `floor` and up to `mark`, ascending. */
 	const struct sh_raft_set *sets;
-	/* Term changes with floor < first <= mark; indexes and terms ascend. */
+	/* The terms that begin in the log after `floor` and up to `mark`, ascending. */
 	const struct sh_raft_run *runs;
 	uint32_t set_count, run_count;
 	void *memory; /* the allocation behind sets and runs, if the marker was decoded */

@@ -11,8 +11,9 @@
 
 struct scan {
 	struct sh_replica *replica;
-	uint64_t next;  /* index of the next expected record */
-	uint64_t check; /* index that the marker already covers; only its term is checked */
+	uint64_t next; /* index of the next expected record */
+	/* The last index that the restart marker covers; only its term is checked. */
+	uint64_t check;
 	uint64_t term;  /* term of the records that are not passed to the core yet */
 	uint32_t count; /* number of those records */
 	rt_err err;
@@ -279,8 +280,8 @@ rt_err sh_replica_open(
 		sh_replica_close(replica);
 		return err;
 	}
-	/* Otherwise the marker's commit index would count as a new commit, and clear a
-	 * divergence. */
+	/* Otherwise the restart marker's commit index would count as a new commit, which is taken
+	 * as proof that the replica no longer conflicts with its leader (divergence.h). */
 	if (replica->divergence != NULL && replica->raft.commit > replica->divergence->committed) {
 		replica->divergence->committed = replica->raft.commit;
 	}

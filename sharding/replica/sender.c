@@ -17,9 +17,9 @@ struct sh_lag {
 	uint32_t count;
 	void *ticket;     /* identifies the read in flight */
 	uint64_t applied; /* replica->applied when that read began */
-	/* The peer is less than a piece behind `applied`. It gets all later records from the cache,
-	 * however many there are, because under load more than a piece arrives during every
-	 * read. */
+	/* The peer is less than one read (SH_PIECE_RECORDS) behind `applied`. It gets all later
+	 * records from the cache, however many there are, because under load more records arrive
+	 * during a read than it returns. */
 	bool near;
 };
 
@@ -52,7 +52,8 @@ static void forget_older(struct sh_parked *parked, const struct sh_raft_message 
 	}
 }
 
-/* Parks the message. If memory is short or the limit is reached, drops it as the network might. */
+/* Holds the message back until term and vote are durable. If memory is short or the limit is
+ * reached, drops it as the network might. */
 static void sender_park(struct sh_replica *replica, const struct sh_raft_message *head)
 {
 	struct sh_parked *parked = &replica->parked;
@@ -120,9 +121,9 @@ static void sender_sweep(struct sh_replica *replica)
 	}
 }
 
-/* Returns true if a peer at `from` lacks more than a piece of the committed log. Its records are
- * then read from the log even if they are cached. That throttles the peer: if it got everything at
- * once, its disk would be busy while new commands wait for that disk. */
+/* Returns true if a peer at `from` lacks more than SH_PIECE_RECORDS of the committed log. Its
+ * records are then read from the log even if they are cached. That throttles the peer: if it got
+ * everything at once, its disk would be busy while new commands wait for that disk. */
 static bool is_far_behind(const struct sh_replica *replica, uint64_t from)
 {
 	return replica->applied >= from + SH_PIECE_RECORDS;
@@ -258,8 +259,8 @@ static void sender_used(struct sh_replica *replica, uint64_t node, uint64_t last
 	}
 }
 
-/* Fills an APPEND with records, and sends it. While term and vote are not durable, it reports 0
- * records as sent, and the core repeats the offer once they are durable. */
+/* Fills the core's APPEND (`offer`) with records, and sends it. While term and vote are not
+ * durable, it reports 0 records as sent, and the core repeats the APPEND once they are durable. */
 static rt_err send_offer(struct sh_replica *replica, const struct sh_raft_message *offer)
 {
 	struct rt_bytes records[SH_MESSAGE_RECORDS];

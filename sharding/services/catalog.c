@@ -29,12 +29,14 @@
 #define READ_MS     500u   /* read timeout; clients give up on a node after 1 s of silence */
 #define DECLARE_MS  1500u  /* timeout of each call; shorter than a shutdown waits */
 #define HELLO_MS    5000u  /* how long workers wait for a hello's response */
-#define SLOW_MS     3000u  /* after this, the worker may miss the response */
+#define SLOW_MS     3000u  /* a check that takes longer may outlast the worker's wait */
 #define REMEMBER_MS 15000u /* how long the result of a slow check is kept */
 #define TICK_MS     1000u
 #define QUIET_TICKS 30u    /* ticks between reads while the meta group's log is unchanged */
 #define CHECK_MS    60000u /* by this time a check has ended, or its job has failed */
-#define GONE_TICKS  5u     /* ticks without a worker until another release is shown instead */
+/* The catalog shows clients one release of a type. After this many ticks without a worker for that
+ * release, it shows one that has workers. */
+#define GONE_TICKS  5u
 
 struct catalog_job {
 	struct ac_call call; /* must be first: cast to the job */
@@ -54,12 +56,14 @@ struct catalog_job {
 		const struct ac_release *against;
 	} * verdicts;
 	struct sh_check_ticket ticket; /* held from the job's first check to its end */
-	uint64_t entries;              /* the catalog's length when the decision was made */
-	const struct ac_type *show;    /* a release to record again, so that it is shown */
+	uint64_t entries;              /* the catalog's length when the job chose its next step */
+	const struct ac_type *show;    /* a release to record again, so that clients see it */
 	const struct ac_type *drop;    /* a release to drop */
 	const struct ac_type *retire;  /* a release whose snapshots are to be retired */
 	uint32_t retirements;
-	uint64_t fenced_at; /* the catalog's length when the last complete fences began */
+	/* The catalog's length at the start of the last pass that stopped every shard from serving
+	 * the built-in example whose name the type takes (example_names.h). */
+	uint64_t fenced_at;
 	const Troupe__Work__Hello *hello;
 	struct sh_check check; /* the most recent check */
 	const struct ac_release *checked_against;
@@ -123,8 +127,8 @@ static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *
 	if (job->declared != NULL) {
 		job->declared(job->arg, code, why);
 	} else if (job->fresh != NULL) {
-		/* NOT_FOUND means that a version without a catalog leads the meta group, so no type
-		 * can have been declared. */
+		/* NOT_FOUND counts as a successful read: the meta group's leader runs a version of
+		 * Troupe without a catalog, so no type can have been declared. */
 		job->fresh(job->arg, code == TROUPE__CODE__CODE_OK ||
 					     job->call.out.code == TROUPE__CODE__CODE_NOT_FOUND);
 	}
@@ -238,7 +242,8 @@ static void catalog_job_fenced(void *arg, enum sh_check_result result, const cha
 	}
 }
 
-/* Enters the job's next type, or takes the next step toward its name. */
+/* Writes the job's next type to the catalog. If a built-in example has its name, first reserves the
+ * name, and then stops every shard from serving the example (example_names.h). */
 static void catalog_job_enter(struct catalog_job *job)
 {
 	const struct ac_type *type = job->types[0];
@@ -345,8 +350,8 @@ static bool catalog_job_may_check(struct catalog_job *job)
 	return err == RT_OK;
 }
 
-/* Starts the check against `before`, which is NULL for the first type of its name and encoding.
- * Returns false if no check is needed. */
+/* Starts to check that the job's next type can read what the release `before` has stored. `before`
+ * is NULL for the first type of its name and encoding. Returns false if no check is needed. */
 static bool catalog_job_check(struct catalog_job *job, const struct ac_type *before)
 {
 	const struct ac_type *type = job->types[0];
@@ -400,8 +405,9 @@ static void catalog_job_remember(struct catalog_job *job)
 	}
 }
 
-/* After a rollback, the release that is shown has written events that the newest release may not
- * read, so it is checked too. Returns false if that check is done or not needed. */
+/* After a rollback, an older release runs and is shown to clients. It has written events that the
+ * newest release may not read, so the new type is checked against it too. Returns false if that
+ * check is done or not needed. */
 static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_release *current)
 {
 	const struct ac_type *shown =
@@ -471,8 +477,8 @@ static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 	return AC_CATALOG_SHOWN;
 }
 
-/* Returns false, and ends the job, if an example keeps one of the names, or the types would exceed
- * a limit of the catalog. */
+/* Returns false, and ends the job, if a built-in example cannot give up one of the types' names, or
+ * the types would exceed a limit of the catalog. */
 static bool catalog_job_fits(struct catalog_job *job)
 {
 	struct rt_errinfo info = {0};
@@ -551,8 +557,8 @@ static bool catalog_job_is_entered(
 	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 
-/* Returns true if the job should write an entry that retires snapshots. That entry repeats the
- * shown release, so an older node reads it as a plain repetition. */
+/* Returns true if the job should write a catalog entry that invalidates the type's snapshots. That
+ * entry repeats the release that clients see, so an older node reads it as a plain repetition. */
 static bool catalog_job_may_retire(struct catalog_job *job)
 {
 	const struct ac_registry *registry = job->node->registry;
@@ -585,7 +591,7 @@ static void catalog_job_has_read(struct ac_call *call)
 	}
 	struct rt_thread *thread = node_catalog_thread(node);
 	bool again = ac_catalog_read_end(node->registry, &job->read, call->out.payload, job->stale);
-	RT_ASSERT(rt_thread_self() == thread); /* the thread of the call's shard */
+	RT_ASSERT(rt_thread_self() == thread); /* the catalog's thread owns the call's shard */
 	sh_catalog_rows_save(rt_thread_data(thread), node->registry);
 	catalog_job_remember(job);
 	job->entries = ac_catalog_count(node->registry);
@@ -654,8 +660,9 @@ void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *ar
 
 /* ---- once a second ---- */
 
-/* After a rollback, makes the catalog show the release that actually runs. Only the coordinator
- * does so, since nodes with workers of different releases would otherwise overwrite each other. */
+/* After a rollback, makes the catalog show clients the release that workers actually run. Only the
+ * coordinator does so, since nodes with workers of different releases would otherwise overwrite
+ * each other. */
 static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 {
 	for (uint32_t i = 0; i < ac_registry_published_count(node->registry); i++) {

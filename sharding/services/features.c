@@ -16,15 +16,16 @@ rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info)
 	if (level != SH_NO_TABLE) {
 		ac_features_raise(node->registry, level);
 	} else if (node->self.founder) {
-		/* The node will found a cluster, and serves commands before the first table. */
+		/* The node will found a cluster, and serves commands before it gets a cluster
+		 * table, so it starts at this build's level. */
 		ac_features_raise(node->registry, AC_FEATURE_LEVEL);
 	}
 	return RT_OK;
 }
 
-/* Stores the row of the event that raised the feature level, so that a version without the feature
- * gate refuses this store. A node without a replica of the meta group would otherwise lack that
- * row, because it never stores the event. */
+/* Lists SH_UPGRADED_EVENT, which raised the feature level, among the store's event types, so that a
+ * version without the feature gate refuses this store. A node without a replica of the meta group
+ * would otherwise not list it, because it never stores the event. */
 static void features_mark_store(struct sh_node *node)
 {
 	uint8_t key[AC_VERSIONS_KEY_BYTES];

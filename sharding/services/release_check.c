@@ -40,7 +40,7 @@ struct search {
 	uint64_t end_ms;
 	struct rt_bytes payload; /* payload of the current call; malloc'd */
 	size_t listing;
-	uint32_t fenced; /* number of shards that were asked for a fence */
+	uint32_t fenced; /* for SH_CHECK_FENCE: number of shards asked so far */
 	char pid[PR_TYPE_MAX + 16];
 	/* Messages that the new release may misread; `events` is indexed like the events of
 	 * `before`. */

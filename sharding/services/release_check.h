@@ -23,8 +23,9 @@ enum sh_check_goal {
 	 * `reader` uses. */
 	SH_CHECK_ENCODING,
 	SH_CHECK_ANY, /* find any event of the type of `before` */
-	/* Fence every shard against the example whose name `reader` takes (example_names.h), or find
-	 * a shard whose leader has events of the type. */
+	/* Make every shard stop serving the built-in example whose name `reader` takes, by
+	 * appending a fence record (example_names.h), or find a shard whose leader has events of
+	 * the type. */
 	SH_CHECK_FENCE
 };
 
@@ -37,7 +38,7 @@ enum sh_check_result {
 struct sh_check {
 	enum sh_check_goal goal;
 	const struct ac_type *reader, *before;
-	uint64_t mark; /* the catalog mark of the fences */
+	uint64_t mark; /* for SH_CHECK_FENCE: the catalog length to write into each fence record */
 	/* Programming language for which to word the advice, borrowed until `done`; NULL for no
 	 * advice. */
 	const char *language;

@@ -143,9 +143,9 @@ static void listing_miss(struct listing *listing, const struct pr_answer *out)
 		listing_keep_text(listing, text, strlen(text));
 }
 
-/* Adds the runs of the cursor's shard to the page, if they fit. Returns true if the cursor has left
- * that shard. The first shard of a round was asked for no more runs than fit, so only its bytes can
- * exceed the page. */
+/* Adds the runs of the cursor's shard to the page, if they fit. Returns true if the cursor has
+ * moved on to the next shard. Of the shards asked together, the first was asked for no more runs
+ * than fit, so only its bytes can exceed the page. */
 static bool listing_take(struct listing *listing, const struct part *part)
 {
 	const struct pr_answer *out = &part->call.out;
@@ -215,7 +215,8 @@ static void listing_part_answered(struct ac_call *call)
 	}
 }
 
-/* Begins the next round, or responds. If the cursor is inside a shard, only that shard is asked. */
+/* Asks all remaining shards of the current process manager, or responds. If the cursor is in the
+ * middle of a shard's runs, only that shard is asked. */
 static void listing_continue(struct listing *listing)
 {
 	const uint64_t now_ms = rt_clock_now_ms();

@@ -17,9 +17,10 @@
 
 struct sh_sweep_answers;
 
-/* Fills in start->committed, which the returned object owns, and `answered` of each process manager
- * whose n_answered is not 0. Then calls `done`. Returns NULL, without calling `done`, if there is
- * no such process manager. */
+/* Fills in each shard's committed offset (start->committed, which the returned object owns). For
+ * each process manager whose n_answered is not 0, fills in up to which event its runs have stored
+ * their commands' outcomes (`answered`). Then calls `done`. Returns NULL, without calling `done`,
+ * if there is no such process manager. */
 struct sh_sweep_answers *sh_sweep_answers_read(const struct ac_request_port *port,
 	Troupe__Sweeps__Start *start, uint32_t shard_count, void (*done)(void *arg), void *arg);
 /* Cancels the calls in flight, and frees `answers`. NULL is a no-op. */

@@ -134,9 +134,9 @@ static ProtobufCBinaryData marks_pack(struct sh_sweep_job *job, const Troupe__Wo
 	return (ProtobufCBinaryData){troupe__work__type__pack(type, packed), packed};
 }
 
-/* Merges the type's personal-field markers with the stored markers, and passes any that this build
- * has lost on to the leaders. Returns the row to store, or an empty value. The row holds the whole
- * declaration, which a restore needs to read the events. */
+/* Merges the type's markers of personal fields with those that earlier builds stored, and passes
+ * any that this build no longer declares on to the leaders. Returns the row to store, or an empty
+ * value. The row holds the whole declaration, which a restore needs to read the events. */
 static ProtobufCBinaryData marks_merge_stored(struct sh_sweep_job *job, const struct ac_type *type)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);

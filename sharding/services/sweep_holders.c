@@ -18,7 +18,8 @@
 
 #define UNNAMED        "-" /* database name for a projection whose package names none */
 #define SCHEDULES_PAGE 1000u
-/* scheduled entities that fit into a call with an erasure's subjects */
+/* The most targets of schedules to list, so that they fit into one call beside the people to
+ * erase. */
 #define SCHEDULED_MAX  4000u
 
 static Troupe__Sweeps__Process *sweep_job_add_process(struct sh_sweep_job *job, const char *name,
@@ -109,8 +110,8 @@ static void sweep_job_add_registered(
 	struct sh_sweep_job *job, const Troupe__Consumer__Registration *entry)
 {
 	const Troupe__Consumer__Release *first = entry->releases[0];
-	/* Projections and subscriptions are listed without their tag. The log of removals has no
-	 * tags, so they would stop even for the removal of an event that their tag excludes. */
+	/* Ignore the tag of a projection or a subscription. The log of removals has no tags, so
+	 * such a consumer would stop even for the removal of an event that its tag excludes. */
 	const bool has_tag =
 		!entry->projection || ac_registration_is_outlet(entry) || !sh_sweep_job_logs(job);
 	bool same = true;
@@ -145,8 +146,8 @@ static void sweep_job_add_registered(
 }
 
 /* Returns the position of `listed` if it is the same consumer as `process`, and otherwise "". For a
- * subscription this is the current position, since what it has received stays delivered even if a
- * crash resets the position. */
+ * subscription this is the current position, not the saved one, since what it has received stays
+ * delivered even if a crash resets the position. */
 static const char *sweep_position_in(
 	const Troupe__Sweeps__Process *process, const Troupe__Consumers__Consumer *listed)
 {
@@ -182,8 +183,8 @@ static bool sweep_passes_over(
 	return job->start.now && process->subscription != 0 && strcmp(state, "no worker") == 0;
 }
 
-/* Updates the consumers' positions from the listing. A consumer whose home shard has not responded
- * keeps the older position from its registry entry. */
+/* Updates the consumers' positions from the listing. If the shard that stores a consumer's position
+ * has not responded, the older position from its registry entry stays. */
 static void sweep_job_take_outlets(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;

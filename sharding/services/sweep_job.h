@@ -31,8 +31,9 @@ struct sh_sweep_part {
 	Troupe__Sweeps__Shard missed;
 };
 
-/* Records which shards have finished a sweep of the coordinator. These shards are not asked again:
- * a shard reports only its newest sweep, so two such sweeps would keep restarting each other. */
+/* Records which shards have finished a sweep that the coordinator started by itself. These shards
+ * are not asked again: a shard reports only its newest sweep, so two such sweeps would keep
+ * restarting each other. */
 struct sh_sweep_progress {
 	uint64_t id;
 	bool has_ended[SH_SHARDS_MAX + 1];
@@ -50,11 +51,12 @@ struct sh_sweep_job {
 	bool has_meta_group;                /* the meta group is swept too */
 	struct ac_request *request;
 	struct rt_arena arena;
-	Troupe__Sweeps__Start *given; /* the caller's request; NULL unless this is a Start */
+	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
 	Troupe__Sweeps__Start start;  /* the request that is sent to the leaders */
 	struct ac_catalog_read catalog;
 	const Troupe__Consumer__Table *table; /* the table that is being processed */
-	size_t next;                          /* index of its next row, or of the next type */
+	/* index of the next row of `table`, or of the next type */
+	size_t next;
 	size_t process_cap, checkpoints, scheduled_cap;
 	struct sh_sweep_answers *answers;
 	struct sh_sweep_part *parts;
@@ -69,8 +71,8 @@ struct sh_sweeps {
 	struct sh_sweep_progress daily_progress, owners_progress;
 	uint64_t started_ms; /* wall-clock time of the node's start */
 	uint64_t swept_day, tried_day, retry_at_ms;
-	/* The meta group's last offset, and the day, when the table of deleted owners was last
-	 * found empty. */
+	/* The meta group's last offset, and the day, when no deleted entity (owner) was last found
+	 * to have personal fields left to erase in other entities. */
 	uint64_t owners_offset, owners_day;
 	uint64_t owners_at_ms, marks_at_ms; /* earliest start of the next job of each kind */
 	uint32_t owners_failures;
@@ -111,7 +113,8 @@ void sh_sweep_job_read_holders(struct sh_sweep_job *job);
 /* Adds the personal-field markers of this node's C modules to the table of markers. A job without a
  * call ends after this stage. */
 void sh_sweep_job_store_marks(struct sh_sweep_job *job);
-/* Handles the command Conclude. Returns false, with the call failed, if it is invalid. */
+/* Handles the command Conclude, which logs the outcome of an erasure or a redaction. Returns false,
+ * with the call failed, if it is invalid. */
 bool sh_sweep_job_conclude(struct sh_sweep_job *job);
 
 /* ---- sweep_upkeep.c ---- */

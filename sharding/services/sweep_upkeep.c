@@ -11,7 +11,7 @@
 #define HOUR_MS      (60u * 60u * 1000u)
 #define FIRST_MS     HOUR_MS /* delay from a node's start to its first daily sweep */
 #define RETRY_MS     10000u
-#define OWNERS_BYTES (200u * 1024u) /* maximum bytes of owner rows in one call */
+#define OWNERS_BYTES (200u * 1024u) /* maximum size of a sweep's list of deleted entities */
 
 static struct sh_sweep_job *upkeep_begin(struct sh_sweeps *sweeps, struct sh_sweep_job **slot,
 	void (*reported)(struct sh_sweep_job *job, bool has_ended))
@@ -49,8 +49,8 @@ static void daily_tick(struct sh_sweeps *sweeps, uint64_t now_ms, uint64_t wall_
 
 /* ---- deleted owners ---- */
 
-/* Removes the rows that the sweep has handled, last row first. `call` is the previous removal, or
- * NULL. */
+/* Removes the deleted entities whose fields the sweep has erased from their table, last row first.
+ * `call` is the previous removal, or NULL. */
 static void owners_remove_row(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
@@ -64,8 +64,9 @@ static void owners_remove_row(void *owner, const struct ac_call *call)
 		&job->sweeps->port, &job->request, AC_OWNERS_ID, &row.base, owners_remove_row, job);
 }
 
-/* An incomplete sweep is retried with backoff, because each attempt reads the whole store. An alert
- * names what was left. */
+/* Handles the leaders' reports on a sweep that erases the fields of deleted entities. An incomplete
+ * sweep is retried with backoff, because each attempt reads the whole store. An alert names what
+ * was left. */
 static void owners_reported(struct sh_sweep_job *job, bool has_ended)
 {
 	struct sh_sweeps *sweeps = job->sweeps;
@@ -84,8 +85,9 @@ static void owners_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* Starts a sweep for the deleted owners in the table. The sweep's id is a hash of the rows' keys,
- * so the next tick finds the same sweep again. */
+/* Starts a sweep that erases the personal fields which the table's deleted entities (owners) have
+ * in other entities. The sweep's id is a hash of the rows' keys, so the next tick finds the same
+ * sweep again. */
 static void owners_take_table(void *owner, const struct ac_call *call)
 {
 	struct sh_sweep_job *job = owner;
@@ -136,8 +138,9 @@ static bool owners_are_declared(const struct ac_registry *registry)
 	return are;
 }
 
-/* Reads the table of deleted owners when it may have changed. The table is also read after each
- * daily sweep, because only an older release may declare a field `with_entity`. */
+/* Reads the table of deleted entities whose personal fields (those marked `with_entity`) are still
+ * to be erased, when it may have changed. It is also read after each daily sweep, in case only an
+ * older release declares such a field. */
 static void owners_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 {
 	const struct sh_node *node = sweeps->node;
@@ -162,7 +165,8 @@ static void marks_reported(struct sh_sweep_job *job, bool has_ended)
 	sh_sweep_job_free(job);
 }
 
-/* Stores the markers once after each start, because the next build may no longer declare some. */
+/* Stores which fields the C modules declare as personal, once after each start, because the next
+ * build may no longer declare some. */
 static void marks_tick(struct sh_sweeps *sweeps, uint64_t now_ms)
 {
 	const struct ac_registry *registry = sweeps->node->registry;

@@ -162,7 +162,7 @@ static void sweeps_take_call(struct rt_thread *thread, struct rt_post *post)
 		ac_request_table(&job->sweeps->port, &job->request, AC_OWNERS_ID, NULL,
 			sweep_job_take_owners, job);
 		break;
-	default: /* an operation of one shard */
+	default: /* an operation that must be addressed to a single shard */
 		ac_reply_unknown_name(call, AC_SWEEPS_TYPE);
 		goes_on = false;
 	}

@@ -144,7 +144,8 @@ static uint32_t fanout_shard_of(const struct sh_node *node, const char *entity)
 	struct ac_call call = {
 		.in = {.type = rt_bytes_of(entity, size), .id = rt_bytes_str(entity + size + 1)}};
 	sh_region_address(&call, node->shard_count);
-	return call.shard % node->shard_count; /* The cluster's own entities have no timers. */
+	/* An entity of the meta group maps to shard 0, which is harmless: it has no timers. */
+	return call.shard % node->shard_count;
 }
 
 /* Returns true if a leader older than 0.8.0 would accept the call but ignore or misread a

@@ -127,7 +127,8 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 	}
 	for (size_t i = 0; i < hello->n_types; i++) {
 		RT_TRY(greeting_check_name(greeting->node->registry, hello->types[i]->name, info));
-		/* The catalog's job decides whether the type may take an example's name. */
+		/* Assume here that the type may take a built-in example's name; sh_catalog_declare
+		 * decides that later. */
 		Troupe__Work__Type declared = *hello->types[i];
 		Troupe__Work__CatalogEntry entry = TROUPE__WORK__CATALOG_ENTRY__INIT;
 		entry.example = AC_EXAMPLE_TAKEN;

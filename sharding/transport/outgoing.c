@@ -17,7 +17,8 @@ struct sh_outgoing_peer {
 		size_t size, cap;
 		bool due; /* the next flush sends this frame */
 		bool compress;
-		uint64_t since_ms; /* when the first message was added, if the frame is not due */
+		/* For a frame that only has messages to piggyback: when the first was added. */
+		uint64_t since_ms;
 	} frame[SH_OUTGOING_KINDS];
 };
 

@@ -71,7 +71,8 @@ uint8_t *sh_outgoing_piggyback(
 /* Returns the time at which the oldest message from sh_outgoing_piggyback was added, or UINT64_MAX
  * if no such message waits. */
 uint64_t sh_outgoing_waits_since(const struct sh_outgoing *out);
-/* Makes the next flush also send the piggybacked messages and the responses that were kept. */
+/* Makes the next flush also send the messages that wait to be piggybacked, and the responses that
+ * the transport did not accept earlier. */
 void sh_outgoing_mark_due(struct sh_outgoing *out);
 /* Sends all frames that are due. */
 void sh_outgoing_flush(struct sh_outgoing *out);

@@ -51,10 +51,10 @@ struct sh_identity {
 	const char *rpc, *peer;
 	/* Public key that the remote node has proven to own; empty if it proved none. */
 	char identity[RT_IDENTITY_CHARS + 1];
-	/* The sender's stored stamp of the receiver (port->recall, copies.h): printable text, or
-	 * empty. */
+	/* How far the receiver's store had come, as the sender remembers it (port->recall,
+	 * copies.h): printable text, or empty. */
 	char stamp[SH_STAMP_MAX + 1];
-	bool was_dialled; /* this node dialled, so the identity came in a welcome */
+	bool was_dialled; /* this node opened the connection to the node described */
 };
 
 /* The TLS settings of a transport; all zero for plain connections. The pointers are borrowed until

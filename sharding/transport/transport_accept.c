@@ -20,7 +20,8 @@
  * Callers from the addresses of known nodes have a separate share. */
 #define CALLERS_SHARE    8u
 #define STEP_NS_MAX      (5u * RT_NS_PER_MS)
-#define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS) /* burst allowance: the limit of tls_debt_ns */
+/* Burst allowance of TLS handshakes: how far tls_debt_ns may lie in the future. */
+#define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS)
 
 void sh_inbound_release(struct sh_inbound *inbound)
 {
@@ -344,7 +345,8 @@ static void inbound_greet(struct sh_inbound *inbound, uint64_t now)
 	if (costs) {
 		uint64_t *tls_debt_ns = &inbound->transport->tls_debt_ns[inbound->known_address];
 		uint64_t cost_ns = rt_clock_now_ns() - began_ns;
-		/* Cap the cost: any more time was a wait for a CPU, or a stopped process. */
+		/* Cap the time charged to the handshake: any more was a wait for a CPU, or a
+		 * stopped process. */
 		cost_ns = cost_ns < STEP_NS_MAX ? cost_ns : STEP_NS_MAX;
 		*tls_debt_ns = (*tls_debt_ns > began_ns ? *tls_debt_ns : began_ns) +
 			       CALLERS_SHARE * cost_ns;

@@ -153,8 +153,8 @@ bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *he
 	const struct sh_identity *self = &transport->options.self;
 	const struct sh_identity *who = &hello->who;
 	if (strcmp(self->cluster, who->cluster) != 0) {
-		/* A strict node ignores the claim, since it cannot verify another cluster's
-		 * node. */
+		/* A node that requires TLS does not report the caller, since it cannot verify that
+		 * this is really a node of another cluster. */
 		if (port->foreign != NULL && !sh_auth_is_strict(transport)) {
 			port->foreign(transport->options.arg, who, hello->target);
 		}

@@ -84,7 +84,7 @@ struct sh_outbound {
 	enum sh_lane lane;
 	enum sh_dial_state state;
 	uint32_t turn; /* selects one of the host name's addresses */
-	bool plain;    /* TLS failed on a lenient node, so the next attempt is plain */
+	bool plain;    /* TLS failed and is optional, so the next attempt is plain */
 	uint64_t next_at, backoff;
 	uint64_t began, deadline;       /* start and deadline of the current attempt */
 	uint64_t heard, pinged, opened; /* times in ms */
@@ -170,8 +170,9 @@ struct sh_note {
 };
 
 struct sh_intake {
-	struct sh_watch watch; /* an epoll set, which the I/O thread polls unless it is lent */
-	bool more;             /* a read filled its buffer, so more may be waiting */
+	/* An epoll set. The I/O thread polls it, unless sh_transport_lend has handed that over. */
+	struct sh_watch watch;
+	bool more; /* a read filled its buffer, so more may be waiting */
 	_Atomic bool lent;
 };
 

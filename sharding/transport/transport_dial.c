@@ -102,7 +102,8 @@ static void dial_tls_failed(struct sh_outbound *outbound, const char *why, uint6
 	remote->transport->changed = true;
 }
 
-/* Any process at the node's address can send a refusal, so only a proven identity is believed. */
+/* Handles a refused handshake. Any process at the node's address can send a refusal, so it is acted
+ * on only if the sender has proven the node's identity. */
 static void dial_refused(
 	struct sh_outbound *outbound, const struct sh_handshake *refusal, uint64_t now)
 {

@@ -9,7 +9,9 @@
 
 #define EVENTS 128 /* enough for two lanes of 64 nodes */
 #define PASSES 64u /* reads up to 8 MiB per connection, more than a socket buffers */
-#define HELPS  8u  /* reads per silence_ms while lent, so that pings get a pong in time */
+/* How often per silence_ms the I/O thread reads the connections that another thread polls
+ * (sh_transport_lend), so that pings get a pong in time. */
+#define HELPS  8u
 
 /* Reads everything that has arrived, so that a heartbeat behind many records is seen too. */
 static void intake_read(struct sh_transport *transport, uint64_t now)
@@ -54,7 +56,8 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now)
 	struct sh_intake *intake = &transport->intake;
 	bool lent = atomic_load(&intake->lent);
 	if (lent == intake->watch.on) {
-		/* If memory is short, the intake is treated as lent, and the next step retries. */
+		/* Poll the epoll set unless another thread does. If memory is short it stays
+		 * unpolled, as if it were lent, and the next step retries. */
 		(void)sh_watch_want(transport, &intake->watch, lent ? 0 : EPOLLIN);
 	}
 	if (!intake->watch.on && transport->inlets != NULL) {
