@@ -11,10 +11,12 @@
  *   3. The declaration is entered as TAKEN, unless the catalog has changed since the fences began.
  *
  * From then on the name is an ordinary worker's type, and the example's routes are gone. If a
- * leader refuses, or the takeover is abandoned, another entry frees the name again.
+ * leader refuses, or the takeover is abandoned, another entry frees the name again. A recovery that
+ * cannot tell which name was taken adds an entry without a name, which takes all of them.
  *
  * A node may not have heard of the takeover yet, and calls may be in flight. So the examples mark
- * their calls (AC_EXAMPLE_ONLY), and a shard's leader passes no such call to the worker.
+ * their calls (AC_EXAMPLE_ONLY), and a shard's leader passes no such call to the worker. A marked
+ * feed read fails if its page may have a worker's events.
  *
  * Threads: any thread, once the registry has been filled.
  */
@@ -27,9 +29,8 @@
  * shard. It is addressed to any entity of the type there, its `by` is AC_CATALOG_TYPE, and its
  * payload is the catalog length that covers the name's reservation, as a big-endian u64. */
 #define AC_EXAMPLE_FENCE "$Fence"
-/* An example sends these values in `after` of its commands and `content` of its queries, so that
- * they never reach a worker that took its type name. Otherwise these fields mean nothing in such
- * calls, so older nodes ignore them. */
+/* An example marks its commands and its streams' feed reads with this `after`, and its queries with
+ * this `content`. Otherwise these fields mean nothing in such calls, so older nodes ignore them. */
 #define AC_EXAMPLE_ONLY  UINT64_MAX
 #define AC_EXAMPLE_QUERY UINT32_MAX
 
