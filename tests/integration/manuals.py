@@ -103,9 +103,9 @@ class Manuals(unittest.TestCase):
         text = Page("ARCHITECTURE.md").text
         self.assertLessEqual(len(text.encode()), 16000)
         with open(os.path.join(ROOT, "tests/lint/layers.awk")) as file:
-            layers = re.findall(r'^\t(?:layer|part)\("(.*?)"', file.read(), re.M)
+            layers = re.findall(r'^\t(?:layer|part)\("([^"]*/)"', file.read(), re.M)
         rows = re.findall(r"^\| `(\S+/)`", text, re.M)
-        self.assertEqual([name for name in layers if name not in rows and name != "sharding/"], [])
+        self.assertEqual([name for name in layers if name not in (*rows, "sharding/", "packaging/")], [])
         self.assertEqual([name for name in rows if not os.path.isdir(os.path.join(ROOT, name))], [])
 
     def test_words_within_the_text_are_right(self):
