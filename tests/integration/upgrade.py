@@ -41,12 +41,28 @@ class Gate(cluster.ClusterTest):
     def state(self) -> dict:
         return self.call("query", "cluster/cluster", "State").answer["reply"]
 
-    def test_features_stay_off_until_no_member_is_older_and_then_for_good(self) -> None:
+    def start_old_store(self) -> cluster.Member:
         with tarfile.open(OLD_STORE) as archive:
             archive.extractall(self.directory)
         first = cluster.Member(self.directory, "data")
         self.addCleanup(first.close)
         self.nodes.append(first)
+        return first
+
+    def test_a_node_that_has_just_started_is_upgraded_and_has_the_features_at_once(self) -> None:
+        first = self.start_old_store()
+        self.call("cluster", "upgrade", "--timeout", "60s")
+        self.assertEqual(self.features(first)["off"], [])
+
+    def test_a_coordinator_that_is_older_than_a_member_holds_the_upgrade_back(self) -> None:
+        first = self.add("n1")
+        newer = {"version": "99.0.0", "feature_level": self.features(first)["supported"] + 1}
+        self.send("cluster/cluster", "Join", {"key": "new", "build": newer})
+        self.wait_status(lambda status: len(status["nodes"]) == 2, "two members")
+        self.assertRegex(self.call("cluster", "upgrade", code=REFUSED).err, r"^troupe: node 1 runs .*it first\n$")
+
+    def test_features_stay_off_until_no_member_is_older_and_then_for_good(self) -> None:
+        first = self.start_old_store()
         self.assertEqual(self.features(first)["level"], 0)
         self.send("cluster/cluster", "Join", {"key": "old"})
         self.assertEqual(self.wait_status(lambda status: status["features"]["heldBackBy"] == [2] and
