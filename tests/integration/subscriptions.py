@@ -153,11 +153,11 @@ class Example(unittest.TestCase):
         self.assertRegex(found.stdout, r"^\W*a2\W+title\W+Red bike a2\W+views\W+%d\W+$" % self.views["a2"])
 
         # A rebuild repeats everything, which changes nothing unless the store is empty.
-        self.cli("projection", "rebuild", "search")
+        self.assertIn("has caught up", self.cli("projection", "rebuild", "search", "--wait").err)
         self.check()
         self.cli("projection", "pause", "search")
         self.store.flushall()
-        self.cli("projection", "rebuild", "search")
+        self.assertIn("after troupe projection resume", self.cli("projection", "rebuild", "search", "--wait").err)
         self.cli("projection", "resume", "search")
         self.check()
         self.assertIsNone(second.poll())
@@ -188,7 +188,7 @@ class Example(unittest.TestCase):
         until(self, lambda: "empty its store and run `troupe projection rebuild search`" in self.said())
         self.assertEqual(self.status()["state"], "another history")
         self.store.flushall()
-        self.cli("projection", "rebuild", "search")
+        self.cli("projection", "rebuild", "search", "--wait")
         del self.titles["lost"]
         self.views = Counter(a=1, b=1)
         self.check()

@@ -10,6 +10,7 @@
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/terminal.h"
+#include "proto/position.h"
 #include "runtime/base/assert.h"
 
 #define LOOK_EVERY_MS 250u
@@ -25,6 +26,7 @@ struct waiting {
 	bool terminal;
 	const char *verb; /* rebuild or take-over */
 	uint64_t before;  /* the generation that was live before the rebuild */
+	char *reached;    /* the position that a subscription had before; otherwise NULL */
 	uint32_t looks, ended_looks;
 	bool done;
 };
@@ -92,10 +94,49 @@ static enum tr_exit cli_rebuild_ended(
 	return TR_FAIL(TR_DONE, "%s: generation %" PRIu64 " is live", name, model->generation);
 }
 
+/* Returns true if the subscription is at or beyond waiting->reached in every shard, or if that
+ * position is unknown. */
+static bool cli_rebuild_is_back(const struct waiting *waiting, const struct tr_model_status *model)
+{
+	const uint32_t count = (uint32_t)model->shard_count;
+	uint64_t *before = RT_MUST(calloc(2 * (size_t)count + 1, sizeof(*before)));
+	uint64_t *now = before + count;
+	const bool has_goal = pr_position_parse(waiting->reached, before, count);
+	bool is_back = pr_position_parse(model->position, now, count);
+	for (uint32_t i = 0; has_goal && i < count; i++) {
+		is_back = is_back && now[i] >= before[i];
+	}
+	free(before);
+	return is_back;
+}
+
+/* A subscription has no generations: its rebuild is over when it has caught up again. The lag alone
+ * does not show that, because it counts only the events that have been read. */
+static enum tr_exit cli_rebuild_see_subscription(
+	struct waiting *waiting, const struct tr_model_status *model)
+{
+	const char *name = waiting->options->words[0];
+	const bool is_paused = strcmp(model->state, "paused") == 0;
+	waiting->done = is_paused || (strcmp(model->state, "running") == 0 && model->caught_up &&
+					     cli_rebuild_is_back(waiting, model));
+	if (waiting->done) {
+		tr_terminal_error("%s: the subscription %s", name,
+			is_paused ? "gets its events again after troupe projection resume"
+				  : "has caught up");
+	} else if (++waiting->looks % SAY_EVERY == 0) {
+		tr_terminal_error("%s: %s, %" PRIu64 " or more events to go", name, model->state,
+			model->lag_events);
+	}
+	return TR_DONE;
+}
+
 /* Handles one status: shows the progress, or reports how the rebuild has ended. */
 static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_model_status *model)
 {
 	const struct tr_rebuild *rebuild = &model->rebuild;
+	if (waiting->reached != NULL) {
+		return cli_rebuild_see_subscription(waiting, model);
+	}
 	if (rebuild->runs) {
 		cli_rebuild_say(waiting, rebuild);
 		waiting->looks++;
@@ -150,7 +191,13 @@ static enum tr_exit rebuild_and_wait(struct waiting *waiting)
 	struct tr_model_list models;
 	enum tr_exit code = cli_rebuild_ask(waiting, "status", &models);
 	if (code == TR_DONE) {
-		waiting->before = models.items[0].generation;
+		const struct tr_model_status *model = &models.items[0];
+		waiting->before = model->generation;
+		if (strcmp(model->database, "subscription") == 0) {
+			/* A position in another history may lie beyond the end of the logs. */
+			const bool is_foreign = strcmp(model->state, "another history") == 0;
+			waiting->reached = RT_MUST(strdup(is_foreign ? "" : model->position));
+		}
 		tr_model_list_done(&models);
 		code = cli_rebuild_ask(waiting, waiting->verb, &models);
 	}
@@ -175,6 +222,7 @@ enum tr_exit tr_projection_rebuild(const struct tr_options *options)
 	waiting.args = RT_MUST(json_dumps(args, JSON_COMPACT));
 	enum tr_exit code = waiting.client != NULL ? rebuild_and_wait(&waiting) : TR_USAGE;
 	free(waiting.args);
+	free(waiting.reached);
 	json_decref(args);
 	troupe_client_close(waiting.client);
 	return code;
