@@ -121,7 +121,11 @@ static void status_add_node(struct tr_table *table, const json_t *status, const 
 		pr_buffer_str(text, "healthy, no alerts");
 	}
 	text = status_line(table, "This node", TR_PLAIN);
-	pr_buffer_printf(text, "%s, version %s", url,
+	/* The client does not tell which of several URLs has responded. */
+	if (strchr(url, ',') == NULL) {
+		pr_buffer_printf(text, "%s, ", url);
+	}
+	pr_buffer_printf(text, "version %s",
 		cmd_text_is(status, PR_FIELD(version), "")
 			? "unknown"
 			: cmd_text_of(status, PR_FIELD(version)));
@@ -232,7 +236,7 @@ static void status_add_consumers(struct tr_table *table, const json_t *consumers
 	struct pr_buffer names = {0};
 	size_t others = 0;
 	uint64_t lag_ms = 0;
-	bool grave = false;
+	bool grave = false, lacks_lag = false;
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		const json_t *one = json_array_get(consumers, i);
 		const char *state = cmd_text_of(one, PR_FIELD(state));
@@ -240,6 +244,8 @@ static void status_add_consumers(struct tr_table *table, const json_t *consumers
 		lag_ms = own_ms > lag_ms ? own_ms : lag_ms;
 		grave = grave || tr_table_state_style(state) == TR_RED;
 		if (strcmp(state, "running") != 0) {
+			lacks_lag =
+				lacks_lag || json_is_null(json_object_get(one, PR_FIELD(lagMs)));
 			status_add_item(
 				&names, &others, "; ", cmd_text_of(one, PR_FIELD(name)), state);
 		}
@@ -253,7 +259,8 @@ static void status_add_consumers(struct tr_table *table, const json_t *consumers
 	} else {
 		pr_buffer_printf(text, "%zu of %zu running, lag %s%s",
 			json_array_size(consumers) - others, json_array_size(consumers),
-			lag_ms > 0 ? "up to " : "", tr_format_span(lag_ms).text);
+			lag_ms > 0 && !lacks_lag ? "up to " : "",
+			lacks_lag ? "unknown" : tr_format_span(lag_ms).text);
 	}
 	pr_buffer_add(text, names.data, names.size);
 	pr_buffer_clear(&names);

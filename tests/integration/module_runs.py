@@ -248,8 +248,8 @@ class AfterAnOldNode(Case):
         self.assertEqual(join("cache", kind="KIND_PROJECTION", subscription=True).code, OK)
         for name in "echo", "ship":
             self.alert("The process manager " + name + waits)
-        self.assertEqual({one["state"] for one in self.client.status()["consumers"] if one["kind"] == "process"},
-                         {"stalled"})
+        self.assertEqual({(one["state"], one["lagEvents"], one["lagMs"]) for one in self.client.status()["consumers"]
+                          if one["kind"] == "process"}, {("stalled", None, None)})
         self.assertEqual(self.count("last"), 0)
 
         cluster("Announce", node=2, build={"version": "0.15.0", "feature_level": 6})

@@ -154,6 +154,7 @@ class Filled(Case):
         self.assertEqual(labels[-10:], ["Health", "This node", "Nodes", "Shards", "Calls", "Workers", "Consumers",
                                         "Memory", "Disk", "Backup"])
         self.assertIn("store", json.loads(self.shown("status --json")))
+        self.assertRegex(self.shown(f"status --url {self.node.url},{self.node.url}", 200), "This node +version")
 
     def test_the_status_has_the_usual_names_beside_the_old_ones(self) -> None:
         orders = Counter()

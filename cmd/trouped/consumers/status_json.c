@@ -4,6 +4,7 @@
 #include <troupe/application.h>
 
 #include "actors/consumer/feed/event.h"
+#include "actors/consumer/process/gate.h"
 #include "cmd/json_names.h"
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
@@ -34,6 +35,16 @@ static json_t *listing_consumer_new(const char *name, const char *kind, const ch
 		PR_FIELD(rebuilding), false));
 }
 
+/* Nobody reads the events of a process manager that waits for the feature `runs`, so its lag is
+ * unknown. */
+static void listing_drop_gated_lag(json_t *one)
+{
+	if (cmd_text_is(one, PR_FIELD(error), AC_GATE_WAITS)) {
+		listing_set(one, PR_FIELD(lagEvents), json_null());
+		listing_set(one, PR_FIELD(lagMs), json_null());
+	}
+}
+
 /* ---- consumers in workers ---- */
 
 static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
@@ -56,6 +67,7 @@ static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 		listing_set(one, PR_FIELD(lagEvents), json_null());
 		listing_set(one, PR_FIELD(lagMs), json_null());
 	}
+	listing_drop_gated_lag(one);
 	return one;
 }
 
@@ -157,6 +169,7 @@ static void listing_add_processes(const json_t *threads, json_t *list)
 				(void)json_array_append(list, one);
 			}
 			listing_add_part(one, part);
+			listing_drop_gated_lag(one);
 		}
 	}
 	json_decref(by_name);
