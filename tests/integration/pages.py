@@ -10,6 +10,7 @@ import urllib.request
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(1, os.path.join(sys.path[0], "..", "client"))
+import catalog  # noqa: E402
 from browser import Browser  # noqa: E402
 from node import Node  # noqa: E402
 from troupe_worker import Counter, Session  # noqa: E402
@@ -114,6 +115,14 @@ class PagesTest(unittest.TestCase):
             self.assertEqual(first("", "#own strong"), "zebra")
             web.post("/v1/zebra/z/Add", {"n": 1})  # No worker serves it.
             self.browser.until_text("#alert", "zebra")
+            self.browser.open("about:blank")
+
+    def test_leads_to_no_example_that_has_lost_a_type_to_a_worker(self):
+        with Node(args=["--shards", "1"]) as node:
+            catalog.declare(node, dict(Counter.declaration, name="note"))
+            self.browser.open("http://%s:%d/" % node.http)
+            self.browser.until_text("#applications", "household")
+            self.assertNotIn("notes", self.browser.text("#applications").lower())
             self.browser.open("about:blank")
 
     def test_shows_the_nodes_and_their_views(self):

@@ -70,7 +70,10 @@ async function showApplications() {
 		at("own").append(card(`/console.html#send?type=${type}`, type, names.slice(0, 8).join(", ") + (names.length > 8 ? ", …" : "")));
 	}
 	const examples = new Set(routes.filter((route) => route["x-troupe-source"] === "example").map((route) => route.tags[0]));
-	for (const name of new Set(routes.filter((route) => route["x-troupe-source"] !== "worker").map((route) => route.tags[0]))) {
+	// An example that has lost a type to a worker has no routes of its own, but its other types keep theirs under /v1.
+	const isShown = (route) => route["x-troupe-source"] !== "worker"
+		&& !(serves("examples") && route["x-troupe-source"] === "example" && /^(send|query)\./.test(route.operationId));
+	for (const name of new Set(routes.filter(isShown).map((route) => route.tags[0]))) {
 		if (!withPages.has(name) && isOffered(name)) {
 			at(examples.has(name) ? "applications" : "own").append(card(`/routes.html#${name}`, name, "Has HTTP routes, but no page."));
 		}
