@@ -28,7 +28,8 @@ const struct tr_command tr_commands[] = {
 		"Shows the current state, or with --at the state after an event or at a time.\n",
 		"troupe state account/alice --at 2\n"
 		"troupe state account/alice --at 2026-11-29T12:00:00Z\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_AT | TR_FLAG_READ, tr_state},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_AT | TR_FLAG_READ | TR_FLAG_JSON | TR_FLAG_WATCH,
+		tr_state},
 	{"entities", "TYPE", "list the entities of a type",
 		"Prints one line per entity, with its id and sequence number, in byte order of\n"
 		"ids.\n",
@@ -88,7 +89,7 @@ const struct tr_command tr_commands[] = {
 		"again instead.\n",
 		"troupe outlet take-over orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
 	{"outlet remove", "NAME", "stop an outlet and forget its position", "",
-		"troupe outlet remove orders\n", 1, 1, TR_FLAG_CLIENT, tr_outlet},
+		"troupe outlet remove orders\n", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
 	{"init", "python|typescript", "write a small project with tests",
 		"Writes into the current directory. It overwrites no file, and only adds to an\n"
 		"existing package.json.\n",

@@ -98,6 +98,7 @@ static enum tr_exit consumers_show(const struct tr_options *options, const char 
 		}
 		shown++;
 		if (!tr_is_for_people(options)) {
+			json_object_set_new(one, PR_FIELD(kind), json_string(consumer_kind(one)));
 			(void)json_dumpf(one, stdout, JSON_COMPACT);
 			putchar('\n');
 			continue;
@@ -152,6 +153,22 @@ static enum tr_exit consumer_add_kinds(
 	return code;
 }
 
+/* Returns the kind whose consumer accepts the most verbs. One inside a node cannot be removed, and
+ * a process manager there cannot be paused either. */
+static const char *consumer_likely_kind(json_t *kinds)
+{
+	const char *likely = NULL, *kind;
+	json_t *one;
+	json_object_foreach(kinds, kind, one)
+	{
+		if (!cmd_text_is(one, PR_FIELD(runsIn), "node")) {
+			return kind;
+		}
+		likely = likely == NULL || strcmp(kind, "process") != 0 ? kind : likely;
+	}
+	return likely;
+}
+
 static enum tr_exit consumer_run_as(const struct tr_options *given, const char *verb, json_t *kinds)
 {
 	struct tr_options options = *given;
@@ -168,7 +185,7 @@ static enum tr_exit consumer_run_as(const struct tr_options *given, const char *
 	if (json_object_size(kinds) > 1) {
 		return TR_FAIL(TR_USAGE,
 			"consumers of several kinds have this name; write KIND/NAME, such as %s/%s",
-			kind, given->words[0]);
+			consumer_likely_kind(kinds), given->words[0]);
 	}
 	options.words[0] = cmd_text_of(one, PR_FIELD(name));
 	if (strcmp(kind, "subscription") == 0) {

@@ -60,8 +60,8 @@ void tr_help(FILE *to)
 	}
 	fputs("\n"
 	      "Run troupe COMMAND --help for a command's options and examples.\n"
-	      "Nouns, singular or plural, share the verbs list, status, add, remove, pause and "
-	      "resume:\n"
+	      "A noun, singular or plural, has some of the verbs list, status, add, remove, pause "
+	      "and resume:\n"
 	      "troupe timer list, troupe nodes list. Run troupe NOUN --help for the verbs of a "
 	      "noun.\n"
 	      "Commands that call a node take --url URL or --context NAME, and --timeout "

@@ -1,6 +1,8 @@
 /* main.c - the entry point of troupe: parses the command line and runs the subcommand. */
 #include <signal.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/commands.h"
@@ -90,6 +92,16 @@ static void cut_line_end(char *word)
 	}
 }
 
+/* Returns true if a write to `raw`, the stream behind stdout, has failed on a file or a device. A
+ * pipe or a socket does not count, because its reader may leave early, as head(1) does. */
+static bool output_is_lost(FILE *raw)
+{
+	struct stat file;
+	(void)fflush(stdout);
+	return ferror(raw) != 0 && fstat(STDOUT_FILENO, &file) == 0 &&
+	       (S_ISREG(file.st_mode) || S_ISCHR(file.st_mode));
+}
+
 int main(int argc, char **argv)
 {
 	for (int i = 1; i < argc; i++) {
@@ -104,6 +116,7 @@ int main(int argc, char **argv)
 	if (argc > 1 && strcmp(argv[1], "__complete") == 0) {
 		return tr_complete(argc - 2, (const char **)argv + 2);
 	}
+	FILE *raw = stdout;
 	struct tr_options options;
 	struct rt_errinfo info = {0};
 	const rt_err err = tr_options_read(argc, (const char *const *)argv, &options, &info);
@@ -120,5 +133,10 @@ int main(int argc, char **argv)
 			name != NULL ? " " : "");
 		return TR_USAGE;
 	}
-	return (int)cli_run(&options);
+	const enum tr_exit code = cli_run(&options);
+	if (code == TR_DONE && stdout != raw && output_is_lost(raw)) {
+		return TR_FAIL(TR_UNAVAILABLE, "the command ran, but its output could not be "
+					       "written; check the disk's free space");
+	}
+	return (int)code;
 }

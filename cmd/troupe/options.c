@@ -123,6 +123,12 @@ static rt_err unknown_command(const char *group, const char *word, struct rt_err
 	char words[NAMES_MAX][NAME_ROOM], prefix[NAME_ROOM] = "";
 	const char *names[NAMES_MAX + 1] = {0}, *name;
 	size_t count = 0;
+	if (group == NULL && strcmp(options_singular(word, words[0]), "subscription") == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"unknown command \"%.60s\"; a subscription is a consumer: see troupe "
+			"consumer list",
+			word);
+	}
 	if (group != NULL) {
 		snprintf(prefix, sizeof(prefix), "%s ", group);
 		for (; count < NAMES_MAX; count++) {

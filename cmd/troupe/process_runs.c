@@ -82,8 +82,8 @@ static void runs_add_run(struct pr_buffer *out, const json_t *run)
 	}
 }
 
-static const struct tr_column run_columns[] = {{"PROCESS", 0, 0}, {"POSITION", 0, 0},
-	{"ENTITY", 0, TR_COLUMN_CUT}, {"EVENT", 0, TR_COLUMN_SPARE}, {"STATE", 0, TR_COLUMN_STATE},
+static const struct tr_column run_columns[] = {{"PROCESS", 0, 0}, {"POSITION", 0, TR_COLUMN_KEY},
+	{"ENTITY", 0, 0}, {"EVENT", 0, TR_COLUMN_SPARE}, {"STATE", 0, TR_COLUMN_STATE},
 	{"STARTED", 0, TR_COLUMN_SPARE}, {0}};
 
 static void runs_add_row(struct tr_table *table, const json_t *run)

@@ -13,6 +13,7 @@
 /* a column gets narrower only after all TR_COLUMN_SPARE columns are left out */
 #define READABLE_WIDTH 24u
 #define LEAST_WIDTH    8u
+#define KEY_WIDTH      40u /* a key is narrowed below this only after all other columns have gone */
 
 struct tr_cell {
 	struct pr_buffer text, below;
@@ -180,10 +181,25 @@ static bool layout_fits(const struct layout *layout)
 	return total <= tr_terminal_columns() + GAP;
 }
 
-/* Narrows the widest text columns until the table fits or they have the width `least`. Considers
- * only the columns with one of `flags`, or all if `flags` is 0. */
+/* The order in which columns are narrowed. */
+enum rank {
+	RANK_ELASTIC,
+	RANK_PLAIN,
+	RANK_KEY
+};
+
+static enum rank column_rank(const struct tr_column *columns, size_t i)
+{
+	if (i == 0 || (columns[i].flags & TR_COLUMN_KEY) != 0) {
+		return RANK_KEY;
+	}
+	return (columns[i].flags & (TR_COLUMN_CUT | TR_COLUMN_WRAP)) != 0 ? RANK_ELASTIC
+									  : RANK_PLAIN;
+}
+
+/* Narrows the widest text columns up to `rank`, until the table fits or they have the width `least`. */
 static void layout_narrow(
-	struct layout *layout, const struct tr_column *columns, unsigned flags, size_t least)
+	struct layout *layout, const struct tr_column *columns, enum rank rank, size_t least)
 {
 	for (size_t i = 0; i < layout->count; i++) {
 		if (layout->widths[i] > tr_terminal_columns()) {
@@ -194,8 +210,7 @@ static void layout_narrow(
 		size_t *widest = &least;
 		for (size_t i = 0; i < layout->count; i++) {
 			if ((columns[i].flags & TR_COLUMN_RIGHT) == 0 &&
-				layout->widths[i] > *widest &&
-				(flags == 0 || (columns[i].flags & flags) != 0)) {
+				layout->widths[i] > *widest && column_rank(columns, i) <= rank) {
 				widest = &layout->widths[i];
 			}
 		}
@@ -209,16 +224,24 @@ static void layout_narrow(
 /* Makes the layout fit the terminal, with the least harmful means first. */
 static void layout_fit(struct layout *layout, struct tr_table *table)
 {
-	const unsigned elastic = TR_COLUMN_CUT | TR_COLUMN_WRAP;
 	struct layout tried = *layout;
-	layout_narrow(&tried, table->columns, elastic, READABLE_WIDTH);
+	layout_narrow(&tried, table->columns, RANK_ELASTIC, READABLE_WIDTH);
 	for (size_t i = layout->count; i-- > 0 && !layout_fits(&tried);) {
 		if ((table->columns[i].flags & TR_COLUMN_SPARE) != 0) {
 			tried.widths[i] = layout->widths[i] = 0;
 		}
 	}
-	layout_narrow(layout, table->columns, elastic, READABLE_WIDTH / 2);
-	layout_narrow(layout, table->columns, 0, LEAST_WIDTH);
+	layout_narrow(&tried, table->columns, RANK_PLAIN, LEAST_WIDTH);
+	layout_narrow(&tried, table->columns, RANK_KEY, KEY_WIDTH);
+	for (size_t i = layout->count; i-- > 0 && !layout_fits(&tried);) {
+		if (column_rank(table->columns, i) != RANK_KEY && layout->widths[i] > 0) {
+			tried.widths[i] = layout->widths[i] = 0;
+			table->cut = true;
+		}
+	}
+	layout_narrow(layout, table->columns, RANK_ELASTIC, READABLE_WIDTH / 2);
+	layout_narrow(layout, table->columns, RANK_PLAIN, LEAST_WIDTH);
+	layout_narrow(layout, table->columns, RANK_KEY, LEAST_WIDTH);
 	for (size_t i = layout->count; i-- > 1 && !layout_fits(layout);) {
 		layout->widths[i] = 0;
 		table->cut = true;
@@ -294,10 +317,24 @@ static void table_add_row(struct tr_table *table, const struct layout *layout,
 	pr_buffer_str(out, "\n");
 }
 
+/* Returns true if the rows of this page would not line up with the last heads in a terminal. */
+static bool table_has_shifted(const struct tr_table *table, const struct layout *layout)
+{
+	for (size_t i = 0; i < layout->count && table->count > 0; i++) {
+		const bool matters =
+			i + 1 < layout->count || (table->columns[i].flags & TR_COLUMN_RIGHT) != 0;
+		if (matters && layout->widths[i] != table->head_widths[i]) {
+			return tr_terminal_columns() > 0;
+		}
+	}
+	return false;
+}
+
 static void table_add_page(struct tr_table *table, struct pr_buffer *out)
 {
 	const struct layout layout = layout_of(table);
-	if (!table->headed && table->noun != NULL) {
+	if (table->noun != NULL && (!table->headed || table_has_shifted(table, &layout))) {
+		memcpy(table->head_widths, layout.widths, sizeof(layout.widths));
 		table_add_row(table, &layout, NULL, out);
 	}
 	table->headed = true;

@@ -26,6 +26,7 @@ enum tr_column_flag {
 	TR_COLUMN_TIGHT = 64,  /* in a pipe, follows one blank instead of two */
 	TR_COLUMN_FIXED = 128, /* in a pipe, a long cell does not widen the other rows */
 	TR_COLUMN_HIDDEN = 256,
+	TR_COLUMN_KEY = 512, /* identifies the row, so it is cut last; the first column always is */
 	/* A column of numbers, as in most tables. */
 	TR_COLUMN_NUMBER = TR_COLUMN_RIGHT | TR_COLUMN_FIXED
 };
@@ -44,7 +45,7 @@ struct tr_table {
 	/* The remaining fields must start as zero. */
 	struct tr_cell *cells;
 	size_t count, capacity;
-	size_t widths[TR_COLUMNS_MAX];
+	size_t widths[TR_COLUMNS_MAX], head_widths[TR_COLUMNS_MAX];
 	bool headed, cut;
 };
 
@@ -61,7 +62,7 @@ void tr_table_style(struct tr_table *table, enum tr_style style);
 struct pr_buffer *tr_table_below(struct tr_table *table);
 
 /* Prints the rows that were added since the last call, for a list that arrives in pages. Columns
- * may widen on a later page. Returns false if standard output can no longer be written. */
+ * may widen on a later page; a terminal then gets the heads again. Returns false if standard output can no longer be written. */
 bool tr_table_flush(struct tr_table *table);
 /* Appends the remaining rows, and frees them. An empty list has only its heads in a pipe. */
 void tr_table_end(struct tr_table *table, struct pr_buffer *out);

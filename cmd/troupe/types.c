@@ -83,7 +83,7 @@ static const struct tr_column type_columns[] = {{"TYPE", 0, 0}, {"RUNS IN", 0, T
 	{"EVENTS", 0, TR_COLUMN_RIGHT}, {"QUERIES", 0, TR_COLUMN_RIGHT},
 	{"COMMANDS", 0, TR_COLUMN_WRAP}, {0}};
 static const struct tr_column message_columns[] = {
-	{"KIND", 0, 0}, {"NAME", 0, 0}, {"FIELDS", 0, TR_COLUMN_WRAP}, {0}};
+	{"KIND", 0, 0}, {"NAME", 0, TR_COLUMN_KEY}, {"FIELDS", 0, TR_COLUMN_WRAP}, {0}};
 
 /* Adds the row of a type, unless the type is one of the cluster's own. */
 static void types_add_type(struct tr_table *table, const Troupe__AggregateType *type)

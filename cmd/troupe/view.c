@@ -60,8 +60,9 @@ static void cli_view_add_table(const json_t *rows, struct pr_buffer *out)
 	{
 		table.cut = count == TR_COLUMNS_MAX;
 		if (!table.cut) {
+			const unsigned key = strcmp(name, "id") == 0 ? TR_COLUMN_KEY : 0;
 			columns[count++] = (struct tr_column){
-				name, 0, json_is_number(value) ? TR_COLUMN_RIGHT : 0};
+				name, 0, json_is_number(value) ? key | TR_COLUMN_RIGHT : key};
 		}
 	}
 	for (size_t i = 0; i < json_array_size(rows); i++) {

@@ -37,24 +37,26 @@ enum tr_exit tr_show(
 
 /* ---- --watch ---- */
 
+/* These enclose each frame, so the terminal is in its usual state if the process is suspended or
+ * killed between frames. */
 #define SHOW_CURSOR "\033[?25h\033[?7h"
 #define HIDE_CURSOR "\033[?25l\033[?7l" /* also turns off line wrapping */
 
-static volatile sig_atomic_t cursor_hidden;
+static volatile sig_atomic_t draws_frames;
 
-/* Exits at once, even if a call is in flight. */
+/* Exits at once, even if a call is in flight or a frame is half written. */
 static void watch_on_signal(int number)
 {
 	(void)number;
 	const bool failed =
-		cursor_hidden && write(STDOUT_FILENO, SHOW_CURSOR, strlen(SHOW_CURSOR)) < 0;
+		draws_frames && write(STDOUT_FILENO, SHOW_CURSOR, strlen(SHOW_CURSOR)) < 0;
 	_Exit(failed ? TR_UNAVAILABLE : TR_DONE);
 }
 
 static void watch_catch_leaving(bool terminal)
 {
 	struct sigaction action = {.sa_handler = watch_on_signal};
-	cursor_hidden = terminal;
+	draws_frames = terminal;
 	sigemptyset(&action.sa_mask);
 	sigaction(SIGINT, &action, NULL);
 	sigaction(SIGTERM, &action, NULL);
@@ -101,12 +103,22 @@ static enum tr_exit watch_draw(const struct tr_options *options, struct pr_buffe
 	pr_buffer_clear(replaces ? content : &fresh);
 	*content = replaces ? fresh : *content;
 	tr_table_add_lines(&notices, &error, TR_PLAIN);
+	pr_buffer_str(&frame, HIDE_CURSOR);
 	tr_frame_add(content, &notices, terminal_rows(), &frame);
+	pr_buffer_str(&frame, SHOW_CURSOR);
 	(void)tr_terminal_control(stdout, rt_bytes_of(frame.data, frame.size));
 	pr_buffer_clear(&frame);
 	pr_buffer_clear(&notices);
 	pr_buffer_clear(&error);
 	return code;
+}
+
+/* Returns true for the commands that had --watch in 0.18.0. Scripts may start them before the node
+ * knows what they ask for. */
+static bool watch_outlasts_rejection(const char *name)
+{
+	return strcmp(name, "cluster status") == 0 || strcmp(name, "process list") == 0 ||
+	       strcmp(name, "projection list") == 0 || strcmp(name, "projection status") == 0;
 }
 
 enum tr_exit tr_watch(const struct tr_options *options)
@@ -119,23 +131,20 @@ enum tr_exit tr_watch(const struct tr_options *options)
 	bool ends, first = true;
 	watch_catch_leaving(draws);
 	if (draws) {
-		(void)tr_terminal_control(stdout, rt_bytes_str(HIDE_CURSOR "\033[2J"));
+		(void)tr_terminal_control(stdout, rt_bytes_str("\033[2J"));
 	}
 	do {
 		code = draws ? watch_draw(options, &content) : options->command->run(options);
 		if (!draws && !options->json && code == TR_DONE) {
 			putchar('\n');
 		}
-		/* Wrong arguments show in the first run. Other errors may pass: a name that the
-		 * node does not know yet, or a CA file that is being replaced. */
-		ends = code == TR_DENIED ||
-		       (code == TR_USAGE && first && tr_client_failures() == 0);
+		/* Wrong arguments show in the first run. Later errors may pass, such as a CA file that is being replaced. */
+		const bool waits = tr_client_failures() > 0 &&
+				   watch_outlasts_rejection(options->command->name);
+		ends = code == TR_DENIED || (code == TR_USAGE && first && !waits);
 		first = false;
 	} while (
 		!ends && fflush(stdout) == 0 && !ferror(stdout) && poll(&output, 1, EVERY_MS) <= 0);
-	if (draws) {
-		(void)tr_terminal_control(stdout, rt_bytes_str(SHOW_CURSOR));
-	}
 	pr_buffer_clear(&content);
 	return ends ? code : TR_DONE;
 }

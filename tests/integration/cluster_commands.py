@@ -128,7 +128,7 @@ class Status(ClusterTest):
         while not seen.endswith(b"\033[?7h"):
             seen += os.read(master, 65536)
         self.assertEqual(seen.count(b"\033[2J"), 1)  # once, before the first
-        self.assertTrue(seen.startswith(b"\033[?25l"))
+        self.assertTrue(seen.startswith(b"\033[2J\033[?25l"))
         self.assertIn(b"cluster 00ff", seen)
 
     def test_watch_ends_when_nobody_reads(self):

@@ -49,6 +49,8 @@ class Offers(unittest.TestCase):
         self.expect("troupe no", "node")
         self.expect("troupe cluster c", "can-stop", "check", "configure")
         self.expect("troupe tokens re", "remove", "revoke")
+        self.expect("troupe timers li", "list")
+        self.expect("trouped --log-level=de", "--log-level=debug")
         self.expect("troupe help cluster dr", "drain")
         self.expect("troupe backup v", "verify", "FILES")
         self.expect("troupe init ", "python", "typescript")
@@ -90,6 +92,7 @@ class Offers(unittest.TestCase):
         token = run("token", "add", "tab", "--preset", "read", "--data", node.data).stdout.strip()
         self.expect("troupe describe acc", "account", TROUPE_URL=node.url, TROUPE_TOKEN=token)
         self.assertEqual(self.offered("troupe describe acc", TROUPE_URL=node.url), [])
+        self.expect(f"troupe token revoke --data {node.data} ta", "tab")
 
     def test_a_node_that_does_not_respond_gives_nothing(self):
         with socket.create_server(("127.0.0.1", 0)) as deaf:

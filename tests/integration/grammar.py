@@ -7,6 +7,7 @@ import contextlib
 import functools
 import gzip
 import os
+import pty
 import re
 import shutil
 import signal
@@ -15,12 +16,13 @@ import stat
 import subprocess
 import sys
 import tempfile
+import termios
 import unittest
 from datetime import datetime, timezone
 from typing import Any, Callable, Iterator
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from cli import DONE, REFUSED, USAGE, Result, run_troupe  # noqa: E402
+from cli import DONE, REFUSED, UNAVAILABLE, USAGE, Result, run_troupe  # noqa: E402
 from node import ROOT, Node, let_the_clock_move, troupe, trouped, until, well_known_ports  # noqa: E402
 from safe import SafeNode  # noqa: E402
 from terminal import Counter, Worker, on_screen  # noqa: E402
@@ -350,6 +352,9 @@ class Verbs(Shell):
         self.sh("troupe projection reset account_list --to now")
         self.sh("troupe query account/a Balance --position 7:1", USAGE, "--position names the wrong shard")
         self.sh("troupe entities list", USAGE, '"list"')  # As before the alias, this names a type.
+        self.sh("troupe entity status account/a --json --watch | head -1", says="{")
+        self.sh("troupe subscriptions", USAGE, "see troupe consumer list")
+        self.sh("troupe entities account > /dev/full", UNAVAILABLE, "output could not be written")
         self.sh("troupe backup add && test -d add")
         with self.running("troupe events account/a --from end --follow") as output:
             until(self, lambda: self.send("account/a", "Deposit", amount=1) and "Deposited" in output())
@@ -361,10 +366,18 @@ class Verbs(Shell):
         self.sh("troupe consumer remove account_list", USAGE, "write KIND/NAME")
         self.assertEqual(self.sh("troupe consumer pause outlet/account_list --json").answer["state"], "paused")
         self.sh("troupe consumer remove outlet/account_list")
+        self.sh("troupe outlet remove --json --help")
         self.sh("troupe consumers pause account_list")
         self.sh("troupe projection status account_list", says="paused")
         self.sh("troupe consumer skip account_list 1:1", USAGE, "takes NAME")
         self.sh("troupe consumer pause nobody", USAGE, 'there is no consumer "nobody"')
+        self.wait_for("transfers", "running")
+        self.sh("troupe consumer pause transfers", USAGE, "such as projection/transfers")
+
+    def test_a_subscription_has_its_own_kind(self) -> None:
+        self.sh("""troupe query '$consumers/cache' Join '{"kind": "KIND_PROJECTION", "subscription": true}'""")
+        until(self, lambda: self.consumer("cache"))
+        self.assertEqual(self.sh("troupe consumer status subscription/cache --json").answer["kind"], "subscription")
 
 
 class Contexts(Shell):
@@ -408,6 +421,51 @@ class Contexts(Shell):
             self.assertNotIn(self.token[7:17], self.sh("troupe whoami", USAGE, "prod.conf:2: expected").err)
         self.write(self.file, "\ufeffurl = %s \r\nca = %s\r\ntoken = %s # mine\r\n" % (url, ca, self.token))
         self.sh("troupe whoami", says="saved")
+
+    def test_faults_in_the_files_are_named(self) -> None:
+        url, folder = self.node.url, os.path.dirname(self.file)
+        self.write(self.file, 'url = %s\nca = "~/the #1 ca.pem"\ntoken = %s\n' % (url, self.token))
+        self.sh("troupe whoami", says="saved")
+        self.sh("rm *ca.pem && troupe whoami", USAGE, 'the CA of the context "prod": ')
+        self.sh("(cd %s && touch 'a copy.conf' && ln -s gone .#a.conf && ln -s gone b.conf)" % folder)
+        listed = self.sh("troupe context list")
+        self.assertEqual(listed.answer["name"], "prod")
+        self.assertCountEqual(re.findall(r"ignoring .*/contexts/(.*)\.conf:", listed.err), ["a copy", ".#a", "b"])
+        self.write(self.file, "url = %s\nca = ca.pem\n" % url)
+        self.sh("troupe whoami", USAGE, "prod.conf: ca must be a fingerprint, or a path that begins with / or ~/")
+        for text, says in {"prod": "selected:1: expected name =", "url = " + url: "selected:1: expected name =",
+                           "name = gone": 'the selected context cannot be used: there is no context "gone"'}.items():
+            self.write(folder + "/selected", text)
+            self.sh("troupe context list", USAGE, says)
+
+    def test_adding_again_keeps_a_link_and_reports_the_lost_token(self) -> None:
+        self.sh("mv {0} kept && ln -s ~/kept {0}".format(self.file))
+        self.sh("troupe context add prod --url tcp://elsewhere:1", says="its saved token is gone")
+        self.sh("test -L %s && grep elsewhere kept" % self.file)
+        line = "troupe context add prod --url %s" % self.node.url
+        self.assertEqual(self.sh(line).err, "")
+        shown = on_screen("", "context", "status", "prod", columns=40, HOME=self.home, XDG_CONFIG_HOME="")
+        self.assertIn(self.node.url, shown)
+        self.write("app.py", "")
+        with self.running("troupe dev app.py -- --rpc ipc://%s/dev --shards 1" % self.home) as output:
+            until(self, lambda: 'calls the context "prod", not this node' in output())
+
+    def test_a_terminal_prompts_for_the_token_and_does_not_show_it(self) -> None:
+        ours, theirs = pty.openpty()
+        self.addCleanup(os.close, theirs)
+        screen = self.enterContext(open(ours, "r+b", 0))
+        words = [troupe(), "context", "add", "prod", "--url", self.node.url, "--token-file", "/dev/stdin"]
+        for typed, code in ("\x03", -signal.SIGINT), ("\r", USAGE), (self.other + "\r", DONE):
+            cli = self.enterContext(subprocess.Popen(words, stdin=theirs, stderr=theirs, env=self.env,
+                                                     preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL)))
+            self.addCleanup(cli.kill)
+            shown = b""
+            while not shown.endswith(b"Token (not shown): "):
+                shown += screen.read(1)
+            screen.write(typed.encode())
+            self.assertEqual((cli.wait(60), screen.readline()), (code, b"\r\n"))
+            self.assertTrue(termios.tcgetattr(theirs)[3] & termios.ECHO)
+        self.sh("troupe whoami", says="other", TROUPE_CA=str(self.node.ca))
 
 
 if __name__ == "__main__":

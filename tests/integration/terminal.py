@@ -126,6 +126,24 @@ class Filled(Case):
                     self.assertRegex(text, rf"(?m)^{head}  ")
                     self.assertLessEqual(max(map(width, text.splitlines())), columns, text)
 
+    def test_the_identifying_column_is_cut_last(self) -> None:
+        name = "close-the-books-at-the-end-of-day"
+        self.piped("schedule", "add", name, "daily 02:30 Europe/Berlin", "account/ann", "Open")
+        self.addCleanup(self.piped, "schedule", "remove", name)
+        for line, key in {"schedules": name, "projections": "account_list",
+                          "view account_list richest": "長" * 19}.items():
+            self.assertRegex(self.shown(line, 45), rf"(?m)^{key}")
+
+    def test_the_heads_are_repeated_when_the_columns_move(self) -> None:
+        def deposit(text: str) -> bool:
+            if "Opened" in text and not sent:
+                sent.append(self.piped("send", "account/" + self.IDS[1], "Deposit", '{"amount": 1}'))
+            return "Deposited" in text
+        sent: list[str] = []
+        text = plain(on_screen(self.node.url, "events", "account/" + self.IDS[1], "--follow", leave=deposit))
+        head, row = text.splitlines()[-2:]
+        self.assertEqual(head.find("DATA"), row.index("{"), text)
+
     def test_wide_and_combining_characters_keep_the_columns_aligned(self) -> None:
         *rows, last = self.shown("entities account").splitlines()
         self.assertEqual((len(rows), len(set(map(width, rows))), last), (5, 1, "Cut to fit; --json shows all."))
@@ -176,6 +194,9 @@ class Filled(Case):
     def test_watch_redraws_any_list_and_never_repeats_a_change(self) -> None:
         text = on_screen(self.node.url, "entities", "account", "--watch", leave=lambda text: text.count("ann") > 1)
         self.assertRegex(text, r"(?s)\033\[H\033\[1mID.*\033\[H\033\[1mID.*\033\[\?25h")
+        # Each frame restores the cursor and the wrapping, so Ctrl-Z or a kill leaves them as they were.
+        self.assertIn("\033[J\033[?25h\033[?7h\033[?25l", text)
+        self.assertEqual(run_troupe("entities", "nosuch", "--watch", url=self.node.url).code, USAGE)
         self.assertEqual(run_troupe("timers", "account/ann", "--clear-all", "--watch", url=self.node.url).code, USAGE)
         self.assertEqual(run_troupe("events", "no-slash", "--watch", url=self.node.url).code, USAGE)
         self.assertEqual(self.piped("--watch", "send", "account/ann", "Deposit", '{"amount": 1}').count("\n"), 1)

@@ -2,9 +2,11 @@
 #include "cmd/troupe/access/context.h"
 
 #include <dirent.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cmd/settings/config_file.h"
+#include "cmd/settings/values.h"
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/access/known_clusters.h"
 #include "cmd/troupe/client.h"
@@ -37,32 +39,48 @@ static rt_err context_path(const char *name, char out[PATH_MAX], struct rt_errin
 	return RT_OK;
 }
 
+/* Returns the field that a line of a context, or of the file `selected`, sets. Returns NULL if the
+ * line does not belong there. */
+static char *context_field(
+	const struct cmd_config_line *line, bool selection, struct tr_context *context)
+{
+	if (pr_token_find(line->value, 16) != NULL && strcmp(line->name, "token") != 0) {
+		return NULL;
+	}
+	if (selection) {
+		return strcmp(line->name, "name") == 0 ? context->name : NULL;
+	}
+	return strcmp(line->name, "token") == 0 ? context->token
+	       : strcmp(line->name, "url") == 0 ? context->url
+	       : strcmp(line->name, "ca") == 0  ? context->ca
+						: NULL;
+}
+
 /* Stores the values of a file in *out. Returns RT_E_NOTFOUND if there is no such file. */
-static rt_err context_read(const char *path, struct tr_context *out, struct rt_errinfo *info)
+static rt_err context_read(
+	const char *path, bool selection, struct tr_context *out, struct rt_errinfo *info)
 {
 	struct cmd_config_file file;
 	struct cmd_config_line line;
 	if (access(path, F_OK) != 0) {
-		return RT_E_NOTFOUND;
+		return lstat(path, &(struct stat){0}) != 0
+			       ? RT_E_NOTFOUND
+			       : rt_errinfo_set(
+					 info, RT_E_IO, "%.300s is a link to a missing file", path);
 	}
 	tr_endpoint_protect_secrets();
 	rt_err err = cmd_config_file_open(path, &file, info);
 	while (err == RT_OK && (err = cmd_config_file_next(&file, &line, info)) == RT_OK &&
 		line.name != NULL) {
-		char *field = strcmp(line.name, "token") == 0         ? out->token
-			      : pr_token_find(line.value, 16) != NULL ? NULL
-			      : strcmp(line.name, "url") == 0         ? out->url
-			      : strcmp(line.name, "ca") == 0          ? out->ca
-			      : strcmp(line.name, "name") == 0        ? out->name
-								      : NULL;
+		char *field = context_field(&line, selection, out);
 		if (field == NULL || snprintf(field, PATH_MAX, "%s", line.value) >= PATH_MAX) {
 			err = RT_E_INVAL;
 		}
 	}
 	if (err == RT_E_INVAL) {
-		err = rt_errinfo_set(info, err,
-			"%.300s:%u: expected url = URL, ca = FILE|FINGERPRINT or token = TOKEN",
-			path, file.number);
+		err = rt_errinfo_set(info, err, "%.300s:%u: expected %s", path, file.number,
+			selection ? "name = NAME; troupe context select writes this file"
+				  : "url = URL, ca = FILE|FINGERPRINT or token = TOKEN");
 	}
 	cmd_config_file_done(&file);
 	return err;
@@ -81,12 +99,28 @@ static rt_err context_check_urls(const char *urls, struct rt_errinfo *info)
 	return RT_OK;
 }
 
+/* Expands ~/ in the path of a CA file. Rejects a relative path, which would name another file in
+ * each directory. */
+static rt_err context_check_ca(char ca[PATH_MAX], struct rt_errinfo *info)
+{
+	char given[PATH_MAX], fingerprint[RT_TLS_FINGERPRINT];
+	if (strncmp(ca, "~/", 2) == 0) {
+		memcpy(given, ca, PATH_MAX);
+		return cmd_value_path(given, ca, PATH_MAX, info);
+	}
+	return ca[0] == '\0' || ca[0] == '/' || strcasecmp(ca, NONE) == 0 ||
+			       rt_tls_fingerprint_parse(ca, fingerprint, NULL) == RT_OK
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "ca must be a fingerprint, or a path that begins with / or ~/");
+}
+
 static rt_err context_load(const char *name, struct tr_context *out, struct rt_errinfo *info)
 {
 	char path[PATH_MAX], token[PR_SHOWN_TOKEN_MAX];
 	*out = (struct tr_context){0};
 	RT_TRY(context_path(name, path, info));
-	const rt_err err = context_read(path, out, info);
+	const rt_err err = context_read(path, false, out, info);
 	if (err == RT_E_NOTFOUND) {
 		return rt_errinfo_set(
 			info, err, "there is no context \"%s\"; see troupe context list", name);
@@ -94,6 +128,7 @@ static rt_err context_load(const char *name, struct tr_context *out, struct rt_e
 	RT_TRY(err);
 	snprintf(out->name, sizeof(out->name), "%s", name);
 	return context_check_urls(out->url, info) == RT_OK &&
+			       context_check_ca(out->ca, info) == RT_OK &&
 			       pr_credentials_token(out->token, token, info) == RT_OK
 		       ? RT_OK
 		       : rt_errinfo_wrap(info, RT_E_INVAL, "%.300s", path);
@@ -105,17 +140,32 @@ static rt_err context_read_selection(struct tr_context *out, struct rt_errinfo *
 	char path[PATH_MAX];
 	*out = (struct tr_context){0};
 	RT_TRY(context_path(NULL, path, info));
-	const rt_err err = context_read(path, out, info);
+	const rt_err err = context_read(path, true, out, info);
 	return err == RT_E_NOTFOUND ? RT_OK : err;
 }
 
-/* Replaces a file atomically by one that only the user can read, and frees `text`. */
+/* Reads the selected context, and leaves *out alone if there is none. */
+static rt_err context_load_selected(struct tr_context *out, struct rt_errinfo *info)
+{
+	struct tr_context chosen;
+	RT_TRY(context_read_selection(&chosen, info));
+	if (chosen.name[0] == '\0' || strcmp(chosen.name, NONE) == 0) {
+		return RT_OK;
+	}
+	const rt_err err = context_load(chosen.name, out, info);
+	return err == RT_OK ? err
+			    : rt_errinfo_wrap(info, err, "the selected context cannot be used");
+}
+
+/* Replaces a file, or the target of a link, atomically by one that only the user can read. Frees
+ * `text`. */
 static rt_err context_write(const char *name, char *text, struct rt_errinfo *info)
 {
-	char path[PATH_MAX], fresh[PATH_MAX + 16];
-	rt_err err = context_path(name, path, info);
-	err = err == RT_OK ? tr_config_make_parents(path, info) : err;
+	char named[PATH_MAX], real[PATH_MAX], fresh[PATH_MAX + 16];
+	rt_err err = context_path(name, named, info);
+	err = err == RT_OK ? tr_config_make_parents(named, info) : err;
 	if (err == RT_OK) {
+		const char *path = realpath(named, real) != NULL ? real : named;
 		snprintf(fresh, sizeof(fresh), "%s.%d", path, (int)getpid());
 		if (rt_file_write_synced(fresh, rt_bytes_str(text), 0600) != 0 ||
 			rename(fresh, path) != 0) {
@@ -130,7 +180,7 @@ static rt_err context_write(const char *name, char *text, struct rt_errinfo *inf
 rt_err tr_context_current(
 	const struct tr_options *options, struct tr_context *out, struct rt_errinfo *info)
 {
-	struct tr_context chosen = {0};
+	char chosen[PATH_MAX];
 	const char *given = options->endpoint.context;
 	const struct rt_bytes name = rt_text_unquote(
 		rt_bytes_str(given != NULL ? given : rt_text_getenv("TROUPE_CONTEXT")));
@@ -139,13 +189,11 @@ rt_err tr_context_current(
 				     rt_text_getenv("TROUPE_URL")[0] != '\0')) {
 		return RT_OK;
 	}
-	snprintf(chosen.name, sizeof(chosen.name), "%.*s", RT_BYTES_ARG(name));
 	if (given == NULL && name.size == 0) {
-		RT_TRY(context_read_selection(&chosen, info));
+		return context_load_selected(out, info);
 	}
-	const bool none =
-		strcmp(chosen.name, NONE) == 0 || (given == NULL && chosen.name[0] == '\0');
-	return none ? RT_OK : context_load(chosen.name, out, info);
+	snprintf(chosen, sizeof(chosen), "%.*s", RT_BYTES_ARG(name));
+	return strcmp(chosen, NONE) == 0 ? RT_OK : context_load(chosen, out, info);
 }
 
 /* ---- subcommands ---- */
@@ -170,7 +218,7 @@ static rt_err context_take_ca(const char *given, struct tr_context *out, struct 
 
 static rt_err context_add(const struct tr_options *options, struct rt_errinfo *info)
 {
-	struct tr_context context = {0};
+	struct tr_context context = {0}, old;
 	/* The environment's token and CA belong to the environment's URL, not to that of --url. */
 	const bool inherits = options->url == NULL;
 	const char *url = inherits ? rt_text_getenv("TROUPE_URL") : options->url;
@@ -181,7 +229,7 @@ static rt_err context_add(const struct tr_options *options, struct rt_errinfo *i
 	RT_TRY(context_check_urls(url, info));
 	snprintf(context.url, PATH_MAX, "%.*s", RT_BYTES_ARG(rt_text_unquote(rt_bytes_str(url))));
 	tr_endpoint_protect_secrets();
-	RT_TRY(file != NULL ? pr_credentials_token_file(file, "--token-file", context.token, info)
+	RT_TRY(file != NULL ? tr_endpoint_read_token_file(file, context.token, info)
 			    : pr_credentials_token(inherits ? NULL : "", context.token, info));
 	RT_TRY(context_take_ca(ca != NULL ? ca
 			       : inherits ? rt_text_getenv("TROUPE_CA")
@@ -192,10 +240,17 @@ static rt_err context_add(const struct tr_options *options, struct rt_errinfo *i
 			"a context cannot hold a URL or a path with a double quote or a line "
 			"break");
 	}
-	return context_write(options->words[0],
+	(void)context_load(options->words[0], &old, &(struct rt_errinfo){0});
+	RT_TRY(context_write(options->words[0],
 		RT_MUST(rt_text_format("url = \"%s\"\nca = \"%s\"\ntoken = \"%s\"\n", context.url,
 			context.ca, context.token)),
-		info);
+		info));
+	if (old.token[0] != '\0' && context.token[0] == '\0') {
+		tr_terminal_error("the context \"%s\" is replaced, and its saved token is gone; "
+				  "save one with --token-file",
+			options->words[0]);
+	}
+	return RT_OK;
 }
 
 static rt_err context_select(const char *name, struct rt_errinfo *info)
@@ -234,7 +289,8 @@ enum tr_exit tr_context_change(const struct tr_options *options)
 }
 
 static const struct tr_column context_columns[] = {{"NAME", 0, 0}, {"CURRENT", 0, 0},
-	{"TOKEN", 0, 0}, {"URL", 0, 0}, {"CA", 0, TR_COLUMN_WRAP}, {NULL, 0, 0}};
+	{"TOKEN", 0, TR_COLUMN_SPARE}, {"URL", 0, TR_COLUMN_KEY}, {"CA", 0, TR_COLUMN_WRAP},
+	{NULL, 0, 0}};
 
 /* Adds a context to the table for people, or prints it as a line of JSON. */
 static enum tr_exit context_show(
@@ -270,7 +326,9 @@ enum tr_exit tr_context_list(const struct tr_options *options)
 {
 	struct tr_table table = {.columns = context_columns, .noun = "contexts"};
 	struct dirent **files = NULL;
-	char dir[PATH_MAX];
+	struct tr_context selected;
+	struct rt_errinfo info = {0};
+	char dir[PATH_MAX], path[PATH_MAX];
 	enum tr_exit code = TR_DONE;
 	tr_config_path("contexts", dir);
 	const int count = scandir(dir, &files, NULL, alphasort);
@@ -278,15 +336,24 @@ enum tr_exit tr_context_list(const struct tr_options *options)
 		char *ending = strrchr(files[i]->d_name, '.');
 		if (ending != NULL && strcmp(ending, ENDING) == 0) {
 			*ending = '\0';
-			code = context_show(options, files[i]->d_name, &table) == TR_DONE
-				       ? code
-				       : TR_USAGE;
+			const char *name = files[i]->d_name;
+			if (context_path(name, path, &info) != RT_OK) {
+				tr_terminal_error(
+					"ignoring %s/%s" ENDING ": %s", dir, name, info.text);
+			} else if (access(path, F_OK) != 0) {
+				tr_terminal_error("ignoring %s: %m", path);
+			} else if (context_show(options, name, &table) != TR_DONE) {
+				code = TR_USAGE;
+			}
 		}
 		free(files[i]);
 	}
 	free(files);
 	if (tr_is_for_people(options)) {
 		tr_table_print(&table);
+	}
+	if (context_load_selected(&selected, &info) != RT_OK) {
+		return TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	return code;
 }

@@ -10,8 +10,10 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <sys/wait.h>
+#include <termios.h>
 #include <troupe/client.h>
 #include <unistd.h>
 
@@ -31,6 +33,7 @@ static struct {
 	char own[sizeof("ipc://") + sizeof(((struct sockaddr_un *)NULL)->sun_path)];
 	bool has_token;
 	struct tr_context context;
+	char ca_source[96]; /* names the context in errors if its CA is used; otherwise "" */
 } endpoint;
 
 void tr_endpoint_protect_secrets(void)
@@ -134,11 +137,53 @@ static rt_err endpoint_use_context(struct tr_options *options, struct rt_errinfo
 	}
 	if (context->ca[0] != '\0' && (by_option || rt_text_getenv("TROUPE_CA")[0] == '\0')) {
 		RT_ASSERT(setenv("TROUPE_CA", context->ca, 1) == 0);
+		snprintf(endpoint.ca_source, sizeof(endpoint.ca_source),
+			"the CA of the context \"%.48s\"", context->name);
 	}
 	return RT_OK;
 }
 
 /* ---- the token and the CA ---- */
+
+/* Reads one line from a terminal without echo. Ctrl-C ends the line instead of the process, so that
+ * the echo is restored first. */
+static rt_err endpoint_ask_token(
+	int fd, const struct termios *usual, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
+{
+	char line[PATH_MAX] = "";
+	struct termios quiet = *usual;
+	quiet.c_lflag &= ~(tcflag_t)(ECHO | ISIG);
+	quiet.c_cc[VEOL] = usual->c_cc[VINTR];
+	(void)tcsetattr(fd, TCSANOW, &quiet);
+	fputs("Token (not shown): ", stderr);
+	const ssize_t size = read(fd, line, sizeof(line) - 1);
+	(void)tcsetattr(fd, TCSAFLUSH, usual);
+	fputs("\n", stderr);
+	if (size > 0 && (cc_t)line[size - 1] == usual->c_cc[VINTR]) {
+		(void)raise(SIGINT);
+	}
+	RT_TRY(pr_credentials_token(line, out, info));
+	return out[0] != '\0' ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "no token was entered");
+}
+
+rt_err tr_endpoint_read_token_file(
+	const char *path, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
+{
+	struct stat file;
+	struct termios usual;
+	/* Check the kind of file first: a named pipe must be opened only once. */
+	const bool may_ask =
+		isatty(STDERR_FILENO) == 1 && stat(path, &file) == 0 && S_ISCHR(file.st_mode);
+	const int fd = may_ask ? open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC) : -1;
+	const rt_err err = fd >= 0 && tcgetattr(fd, &usual) == 0
+				   ? endpoint_ask_token(fd, &usual, out, info)
+				   : pr_credentials_token_file(path, "--token-file", out, info);
+	if (fd >= 0) {
+		close(fd);
+	}
+	return err;
+}
+
 static rt_err endpoint_read_token(const struct tr_options *options, struct rt_errinfo *info)
 {
 	char token[PR_SHOWN_TOKEN_MAX];
@@ -146,7 +191,7 @@ static rt_err endpoint_read_token(const struct tr_options *options, struct rt_er
 	if (file != NULL || getenv("TROUPE_TOKEN") != NULL || getenv("TROUPE_TOKEN_FILE") != NULL) {
 		tr_endpoint_protect_secrets();
 	}
-	RT_TRY(file != NULL ? pr_credentials_token_file(file, "--token-file", token, info)
+	RT_TRY(file != NULL ? tr_endpoint_read_token_file(file, token, info)
 			    : pr_credentials_token(NULL, token, info));
 	endpoint.has_token = token[0] != '\0';
 	if (endpoint.has_token) {
@@ -215,7 +260,9 @@ static enum tr_exit endpoint_resolve_trust(const struct tr_options *options)
 	if (!endpoint_has_tls(options->url)) {
 		return TR_DONE;
 	}
-	if (pr_trust_init(&trust, options->endpoint.ca, "--ca", &info) != RT_OK) {
+	const bool saved = options->endpoint.ca == NULL && endpoint.ca_source[0] != '\0';
+	if (pr_trust_init(&trust, saved ? endpoint.context.ca : options->endpoint.ca,
+		    saved ? endpoint.ca_source : "--ca", &info) != RT_OK) {
 		return TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	bool forks = (options->command->flags & TR_FLAG_WORK) != 0;

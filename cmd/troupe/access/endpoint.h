@@ -10,6 +10,7 @@
 #define CMD_TROUPE_ACCESS_ENDPOINT_H
 
 #include "cmd/troupe/options.h"
+#include "proto/client/credentials.h"
 #include "proto/client/url.h"
 
 /* Sets options->url, reads the token and establishes trust in the node. Call it before a command
@@ -18,6 +19,10 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options);
 /* Disables core dumps, and stops other processes of the same user from reading this process's
  * memory. */
 void tr_endpoint_protect_secrets(void);
+/* Reads the token from the file of --token-file. If that is a terminal, prompts for one line and
+ * does not echo it. */
+RT_NODISCARD rt_err tr_endpoint_read_token_file(
+	const char *path, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
 
 /* Returns true if the URL is a node's local socket. */
 bool tr_endpoint_is_local(const char *url);

@@ -105,12 +105,13 @@ static void add_members(const struct tr_topology *topology, struct pr_buffer *ou
 	for (size_t i = 0; i < topology->member_count; i++) {
 		zones = zones || topology->members[i].zone[0] != '\0';
 	}
-	const struct tr_column columns[] = {{"NODE", 5, TR_COLUMN_NUMBER}, {"NAME", 0, 0},
-		{"STATE", 8, TR_COLUMN_STATE | TR_COLUMN_FIXED}, {"ROLE", 11, TR_COLUMN_PIPE},
-		{"REPLICAS", 8, TR_COLUMN_NUMBER}, {"LEADERS", 7, TR_COLUMN_NUMBER},
-		{"REACHABLE", 9, TR_COLUMN_PIPE}, {"HEARD", 8, TR_COLUMN_NUMBER | TR_COLUMN_SPARE},
-		{"BEHIND", 8, TR_COLUMN_NUMBER}, {"VERSION", 0, TR_COLUMN_SPARE},
-		{"ZONE", 0, zones ? 0 : TR_COLUMN_HIDDEN}, {"RPC", 0, TR_COLUMN_SPARE}, {0}};
+	const struct tr_column columns[] = {{"NODE", 5, TR_COLUMN_NUMBER},
+		{"NAME", 0, TR_COLUMN_KEY}, {"STATE", 8, TR_COLUMN_STATE | TR_COLUMN_FIXED},
+		{"ROLE", 11, TR_COLUMN_PIPE}, {"REPLICAS", 8, TR_COLUMN_NUMBER},
+		{"LEADERS", 7, TR_COLUMN_NUMBER}, {"REACHABLE", 9, TR_COLUMN_PIPE},
+		{"HEARD", 8, TR_COLUMN_NUMBER | TR_COLUMN_SPARE}, {"BEHIND", 8, TR_COLUMN_NUMBER},
+		{"VERSION", 0, TR_COLUMN_SPARE}, {"ZONE", 0, zones ? 0 : TR_COLUMN_HIDDEN},
+		{"RPC", 0, TR_COLUMN_SPARE}, {0}};
 	struct tr_table table = {.columns = columns, .noun = "nodes"};
 	for (size_t i = 0; i < topology->member_count; i++) {
 		add_member(&table, topology, &topology->members[i]);

@@ -67,6 +67,7 @@ static const struct placeholder {
 	{"NAME", "outlet", "outlet list", .key = "name"},
 	{"NAME", "consumer", "consumer list", .key = "name"},
 	{"NAME", "schedule", "schedule list", .key = "name"},
+	{"NAME", "token revoke", "token list", "tokens", .key = "name"},
 	{"NAME", "context", "context list", .key = "name"},
 	{"NAME", "--context", "context list", .key = "name"},
 	{"NODE", "", "cluster status", "nodes", .key = "name"},
@@ -75,6 +76,7 @@ static const struct placeholder {
 	{"LANGUAGE", "", .words = "python|typescript"},
 	{"FROM", "", .words = "beginning|end"},
 	{"WHERE", "", .words = "beginning|end"},
+	{"LEVEL", "--log-level", .words = "debug|info|warn|error|off"},
 	{"PRESET", "", .words = "read|write|operate|admin|view-node|effects"},
 	{"KIND", "--arrivals", .words = "constant|poisson"},
 	{"KIND", "--keys", .words = "uniform|sequential|zipf|hot"},
@@ -243,7 +245,7 @@ static void completion_offer_argument(struct completion *c)
 		}
 	}
 	if (previous == NULL) { /* A command such as `backup` may also have subcommands. */
-		completion_offer_commands(c, command->name, false);
+		completion_offer_commands(c, command->name, command->words_min == 0);
 	}
 	if (strcmp(command->name, "help") == 0) {
 		completion_offer_commands(c, previous, true);

@@ -167,6 +167,10 @@ static bool dev_start_node(struct dev *dev)
 		printf("troupe dev: in other terminals, first run: export TROUPE_URL=%s\n",
 			dev->url);
 	}
+	if (context.name[0] != '\0') {
+		printf("troupe dev: without that, troupe calls the context \"%s\", not this node\n",
+			context.name);
+	}
 	return true;
 }
 

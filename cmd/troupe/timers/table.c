@@ -11,12 +11,12 @@
 
 #define PAYLOAD_SHOWN 60u /* bytes */
 
-static const struct tr_column timer_columns[] = {{"DUE", 0, 0}, {"ENTITY", 0, TR_COLUMN_CUT},
-	{"NAME", 0, 0}, {"STATE", 0, TR_COLUMN_STATE}, {"COMMAND", 0, TR_COLUMN_CUT}, {0}};
+static const struct tr_column timer_columns[] = {{"DUE", 0, 0}, {"ENTITY", 0, TR_COLUMN_KEY},
+	{"NAME", 0, TR_COLUMN_KEY}, {"STATE", 0, TR_COLUMN_STATE}, {"COMMAND", 0, TR_COLUMN_CUT},
+	{0}};
 static const struct tr_column schedule_columns[] = {{"NAME", 0, 0}, {"STATE", 0, TR_COLUMN_STATE},
 	{"NEXT", 0, 0}, {"LAST", 0, TR_COLUMN_SPARE}, {"RULE", 0, 0},
-	{"MISSED", 0, TR_COLUMN_SPARE}, {"ENTITY", 0, TR_COLUMN_CUT}, {"COMMAND", 0, TR_COLUMN_CUT},
-	{0}};
+	{"MISSED", 0, TR_COLUMN_SPARE}, {"ENTITY", 0, 0}, {"COMMAND", 0, TR_COLUMN_CUT}, {0}};
 static const struct tr_column effect_columns[] = {{"KEY", 0, 0}, {"STATE", 0, TR_COLUMN_STATE},
 	{"WHEN|NEXT TRY, OR PARKED", 1, TR_COLUMN_SPARE}, {"ATTEMPTS|TRIES", 1, TR_COLUMN_SPARE},
 	{"ENTITY", 0, TR_COLUMN_CUT}, {"REQUEST", 0, TR_COLUMN_CUT}, {0}};
