@@ -126,7 +126,7 @@ class Alone(SafeCluster):
         first, second = (shlex.split(line) for line in done.stderr.splitlines() if line.startswith("  "))
         self.assertEqual(first, ["trouped", *AUTO, "--rpc", "tls+tcp://0.0.0.0:7470", "--data", data, "--tokens",
                                  "required"])
-        self.assertEqual(second, ["troupe", "token", "add", "admin", "--role", "admin", "--data", data])
+        self.assertEqual(second, ["troupe", "token", "add", "admin", "--preset", "admin", "--data", data])
         subprocess.run([trouped(), *first[1:], "--print-config"], check=True, capture_output=True)
 
     def test_secrets_are_neither_in_the_process_list_nor_in_a_core_file(self) -> None:
