@@ -104,6 +104,7 @@ class Lives(Bed):
         return worker
 
     async def test_a_rejected_worker_ends_with_the_message_of_the_node(self) -> None:
+        await self.client.send("kept", Command.json("account", "Open"))  # The example now keeps its name.
         worker = await self.example("--type", "account")
         said = (await worker.communicate())[1].decode()
         self.assertRegex(said, r"\Atroupe: the node does not accept this worker: .*account.*\n\Z")

@@ -79,6 +79,9 @@ def run_typescript(path, settings):
         settings = {**settings, "TROUPE_URL": node.url, "NODE_SOCKET": f"{folder}/node",
                     "NODE_HTTP": "http://%s:%d" % node.http,
                     "HEADER_CASES": str(ROOT / "tests/fixtures/effect_headers.json")}
+        if path.name == "running.test.ts":
+            subprocess.run([troupe(), "send", "account/kept", "Open", "--url", node.url], check=True,
+                           stdout=subprocess.DEVNULL)
         words = ["node", "--test-reporter=tap", path.with_suffix(".js")]
         if path.name == "safe.test.ts":
             with SafeNode(args=["--shards", "4"]) as safe:
