@@ -287,6 +287,26 @@ static void join_reply_for_engines(
 	ac_consumer_wake(consumer);
 }
 
+static void join_reply_with_session(
+	struct ac_consumer *consumer, struct ac_consumer_waiter *waiter, uint32_t release)
+{
+	const Troupe__Consumers__Join *join = waiter->message;
+	Troupe__Consumers__Joined joined = TROUPE__CONSUMERS__JOINED__INIT;
+	joined.session = session_new(consumer, waiter, release)->id;
+	joined.subscription = join->subscription;
+	joined.outlet = consumer->subscription.outlet;
+	if (joined.outlet != NULL) {
+		joined.created_ms = consumer->entry->created_ms;
+		joined.cluster = consumer->entry->subscription->cluster;
+	}
+	if (join->problem[0] != '\0') {
+		ac_consumers_keep_text(&consumer->error, rt_bytes_str(join->problem));
+	}
+	consumer->joined = true;
+	ac_consumer_wake(consumer);
+	ac_reply_message(waiter->call, &joined.base);
+}
+
 /* Handles a Join. Responds only once the starting position is fixed and the claim on the name is
  * durable, so that a consumer that starts "now" gets every event after the response. */
 bool ac_consumer_join(struct ac_consumer_waiter *waiter)
@@ -355,20 +375,7 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 		join_reply_for_engines(consumer, waiter, release);
 		return true;
 	}
-	Troupe__Consumers__Joined joined = TROUPE__CONSUMERS__JOINED__INIT;
-	joined.session = session_new(consumer, waiter, release)->id;
-	joined.subscription = join->subscription;
-	joined.outlet = consumer->subscription.outlet;
-	if (joined.outlet != NULL) {
-		joined.created_ms = consumer->entry->created_ms;
-		joined.cluster = consumer->entry->subscription->cluster;
-	}
-	if (join->problem[0] != '\0') {
-		ac_consumers_keep_text(&consumer->error, rt_bytes_str(join->problem));
-	}
-	consumer->joined = true;
-	ac_consumer_wake(consumer);
-	ac_reply_message(call, &joined.base);
+	join_reply_with_session(consumer, waiter, release);
 	return true;
 }
 

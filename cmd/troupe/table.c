@@ -63,8 +63,8 @@ enum tr_style tr_table_state_style(const char *state)
 {
 	static const char *const words[] = {[TR_PLAIN] = "|waiting|sending|queued|",
 		[TR_DIM] = "|left|used|revoked|skipped|cancelled|",
-		[TR_RED] = "|stopped|halted|stuck|dead|unreachable|failed|failing|refused|parked|"
-			   "no worker|no node|no space|sick|damaged|expired|another history|",
+		[TR_RED] = ("|stopped|halted|stuck|dead|unreachable|failed|failing|refused|parked|"
+			    "no worker|no node|no space|sick|damaged|expired|another history|"),
 		[TR_GREEN] = "|running|up|valid|done|"};
 	char word[32];
 	snprintf(word, sizeof(word), "|%s|", state);

@@ -161,8 +161,10 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 	const enum ac_server server = ac_call_server(call);
 	if (server == AC_BY_ENTITY) {
 		ac_shard_call(&group->shard, call);
-	} else if (region->host.proxies.closing &&
-		   (server == AC_BY_SWEEPS || call->operation == AC_OP_TOGETHER)) {
+		return;
+	}
+	if (region->host.proxies.closing &&
+		(server == AC_BY_SWEEPS || call->operation == AC_OP_TOGETHER)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 		sh_calls_answer(region, call);
 	} else if (!sh_calls_check_feature(

@@ -536,7 +536,8 @@ static const struct {
 bool td_authorize_call(const struct td_principal *principal, enum ac_operation_id operation,
 	const struct pr_call *in, char missing[AC_PERMISSION_TEXT])
 {
-	const struct check check = {principal, in, missing, operation, permissions[operation].verb};
+	struct check check = {principal, in, NULL, operation, permissions[operation].verb};
+	check.missing = missing;
 	if (in->command_id.data != NULL && ac_positional_is_process_command(in) &&
 		!authorize_process_id(&check)) {
 		return false;
