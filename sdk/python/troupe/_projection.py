@@ -152,7 +152,7 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     check_version(version)
     if on_error not in ("stop", "park"):
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
-    cause_wait = check_cause_wait(cause_wait, patience)
+    wait_seconds = check_cause_wait(cause_wait, patience)
     for handler in forget, changed:
         if handler is not None:
             _check_function(handler)
@@ -161,5 +161,5 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
         _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
                                 schema, source_of(function), version, parallel, forget, changed)
-        return Projection(definition, connect, cause_wait, on_error == "park", start)
+        return Projection(definition, connect, wait_seconds, on_error == "park", start)
     return make

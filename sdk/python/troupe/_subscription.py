@@ -124,7 +124,7 @@ def subscription(source: Source, *sources: Source, name: str = "", tag: str = ""
         raise TypeError(f"{source.__name__}: name the types that it follows, as in @subscription(Order)")
     start_fields(start)
     check_version(version)
-    cause_wait = check_cause_wait(cause_wait, patience)
+    wait_seconds = check_cause_wait(cause_wait, patience)
     if type(batch) is not int or not 1 <= batch <= BATCH_MAX:
         raise ValueError(f"batch: expected a whole number from 1 to {BATCH_MAX}, found {batch!r:.80}")
     notices: dict[str, Callable[[Any], object]] = {}
@@ -142,5 +142,5 @@ def subscription(source: Source, *sources: Source, name: str = "", tag: str = ""
             raise ValueError(f'name: expected 1 to 64 ASCII letters, digits, "_", "." or "-", other than "all", found '
                              f"{known_as!r:.80}")
         interest = Interest([source, *sources], tag, function, batched=True)
-        return Subscription(known_as, interest, function, notices, version, start, batch, cause_wait)
+        return Subscription(known_as, interest, function, notices, version, start, batch, wait_seconds)
     return make
