@@ -8,6 +8,9 @@
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/status_fields.h"
 
+/* Every start on an old store waits a moment for the feature `runs`, and needs no alert. */
+#define GATE_GRACE_MS 3000u
+
 #define RETRIES_SHOWN 3u
 
 struct totals {
@@ -162,7 +165,8 @@ bool ac_runs_add_alerts(const struct ac_runs *runs, bool first, struct pr_buffer
 	const struct ac_run_shard *shard;
 	for (uint32_t i = 0; i < runs->module_count; i++) {
 		const struct ac_manager *manager = runs->modules[i].manager;
-		if (modules_wait(runs)) {
+		if (modules_wait(runs) &&
+			ac_runs_now_ms(runs) >= TAILQ_FIRST(&runs->led)->led_ms + GATE_GRACE_MS) {
 			pr_buffer_printf(out, "%s\"The process manager %s " AC_GATE_WAITS "\"",
 				first ? "" : ",", runs->modules[i].jobs.process->name);
 			first = false;

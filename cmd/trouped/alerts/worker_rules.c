@@ -271,7 +271,10 @@ static void worker_rules_say_stalled(
 	const struct excerpt why =
 		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
 	if (cmd_text_is(one, PR_FIELD(error), AC_GATE_WAITS)) {
-		td_alert_list_add(out, w->kind, "%s " AC_GATE_WAITS, w->who);
+		/* Every start on an old store waits for a moment, until the feature is on. */
+		if (td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS) {
+			td_alert_list_add(out, w->kind, "%s " AC_GATE_WAITS, w->who);
+		}
 	} else if (w->kind == TD_OUTLET_STUCK) {
 		td_alert_list_add(out, w->kind,
 			"%s cannot publish (%s); its events wait, and it retries by itself; for "
