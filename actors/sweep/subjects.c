@@ -237,8 +237,8 @@ struct rt_bytes ac_subjects_find_original(
 	for (size_t i = 0; i <= personal.count; i++) {
 		const Troupe__Work__Personal *mark = i < personal.count ? personal.marks[i] : NULL;
 		const struct rt_bytes kind = mark != NULL ? rt_bytes_str(mark->subject) : type;
-		if ((mark == NULL || mark->by[0] == '\0') &&
-			subjects_have_id(subjects, kind, original) &&
+		const char *by = mark != NULL ? mark->by : "";
+		if (by[0] == '\0' && subjects_have_id(subjects, kind, original) &&
 			!subjects_have_id(subjects, kind, ac_id_hash(id))) {
 			return kind;
 		}
