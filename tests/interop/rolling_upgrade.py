@@ -74,6 +74,17 @@ class RollingUpgrade(cluster.ClusterTest):
         with open(self.directory + "/delivered") as lines:
             return {to: float(when) for to, when in map(str.split, reversed(list(lines)))}
 
+    def wait_for_more_events(self) -> None:
+        wanted = len(self.sent) + options.pause * options.rate
+        until(self, lambda: len(self.sent) >= wanted, seconds=60 + 2 * options.pause)
+
+    def sagas_are_idle(self) -> bool:
+        sagas = []
+        for node in self.nodes:
+            with RetryingClient(node.url) as client:
+                sagas += [one for one in client.status()["consumers"] if one["kind"] == "process"]
+        return len(sagas) == 2 * len(self.nodes) and all(one["lagMs"] == one["inFlight"] == 0 for one in sagas)
+
     def test(self) -> None:
         new, os.environ["TROUPED"] = trouped(), options.old
         self.start(3, "--examples", "no", "--module", module(ROUGH))
@@ -90,7 +101,7 @@ class RollingUpgrade(cluster.ClusterTest):
         until(self, lambda: os.path.exists(self.directory + "/delivered"))
         coordinator, begun = self.nodes[self.client.cluster()["coordinator"] - 1], None
         for node in sorted(self.nodes, key=lambda one: (one is coordinator) == (options.coordinator == "last")):
-            time.sleep(options.pause)
+            self.wait_for_more_events()
             print("alerts:", [text[:70] for text in self.client.status().get("attention", [])])
             self.call("cluster", "can-stop", node.name, "--wait", "60s")
             begun = begun or time.monotonic()
@@ -99,7 +110,7 @@ class RollingUpgrade(cluster.ClusterTest):
         upgraded = time.monotonic()
         until(self, lambda: "runs" not in self.client.status()["features"]["off"])
         print(f"the upgrade took {upgraded - begun:.1f} s; `runs` was on {time.monotonic() - upgraded:.1f} s later")
-        time.sleep(options.pause)
+        self.wait_for_more_events()
         self.stop.set()
         loader.join()
         self.assertEqual(set(self.sent.values()), {OK})
@@ -112,7 +123,7 @@ class RollingUpgrade(cluster.ClusterTest):
         while before < len(self.found):  # A command is lost only if the sagas make no more progress.
             before = len(self.found)
             self.wait_for(lambda events: wanted <= {event.id for event in events}, self.events)
-        time.sleep(options.pause)  # A doubled command may come later.
+        until(self, self.sagas_are_idle)  # Until then, a command could still be doubled.
         times = collections.defaultdict(list)
         for event in self.events():
             times[event.id].append(event.time_ms / 1000)
@@ -132,7 +143,7 @@ if __name__ == "__main__":
     parser.add_argument("old")
     parser.add_argument("--coordinator", choices=("first", "last"), default="first")
     parser.add_argument("--package", choices=("old", "new"), default="old")
-    parser.add_argument("--pause", type=float, default=5, help="before each node, and after the last")
+    parser.add_argument("--pause", type=float, default=5, help="seconds of load before each node, and after the last")
     parser.add_argument("--rate", type=int, default=200, help="events a second")
     options = parser.parse_args()
     with BUILT:
