@@ -4,7 +4,6 @@
 #include "actors/consumer/front.h"
 #include "actors/consumer/relay.h"
 #include "actors/entity/reply.h"
-#include "actors/system/run_rows.h"
 #include "persistence/record.h"
 #include "proto/buffer_fields.h"
 #include "runtime/base/clock.h"
@@ -326,13 +325,6 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 		(!ac_consumer_check_join(join, call) ||
 			!ac_subscription_check(waiter->host, join, call))) {
 		return true;
-	}
-	if (join->kind == TROUPE__CONSUMERS__KIND__KIND_PROCESS &&
-		!ac_run_process_is_good(call->in.id)) {
-		return ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field id: the name of a process manager needs 1 to %u bytes, without '/' "
-			"or a leading '$'",
-			AC_PROCESS_NAME_MAX);
 	}
 	const bool is_first_try = waiter->stage == 0;
 	if (is_first_try) {

@@ -144,7 +144,7 @@ static void survey_take_status(void *owner, const struct ac_call *call)
  * stores all its progress. */
 static bool survey_asks_shards(const struct ac_survey *survey)
 {
-	return !survey->stored_only && ac_run_process_is_good(rt_bytes_str(survey->name)) &&
+	return !survey->stored_only &&
 	       ac_feature_is_on(survey->host->options.registry, AC_FEATURE_RUNS);
 }
 

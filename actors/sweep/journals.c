@@ -65,12 +65,13 @@ static bool journals_visit_head(void *arg, const struct ps_timer_row *row)
 static bool journals_visit_watch(void *arg, const struct ps_timer_row *row)
 {
 	const struct pin_search *search = arg;
-	struct ac_run_name name;
+	char alias[AC_PROCESS_ALIAS_SIZE];
 	Troupe__Runs__Watch *watch =
 		pr_validate_unpack_large(&troupe__runs__watch__descriptor, NULL, row->timer.what);
-	if (watch != NULL && watch->after + 1 < search->before &&
-		ac_run_name_parse(rt_bytes_str(watch->process), &name)) {
-		name.offset = watch->offset;
+	if (watch != NULL && watch->after + 1 < search->before) {
+		const struct ac_run_name name = {
+			.process = ac_run_process_in_rows(rt_bytes_str(watch->process), alias),
+			.offset = watch->offset};
 		pin_set(search->pin, &name, watch->shard);
 	}
 	troupe__runs__watch__free_unpacked(watch, NULL);

@@ -4,11 +4,13 @@
 #include <string.h>
 
 #include "actors/call/call.h"
+#include "actors/system/progress.h"
 #include "runtime/base/assert.h"
 
 #define OFFSET_DIGITS 12u
 #define INDEX_DIGITS  3u
 #define OP_DIGITS     3u
+#define KEY_DIGITS    (AC_PROCESS_ALIAS_SIZE - 1)
 
 static const char *const queue_names[] = {[AC_RUN_QUEUE_OPEN] = "/open",
 	[AC_RUN_QUEUE_WAITING] = "/waiting",
@@ -37,8 +39,8 @@ struct rt_bytes ac_run_pid(const char *prefix, struct rt_bytes entity, char at[P
 
 struct rt_bytes ac_run_name_print(const struct ac_run_name *name, char at[PS_TIMER_NAME_MAX])
 {
-	RT_ASSERT(name->process.size <= AC_PROCESS_NAME_MAX);
-	char *end = rows_put(at, name->process);
+	char alias[AC_PROCESS_ALIAS_SIZE];
+	char *end = rows_put(at, ac_run_process_in_rows(name->process, alias));
 	if (name->offset != 0) {
 		end = rows_put_number(end, '/', name->offset, OFFSET_DIGITS);
 		end = rows_put_number(end, '.', name->index, INDEX_DIGITS);
@@ -52,8 +54,10 @@ struct rt_bytes ac_run_name_print(const struct ac_run_name *name, char at[PS_TIM
 struct rt_bytes ac_run_queue_print(
 	struct rt_bytes process, enum ac_run_queue queue, char at[PS_QUEUE_MAX])
 {
-	RT_ASSERT(process.size <= AC_PROCESS_NAME_MAX && queue != AC_RUN_QUEUE_NONE);
-	char *end = rows_put(rows_put(at, rt_bytes_str(AC_RUNS_TYPE "/")), process);
+	char alias[AC_PROCESS_ALIAS_SIZE];
+	RT_ASSERT(queue != AC_RUN_QUEUE_NONE);
+	char *end = rows_put(at, rt_bytes_str(AC_RUNS_TYPE "/"));
+	end = rows_put(end, ac_run_process_in_rows(process, alias));
 	return rt_bytes_of(at, (size_t)(rows_put(end, rt_bytes_str(queue_names[queue])) - at));
 }
 
@@ -79,6 +83,23 @@ bool ac_run_process_is_good(struct rt_bytes name)
 {
 	return ac_id_is_good(name) && name.size <= AC_PROCESS_NAME_MAX && name.data[0] != '$' &&
 	       memchr(name.data, '/', name.size) == NULL;
+}
+
+uint32_t ac_run_process_key(struct rt_bytes process)
+{
+	struct rt_bytes rest = process;
+	uint64_t key;
+	return rows_take_number(&rest, '|', KEY_DIGITS, &key) ? (uint32_t)key
+							      : ac_process_key_of(process);
+}
+
+struct rt_bytes ac_run_process_in_rows(struct rt_bytes name, char at[AC_PROCESS_ALIAS_SIZE])
+{
+	if (ac_run_process_is_good(name)) {
+		return name;
+	}
+	(void)rows_put_number(at, '|', ac_run_process_key(name), KEY_DIGITS);
+	return rt_bytes_of(at, AC_PROCESS_ALIAS_SIZE);
 }
 
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out)

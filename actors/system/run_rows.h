@@ -13,7 +13,7 @@
  * in the order of the log. A backlog row is empty, and says that the entity has queued runs. A
  * leader keeps all open runs in memory, and every run after the checkpoint is open. The due time of
  * a waiting run is when it wakes, that of an ended run when it expires, and that of a queued run is
- * its offset.
+ * its offset. PROCESS is the process manager's name, or an alias for it (ac_run_process_in_rows).
  *
  * The records that set these rows belong to AC_RUNS_PID, and have no events. Their `depends_on` has
  * the positions of the commands and awaited events whose outcomes they record.
@@ -28,18 +28,19 @@
 #include "persistence/timer.h"
 #include "proto/wire.h"
 
-#define AC_RUNS_TYPE        "$runs"
+#define AC_RUNS_TYPE          "$runs"
 /* the id that addresses all shards; other ids are shard numbers */
-#define AC_RUNS_ALL         "all"
-#define AC_RUNS_PAYLOAD_MAX (320u * 1024u)
-#define AC_RUNS_PID         AC_RUNS_TYPE "|" AC_RUNS_ALL
-#define AC_RUN_PID_PREFIX   "$run|"
-#define AC_WATCH_PID_PREFIX "$watch|"
-#define AC_WATCHED_NAME     "$watched"
-#define AC_WATCHES_QUEUE    AC_RUNS_TYPE "/$watches"
-#define AC_PROCESS_NAME_MAX 64u
-#define AC_RUN_NO_OP        UINT32_MAX
-#define AC_RUN_NEVER_MS     (UINT64_C(1) << 47) /* the due time of a run that only an event wakes */
+#define AC_RUNS_ALL           "all"
+#define AC_RUNS_PAYLOAD_MAX   (320u * 1024u)
+#define AC_RUNS_PID           AC_RUNS_TYPE "|" AC_RUNS_ALL
+#define AC_RUN_PID_PREFIX     "$run|"
+#define AC_WATCH_PID_PREFIX   "$watch|"
+#define AC_WATCHED_NAME       "$watched"
+#define AC_WATCHES_QUEUE      AC_RUNS_TYPE "/$watches"
+#define AC_PROCESS_NAME_MAX   64u
+#define AC_PROCESS_ALIAS_SIZE 9u
+#define AC_RUN_NO_OP          UINT32_MAX
+#define AC_RUN_NEVER_MS       (UINT64_C(1) << 47) /* the due time of a run that only an event wakes */
 
 enum ac_run_queue {
 	AC_RUN_QUEUE_NONE,
@@ -72,6 +73,12 @@ struct rt_bytes ac_run_queue_print(
 	struct rt_bytes process, enum ac_run_queue queue, char at[PS_QUEUE_MAX]);
 /* Returns true if the name of a process manager or a limit is valid inside a row's name. */
 bool ac_run_process_is_good(struct rt_bytes name);
+/* Returns how rows spell a process manager's name. That is the name itself if it is valid there.
+ * Otherwise it is an alias in `at`: '|' and the name's ac_process_key in hex. An alias stays as it
+ * is. */
+struct rt_bytes ac_run_process_in_rows(struct rt_bytes name, char at[AC_PROCESS_ALIAS_SIZE]);
+/* Returns the ac_process_key of the process manager that has this name or alias. */
+uint32_t ac_run_process_key(struct rt_bytes process);
 /* Returns false if the name is malformed. */
 bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out);
 /* Returns AC_RUN_QUEUE_NONE unless `text` is the queue of a Head or a backlog row. */

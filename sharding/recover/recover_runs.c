@@ -538,6 +538,14 @@ static void repair_note_unfinished(const struct repair *repair, const struct sh_
 	}
 }
 
+static void repair_raise(struct sh_positions *positions,
+	const struct sh_census_partition *partition, uint64_t offset)
+{
+	const char *unaliased = partition->checkpoint->name;
+	sh_positions_raise(positions, unaliased[0] != '\0' ? unaliased : partition->name,
+		partition->shard, offset);
+}
+
 static rt_err repair_run(struct repair *repair)
 {
 	struct sh_positions *positions = repair->recovery->positions;
@@ -547,7 +555,7 @@ static rt_err repair_run(struct repair *repair)
 	struct sh_census_run *run;
 	RT_TRY(sh_census_take(census, repair->info));
 	for (size_t at = 0; (partition = ps_pid_table_next(&census->partitions, &at)) != NULL;) {
-		sh_positions_raise(positions, partition->name, partition->shard, 0);
+		repair_raise(positions, partition, 0);
 		partition->finished = partition->checkpoint->offset;
 	}
 	for (size_t at = 0; (run = ps_pid_table_next(&census->runs, &at)) != NULL;) {
@@ -568,8 +576,7 @@ static rt_err repair_run(struct repair *repair)
 		repair_note_unfinished(repair, run);
 	}
 	for (size_t at = 0; (partition = ps_pid_table_next(&census->partitions, &at)) != NULL;) {
-		sh_positions_raise(
-			positions, partition->name, partition->shard, partition->finished);
+		repair_raise(positions, partition, partition->finished);
 		if (partition->is_changed) {
 			repair_put(repair, partition->shard,
 				(struct ps_timer){.name = rt_bytes_str(partition->name),

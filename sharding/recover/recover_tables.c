@@ -40,7 +40,7 @@ static bool tables_is_untold(const struct rows *rows, const Troupe__Consumer__Re
 
 /* Keeps a consumer's registration, except that of a process manager without a checkpoint: its start
  * position may be lost, and its worker sets that when it registers again. A recovery also unpauses
- * process managers. */
+ * process managers. An entry without releases only says since when a module has waited. */
 static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row *row)
 {
 	Troupe__Consumer__Registration *entry =
@@ -50,8 +50,10 @@ static bool tables_keep_consumer(const struct rows *rows, Troupe__Consumer__Row 
 		entry != NULL && !entry->projection
 			? sh_positions_of_key(rows->positions, ac_process_key(entry->name))
 			: NULL;
-	const bool has = position != NULL ? position->has_progress || entry->copy_of[0] != '\0'
-					  : entry != NULL && entry->projection;
+	const bool has = entry != NULL &&
+			 (entry->projection || entry->n_releases == 0 ||
+				 (position != NULL &&
+					 (position->has_progress || entry->copy_of[0] != '\0')));
 	if (has) {
 		entry->paused = entry->paused && position == NULL;
 		entry->has_skipped =

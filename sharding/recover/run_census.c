@@ -24,8 +24,8 @@ struct sh_census_run *sh_census_find(
 	struct sh_census *census, const struct ac_process_step *trigger, bool adds)
 {
 	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
-	const struct rt_bytes key = rt_bytes_of(id, sizeof(id));
 	ac_job_command_id(trigger, 0, 0, id);
+	const struct rt_bytes key = rt_bytes_of(id, sizeof(id));
 	return adds ? ps_pid_table_put(&census->runs, key) : ps_pid_table_find(&census->runs, key);
 }
 
@@ -175,7 +175,7 @@ static void census_take_checkpoint(const struct census_pass *pass, const struct 
 			: NULL;
 	if (checkpoint != NULL) {
 		struct sh_census_partition *partition = ps_pid_table_put(&pass->census->partitions,
-			partition_key(ac_process_key_of(timer->name), pass->shard, at));
+			partition_key(ac_run_process_key(timer->name), pass->shard, at));
 		troupe__rows__checkpoint__free_unpacked(partition->checkpoint, NULL);
 		partition->checkpoint = checkpoint;
 		partition->shard = pass->shard;

@@ -369,7 +369,7 @@ static const char *listing_check_ask(const Troupe__Runs__Ask *ask)
 	if (ask->limit > LIMIT_MAX) {
 		return "field limit: expected a number up to 1000";
 	}
-	if (strchr(ask->process, '/') != NULL) {
+	if (ask->process[0] != '\0' && !ac_id_is_good(rt_bytes_str(ask->process))) {
 		return "field process: expected the name of a process manager";
 	}
 	if ((ask->type[0] != '\0' || ask->id[0] != '\0') &&

@@ -139,8 +139,7 @@ static void sweep_job_add_registered(
 				   entry->subscription->position, process->offsets, count)) {
 			process->n_offsets = count;
 		}
-	} else if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS) &&
-		   ac_run_process_is_good(rt_bytes_str(entry->name))) {
+	} else if (ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_RUNS)) {
 		sweep_job_expect_answered(job, process);
 	}
 }

@@ -414,6 +414,40 @@ class Processes(OneNode):
         self.deposit("ann")
         self.assertEqual(history_in_next_id(self.worker()), 1)
 
+    def test_a_name_that_does_not_fit_into_rows_works_like_any_other(self):
+        def step_id(worker, delivery):
+            return base64.b64decode(worker.step(delivery, 0, "bob").payload["command_id"])
+
+        def runs(**ask):
+            listed = self.client.query("$runs", "all", "Runs", ask).payload["runs"]
+            return [(run["process"], run["id"]) for run in listed]
+
+        odd = ["orders/ship", "$ship", "s" * 128]
+        done, stuck = self.open("ann"), self.open("eve")
+        ids = {}
+        for name in odd:
+            worker = self.worker(name)
+            first = worker.by_name(2)
+            ids[name] = step_id(worker, first["eve/1"])
+            worker.report(first["ann/1"])
+            worker.report(first["eve/1"], status="FAILED", error="no stock", leave=True)
+            until(self, lambda: self.saved(name, done))
+        self.assertEqual(len(set(ids.values())), len(odd))
+        self.restart()
+        for name in odd:
+            self.assertEqual((runs(process=name), runs(process=name, type="account", id="eve")), ([(name, "eve")],) * 2)
+        self.assertEqual(self.node.terminate(), 0)
+        subprocess.run([troupe(), "cluster", "recover", self.node.data, "--accept-loss"], check=True,
+                       capture_output=True)
+        self.node.restart()
+        for name in odd:
+            self.assertGreater(self.client.query("process", name, "Offsets", {"stored": True}).seq, 0)
+            worker = self.worker(name)
+            again = worker.by_name(1)["eve/1"]
+            self.assertEqual(step_id(worker, again), ids[name])
+            worker.report(again)
+            self.assertEqual(self.wait(name, stuck).code, OK)
+
     def test_a_long_backlog_behind_a_stuck_event_holds_up_no_other_entity(self):
         ann, other = self.ids_in(1, 1)
         self.open(ann)

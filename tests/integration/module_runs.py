@@ -31,9 +31,10 @@ class Case(unittest.TestCase):
     """A plan lists the orders for an event that says "plan". No node has the type `absent`, so that order stays open.
     A word without an id is a defect."""
 
-    def open(self, plan: str, *args: str, data: str | None = None) -> None:
+    def open(self, plan: str, *args: str, data: str | None = None, name: str = "") -> None:
+        built = module(ROUGH, f'-DECHO_NAME="{name}"', "-O1") if name else module(ROUGH)
         self.node = self.enterContext(
-            Node(data, args=["--examples", "no", "--module", module(ROUGH), *args], env={"ROUGH_PLAN": plan}))
+            Node(data, args=["--examples", "no", "--module", built, *args], env={"ROUGH_PLAN": plan}))
         self.client = self.enterContext(RetryingClient(self.node.url))
 
     def deploy(self, plan: str) -> None:
@@ -54,6 +55,10 @@ class Case(unittest.TestCase):
         done = run_troupe(*words, url=self.node.url)
         self.assertEqual(done.code, 0, done.err)
         return done
+
+    def registry(self) -> dict[str, str]:
+        rows = self.client.query("troupe.consumers", "registry", "Rows", {}).payload or {"rows": []}
+        return {row["key"]: row["value"] for row in rows["rows"]}
 
     def alert(self, text: str) -> str:
         return until(self, lambda: "".join(line for line in self.client.status().get("attention", []) if text in line))
@@ -251,6 +256,7 @@ class AfterAnOldNode(Case):
         self.assertEqual({(one["state"], one["lagEvents"], one["lagMs"]) for one in self.client.status()["consumers"]
                           if one["kind"] == "process"}, {("stalled", None, None)})
         self.assertEqual(self.count("last"), 0)
+        until(self, lambda: self.registry().get("module echo"))
 
         cluster("Announce", node=2, build={"version": "0.15.0", "feature_level": 6})
         self.finish("b")
@@ -296,6 +302,27 @@ class AfterALongWait(Case):
         late.report(*late.take(8))
         until(self, lambda: early.poll() and "may have begun" in self.troupe("process", "runs", "early").out)
         self.assertNotIn("may have", self.troupe("process", "runs", "late").out)
+
+    def test_a_module_without_a_saved_position_may_have_begun_runs_when_its_wait_began(self) -> None:
+        data = self.data()
+        with Node(data, args=["--examples", "no"]) as node, RetryingClient(node.url) as client:
+            row = chunk(1, "module unsaved") + chunk(2, chunk(1, "unsaved") + number(9, 1))
+            self.assertEqual(client.command("troupe.consumers", "registry", "Put", row, json=False).code, OK)
+        self.open("rough/first", data=data, name="unsaved")
+        until(self, lambda: "may have" in run_troupe("process", "runs", "unsaved", url=self.node.url).out)
+
+    def test_a_skip_does_not_make_a_new_module_look_like_an_old_one(self) -> None:
+        self.open("defect", data=self.data(), name="young")
+        words = "process", "runs", "young", "--state", "halted"
+        halted = until(self, lambda: run_troupe(*words, url=self.node.url).lines)
+        first = min(halted, key=lambda run: run["offset"])
+        self.troupe("process", "skip", "young", f"{first['shard']}:{first['offset']}")
+        until(self, lambda: self.client.query("process", "young", "Offsets", {"stored": True}).payload["offsets"])
+        before = self.count("first")
+        self.deploy("rough/first")
+        until(self, lambda: "may have" in (runs := self.troupe("process", "runs", "young")).out or not runs.lines)
+        self.assertEqual(self.troupe("process", "runs", "young").out, "")
+        self.assertGreater(self.count("first"), before)
 
 
 if __name__ == "__main__":

@@ -136,7 +136,7 @@ struct ac_process_step ac_stored_row_trigger(const struct ac_stored_row *row, ui
 	return (struct ac_process_step){.offset = row->name.offset,
 		.shard = shard,
 		.index = row->name.index,
-		.key = ac_process_key_of(row->name.process)};
+		.key = ac_run_process_key(row->name.process)};
 }
 
 uint32_t ac_job_command_history(struct rt_bytes command_id)

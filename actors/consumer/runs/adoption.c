@@ -173,11 +173,14 @@ static void adoption_checked(void *owner, const struct ac_call *call)
 
 bool ac_adoption_is_done(struct ac_run *run)
 {
-	struct ac_runs *runs = ac_run_engine(run);
+	struct ac_manager *manager = run->partition->manager;
+	struct ac_runs *runs = manager->runs;
 	Troupe__Rows__Checkpoint *checkpoint = &run->partition->checkpoint;
 	uint8_t id[AC_RUN_COMMAND_ID];
-	if (!checkpoint->handled && !run->partition->manager->registration->fresh) {
+	if (!checkpoint->handled && !manager->registration->fresh) {
 		checkpoint->adopted = run->partition->shard->shard->committed;
+		checkpoint->began_unsaved = manager->module != NULL && manager->progress != NULL &&
+					    manager->progress->n_offsets == 0;
 	}
 	if (run->offset > checkpoint->adopted || run->is_adopted || run->op_count > 0) {
 		return true;
@@ -188,7 +191,7 @@ bool ac_adoption_is_done(struct ac_run *run)
 	adoption->port = (struct ac_request_port){.thread = runs->options.thread,
 		.submit = runs->options.submit,
 		.arg = runs->options.arg};
-	run->partition->manager->adoptions++;
+	manager->adoptions++;
 	ac_command_id(run, 0, id);
 	ac_journal_init(&adoption->journal, &adoption->port, id, adoption_answered);
 	const uint64_t doubt_ms = ac_adoption_doubt_ms(run);
@@ -204,18 +207,20 @@ bool ac_adoption_is_done(struct ac_run *run)
 }
 
 /* A new process manager is adopted too, but only an old sender leaves offsets in process/NAME.
- * Without offsets, a worker's may still have been driven since it was registered. A module's has no
- * such trace. */
+ * Without offsets, it may still have been driven: a worker's since it was registered, and a
+ * module's just before it began to wait (module_wait.c). */
 uint64_t ac_adoption_doubt_ms(const struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;
 	if (!run->head.adopted || run->head.continued) {
 		return 0;
 	}
-	if (manager->progress != NULL && manager->progress->n_offsets > 0) {
+	if (manager->progress != NULL && manager->progress->n_offsets > 0 &&
+		!run->partition->checkpoint.began_unsaved) {
 		return run->head.time_ms;
 	}
-	if (manager->module != NULL || manager->registration == NULL) {
+	if (manager->registration == NULL ||
+		(manager->module != NULL && manager->registration->created_ms == 0)) {
 		return 0;
 	}
 	const uint64_t created_ms = manager->registration->created_ms;

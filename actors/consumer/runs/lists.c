@@ -151,9 +151,10 @@ static void page_add_found(struct page *page, const struct ac_run_shard *shard,
 {
 	const struct ac_run *own = lists_in_memory(shard, found);
 	struct ac_run *stored = own == NULL ? ac_run_restore(found) : NULL;
-	const struct ac_run_view view = {
-		found->name.process, found->entity, shard->index, with_operations, false};
 	const struct ac_manager *manager = ac_manager_find(shard->runs, found->name.process);
+	const struct ac_run_view view = {
+		manager != NULL ? rt_bytes_str(manager->name) : found->name.process, found->entity,
+		shard->index, with_operations, false};
 	if (own == NULL && found->queue == AC_RUN_QUEUE_WAITING &&
 		found->due_ms <= ac_runs_time(shard->runs)->earliest_ms) {
 		stored->needs_function = true;
@@ -182,9 +183,12 @@ static bool entity_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	const Troupe__Runs__Ask *ask = load->ask->message;
 	struct lists_read *read = load->request = ac_load_alloc(load, sizeof(*read));
 	uint8_t pid[PS_PID_MAX];
-	char prefix[AC_PROCESS_NAME_MAX + 2];
+	char prefix[AC_PROCESS_NAME_MAX + 2] = "";
 	(void)shard;
-	snprintf(prefix, sizeof(prefix), "%s%s", ask->process, ask->process[0] != '\0' ? "/" : "");
+	if (load->ask->manager != NULL) {
+		snprintf(
+			prefix, sizeof(prefix), "%.*s/", RT_BYTES_ARG(load->ask->manager->in_rows));
+	}
 	read->entity = ac_load_copy(load, lists_entity(ask, pid));
 	read->prefix = ac_load_copy(load, rt_bytes_str(prefix));
 	read->from = strcmp(ask->after, prefix) > 0 ? ac_load_copy(load, rt_bytes_str(ask->after))

@@ -40,7 +40,7 @@ void ac_load_set_partition(struct ac_run_load *load, struct ac_partition *partit
 {
 	const struct ac_manager *manager = partition->manager;
 	load->owner = partition;
-	load->process = ac_load_copy(load, rt_bytes_str(manager->name));
+	load->process = ac_load_copy(load, manager->in_rows);
 	load->json = ac_manager_is_json(manager);
 	load->wants_triggers = true;
 	/* Move the partition to the end, so that the others are served first next time. */

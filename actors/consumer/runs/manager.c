@@ -313,9 +313,9 @@ static void manager_finished_read(void *owner, const struct ac_call *call)
 static Troupe__Consumer__Registration *manager_find_registration(
 	const struct ac_manager *manager, const Troupe__Consumer__Table *table)
 {
-	char key[AC_PROCESS_NAME_MAX + 16];
+	char key[PR_ID_MAX + 16];
 	if (manager->module != NULL) {
-		return ac_module_registration(manager->module);
+		return ac_module_registration(manager->module, table);
 	}
 	snprintf(key, sizeof(key), "process %s ", manager->name);
 	for (size_t i = 0; i < table->n_rows; i++) {
@@ -411,7 +411,8 @@ void ac_manager_run(struct ac_manager *manager)
 struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes name)
 {
 	struct ac_manager *manager = TAILQ_FIRST(&runs->managers);
-	while (manager != NULL && !rt_bytes_is(name, manager->name)) {
+	while (manager != NULL && !rt_bytes_is(name, manager->name) &&
+		!rt_bytes_equal(name, manager->in_rows)) {
 		manager = TAILQ_NEXT(manager, in_runs);
 	}
 	return manager;
@@ -419,17 +420,15 @@ struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes n
 
 struct ac_manager *ac_manager_get(struct ac_runs *runs, const char *name, struct ac_call *call)
 {
+	if (!ac_id_is_good(rt_bytes_str(name))) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field process: needs 1 to %u bytes without whitespace or '|'", PR_ID_MAX);
+		return NULL;
+	}
 	struct ac_manager *manager = ac_manager_find(runs, rt_bytes_str(name));
 	if (manager != NULL) {
 		manager->used_ms = ac_runs_now_ms(runs);
 		return manager;
-	}
-	if (!ac_run_process_is_good(rt_bytes_str(name))) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field process: needs 1 to %u bytes without whitespace, '|' or '/', and no "
-			"leading '$'",
-			AC_PROCESS_NAME_MAX);
-		return NULL;
 	}
 	if (runs->manager_count >= MANAGERS_MAX) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, REGISTRY_MS,
@@ -449,6 +448,7 @@ struct ac_manager *ac_manager_new(struct ac_runs *runs, const char *name)
 		manager->module->manager = manager;
 	}
 	snprintf(manager->name, sizeof(manager->name), "%s", name);
+	manager->in_rows = ac_run_process_in_rows(rt_bytes_str(manager->name), manager->alias);
 	manager->key = ac_process_key(name);
 	manager->partitions =
 		RT_MUST(calloc(runs->options.shard_count, sizeof(*manager->partitions)));

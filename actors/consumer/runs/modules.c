@@ -139,7 +139,8 @@ void ac_module_drop_job(struct ac_run *run)
 
 /* ---- substitutes for a worker's Join and registration ---- */
 
-Troupe__Consumer__Registration *ac_module_registration(const struct ac_module *module)
+Troupe__Consumer__Registration *ac_module_registration(
+	const struct ac_module *module, const Troupe__Consumer__Table *registry)
 {
 	Troupe__Consumer__Release release = TROUPE__CONSUMER__RELEASE__INIT, *releases = &release;
 	Troupe__Consumer__Registration registration = TROUPE__CONSUMER__REGISTRATION__INIT;
@@ -147,16 +148,18 @@ Troupe__Consumer__Registration *ac_module_registration(const struct ac_module *m
 	release.n_types = module->join.n_types;
 	release.types = module->join.types;
 	release.tag = module->join.tag;
+	registration.created_ms = ac_module_wait_since_ms(module, registry);
 	registration.n_releases = 1;
 	registration.releases = &releases;
 	return pr_copy(&registration.base, NULL);
 }
 
-static void module_init(struct ac_module *module, const struct troupe_process *process,
-	const struct ac_registry *registry)
+static void module_init(
+	struct ac_module *module, const struct troupe_process *process, struct ac_runs *runs)
 {
 	Troupe__Consumers__Join *join = &module->join;
-	ac_jobs_init(&module->jobs, process, registry, NULL);
+	module->runs = runs;
+	ac_jobs_init(&module->jobs, process, runs->options.registry, NULL);
 	module->likeness = ac_module_likeness(process);
 	troupe__consumers__join__init(join);
 	join->version = 1;
@@ -181,7 +184,7 @@ void ac_modules_init(struct ac_runs *runs)
 	runs->modules = RT_MUST(calloc(count + 1, sizeof(*runs->modules)));
 	for (uint32_t i = 0; (process = ac_process_at(registry, i)) != NULL; i++) {
 		if (ac_registry_module_of(process) != NULL) {
-			module_init(&runs->modules[runs->module_count++], process, registry);
+			module_init(&runs->modules[runs->module_count++], process, runs);
 		}
 	}
 }
@@ -207,8 +210,13 @@ struct ac_module *ac_modules_find(const struct ac_runs *runs, const char *name)
 
 void ac_modules_run(struct ac_runs *runs)
 {
-	if (TAILQ_EMPTY(&runs->led) || runs->module_count == 0 ||
-		!ac_gate_open(runs->options.registry, &runs->requests, &runs->gate_ms)) {
+	if (TAILQ_EMPTY(&runs->led) || runs->module_count == 0) {
+		return;
+	}
+	if (!ac_gate_open(runs->options.registry, &runs->requests, &runs->gate_ms)) {
+		for (uint32_t i = 0; i < runs->module_count; i++) {
+			ac_module_wait_note(&runs->modules[i]);
+		}
 		return;
 	}
 	for (struct ac_module *module = runs->modules; module < runs->modules + runs->module_count;

@@ -367,16 +367,19 @@ static uint64_t rows_find_checkpoint(struct ac_partition *partition)
 
 static void rows_put_checkpoint(struct ac_partition *partition)
 {
-	const Troupe__Process__Progress *progress = partition->manager->progress;
+	struct ac_manager *manager = partition->manager;
+	const Troupe__Process__Progress *progress = manager->progress;
 	if (!partition->has_checkpoint && progress != NULL) {
 		partition->checkpoint.forks = (uint32_t)progress->n_parted;
 	}
+	partition->checkpoint.name =
+		rt_bytes_is(manager->in_rows, manager->name) ? NULL : manager->name;
 	ac_run_rows_add(partition->shard,
-		&(struct ps_timer){.name = rt_bytes_str(partition->manager->name),
+		&(struct ps_timer){.name = manager->in_rows,
 			.pid = rt_bytes_str(AC_RUNS_PID),
 			.queue = rt_bytes_str(AC_RUNS_TYPE),
 			.due_ms = 1,
-			.what = rows_pack(partition->manager->runs, &partition->checkpoint.base)});
+			.what = rows_pack(manager->runs, &partition->checkpoint.base)});
 	partition->has_checkpoint = true;
 	partition->is_changed = partition->is_placed = false;
 }

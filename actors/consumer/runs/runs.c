@@ -423,6 +423,9 @@ void ac_runs_stop(struct ac_runs *runs)
 	while (!TAILQ_EMPTY(&runs->managers)) {
 		ac_manager_free(TAILQ_FIRST(&runs->managers));
 	}
+	for (uint32_t i = 0; i < runs->module_count; i++) {
+		ac_request_cancel(&runs->modules[i].request);
+	}
 	ac_permits_stop(runs);
 	rt_timer_stop(runs->options.thread, &runs->tick);
 	for (struct ac_call *call; (call = ac_calls_take(&runs->outgoing)) != NULL;) {

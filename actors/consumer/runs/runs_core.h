@@ -15,6 +15,7 @@
  *   rows.c        writes runs and checkpoints to the log
  *   loads.c       reads rows and records, one job at a time for each shard
  *   modules.c     acts as the worker for the node's C modules; module_status.c reports on them
+ *   module_wait.c stores since when a module's process manager has waited for the feature `runs`
  *   renames.c     holds a module's process manager whose name has changed
  *   adoption.c    copies the operations of an event that was begun before the feature `runs`
  *   redo.c        resends commands that a recovery has lost
@@ -54,6 +55,7 @@ void ac_runs_request(struct ac_runs *runs, struct ac_request **slot, uint32_t sh
  * the name is invalid or there are too many process managers. */
 struct ac_manager *ac_manager_get(struct ac_runs *runs, const char *name, struct ac_call *call);
 struct ac_manager *ac_manager_new(struct ac_runs *runs, const char *name);
+/* Returns the process manager with this name or alias, or NULL. */
 struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes name);
 void ac_manager_free(struct ac_manager *manager);
 /* Starts rereading the registration and progress. Returns the value `refreshed` will then have. */
@@ -324,11 +326,19 @@ struct ac_module *ac_modules_find(const struct ac_runs *runs, const char *name);
 /* Gives each module its process manager and its session, once the feature `runs` is on. */
 void ac_modules_run(struct ac_runs *runs);
 /* Returns a registration for the module, like a worker's in the registry. The caller frees it. */
-Troupe__Consumer__Registration *ac_module_registration(const struct ac_module *module);
+Troupe__Consumer__Registration *ac_module_registration(
+	const struct ac_module *module, const Troupe__Consumer__Table *registry);
 /* Runs the module's functions for the messages of its session. */
 void ac_module_serve(struct ac_run_session *session);
 bool ac_module_is_full(const struct ac_module *module);
 void ac_module_drop_job(struct ac_run *run);
+
+/* ---- module_wait.c ---- */
+/* Takes the next step to store that the module waits for the feature `runs`. */
+void ac_module_wait_note(struct ac_module *module);
+/* Returns the Unix time since which the module has waited, or 0 if it never has. */
+uint64_t ac_module_wait_since_ms(
+	const struct ac_module *module, const Troupe__Consumer__Table *registry);
 
 /* ---- renames.c ---- */
 /* Sets `out` to the name of a process manager that the node no longer has, and that has handled

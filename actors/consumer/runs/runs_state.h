@@ -255,6 +255,10 @@ struct ac_module {
 	struct ac_projection_page page;
 	uint64_t refused;
 	uint64_t likeness; /* code hash, from ac_module_likeness */
+	/* While the module waits for the feature `runs` (module_wait.c). */
+	struct ac_runs *runs;
+	struct ac_request *request;
+	uint64_t waits_since_ms, retry_ms; /* a Unix time, and a monotonic time */
 };
 
 /* One process manager on this thread. */
@@ -262,7 +266,9 @@ struct ac_manager {
 	struct ac_runs *runs;
 	struct ac_module *module; /* NULL if the process manager runs in workers */
 	TAILQ_ENTRY(ac_manager) in_runs;
-	char name[AC_PROCESS_NAME_MAX + 1];
+	char name[PR_ID_MAX + 1];
+	struct rt_bytes in_rows; /* `name` or `alias`; see ac_run_process_in_rows */
+	char alias[AC_PROCESS_ALIAS_SIZE];
 	uint32_t key;
 	struct ac_partition **partitions; /* by shard; NULL for shards not led here */
 

@@ -102,6 +102,7 @@ static void start_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 	if (read->checkpoint != NULL) {
 		partition->checkpoint = *read->checkpoint;
 		partition->checkpoint.base.n_unknown_fields = 0;
+		partition->checkpoint.name = NULL; /* It points into the load. */
 		partition->has_checkpoint = true;
 		partition->durable = partition->read = partition->checkpoint.offset;
 	}

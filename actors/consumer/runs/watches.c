@@ -137,7 +137,7 @@ bool ac_watch_check(
 {
 	const bool is_good = ac_type_name_is_good(rt_bytes_str(watch->type)) &&
 			     ac_id_is_good(rt_bytes_str(watch->id)) &&
-			     ac_run_process_is_good(rt_bytes_str(watch->process)) &&
+			     ac_id_is_good(rt_bytes_str(watch->process)) &&
 			     watch->shard < runs->options.shard_count && watch->offset != 0 &&
 			     watch->op != AC_RUN_NO_OP &&
 			     strlen(watch->entity) <= PR_TYPE_MAX + 1 + PR_ID_MAX &&
