@@ -441,7 +441,8 @@ class Processes(OneNode):
                        capture_output=True)
         self.node.restart()
         for name in odd:
-            self.assertGreater(self.client.query("process", name, "Offsets", {"stored": True}).seq, 0)
+            stored = self.client.query("process", name, "Offsets", {"stored": True}).payload["offsets"]
+            self.assertGreaterEqual(stored[done.shard], done.offset)
             worker = self.worker(name)
             again = worker.by_name(1)["eve/1"]
             self.assertEqual(step_id(worker, again), ids[name])
