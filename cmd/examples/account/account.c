@@ -11,6 +11,7 @@
 #include "cmd/examples/account/account.h"
 
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/account/account.pb-c.h"
 #include "cmd/examples/account/payers.h"
@@ -103,9 +104,7 @@ static void account_done(void *state)
 
 static void reply_balance(struct troupe_out *out, int64_t balance)
 {
-	Account__Standing reply = ACCOUNT__STANDING__INIT;
-	reply.balance = balance;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(account__standing, .balance = balance));
 }
 
 static bool decide_open(const struct account *account, struct troupe_out *out)
@@ -114,8 +113,7 @@ static bool decide_open(const struct account *account, struct troupe_out *out)
 		reply_balance(out, account->balance);
 		return troupe_refuse(out, "account is open already");
 	}
-	Account__AccountOpened event = ACCOUNT__ACCOUNT_OPENED__INIT;
-	troupe_emit(out, &event.base);
+	TROUPE_EMIT(out, account__account_opened);
 	reply_balance(out, 0);
 	return true;
 }
@@ -134,11 +132,8 @@ static bool decide_deposit(
 		reply_balance(out, account->balance);
 		return troupe_refuse(out, "balance would be too large");
 	}
-	Account__MoneyDeposited event = ACCOUNT__MONEY_DEPOSITED__INIT;
-	event.amount = command->amount;
-	event.balance = balance;
-	event.ref = command->ref;
-	troupe_emit(out, &event.base);
+	TROUPE_EMIT(out, account__money_deposited, .amount = command->amount, .balance = balance,
+		.ref = command->ref);
 	reply_balance(out, balance);
 	return true;
 }
@@ -163,12 +158,10 @@ static bool decide_check(
 	if (!can_pay(account, command->amount, out)) {
 		return false;
 	}
-	Account__CheckWritten event = ACCOUNT__CHECK_WRITTEN__INIT;
-	event.number = command->number;
-	event.amount = command->amount;
-	event.balance = account->balance - command->amount;
-	troupe_emit(out, &event.base);
-	reply_balance(out, event.balance);
+	const int64_t balance = account->balance - command->amount;
+	TROUPE_EMIT(out, account__check_written, .number = command->number,
+		.amount = command->amount, .balance = balance);
+	reply_balance(out, balance);
 	return true;
 }
 
@@ -178,11 +171,9 @@ static bool decide_atm(
 	if (!can_pay(account, command->amount, out)) {
 		return false;
 	}
-	Account__AtmWithdrawn event = ACCOUNT__ATM_WITHDRAWN__INIT;
-	event.amount = command->amount;
-	event.balance = account->balance - command->amount;
-	troupe_emit(out, &event.base);
-	reply_balance(out, event.balance);
+	const int64_t balance = account->balance - command->amount;
+	TROUPE_EMIT(out, account__atm_withdrawn, .amount = command->amount, .balance = balance);
+	reply_balance(out, balance);
 	return true;
 }
 
@@ -192,7 +183,7 @@ static bool decide_atm(
  * account refuses, TransferReverted at the sending account. */
 /* Writes the default transfer id, "ACCOUNT_ID:SEQ", to out and returns out. The id is unique
  * because no other event of the account has this sequence number. */
-static const char *name_transfer(const char *account_id, uint64_t seq, char *out)
+static char *name_transfer(const char *account_id, uint64_t seq, char *out)
 {
 	char digits[SEQ_DIGITS];
 	size_t count = 0;
@@ -228,7 +219,7 @@ static bool decide_transfer(
 {
 	const Account__Transfer *transfer = (const void *)command->message;
 	char made[ACCOUNT_ID_MAX + SEQ_DIGITS + 2];
-	const char *id = transfer->transfer_id;
+	char *id = transfer->transfer_id;
 	const char *wrong = check_transfer(command->entity_id, transfer);
 	if (wrong != NULL) {
 		reply_balance(out, account->balance);
@@ -240,16 +231,10 @@ static bool decide_transfer(
 	if (id[0] == '\0') {
 		id = name_transfer(command->entity_id, account->last_seq + 1, made);
 	}
-	Account__TransferDebited event = ACCOUNT__TRANSFER_DEBITED__INIT;
-	event.transfer_id = (char *)(uintptr_t)id;
-	event.to = transfer->to;
-	event.amount = transfer->amount;
-	event.balance = account->balance - transfer->amount;
-	troupe_emit(out, &event.base);
-	Account__Sent reply = ACCOUNT__SENT__INIT;
-	reply.balance = event.balance;
-	reply.transfer_id = event.transfer_id;
-	troupe_reply(out, &reply.base);
+	const int64_t balance = account->balance - transfer->amount;
+	TROUPE_EMIT(out, account__transfer_debited, .transfer_id = id, .to = transfer->to,
+		.amount = transfer->amount, .balance = balance);
+	troupe_reply(out, TROUPE_MESSAGE(account__sent, .balance = balance, .transfer_id = id));
 	return true;
 }
 
@@ -278,14 +263,11 @@ static bool decide_credit(const struct account *account, const Account__CreditTr
 	if (!can_take(account, command->amount, out)) {
 		return false;
 	}
-	Account__TransferCredited event = ACCOUNT__TRANSFER_CREDITED__INIT;
-	event.transfer_id = command->transfer_id;
-	event.from = command->from;
-	event.amount = command->amount;
-	event.balance = account->balance + command->amount;
-	event.debit_seq = command->debit_seq;
-	troupe_emit(out, &event.base);
-	reply_balance(out, event.balance);
+	const int64_t balance = account->balance + command->amount;
+	TROUPE_EMIT(out, account__transfer_credited, .transfer_id = command->transfer_id,
+		.from = command->from, .amount = command->amount, .balance = balance,
+		.debit_seq = command->debit_seq);
+	reply_balance(out, balance);
 	return true;
 }
 
@@ -299,15 +281,11 @@ static bool decide_revert(const struct account *account, const Account__RevertTr
 	if (!can_take(account, command->amount, out)) {
 		return false;
 	}
-	Account__TransferReverted event = ACCOUNT__TRANSFER_REVERTED__INIT;
-	event.transfer_id = command->transfer_id;
-	event.to = command->to;
-	event.amount = command->amount;
-	event.balance = account->balance + command->amount;
-	event.debit_seq = command->debit_seq;
-	event.reason = command->reason;
-	troupe_emit(out, &event.base);
-	reply_balance(out, event.balance);
+	const int64_t balance = account->balance + command->amount;
+	TROUPE_EMIT(out, account__transfer_reverted, .transfer_id = command->transfer_id,
+		.to = command->to, .amount = command->amount, .balance = balance,
+		.debit_seq = command->debit_seq, .reason = command->reason);
+	reply_balance(out, balance);
 	return true;
 }
 

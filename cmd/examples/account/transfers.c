@@ -5,6 +5,7 @@
 #include "cmd/examples/account/transfers.h"
 
 #include <troupe/projection.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/account/account.h"
 #include "cmd/examples/account/account.pb-c.h"
@@ -14,16 +15,10 @@ enum {
 	REVERT
 };
 
-static const Account__TransferDebited *transfers_debited(const struct troupe_view_event *event)
-{
-	return event->message->descriptor == &account__transfer_debited__descriptor
-		       ? (const void *)event->message
-		       : NULL;
-}
-
 static void transfers_react(const struct troupe_view_event *event, struct troupe_orders *orders)
 {
-	const Account__TransferDebited *debit = transfers_debited(event);
+	const Account__TransferDebited *debit =
+		TROUPE_AS(account__transfer_debited, event->message);
 	if (debit == NULL) {
 		return;
 	}
@@ -40,7 +35,7 @@ static void transfers_react(const struct troupe_view_event *event, struct troupe
 static void transfers_outcome(const struct troupe_view_event *event,
 	const struct troupe_outcome *outcome, struct troupe_orders *orders)
 {
-	const Account__TransferDebited *debit = transfers_debited(event);
+	const Account__TransferDebited *debit = (const void *)event->message;
 	if (!outcome->refused || outcome->tag != CREDIT) {
 		return;
 	}

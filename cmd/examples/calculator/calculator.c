@@ -2,6 +2,7 @@
 #include "cmd/examples/calculator/calculator.h"
 
 #include <math.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/calculator/calculator.pb-c.h"
 #include "runtime/base/bytes.h"
@@ -43,9 +44,7 @@ static char *parent_id(const struct troupe_command *command, char *given, char t
 
 static void reply_value(struct troupe_out *out, double number)
 {
-	Calculator__Result reply = CALCULATOR__RESULT__INIT;
-	reply.value = number;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(calculator__result, .value = number));
 }
 
 static bool calculator_decide_create(
@@ -59,11 +58,9 @@ static bool calculator_decide_create(
 	if (value->exists) {
 		return troupe_refuse(out, "value with id %s exists already", command->entity_id);
 	}
-	Calculator__ValueCreated event = CALCULATOR__VALUE_CREATED__INIT;
-	event.parent_id = parent_id(command, create->parent_id, parent);
-	event.value = create->value;
-	troupe_emit(out, &event.base);
-	reply_value(out, event.value);
+	TROUPE_EMIT(out, calculator__value_created,
+		.parent_id = parent_id(command, create->parent_id, parent), .value = create->value);
+	reply_value(out, create->value);
 	return true;
 }
 
@@ -88,12 +85,9 @@ static bool calculator_decide_update(
 	if (!isfinite(result)) {
 		return troupe_refuse(out, "the result is too large");
 	}
-	Calculator__ValueUpdated event = CALCULATOR__VALUE_UPDATED__INIT;
-	event.parent_id = parent_id(command, update->parent_id, parent);
-	event.operation = update->operation;
-	event.operand = update->value;
-	event.value = result;
-	troupe_emit(out, &event.base);
+	TROUPE_EMIT(out, calculator__value_updated,
+		.parent_id = parent_id(command, update->parent_id, parent),
+		.operation = update->operation, .operand = update->value, .value = result);
 	reply_value(out, result);
 	return true;
 }

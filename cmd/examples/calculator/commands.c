@@ -4,6 +4,8 @@
  */
 #include "cmd/examples/calculator/commands.h"
 
+#include <troupe/rules.h>
+
 #include "cmd/examples/calculator/calculator.pb-c.h"
 
 enum {
@@ -29,12 +31,8 @@ static bool decide_submit(
 	if (queue->waiting >= CALCULATOR_WAITING_MAX) {
 		return troupe_refuse(out, "too many commands wait for this value");
 	}
-	Calculator__CommandSubmitted event = CALCULATOR__COMMAND_SUBMITTED__INIT;
-	event.command_id = command->command_id;
-	event.create = command->create;
-	event.update = command->update;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, calculator__command_submitted, .command_id = command->command_id,
+		.create = command->create, .update = command->update);
 }
 
 static bool decide_settle(
@@ -44,17 +42,11 @@ static bool decide_settle(
 		return troupe_refuse(out, "no command waits");
 	}
 	if (command->event_id != NULL) {
-		Calculator__CommandAccepted event = CALCULATOR__COMMAND_ACCEPTED__INIT;
-		event.command_id = command->command_id;
-		event.event_id = command->event_id;
-		troupe_emit(out, &event.base);
-	} else {
-		Calculator__CommandRejected event = CALCULATOR__COMMAND_REJECTED__INIT;
-		event.command_id = command->command_id;
-		event.reason = command->reason == NULL ? event.reason : command->reason;
-		troupe_emit(out, &event.base);
+		return TROUPE_EMIT(out, calculator__command_accepted,
+			.command_id = command->command_id, .event_id = command->event_id);
 	}
-	return true;
+	return TROUPE_EMIT(out, calculator__command_rejected, .command_id = command->command_id,
+		.reason = command->reason);
 }
 
 static bool submission_decide(
@@ -78,11 +70,10 @@ static bool submission_evolve(void *state, const struct troupe_event *event)
 static bool submission_answer(
 	const void *state, uint32_t query, const ProtobufCMessage *message, struct troupe_out *out)
 {
-	Calculator__WaitingReply reply = CALCULATOR__WAITING_REPLY__INIT;
+	const struct queue *queue = state;
 	(void)query;
 	(void)message;
-	reply.commands = ((const struct queue *)state)->waiting;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(calculator__waiting_reply, .commands = queue->waiting));
 	return true;
 }
 

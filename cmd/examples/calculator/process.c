@@ -4,6 +4,7 @@
  */
 #include <string.h>
 #include <troupe/projection.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/calculator/calculator.pb-c.h"
 #include "cmd/examples/calculator/commands.h"
@@ -16,18 +17,11 @@ enum {
 	SETTLE
 };
 
-/* Returns the event's message if it is a CommandSubmitted, and otherwise NULL. */
-static const Calculator__CommandSubmitted *submitted_of(const struct troupe_view_event *event)
-{
-	return event->message->descriptor == &calculator__command_submitted__descriptor
-		       ? (const void *)event->message
-		       : NULL;
-}
-
 static void calculator_process_react(
 	const struct troupe_view_event *event, struct troupe_orders *orders)
 {
-	const Calculator__CommandSubmitted *submitted = submitted_of(event);
+	const Calculator__CommandSubmitted *submitted =
+		TROUPE_AS(calculator__command_submitted, event->message);
 	if (submitted != NULL && submitted->create != NULL) {
 		Calculator__Create create = *submitted->create;
 		create.parent_id = submitted->command_id;
@@ -56,7 +50,7 @@ static void calculator_process_outcome(const struct troupe_view_event *event,
 	}
 	Calculator__Settle settle = CALCULATOR__SETTLE__INIT;
 	char event_id[EVENT_ID_SIZE];
-	settle.command_id = submitted_of(event)->command_id;
+	settle.command_id = TROUPE_AS(calculator__command_submitted, event->message)->command_id;
 	if (outcome->refused) {
 		settle.reason = (char *)(uintptr_t)outcome->error;
 	} else {

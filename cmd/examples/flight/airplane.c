@@ -3,6 +3,7 @@
  * the rotations that it flies.
  */
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/flight.pb-c.h"
@@ -119,11 +120,8 @@ static bool airplane_decide_create(const struct airplane *airplane,
 	if (!airplane_check_minutes(command->minimal_ground_minutes, out)) {
 		return false;
 	}
-	Flight__AirplaneCreated event = FLIGHT__AIRPLANE_CREATED__INIT;
-	event.registration = command->registration;
-	event.minimal_ground_minutes = command->minimal_ground_minutes;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__airplane_created, .registration = command->registration,
+		.minimal_ground_minutes = command->minimal_ground_minutes);
 }
 
 static bool check_rotation(const char *id, struct troupe_out *out)
@@ -143,10 +141,8 @@ static bool decide_assign(const struct airplane *airplane,
 	if (airplane->count == 1 && airplane_find(airplane, command->rotation_id) == 0) {
 		return true;
 	}
-	Flight__RotationAssignedToAirplane event = FLIGHT__ROTATION_ASSIGNED_TO_AIRPLANE__INIT;
-	event.rotation_id = command->rotation_id;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(
+		out, flight__rotation_assigned_to_airplane, .rotation_id = command->rotation_id);
 }
 
 static bool airplane_decide_add(const struct airplane *airplane,
@@ -162,10 +158,8 @@ static bool airplane_decide_add(const struct airplane *airplane,
 		return troupe_refuse(
 			out, "the airplane flies %u rotations already", FLIGHT_DUTIES_MAX);
 	}
-	Flight__RotationAddedToAirplane event = FLIGHT__ROTATION_ADDED_TO_AIRPLANE__INIT;
-	event.rotation_id = command->rotation_id;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(
+		out, flight__rotation_added_to_airplane, .rotation_id = command->rotation_id);
 }
 
 static bool decide_remove_rotation(const struct airplane *airplane,
@@ -174,10 +168,8 @@ static bool decide_remove_rotation(const struct airplane *airplane,
 	if (airplane_find(airplane, command->rotation_id) == airplane->count) {
 		return troupe_refuse(out, FLIGHT_NOT_FLOWN);
 	}
-	Flight__RotationRemovedFromAirplane event = FLIGHT__ROTATION_REMOVED_FROM_AIRPLANE__INIT;
-	event.rotation_id = command->rotation_id;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(
+		out, flight__rotation_removed_from_airplane, .rotation_id = command->rotation_id);
 }
 
 static bool decide_unassign(const struct airplane *airplane, struct troupe_out *out)
@@ -185,13 +177,8 @@ static bool decide_unassign(const struct airplane *airplane, struct troupe_out *
 	if (airplane->count == 0) {
 		return troupe_refuse(out, FLIGHT_UNASSIGNED);
 	}
-	Flight__RotationUnassignedFromAirplane event =
-		FLIGHT__ROTATION_UNASSIGNED_FROM_AIRPLANE__INIT;
-	if (airplane->count == 1) {
-		event.rotation_id = airplane->rotations[0];
-	}
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__rotation_unassigned_from_airplane,
+		.rotation_id = airplane->count == 1 ? airplane->rotations[0] : NULL);
 }
 
 static bool airplane_decide_minutes(
@@ -200,10 +187,8 @@ static bool airplane_decide_minutes(
 	if (!airplane_check_minutes(command->minutes, out)) {
 		return false;
 	}
-	Flight__AirplaneMinimalGroundTimeSet event = FLIGHT__AIRPLANE_MINIMAL_GROUND_TIME_SET__INIT;
-	event.minutes = command->minutes;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(
+		out, flight__airplane_minimal_ground_time_set, .minutes = command->minutes);
 }
 
 static bool airplane_decide(
@@ -231,9 +216,7 @@ static bool airplane_decide(
 	default:
 		break;
 	}
-	Flight__AirplaneRemoved event = FLIGHT__AIRPLANE_REMOVED__INIT;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__airplane_removed);
 }
 
 /* ---- events -------------------------------------------------------------------------------- */

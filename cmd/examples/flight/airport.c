@@ -1,4 +1,6 @@
 /* airport.c - the aggregate "airport": the minimum ground time at one airport. */
+#include <troupe/rules.h>
+
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/leg.h"
 
@@ -17,10 +19,7 @@ static bool airport_decide(
 	if (set->minutes > FLIGHT_MINUTES_MAX) {
 		return troupe_refuse(out, "minutes must be at most %u", FLIGHT_MINUTES_MAX);
 	}
-	Flight__AirportMinimalGroundTimeSet event = FLIGHT__AIRPORT_MINIMAL_GROUND_TIME_SET__INIT;
-	event.minutes = set->minutes;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__airport_minimal_ground_time_set, .minutes = set->minutes);
 }
 
 static bool airport_evolve(void *state, const struct troupe_event *event)
@@ -34,11 +33,10 @@ static bool airport_answer(
 	const void *state, uint32_t query, const ProtobufCMessage *message, struct troupe_out *out)
 {
 	const struct airport *airport = state;
-	Flight__Airport reply = FLIGHT__AIRPORT__INIT;
 	(void)query;
 	(void)message;
-	reply.minimal_ground_minutes = airport->minutes;
-	troupe_reply(out, &reply.base);
+	troupe_reply(
+		out, TROUPE_MESSAGE(flight__airport, .minimal_ground_minutes = airport->minutes));
 	return true;
 }
 

@@ -3,6 +3,7 @@
  * number), and the ids of the airplanes that carry it.
  */
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/leg.h"
@@ -90,10 +91,8 @@ static bool registration_decide_add(const struct registration *registration,
 		return troupe_refuse(out, "airplaneId must be a UUID");
 	}
 	if (!registration_carries(registration, id)) {
-		Flight__AirplaneAddedToRegistration event =
-			FLIGHT__AIRPLANE_ADDED_TO_REGISTRATION__INIT;
-		event.airplane_id = command->airplane_id;
-		troupe_emit(out, &event.base);
+		TROUPE_EMIT(out, flight__airplane_added_to_registration,
+			.airplane_id = command->airplane_id);
 	}
 	registration_reply(registration, registration->minutes, false, out);
 	return true;
@@ -106,10 +105,8 @@ static bool registration_decide_minutes(const struct registration *registration,
 		return troupe_refuse(out, "minutes must be at most %u", FLIGHT_MINUTES_MAX);
 	}
 	if (command->minutes != registration->minutes) {
-		Flight__RegistrationMinimalGroundTimeSet event =
-			FLIGHT__REGISTRATION_MINIMAL_GROUND_TIME_SET__INIT;
-		event.minutes = command->minutes;
-		troupe_emit(out, &event.base);
+		TROUPE_EMIT(out, flight__registration_minimal_ground_time_set,
+			.minutes = command->minutes);
 	}
 	registration_reply(registration, command->minutes, true, out);
 	return true;

@@ -2,6 +2,7 @@
  * rotation.c - the aggregate "rotation": a list of legs, sorted by departure, that never overlap.
  */
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/leg.h"
@@ -136,24 +137,18 @@ static bool rotation_decide_create(const struct rotation *rotation,
 	if (strlen(command->label) > FLIGHT_LABEL_MAX) {
 		return troupe_refuse(out, "label is longer than %u bytes", FLIGHT_LABEL_MAX);
 	}
-	Flight__RotationCreated event = FLIGHT__ROTATION_CREATED__INIT;
-	event.label = command->label;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__rotation_created, .label = command->label);
 }
 
 static bool refuse_overlap(const struct flight_leg *legs, uint32_t count, struct troupe_out *out)
 {
 	char(*texts)[37] = troupe_alloc(count * sizeof(*texts));
 	char **ids = troupe_alloc(count * sizeof(*ids));
-	Flight__Overlap reply = FLIGHT__OVERLAP__INIT;
 	for (uint32_t i = 0; i < count; i++) {
 		flight_uuid_write(legs[i].id, texts[i]);
 		ids[i] = texts[i];
 	}
-	reply.leg_ids = ids;
-	reply.n_leg_ids = count;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(flight__overlap, .leg_ids = ids, .n_leg_ids = count));
 	troupe_free(ids);
 	troupe_free(texts);
 	return troupe_refuse(out, FLIGHT_OVERLAP);
@@ -188,10 +183,7 @@ static bool rotation_decide_add(const struct rotation *rotation,
 	if (rotation->count == FLIGHT_LEGS_MAX) {
 		return troupe_refuse(out, "rotation has %u legs", FLIGHT_LEGS_MAX);
 	}
-	Flight__LegAddedToRotation event = FLIGHT__LEG_ADDED_TO_ROTATION__INIT;
-	event.leg = command->leg;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__leg_added_to_rotation, .leg = command->leg);
 }
 
 static bool decide_remove_leg(const struct rotation *rotation,
@@ -202,10 +194,7 @@ static bool decide_remove_leg(const struct rotation *rotation,
 		rotation_find(rotation, id) == rotation->count) {
 		return troupe_refuse(out, FLIGHT_NO_LEG);
 	}
-	Flight__LegRemovedFromRotation event = FLIGHT__LEG_REMOVED_FROM_ROTATION__INIT;
-	event.leg_id = command->leg_id;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__leg_removed_from_rotation, .leg_id = command->leg_id);
 }
 
 static bool rotation_decide(
@@ -225,9 +214,7 @@ static bool rotation_decide(
 	if (command->index == REMOVE_LEG) {
 		return decide_remove_leg(rotation, message, out);
 	}
-	Flight__RotationRemoved event = FLIGHT__ROTATION_REMOVED__INIT;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, flight__rotation_removed);
 }
 
 /* ---- events -------------------------------------------------------------------------------- */

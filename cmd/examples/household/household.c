@@ -5,6 +5,7 @@
 #include "cmd/examples/household/household.h"
 
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/household/household.pb-c.h"
 
@@ -25,9 +26,7 @@ struct household {
 
 static void reply_pickups(struct troupe_out *out, uint64_t pickups)
 {
-	Household__PickedUp reply = HOUSEHOLD__PICKED_UP__INIT;
-	reply.pickups = pickups;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(household__picked_up, .pickups = pickups));
 }
 
 static bool household_is_name(const char *text)
@@ -61,21 +60,12 @@ static bool household_decide(
 	if (wrong != NULL) {
 		return troupe_refuse(out, "%s", wrong);
 	}
-	Household__CarDrivenToMarket there = HOUSEHOLD__CAR_DRIVEN_TO_MARKET__INIT;
-	there.shop = pickup->shop;
-	troupe_emit(out, &there.base);
-	Household__GroceriesPickedUp picked = HOUSEHOLD__GROCERIES_PICKED_UP__INIT;
-	picked.n_items = pickup->n_items;
-	picked.items = pickup->items;
-	picked.shop = pickup->shop;
-	troupe_emit(out, &picked.base);
-	Household__CarDrivenHome home = HOUSEHOLD__CAR_DRIVEN_HOME__INIT;
-	home.shop = pickup->shop;
-	troupe_emit(out, &home.base);
-	Household__GroceriesPutAway away = HOUSEHOLD__GROCERIES_PUT_AWAY__INIT;
-	away.n_items = pickup->n_items;
-	away.items = pickup->items;
-	troupe_emit(out, &away.base);
+	TROUPE_EMIT(out, household__car_driven_to_market, .shop = pickup->shop);
+	TROUPE_EMIT(out, household__groceries_picked_up, .n_items = pickup->n_items,
+		.items = pickup->items, .shop = pickup->shop);
+	TROUPE_EMIT(out, household__car_driven_home, .shop = pickup->shop);
+	TROUPE_EMIT(out, household__groceries_put_away, .n_items = pickup->n_items,
+		.items = pickup->items);
 	reply_pickups(out, household->pickups + 1);
 	return true;
 }
@@ -95,8 +85,7 @@ static bool household_evolve(void *state, const struct troupe_event *event)
 		memcpy(household->shop, there->shop, strlen(there->shop) + 1);
 	} else if (event->index == GROCERIES_PUT_AWAY) {
 		household->items +=
-			((const Household__GroceriesPutAway *)(const void *)event->message)
-				->n_items;
+			TROUPE_AS(household__groceries_put_away, event->message)->n_items;
 		household->pickups++;
 	}
 	return true;

@@ -17,10 +17,9 @@ enum {
 
 static const Notes__Sharded__Draft *finisher_draft_of(const struct troupe_view_event *event)
 {
-	const ProtobufCMessage *message = event->message;
-	return message->descriptor == &notes__sharded__subject_reserved__descriptor
-		       ? ((const Notes__Sharded__SubjectReserved *)(const void *)message)->draft
-		       : NULL;
+	const Notes__Sharded__SubjectReserved *reserved =
+		TROUPE_AS(notes__sharded__subject_reserved, event->message);
+	return reserved != NULL ? reserved->draft : NULL;
 }
 
 static void order_release(struct troupe_orders *orders, const Notes__Sharded__Release *freed)
@@ -44,11 +43,9 @@ static void finisher_react(const struct troupe_view_event *event, struct troupe_
 		write.draft = (Notes__Sharded__Draft *)(uintptr_t)draft;
 		troupe_order(orders, WRITE, "note", draft->note_id, "Write", &write.base);
 	} else if (message->descriptor == &notes__sharded__note_written__descriptor) {
-		order_release(orders,
-			((const Notes__Sharded__NoteWritten *)(const void *)message)->freed);
+		order_release(orders, TROUPE_AS(notes__sharded__note_written, message)->freed);
 	} else if (message->descriptor == &notes__sharded__note_deleted__descriptor) {
-		order_release(orders,
-			((const Notes__Sharded__NoteDeleted *)(const void *)message)->freed);
+		order_release(orders, TROUPE_AS(notes__sharded__note_deleted, message)->freed);
 	}
 }
 

@@ -5,6 +5,7 @@
 #include "cmd/examples/notes/note.h"
 
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/notes/notebook.h"
 #include "cmd/examples/notes/sharded.pb-c.h"
@@ -75,9 +76,7 @@ static Notes__Sharded__Release *as_message(
 
 static void reply_freed(struct troupe_out *out, Notes__Sharded__Release *freed)
 {
-	Notes__Sharded__Written reply = NOTES__SHARDED__WRITTEN__INIT;
-	reply.freed = freed;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(notes__sharded__written, .freed = freed));
 }
 
 /* Emits NoteWritten for a draft that has passed the checks. */

@@ -5,6 +5,7 @@
 #include "cmd/examples/notes/notebook.h"
 
 #include <string.h>
+#include <troupe/rules.h>
 
 #include "cmd/examples/notes/notes.pb-c.h"
 #include "cmd/examples/notes/text.h"
@@ -171,13 +172,9 @@ static bool notebook_decide_create(
 	if (!check_text(book, NULL, &text, subject, out)) {
 		return false;
 	}
-	Notes__NoteCreated event = NOTES__NOTE_CREATED__INIT;
-	event.note_id = command->note_id;
-	event.subject = subject;
-	event.body = command->body;
-	event.colour = command->colour[0] != '\0' ? command->colour : WHITE;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, notes__note_created, .note_id = command->note_id,
+		.subject = subject, .body = command->body,
+		.colour = command->colour[0] != '\0' ? command->colour : WHITE);
 }
 
 static bool notebook_decide_update(
@@ -192,13 +189,9 @@ static bool notebook_decide_update(
 	if (!check_text(book, note, &text, subject, out)) {
 		return false;
 	}
-	Notes__NoteUpdated event = NOTES__NOTE_UPDATED__INIT;
-	event.note_id = command->note_id;
-	event.subject = subject;
-	event.body = command->body;
-	event.colour = command->colour[0] != '\0' ? command->colour : note->text + note->colour;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, notes__note_updated, .note_id = command->note_id,
+		.subject = subject, .body = command->body,
+		.colour = command->colour[0] != '\0' ? command->colour : note->text + note->colour);
 }
 
 static bool notebook_decide_delete(
@@ -207,10 +200,7 @@ static bool notebook_decide_delete(
 	if (notebook_find(book, ID, command->note_id) == NULL) {
 		return troupe_refuse(out, NOTES_MISSING);
 	}
-	Notes__NoteDeleted event = NOTES__NOTE_DELETED__INIT;
-	event.note_id = command->note_id;
-	troupe_emit(out, &event.base);
-	return true;
+	return TROUPE_EMIT(out, notes__note_deleted, .note_id = command->note_id);
 }
 
 static bool notebook_decide(
@@ -279,11 +269,9 @@ static bool notebook_answer(
 	const void *state, uint32_t query, const ProtobufCMessage *message, struct troupe_out *out)
 {
 	const struct notebook *book = state;
-	Notes__SizeReply reply = NOTES__SIZE_REPLY__INIT;
 	(void)query;
 	(void)message;
-	reply.notes = book->count;
-	troupe_reply(out, &reply.base);
+	troupe_reply(out, TROUPE_MESSAGE(notes__size_reply, .notes = book->count));
 	return true;
 }
 
@@ -329,23 +317,15 @@ static bool notebook_restore(void *state, const ProtobufCMessage *snapshot)
 static void upcast_created(const ProtobufCMessage *old, struct troupe_out *out)
 {
 	const Notes__NoteCreated1 *before = (const void *)old;
-	Notes__NoteCreated event = NOTES__NOTE_CREATED__INIT;
-	event.note_id = before->note_id;
-	event.subject = before->subject;
-	event.body = before->body;
-	event.colour = WHITE;
-	troupe_emit(out, &event.base);
+	TROUPE_EMIT(out, notes__note_created, .note_id = before->note_id,
+		.subject = before->subject, .body = before->body, .colour = WHITE);
 }
 
 static void upcast_updated(const ProtobufCMessage *old, struct troupe_out *out)
 {
 	const Notes__NoteUpdated1 *before = (const void *)old;
-	Notes__NoteUpdated event = NOTES__NOTE_UPDATED__INIT;
-	event.note_id = before->note_id;
-	event.subject = before->subject;
-	event.body = before->body;
-	event.colour = WHITE;
-	troupe_emit(out, &event.base);
+	TROUPE_EMIT(out, notes__note_updated, .note_id = before->note_id,
+		.subject = before->subject, .body = before->body, .colour = WHITE);
 }
 
 static const struct troupe_upcast created_upcasts[] = {
