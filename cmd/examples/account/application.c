@@ -4,8 +4,6 @@
 #include "cmd/examples/account/application.h"
 
 #include "cmd/examples/account/account.h"
-#include "cmd/examples/account/routes.h"
-#include "cmd/examples/account/transfers.h"
 #include "cmd/examples/account/views.h"
 
 static const struct troupe_aggregate *const aggregates[] = {&account_aggregate, NULL};

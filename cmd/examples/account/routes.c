@@ -3,11 +3,10 @@
  *
  * A handler never blocks. At step 0 it validates the request and starts a command or a query. The
  * runtime then calls the handler again, with the result in request->answer, and the handler
- * responds.
+ * responds. If an account refuses a command, the response is 422, with the reason and the balance.
  */
-#include "cmd/examples/account/routes.h"
-
 #include "cmd/examples/account/account.pb-c.h"
+#include "cmd/examples/account/application.h"
 #include "cmd/examples/account/http.pb-c.h"
 
 #define LEDGER_PAGE 100

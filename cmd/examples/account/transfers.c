@@ -2,13 +2,12 @@
  * transfers.c - the saga that completes a transfer. For each TransferDebited event it sends
  * CreditTransfer to the receiving account, and compensates with RevertTransfer if that is refused.
  */
-#include "cmd/examples/account/transfers.h"
-
 #include <troupe/projection.h>
 #include <troupe/rules.h>
 
 #include "cmd/examples/account/account.h"
 #include "cmd/examples/account/account.pb-c.h"
+#include "cmd/examples/account/application.h"
 
 enum {
 	CREDIT,

@@ -6,8 +6,6 @@
 
 #include "cmd/examples/calculator/calculator.h"
 #include "cmd/examples/calculator/commands.h"
-#include "cmd/examples/calculator/routes.h"
-#include "cmd/examples/calculator/views.h"
 
 static const struct troupe_aggregate *const aggregates[] = {
 	&calculator_aggregate, &calculator_commands_aggregate, NULL};

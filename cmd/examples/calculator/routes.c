@@ -2,11 +2,10 @@
  * routes.c - the HTTP handlers of the calculator example, and their route table. Writes are
  * asynchronous: a handler queues the command and responds with 202.
  */
-#include "cmd/examples/calculator/routes.h"
-
 #include <string.h>
 #include <troupe/projection.h>
 
+#include "cmd/examples/calculator/application.h"
 #include "cmd/examples/calculator/calculator.pb-c.h"
 #include "cmd/examples/calculator/http.pb-c.h"
 

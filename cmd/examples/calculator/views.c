@@ -1,6 +1,5 @@
 /* views.c - the projection "calculator": one row for each submitted command, with its status. */
-#include "cmd/examples/calculator/views.h"
-
+#include "cmd/examples/calculator/application.h"
 #include "cmd/examples/calculator/calculator.pb-c.h"
 
 static const char *const types[] = {"calculator_commands", NULL};

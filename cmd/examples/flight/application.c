@@ -3,7 +3,6 @@
 
 #include "cmd/examples/flight/answers.h"
 #include "cmd/examples/flight/flight.h"
-#include "cmd/examples/flight/routes.h"
 
 static const struct troupe_aggregate *const aggregates[] = {&flight_rotation_aggregate,
 	&flight_airplane_aggregate, &flight_airport_aggregate, &flight_registration_aggregate,

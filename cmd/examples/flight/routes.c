@@ -2,10 +2,9 @@
  * routes.c - the HTTP handlers of the flight example, and their route table. Writes send commands
  * to the aggregates; reads query the read model "schedule".
  */
-#include "cmd/examples/flight/routes.h"
-
 #include <string.h>
 
+#include "cmd/examples/flight/application.h"
 #include "cmd/examples/flight/flight.h"
 #include "cmd/examples/flight/http.pb-c.h"
 #include "cmd/examples/flight/leg.h"

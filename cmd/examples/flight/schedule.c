@@ -7,7 +7,6 @@
 #include <string.h>
 #include <troupe/aggregate.h>
 
-#include "cmd/examples/flight/twins.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 

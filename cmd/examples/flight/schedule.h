@@ -132,6 +132,13 @@ uint32_t flight_rotation_find(const struct flight_rotation *rotation, int32_t de
 uint32_t flight_schedule_required(
 	const struct flight_schedule *schedule, const struct flight_flown *flown);
 
+/* ---- twins.c: "twins" are legs that have the same flight designator ---- */
+/* Compares two struct flight_twins by designator. This is the comparator of schedule->twins. */
+int flight_twins_compare(const struct flight_node *a, const struct flight_node *b);
+/* Add the leg to schedule->legs and to its group of twins, or remove it from both. A group exists
+ * while it has at least two legs. */
+void flight_twins_enter(struct flight_schedule *schedule, struct flight_flown *flown);
+void flight_twins_leave(struct flight_schedule *schedule, struct flight_flown *flown);
 void flight_designator(const struct flight_leg *leg, char out[FLIGHT_DESIGNATOR]);
 /* Iterates over the legs that share the designator of twins. Pass NULL as `after` for the first
  * leg, and then the previous result. Returns NULL after the last leg. */

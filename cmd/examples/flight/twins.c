@@ -1,11 +1,10 @@
 /*
  * twins.c - formats flight designators, and maintains the groups of legs that share a designator.
  */
-#include "cmd/examples/flight/twins.h"
-
 #include <string.h>
 #include <troupe/aggregate.h>
 
+#include "cmd/examples/flight/schedule.h"
 #include "runtime/base/bytes.h"
 #include "runtime/base/container.h"
 #include "runtime/base/date.h"

@@ -2,7 +2,6 @@
 #include "cmd/examples/household/application.h"
 
 #include "cmd/examples/household/household.h"
-#include "cmd/examples/household/routes.h"
 
 static const struct troupe_aggregate *const aggregates[] = {&household_aggregate, NULL};
 

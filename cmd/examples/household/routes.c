@@ -1,6 +1,5 @@
 /* routes.c - the HTTP handlers of the groceries example: pick up groceries, and list the events. */
-#include "cmd/examples/household/routes.h"
-
+#include "cmd/examples/household/application.h"
 #include "cmd/examples/household/household.pb-c.h"
 #include "cmd/examples/household/http.pb-c.h"
 

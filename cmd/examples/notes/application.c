@@ -1,12 +1,9 @@
 /* application.c - lists the aggregates, projections, process manager and routes of the notes. */
 #include "cmd/examples/notes/application.h"
 
-#include "cmd/examples/notes/finisher.h"
 #include "cmd/examples/notes/note.h"
 #include "cmd/examples/notes/notebook.h"
-#include "cmd/examples/notes/routes.h"
 #include "cmd/examples/notes/subject.h"
-#include "cmd/examples/notes/views.h"
 
 static const struct troupe_aggregate *const aggregates[] = {
 	&notes_notebook_aggregate, &notes_note_aggregate, &notes_subject.aggregate, NULL};

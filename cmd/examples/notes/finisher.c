@@ -1,12 +1,15 @@
 /*
- * finisher.c - the process manager "notes_finisher". After a subject is reserved it writes the
- * note, and releases the subject if the note refuses. After a note is written or deleted it
- * releases the subject that the note gave up.
+ * finisher.c - the process manager "notes_finisher". It completes a change of a sharded note that
+ * was begun with a single command: by a program that sends only Reserve, Write or Delete, or by a
+ * route that a crash interrupted.
+ *
+ * After a subject is reserved it writes the note, and releases the subject if the note refuses.
+ * After a note is written or deleted it releases the subject that the note gave up. The sender may
+ * run these steps too; that is safe because repeating a step has no effect.
  */
-#include "cmd/examples/notes/finisher.h"
-
 #include <troupe/projection.h>
 
+#include "cmd/examples/notes/application.h"
 #include "cmd/examples/notes/sharded.pb-c.h"
 #include "cmd/examples/notes/subject.h"
 

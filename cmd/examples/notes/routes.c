@@ -2,9 +2,8 @@
  * routes.c - the route table of the notes example, the handlers that change /notes, and the
  * handlers that read the views. The handlers that change /sharded/notes are in sharded.c.
  */
-#include "cmd/examples/notes/routes.h"
-
 #include "cmd/examples/notes/answers.h"
+#include "cmd/examples/notes/application.h"
 #include "cmd/examples/notes/notebook.h"
 #include "cmd/examples/notes/notes.pb-c.h"
 #include "cmd/examples/notes/sharded.h"

@@ -4,7 +4,7 @@
  *
  * A change is one transaction: it reserves the new subject, writes the note and releases the old
  * subject. Until the feature "together" is on, these commands are sent one by one, and after a
- * crash a process manager sends the rest (finisher.h). A request that needs the subject meanwhile
+ * crash a process manager sends the rest (finisher.c). A request that needs the subject meanwhile
  * does not wait: it completes the interrupted change itself, or releases the subject.
  */
 #ifndef CMD_EXAMPLES_NOTES_SHARDED_H

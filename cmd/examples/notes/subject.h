@@ -4,7 +4,7 @@
  *
  * One entity holds all subjects that have the same hash, and compares them as text. A reservation
  * made outside a transaction stores the whole note, so that an interrupted change can be completed
- * (finisher.h).
+ * (finisher.c).
  */
 #ifndef CMD_EXAMPLES_NOTES_SUBJECT_H
 #define CMD_EXAMPLES_NOTES_SUBJECT_H

@@ -1,6 +1,5 @@
 /* views.c - projects the events of both implementations of the notes example into SQL tables. */
-#include "cmd/examples/notes/views.h"
-
+#include "cmd/examples/notes/application.h"
 #include "cmd/examples/notes/notes.pb-c.h"
 #include "cmd/examples/notes/sharded.pb-c.h"
 
