@@ -83,8 +83,9 @@ static void answers_add_details(const struct flight_schedule *schedule,
 		answers_add_leg(schedule, &rotation->legs[i]->leg, out);
 	}
 	flight_add(out, "],\"airplanes\":[");
-	for (const struct flight_duty *at = rotation->duties; at != NULL; at = at->next_airplane) {
-		flight_add(out, at != rotation->duties ? "," : "");
+	const struct flight_duty *at;
+	LIST_FOREACH (at, &rotation->duties, of_rotation) {
+		flight_add(out, at != LIST_FIRST(&rotation->duties) ? "," : "");
 		add_airplane(out, at->airplane);
 		flight_add(out, "}");
 	}
@@ -113,11 +114,12 @@ static enum troupe_model_answer answers_show_airplane(
 		return flight_answer_missing(out, "there is no such airplane");
 	}
 	add_airplane(out, airplane);
-	const struct flight_duty *newest = airplane->last;
+	const struct flight_duty *at, *newest = TAILQ_LAST(&airplane->duties, flight_duties);
 	flight_add_field(out, ",\"rotationId\":", newest == NULL ? NULL : newest->rotation->id);
 	flight_add(out, ",\"rotationIds\":[");
-	for (const struct flight_duty *at = airplane->duties; at != NULL; at = at->next_rotation) {
-		flight_add_field(out, at != airplane->duties ? "," : "", at->rotation->id);
+	TAILQ_FOREACH (at, &airplane->duties, of_airplane) {
+		flight_add_field(
+			out, at != TAILQ_FIRST(&airplane->duties) ? "," : "", at->rotation->id);
 	}
 	flight_add(out, "]");
 	flight_answer_end(out);

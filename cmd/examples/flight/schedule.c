@@ -117,27 +117,11 @@ uint32_t flight_rotation_find(const struct flight_rotation *rotation, int32_t de
 
 /* ---- legs ---------------------------------------------------------------------------------- */
 
-static void schedule_enter(struct flight_schedule *schedule, struct flight_flown *flown)
-{
-	struct flight_airport *airport = airport_of(schedule, flown->leg.to);
-	flight_twins_enter(schedule, flown);
-	flown->next_there = airport->arrivals;
-	flown->slot_there = &airport->arrivals;
-	if (flown->next_there != NULL) {
-		flown->next_there->slot_there = &flown->next_there;
-	}
-	airport->arrivals = flown;
-	schedule->leg_count++;
-}
-
 /* Removes the leg from the indexes and frees it. The caller clears the leg's violation bits first,
  * and removes the leg from its rotation. */
 static void schedule_leave(struct flight_schedule *schedule, struct flight_flown *flown)
 {
-	*flown->slot_there = flown->next_there;
-	if (flown->next_there != NULL) {
-		flown->next_there->slot_there = flown->slot_there;
-	}
+	LIST_REMOVE(flown, of_airport);
 	flight_twins_leave(schedule, flown);
 	schedule->leg_count--;
 	troupe_free(flown);
@@ -162,7 +146,9 @@ static bool schedule_add_leg(struct flight_schedule *schedule, struct flight_rot
 		(rotation->count - at) * sizeof(struct flight_flown *));
 	rotation->legs[at] = flown;
 	rotation->count++;
-	schedule_enter(schedule, flown);
+	flight_twins_enter(schedule, flown);
+	LIST_INSERT_HEAD(&airport_of(schedule, leg.to)->arrivals, flown, of_airport);
+	schedule->leg_count++;
 	look_at_pair(schedule, rotation, at);
 	if (at > 0) {
 		look_at_pair(schedule, rotation, at - 1);
@@ -292,6 +278,7 @@ static struct flight_airplane *need_airplane(struct flight_schedule *schedule, c
 	if (airplane == NULL) {
 		airplane = troupe_alloc(sizeof(*airplane));
 		*airplane = (struct flight_airplane){.id = troupe_strdup(id)};
+		TAILQ_INIT(&airplane->duties);
 		flight_table_add(&schedule->airplanes, &airplane->link, schedule_hash_of(id));
 	}
 	return airplane;
@@ -302,7 +289,8 @@ static struct flight_airplane *need_airplane(struct flight_schedule *schedule, c
 static void schedule_require(struct flight_schedule *schedule, struct flight_rotation *rotation)
 {
 	uint32_t most = 0;
-	for (const struct flight_duty *at = rotation->duties; at != NULL; at = at->next_airplane) {
+	const struct flight_duty *at;
+	LIST_FOREACH (at, &rotation->duties, of_rotation) {
 		most = at->airplane->minutes > most ? at->airplane->minutes : most;
 	}
 	if (most != rotation->required) {
@@ -318,52 +306,40 @@ static bool begin_duty(
 {
 	struct flight_rotation *rotation = need_rotation(schedule, rotation_id);
 	struct flight_duty *duty = troupe_alloc(sizeof(*duty));
-	*duty = (struct flight_duty){
-		.airplane = airplane, .rotation = rotation, .next_airplane = rotation->duties};
-	rotation->duties = duty;
-	*(airplane->duties == NULL ? &airplane->duties : &airplane->last->next_rotation) = duty;
-	airplane->last = duty;
+	*duty = (struct flight_duty){.airplane = airplane, .rotation = rotation};
+	LIST_INSERT_HEAD(&rotation->duties, duty, of_rotation);
+	TAILQ_INSERT_TAIL(&airplane->duties, duty, of_airplane);
 	schedule_require(schedule, rotation);
 	return true;
 }
 
-/* Removes the airplane's assignment that follows `before`, or its first one if `before` is NULL. */
-static void end_duty(struct flight_schedule *schedule, struct flight_airplane *airplane,
-	struct flight_duty *before)
+static void end_duty(struct flight_schedule *schedule, struct flight_duty *duty)
 {
-	struct flight_duty *duty = before == NULL ? airplane->duties : before->next_rotation;
-	struct flight_rotation *rotation = duty->rotation;
-	struct flight_duty **slot = &rotation->duties;
-	while (*slot != duty) {
-		slot = &(*slot)->next_airplane;
-	}
-	*slot = duty->next_airplane;
-	*(before == NULL ? &airplane->duties : &before->next_rotation) = duty->next_rotation;
-	airplane->last = airplane->last == duty ? before : airplane->last;
+	LIST_REMOVE(duty, of_rotation);
+	TAILQ_REMOVE(&duty->airplane->duties, duty, of_airplane);
+	schedule_require(schedule, duty->rotation);
 	troupe_free(duty);
-	schedule_require(schedule, rotation);
 }
 
 static void end_duties(struct flight_schedule *schedule, struct flight_airplane *airplane)
 {
-	while (airplane->duties != NULL) {
-		end_duty(schedule, airplane, NULL);
+	struct flight_duty *duty, *next;
+	TAILQ_FOREACH_SAFE (duty, &airplane->duties, of_airplane, next) {
+		end_duty(schedule, duty);
 	}
 }
 
 static bool end_duty_of(
 	struct flight_schedule *schedule, struct flight_airplane *airplane, const char *rotation_id)
 {
-	struct flight_duty *before = NULL;
-	struct flight_duty *at = airplane->duties;
-	while (at != NULL && strcmp(at->rotation->id, rotation_id) != 0) {
-		before = at;
-		at = at->next_rotation;
+	struct flight_duty *duty;
+	TAILQ_FOREACH (duty, &airplane->duties, of_airplane) {
+		if (strcmp(duty->rotation->id, rotation_id) == 0) {
+			end_duty(schedule, duty);
+			return true;
+		}
 	}
-	if (at != NULL) {
-		end_duty(schedule, airplane, before);
-	}
-	return at != NULL;
+	return false;
 }
 
 static bool schedule_create_airplane(struct flight_schedule *schedule,
@@ -408,8 +384,8 @@ static bool apply_to_airplane(struct flight_schedule *schedule, struct flight_ai
 	if (is == &flight__airplane_minimal_ground_time_set__descriptor) {
 		const Flight__AirplaneMinimalGroundTimeSet *set = event;
 		airplane->minutes = set->minutes;
-		for (struct flight_duty *at = airplane->duties; at != NULL;
-			at = at->next_rotation) {
+		const struct flight_duty *at;
+		TAILQ_FOREACH (at, &airplane->duties, of_airplane) {
 			schedule_require(schedule, at->rotation);
 		}
 		return true;
@@ -425,7 +401,8 @@ static bool apply_to_airport(struct flight_schedule *schedule, struct flight_air
 {
 	airport->minutes =
 		((const Flight__AirportMinimalGroundTimeSet *)(const void *)message)->minutes;
-	for (struct flight_flown *at = airport->arrivals; at != NULL; at = at->next_there) {
+	const struct flight_flown *at;
+	LIST_FOREACH (at, &airport->arrivals, of_airport) {
 		uint32_t index = flight_rotation_find(at->rotation, at->leg.departure);
 		look_at_pair(schedule, at->rotation, index);
 	}
@@ -479,47 +456,32 @@ void *flight_schedule_new(void)
 	return schedule;
 }
 
-static void free_rotations(struct flight_schedule *schedule)
+static void free_airplane(void *schedule, struct flight_link *link)
 {
-	for (uint32_t i = 0; i < schedule->rotations.size; i++) {
-		struct flight_link *link = schedule->rotations.heads[i];
-		while (link != NULL) {
-			struct flight_rotation *rotation =
-				RT_CONTAINER(link, struct flight_rotation, link);
-			link = link->next;
-			if (rotation->exists) {
-				schedule_remove_rotation(schedule, rotation);
-			}
-			troupe_free(rotation->label);
-			troupe_free(rotation->id);
-			troupe_free(rotation);
-		}
+	struct flight_airplane *airplane = RT_CONTAINER(link, struct flight_airplane, link);
+	end_duties(schedule, airplane);
+	troupe_free(airplane->registration);
+	troupe_free(airplane->id);
+	troupe_free(airplane);
+}
+
+static void free_rotation(void *schedule, struct flight_link *link)
+{
+	struct flight_rotation *rotation = RT_CONTAINER(link, struct flight_rotation, link);
+	if (rotation->exists) {
+		schedule_remove_rotation(schedule, rotation);
 	}
-	flight_table_done(&schedule->rotations);
+	troupe_free(rotation->label);
+	troupe_free(rotation->id);
+	troupe_free(rotation);
 }
 
 void flight_schedule_free(void *state)
 {
 	struct flight_schedule *schedule = state;
-	free_rotations(schedule);
-	for (uint32_t i = 0; i < schedule->airplanes.size; i++) {
-		struct flight_link *link = schedule->airplanes.heads[i];
-		while (link != NULL) {
-			struct flight_airplane *airplane =
-				RT_CONTAINER(link, struct flight_airplane, link);
-			link = link->next;
-			while (airplane->duties != NULL) { /* the rotations are already freed */
-				struct flight_duty *duty = airplane->duties;
-				airplane->duties = duty->next_rotation;
-				troupe_free(duty);
-			}
-			troupe_free(airplane->registration);
-			troupe_free(airplane->id);
-			troupe_free(airplane);
-		}
-	}
-	flight_table_done(&schedule->airplanes);
-	flight_table_done(&schedule->legs);
+	flight_table_done(&schedule->airplanes, free_airplane, schedule);
+	flight_table_done(&schedule->rotations, free_rotation, schedule);
+	flight_table_done(&schedule->legs, NULL, NULL); /* The rotations have freed all legs. */
 	troupe_free(schedule->airports);
 	troupe_free(schedule);
 }

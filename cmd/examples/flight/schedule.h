@@ -24,6 +24,7 @@
 #include "cmd/examples/flight/leg.h"
 #include "cmd/examples/flight/order.h"
 #include "cmd/examples/flight/table.h"
+#include "runtime/base/queue.h"
 
 #define FLIGHT_AIRPORTS (26u * 26u * 26u)
 
@@ -41,8 +42,7 @@ struct flight_flown { /* a leg, with its links into the schedule's indexes */
 	struct flight_link link;
 	struct flight_leg leg;
 	struct flight_rotation *rotation;
-	/* List of the legs that arrive at the same airport. */
-	struct flight_flown *next_there, **slot_there;
+	LIST_ENTRY(flight_flown) of_airport; /* link in the arrival airport's list */
 };
 
 struct flight_rotation {
@@ -56,9 +56,9 @@ struct flight_rotation {
 	struct flight_flown **legs; /* sorted by departure */
 	/* Largest minimum ground time of the rotation's airplanes, in minutes. */
 	uint32_t required;
-	struct flight_duty *duties;    /* the assigned airplanes, newest first */
-	uint32_t found[FLIGHT_CHECKS]; /* number of violations of each check */
-	struct flight_node all;        /* in schedule->all while the rotation exists */
+	LIST_HEAD(, flight_duty) duties; /* the assigned airplanes, newest first */
+	uint32_t found[FLIGHT_CHECKS];   /* number of violations of each check */
+	struct flight_node all;          /* in schedule->all while the rotation exists */
 	/* In schedule->wrong[check] while the rotation violates the check. */
 	struct flight_node wrong[FLIGHT_CHECKS];
 };
@@ -69,20 +69,20 @@ struct flight_airplane {
 	uint64_t seq;
 	bool exists;
 	uint32_t minutes;
-	struct flight_duty *duties, *last; /* the assigned rotations, oldest first */
+	TAILQ_HEAD(flight_duties, flight_duty) duties; /* the assigned rotations, oldest first */
 };
 
 struct flight_duty { /* the assignment of one rotation to one airplane */
 	struct flight_airplane *airplane;
 	struct flight_rotation *rotation;
-	struct flight_duty *next_rotation; /* next assignment of the same airplane */
-	struct flight_duty *next_airplane; /* next assignment of the same rotation */
+	TAILQ_ENTRY(flight_duty) of_airplane;
+	LIST_ENTRY(flight_duty) of_rotation;
 };
 
 struct flight_airport {
 	uint64_t seq;
 	uint32_t minutes;
-	struct flight_flown *arrivals;
+	LIST_HEAD(, flight_flown) arrivals;
 };
 
 #define FLIGHT_DESIGNATOR 32u /* buffer size for a designator such as HA326/HNL/2015-01-03 */

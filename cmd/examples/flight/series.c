@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "cmd/examples/flight/leg.h"
 #include "runtime/base/date.h"
 
 #define DAY          1440
@@ -85,13 +86,8 @@ static bool read_flight(const struct reader *reader, struct flight_dated_leg *le
 
 static bool series_read_airport(const struct reader *reader, uint32_t column, char out[4])
 {
-	const char *text = series_at(reader, column);
-	if (!series_is_capital(text[0]) || !series_is_capital(text[1]) ||
-		!series_is_capital(text[2])) {
-		return series_is_wrong(reader, FLIGHT_E_STATION, column, 3);
-	}
-	memcpy(out, text, 3);
-	return true;
+	memcpy(out, series_at(reader, column), 3);
+	return flight_airport_valid(out) || series_is_wrong(reader, FLIGHT_E_STATION, column, 3);
 }
 
 /* ---- days of operation ---- */

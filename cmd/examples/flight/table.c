@@ -56,8 +56,15 @@ struct flight_link *flight_table_next(
 	return link;
 }
 
-void flight_table_done(struct flight_table *table)
+void flight_table_done(
+	struct flight_table *table, void (*release)(void *arg, struct flight_link *link), void *arg)
 {
+	for (uint32_t i = 0; i < table->size; i++) {
+		for (struct flight_link *link = table->heads[i], *next; link != NULL; link = next) {
+			next = link->next;
+			release(arg, link);
+		}
+	}
 	troupe_free(table->heads);
 	*table = (struct flight_table){0};
 }
