@@ -176,14 +176,7 @@ bool pr_page_read(struct rt_bytes page, struct pr_page *out)
 
 bool pr_event_next_tag(struct rt_bytes *cursor, struct rt_bytes *out_tag)
 {
-	struct pr_field field = {0};
-	while (pr_field_next(cursor, &field) > 0) {
-		if (field.number == EV_TAG && field.wire == PR_WIRE_BYTES) {
-			*out_tag = field.bytes;
-			return true;
-		}
-	}
-	return false;
+	return pr_item_next(cursor, EV_TAG, out_tag) > 0;
 }
 
 /* Copies the encoded tags in `run`, and changes their field number to EV_TAG. */

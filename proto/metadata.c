@@ -5,6 +5,7 @@
 #include <troupe/metadata.h>
 
 #include "proto/utf8.h"
+#include "runtime/base/text.h"
 
 _Static_assert(TROUPE_METADATA_SIZE >= PR_METADATA_MAX, "a value is shorter than its object");
 
@@ -166,17 +167,6 @@ rt_err pr_metadata_parse(struct rt_bytes text, struct pr_metadata *out, struct r
 	return scan.at == text.size ? RT_OK : scan_expected(&scan, "the end", info);
 }
 
-static char *metadata_put_utf8(char *at, uint32_t code)
-{
-	static const uint8_t lead[] = {0x00, 0xc0, 0xe0, 0xf0};
-	int rest = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-	*at++ = (char)(lead[rest] | code >> (6 * rest));
-	while (rest-- > 0) {
-		*at++ = (char)(0x80 | (code >> (6 * rest) & 0x3f));
-	}
-	return at;
-}
-
 /* The symbol is weak because libtroupe.a and libtroupe-given.a both contain it, and a test program
  * may link both. */
 __attribute__((weak)) const char *troupe_metadata(
@@ -193,7 +183,7 @@ __attribute__((weak)) const char *troupe_metadata(
 		char *at = value;
 		for (struct scan scan = {.text = all.values[i]}; scan.at < scan.text.size;) {
 			if (scan_take(&scan, '\\')) {
-				at = metadata_put_utf8(at, scan_escape(&scan));
+				at += rt_text_put_utf8(at, scan_escape(&scan));
 			} else {
 				*at++ = (char)scan.text.data[scan.at++];
 			}

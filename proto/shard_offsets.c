@@ -11,11 +11,8 @@ static const char *const malformed =
 
 static size_t decimal_size(uint64_t number)
 {
-	size_t size = 1;
-	for (; number >= 10; number /= 10) {
-		size++;
-	}
-	return size;
+	char digits[20];
+	return (size_t)(rt_put_decimal(digits, number) - digits);
 }
 
 /* Returns the length of the printed list, including the commas. */

@@ -186,21 +186,6 @@ int pr_answers_next(struct rt_bytes *cursor, struct pr_answer *out)
 	return got == 0 ? 1 : -1;
 }
 
-/* Like pr_number_size, for field numbers from 16 on, whose tags take two bytes. */
-static size_t long_size(uint64_t value)
-{
-	return value == 0 ? 0 : 2 + pr_varint_size(value);
-}
-
-static uint8_t *long_put(uint8_t *at, unsigned number, uint64_t value)
-{
-	if (value == 0) {
-		return at;
-	}
-	at = pr_varint_put(at, number << 3 | PR_WIRE_VARINT);
-	return pr_varint_put(at, value);
-}
-
 size_t pr_call_body_size(const struct pr_call *call)
 {
 	return pr_number_size(call->call_id) + pr_bytes_size(call->type) + pr_bytes_size(call->id) +
@@ -210,9 +195,10 @@ size_t pr_call_body_size(const struct pr_call *call)
 	       pr_number_size(call->timeout_ms) + pr_number_size(call->stale) +
 	       pr_number_size(call->after) + pr_bytes_size(call->depends_on) +
 	       pr_bytes_size(call->position) + pr_number_size(call->settled) +
-	       long_size(call->content) + long_size(call->made) + pr_wide_bytes_size(call->by) +
-	       (call->trace.given ? 3 + PR_TRACE_CHARS : 0) + long_size(call->permissions) +
-	       long_size(call->fingerprint) + pr_wide_bytes_size(call->metadata);
+	       pr_wide_number_size(call->content) + pr_wide_number_size(call->made) +
+	       pr_wide_bytes_size(call->by) + (call->trace.given ? 3 + PR_TRACE_CHARS : 0) +
+	       pr_wide_number_size(call->permissions) + pr_wide_number_size(call->fingerprint) +
+	       pr_wide_bytes_size(call->metadata);
 }
 
 static size_t wire_answer_size(const struct pr_answer *answer)
@@ -255,16 +241,16 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 	at = pr_bytes_put(at, 13, call->depends_on);
 	at = pr_bytes_put(at, 14, call->position);
 	at = pr_number_put(at, 15, call->settled);
-	at = long_put(at, 16, call->content);
-	at = long_put(at, 17, call->made);
+	at = pr_wide_number_put(at, 16, call->content);
+	at = pr_wide_number_put(at, 17, call->made);
 	at = pr_wide_bytes_put(at, CALL_BY, call->by);
 	if (call->trace.given) {
 		at = pr_varint_put(at, CALL_TRACE << 3 | PR_WIRE_BYTES);
 		at = pr_varint_put(at, PR_TRACE_CHARS);
 		at += pr_trace_print(&call->trace, at).size;
 	}
-	at = long_put(at, CALL_PERMISSIONS, call->permissions);
-	at = long_put(at, CALL_FINGERPRINT, call->fingerprint);
+	at = pr_wide_number_put(at, CALL_PERMISSIONS, call->permissions);
+	at = pr_wide_number_put(at, CALL_FINGERPRINT, call->fingerprint);
 	return pr_wide_bytes_put(at, CALL_METADATA, call->metadata);
 }
 

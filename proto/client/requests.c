@@ -10,6 +10,7 @@
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/queue.h"
 #include "runtime/base/random.h"
 
@@ -238,9 +239,8 @@ static void requests_set_idle(struct pr_request *request)
  * clients spread out. */
 static void back_off(struct troupe_client *client, struct pr_pending *pending, uint32_t at_least_ms)
 {
-	uint32_t shift = pending->attempts < 8 ? pending->attempts : 8;
-	uint64_t span = (uint64_t)BACKOFF_MIN_MS << (shift > 0 ? shift - 1 : 0);
-	span = span > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : span;
+	const uint32_t retries = pending->attempts > 0 ? pending->attempts - 1 : 0;
+	uint64_t span = rt_backoff_ms(retries, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
 	uint64_t wait = span / 2 + rt_random_splitmix(&client->random) % (span / 2 + 1);
 	uint64_t due = pr_now_ms() + (wait > at_least_ms ? wait : at_least_ms);
 	pending->request = NULL;

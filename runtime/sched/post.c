@@ -1,20 +1,26 @@
 /* post.c - the lock-free queue through which any thread hands callbacks to an rt_thread. */
 #include "runtime/sched/core.h"
 
+/* Reverses a chain of posts, and returns its new first post. */
+static struct rt_post *posts_reverse(struct rt_post *post)
+{
+	struct rt_post *first = NULL;
+	while (post != NULL) {
+		RT_ASSERT(post->run != NULL);
+		struct rt_post *next = post->next;
+		post->next = first;
+		first = post;
+		post = next;
+	}
+	return first;
+}
+
 void rt_thread_post(struct rt_thread *thread, struct rt_post *post)
 {
 	RT_ASSERT(post != NULL);
 	/* The list is newest first, so the chain is reversed before it is pushed. */
-	struct rt_post *newest = NULL;
 	struct rt_post *oldest = post;
-	while (post != NULL) {
-		RT_ASSERT(post->run != NULL);
-		struct rt_post *next = post->next;
-		post->next = newest;
-		newest = post;
-		post = next;
-	}
-	RT_ASSERT(oldest != NULL);
+	struct rt_post *newest = posts_reverse(post);
 	struct rt_post *old = atomic_load_explicit(&thread->posts, memory_order_relaxed);
 	do {
 		oldest->next = old;
@@ -31,20 +37,13 @@ void rt_posts_take(struct rt_thread *thread)
 	if (post == NULL) {
 		return;
 	}
-	struct rt_post *last = post;
-	struct rt_post *first = NULL;
-	while (post != NULL) {
-		struct rt_post *next = post->next;
-		post->next = first;
-		first = post;
-		post = next;
-	}
+	struct rt_post *first = posts_reverse(post);
 	if (thread->run.posts_first == NULL) {
 		thread->run.posts_first = first;
 	} else {
 		thread->run.posts_last->next = first;
 	}
-	thread->run.posts_last = last;
+	thread->run.posts_last = post;
 }
 
 bool rt_posts_run(struct rt_thread *thread, uint32_t most)

@@ -4,7 +4,6 @@
  * This file is separate from certificate.c because clients link it without OpenSSL.
  */
 #include <ctype.h>
-#include <strings.h>
 
 #include "runtime/base/text.h"
 #include "runtime/tls/tls.h"
@@ -12,22 +11,14 @@
 #define DIGITS 64u
 #define RULE   "a fingerprint must be sha256: and 64 hexadecimal digits"
 
-static struct rt_bytes fingerprint_without(struct rt_bytes text, const char *word)
-{
-	const size_t size = strlen(word);
-	if (text.size < size || strncasecmp((const char *)text.data, word, size) != 0) {
-		return text;
-	}
-	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
-}
-
 rt_err rt_tls_fingerprint_parse(
 	const char *typed, char out[RT_TLS_FINGERPRINT], struct rt_errinfo *info)
 {
 	static const char *const heads[] = {"sha256", "sha-256", "fingerprint", "="};
 	struct rt_bytes text = rt_text_trim(rt_bytes_str(typed));
 	for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
-		text = fingerprint_without(text, heads[i]);
+		const size_t size = rt_text_begins(text, heads[i]) ? strlen(heads[i]) : 0;
+		text = rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
 	}
 	char clean[RT_TLS_FINGERPRINT] = RT_TLS_DIGEST;
 	size_t count = 0;

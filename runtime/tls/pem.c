@@ -52,11 +52,8 @@ static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo 
 	const enum rt_text_encoding order = rt_text_encoding(file);
 	if (order == RT_TEXT_NOT_UTF16) {
 		memcpy(pem->text, file.data, file.size);
-		return RT_OK;
-	}
-	char *to = pem->text;
-	for (size_t size = 1; size > 0; to += size) {
-		size = rt_text_utf16_next(&file, order, to);
+	} else {
+		(void)rt_text_utf16_decode(&file, order, pem->text);
 	}
 	return RT_OK;
 }
