@@ -71,17 +71,13 @@ static int zone_find(const char *dir, char *name)
 {
 	int fd = open(dir, O_RDONLY | O_CLOEXEC | O_DIRECTORY);
 	fd = fd < 0 ? -errno : fd;
-	for (char *part = name; fd >= 0 && part != NULL;) {
-		char *slash = strchr(part, '/');
-		if (slash == NULL) {
-			return zone_descend(fd, part);
-		}
+	char *part = name;
+	for (char *slash; fd >= 0 && (slash = strchr(part, '/')) != NULL; part = slash + 1) {
 		*slash = '\0';
 		fd = zone_descend(fd, part);
 		*slash = '/';
-		part = slash + 1;
 	}
-	return fd;
+	return fd < 0 ? fd : zone_descend(fd, part);
 }
 
 static rt_err zone_failed(int error, struct rt_errinfo *info)
@@ -116,9 +112,9 @@ static rt_err zone_load(struct rt_zone *zone, int fd, struct rt_errinfo *info)
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
 	size_t have = 0;
-	for (ssize_t got = 1; got != 0 && have<size; have += got> 0 ? (size_t)got : 0) {
-		got = read(fd, zone->file + have, size - have);
-		if (got < 0 && errno != EINTR) {
+	for (ssize_t got = 1; got > 0 && have < size; have += (size_t)got) {
+		got = TEMP_FAILURE_RETRY(read(fd, zone->file + have, size - have));
+		if (got < 0) {
 			return zone_failed(errno, info);
 		}
 	}
