@@ -14,7 +14,8 @@
 
 #define PATH_BYTES 192u
 
-/* jansson recurses up to 2,048 levels, which is too deep for a thread's stack. */
+/* Checks the depth before jansson parses the text, because jansson recurses up to 2,048 levels,
+ * which is too deep for a thread's stack. */
 bool pr_json_is_shallow(struct rt_bytes json)
 {
 	uint32_t depth = 0;

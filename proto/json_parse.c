@@ -403,7 +403,7 @@ static bool put_member(struct parse *parse, const ProtobufCMessageDescriptor *de
 		       : put_field(parse, field, value);
 }
 
-/* Recursion is bounded: the text's depth was checked before it was parsed. */
+/* Packs the object's members. The recursion is bounded, since pr_json_load limits the depth. */
 static bool put_message(
 	struct parse *parse, const ProtobufCMessageDescriptor *descriptor, json_t *object, bool top)
 {

@@ -1,6 +1,6 @@
 /*
- * token_hash.c - SHA-256, of a token or of other bytes. It is separate from token.c, which clients link
- * without OpenSSL.
+ * token_hash.c - SHA-256, of a token or of other bytes. This file is separate from token.c, which
+ * clients link without OpenSSL.
  */
 #include <openssl/evp.h>
 

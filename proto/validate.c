@@ -94,7 +94,7 @@ static rt_err check_field(
 	return RT_OK;
 }
 
-/* Recursion is bounded by PR_DEPTH_MAX. */
+/* Validates each field of one message, and recurses into at most PR_DEPTH_MAX nested messages. */
 static rt_err check_message(
 	struct scan *scan, const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes)
 {

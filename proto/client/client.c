@@ -213,7 +213,7 @@ static void client_end(struct troupe_client *client)
 	 * that is still used by a thread leaving nng_ctx_send, or by nng's own thread that expires
 	 * an aio. Only nng_aio_free waits for the latter. */
 	pr_nodes_close(&client->nodes);
-	/* Freed only now, because closing a socket may still schedule this aio. */
+	/* Free `kick` after the sockets, because closing a socket may still schedule that aio. */
 	nng_aio_free(client->kick);
 	for (const struct pr_request *request = client->all_requests; request != NULL;
 		request = request->next) {

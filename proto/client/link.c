@@ -190,7 +190,7 @@ void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, con
 		link->out.size = GREETING_BYTES;
 	}
 	if (link->broken != NULL || link->lookup != NULL) {
-		return; /* The previous attempt's lookup is still in progress. */
+		return; /* The link has failed, or continues the previous attempt's DNS lookup. */
 	}
 	if (!link->ipc) {
 		link_look_up(link, url);

@@ -215,7 +215,7 @@ static void nodes_watch(struct pr_node *node, uint64_t now_ms, struct pr_node_ac
 {
 	node->doubt_ticks -= node->doubt_ticks > 0;
 	if (!pr_node_connected(node)) {
-		/* Reset the silence timer, since a reconnect will prove that the node is alive. */
+		/* Silence is not counted while disconnected: a reconnect proves the node alive. */
 		pr_node_heard(node);
 		return;
 	}
@@ -430,7 +430,7 @@ bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt
 static rt_err add_node(
 	struct pr_nodes *nodes, const char *url, uint32_t given, struct rt_errinfo *info)
 {
-	/* an encoded call: id 1, kind PING */
+	/* The ping is an encoded Batch with one Call, whose call_id is 1 and whose kind is PING. */
 	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7};
 	struct pr_node *node = &nodes->all[nodes->count];
 	node->nodes = nodes;

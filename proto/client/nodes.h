@@ -50,8 +50,8 @@ struct pr_node {
 	/* Index of the configured URL that this node stands for. It differs from `index` only for
 	 * the further addresses of a host name. */
 	uint32_t given;
-	/* For TLS, and for a shard leader that is dialled directly: replaces socket, dialer and
-	 * aio. */
+	/* The connection of a TLS node, or of a shard leader that is dialled directly. If it is
+	 * NULL, the node uses nng's socket, dialer and aio instead. */
 	struct pr_connection *connection;
 	nng_socket socket;
 	nng_dialer dialer;

@@ -12,7 +12,8 @@
 #include "runtime/base/queue.h"
 
 #define POSITION_MAX   PR_POSITION_MAX(4096u)
-/* a view query times out this much earlier, so its TIMEOUT arrives in time */
+/* The node is given this much less time for a view query, so that its TIMEOUT response arrives
+ * before the client's own deadline. */
 #define VIEW_MARGIN_MS 50u
 
 static struct rt_bytes text_or_empty(const char *text)

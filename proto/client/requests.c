@@ -15,7 +15,7 @@
 #include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* a larger message takes no more calls */
-/* fewer calls are not split over several requests */
+/* A request takes at least this many waiting calls before another request gets any. */
 #define SPREAD_AT      8u
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
@@ -200,8 +200,8 @@ static void requests_cancel(struct pr_request *request)
 	}
 }
 
-/* `launching` keeps troupe_client_close from freeing what this thread still uses. The release
- * below pairs with the acquiring load there. */
+/* While the deferred work runs without the lock, the counter `launching` keeps troupe_client_close
+ * from freeing the client. The release below pairs with the acquiring load in that function. */
 void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred)
 {
 	if (deferred->go == NULL && !deferred->tick && deferred->actions.dial == NULL &&
@@ -410,8 +410,8 @@ static void requests_arrived(struct pr_request *request, struct rt_bytes message
 			&client->routes, request->node, hints.all[i].hash, hints.all[i].route);
 	}
 	if (request->node->connection == NULL) {
-		/* Send the waiting calls. On a pr_connection, the `delivered` callback does
-		 * that. */
+		/* Send the waiting calls. A pr_connection does that itself, once it has
+		 * delivered all responses that arrived together. */
 		pr_client_pump(client, &deferred);
 	}
 	pr_client_unlock(client, &deferred);

@@ -92,7 +92,7 @@ static uint64_t duration_multiply_add(uint64_t a, uint64_t b, uint64_t plus)
 		       : result;
 }
 
-/* Uses integer arithmetic, so that 0.1s is exactly 100ms. Fractions of a nanosecond are dropped. */
+/* Converts a number of units to whole nanoseconds, in integers so that 0.1s is exactly 100ms. */
 static uint64_t duration_to_ns(const struct decimal *number, uint64_t unit)
 {
 	uint64_t whole = 0, part_ns = 0;

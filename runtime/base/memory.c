@@ -16,7 +16,7 @@ static uint64_t memory_read(const char *dir, const char *name)
 	return end == text ? UINT64_MAX : limit; /* no such file, or "max" */
 }
 
-/* Above memory.high the kernel throttles the process, so that is a limit too. */
+/* Returns a cgroup's limit. memory.high counts too, since the kernel throttles above it. */
 static uint64_t memory_limit_of(const char *dir, int version)
 {
 	if (version != 2) {

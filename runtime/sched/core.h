@@ -41,7 +41,7 @@ struct rt_run {
 
 struct rt_timers {
 	struct rt_timer *first; /* the root of the heap: the timer that is due first */
-	/* counts timer starts, so that equal deadlines fire in start order */
+	/* The number of timer starts so far. Timers with equal deadlines fire in start order. */
 	uint64_t order;
 };
 

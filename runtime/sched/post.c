@@ -52,7 +52,7 @@ bool rt_posts_run(struct rt_thread *thread, uint32_t most)
 	while (thread->run.posts_first != NULL && count < most) {
 		struct rt_post *post = thread->run.posts_first;
 		thread->run.posts_first = post->next;
-		post->next = NULL; /* Otherwise posting it again would post this whole list. */
+		post->next = NULL; /* Unlink the post, since `run` may post it again. */
 		count++;
 		post->run(thread, post); /* This may free the post. */
 	}

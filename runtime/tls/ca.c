@@ -111,7 +111,7 @@ static void pem_read_done(BIO *reader)
 	ERR_clear_error();
 }
 
-/* Passes an empty password, because OpenSSL would otherwise prompt for one on the terminal. */
+/* The empty password keeps OpenSSL from prompting on the terminal if the key is encrypted. */
 EVP_PKEY *rt_key_parse(const char *pem, bool public)
 {
 	char none[] = "";

@@ -58,8 +58,8 @@ static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo 
 	return RT_OK;
 }
 
-/* Searches with memmem, because under some sanitizers each strstr scans the whole remaining
- * text. */
+/* Returns the next occurrence of `what` in the text, or NULL. It uses memmem, because under some
+ * sanitizers each strstr scans the whole remaining text. */
 static const char *pem_find(const struct pem *pem, const char *from, const char *what)
 {
 	return memmem(from, pem->capacity - (size_t)(from - pem->text), what, strlen(what));

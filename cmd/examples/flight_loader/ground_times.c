@@ -188,8 +188,8 @@ void ld_minima_free(struct ld_minima *minima)
 
 /* ---- commands ------------------------------------------------------------------------------- */
 
-/* A lane sets one ground time after another. After setting a registration's time, it sends that
- * time to each airplane of the registration. */
+/* One sequence of commands (lanes.h), which sets one ground time after another. After it has set a
+ * registration's time, it sends that time to each airplane of the registration. */
 struct lane {
 	uint32_t item;
 	size_t told;                 /* number of airplanes that have responded */

@@ -210,7 +210,7 @@ static void take_airplanes(void *arg, struct td_upload *upload)
 	take_minima(arg, upload, LD_AIRPLANES);
 }
 
-/* Returns false if the load is not running. */
+/* Appends the progress of a running load to `out`. Returns false if the load is not running. */
 static bool report_running(struct td_loads *loads, const char *id, struct pr_buffer *out)
 {
 	bool found = false;

@@ -23,7 +23,7 @@ static void add_what(struct pr_buffer *out, const struct flight_diagnostic *diag
 	pr_buffer_clear(&message);
 }
 
-/* Unmatched rows have their own list (add_unmatched), since they say nothing about the schedule. */
+/* Leaves out the assignment rows that matched no leg; add_unmatched lists those separately. */
 void ld_report_diagnostics(struct pr_buffer *out, const struct ld_plan *plan)
 {
 	const char *comma = "";

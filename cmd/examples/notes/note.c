@@ -61,8 +61,8 @@ static void note_done(void *state)
 	troupe_free(note->colour);
 }
 
-/* Fills `room` with the holding's subject and reservation token, and returns it. Returns NULL if
- * the holding has no subject. */
+/* Fills the message `room` with the subject and its reservation token, and returns the message.
+ * Returns NULL if there is no subject. */
 static Notes__Sharded__Release *as_message(
 	const struct holding *holding, Notes__Sharded__Release *room)
 {

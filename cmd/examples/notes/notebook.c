@@ -48,8 +48,8 @@ struct notebook {
 	struct note **buckets[KEYS];
 	/* `cap` is the length of `notes` and each bucket array; a power of 2 */
 	uint32_t count, cap;
-	/* The key of the hash, against hash flooding. It is made of addresses, which callers do not
-	 * know and which affect no decision. */
+	/* The secret key of the hash, against hash flooding. An aggregate has no randomness, so the
+	 * key is made of memory addresses. The key affects no decision. */
 	uint64_t secret[2];
 };
 

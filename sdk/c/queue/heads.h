@@ -39,9 +39,8 @@ struct pr_heads {
 	/* The entities that await their first, second, ... announcement, each list sorted by due
 	 * time. */
 	struct pr_headed_list stages[PR_HEADS_STAGES];
-	/* entities to announce at once, after a reconnect */
-	struct pr_headed_list again;
-	struct pr_headed_list quiet;
+	struct pr_headed_list again; /* entities to announce at once, after a reconnect */
+	struct pr_headed_list quiet; /* entities with no announcements left */
 };
 
 void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms);

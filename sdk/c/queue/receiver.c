@@ -232,7 +232,8 @@ static void add_to_batch(
 
 /* ---- incoming events and heads ------------------------------------------------------------- */
 
-/* Batches, stashes or skips one event. `body` is the encoded form of `event`. */
+/* Adds the event to the batch if it is next in sequence, keeps it for later if it is early, and
+ * skips a duplicate. `body` is the encoded form of `event`. */
 static void receiver_take_event(struct troupe_queue *q, struct pr_entity *e,
 	const struct pr_event *event, struct rt_bytes body, bool fetched)
 {

@@ -178,7 +178,7 @@ static void raise_head(struct pr_entity *e, uint64_t seq)
 	e->head = seq > e->head ? seq : e->head;
 }
 
-/* Returns the link at which to insert `seq`, usually the last, or NULL if it is stashed already. */
+/* Returns where `seq` belongs in the entity's list of early events, or NULL if the list has it. */
 static struct pr_stashed **stash_place(struct pr_entity *e, uint64_t seq)
 {
 	if (e->stash_last != NULL && e->stash_last->seq < seq) {

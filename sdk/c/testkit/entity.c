@@ -117,7 +117,8 @@ static void entity_tag_event(struct tk_entity *entity, struct ac_projection_even
 	event->tag_count = out->tag_count;
 }
 
-/* A node may take a snapshot at any time, so the event is applied to a restored state as well. */
+/* Applies the event and appends it to the log. A node may take a snapshot at any time, so the event
+ * is also applied to a state restored from a snapshot, and the two states must agree. */
 static void entity_add_event(
 	struct tk_entity *entity, struct ac_projection_event event, bool is_past)
 {

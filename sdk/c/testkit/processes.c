@@ -154,7 +154,8 @@ static void orders_react(struct troupe_test *test, const struct troupe_process *
 	orders_compare_runs(test);
 }
 
-/* Returns NULL if no command is pending and all events have been handled. */
+/* Returns the oldest pending command of a process manager, and handles further events until there
+ * is one. Returns NULL if all events have been handled and no command is pending. */
 static const struct ac_call *orders_first(struct troupe_test *test)
 {
 	const struct troupe_process *const *list = test->application.processes;
@@ -241,7 +242,7 @@ void troupe_then_ordered(struct troupe_test *test, const char *type, const char 
 		order_show(test, orders_first(test), message));
 }
 
-/* NOLINTNEXTLINE(readability-function-size): the contract's shape */
+/* NOLINTNEXTLINE(readability-function-size): the parameters are those of <troupe/given.h> */
 void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
 	const char *method, const char *url, const char *body)
 {

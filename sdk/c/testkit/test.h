@@ -40,7 +40,7 @@ struct tk_entity {
 	struct tk_state *state;
 	const ProtobufCMessage *origin; /* the snapshot that the entity started from, or NULL */
 	size_t first, end; /* the range of the test's log that holds the entity's events */
-	/* with these, tk_state_is_due checks a large state less often */
+	/* For tk_state_is_due: the steps so far, and the state size that they allow checking. */
 	size_t steps, credit_bytes;
 	struct tk_plans timers, effects; /* pending, oldest first */
 	/* This entity's outcome of the last step that advanced the time or sent commands
