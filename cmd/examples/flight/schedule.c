@@ -456,10 +456,15 @@ void *flight_schedule_new(void)
 	return schedule;
 }
 
-static void free_airplane(void *schedule, struct flight_link *link)
+/* Frees the assignments without unlinking them, because their rotations are already freed. */
+static void free_airplane(void *unused, struct flight_link *link)
 {
 	struct flight_airplane *airplane = RT_CONTAINER(link, struct flight_airplane, link);
-	end_duties(schedule, airplane);
+	struct flight_duty *duty, *next;
+	(void)unused;
+	TAILQ_FOREACH_SAFE (duty, &airplane->duties, of_airplane, next) {
+		troupe_free(duty);
+	}
 	troupe_free(airplane->registration);
 	troupe_free(airplane->id);
 	troupe_free(airplane);
@@ -479,8 +484,8 @@ static void free_rotation(void *schedule, struct flight_link *link)
 void flight_schedule_free(void *state)
 {
 	struct flight_schedule *schedule = state;
-	flight_table_done(&schedule->airplanes, free_airplane, schedule);
 	flight_table_done(&schedule->rotations, free_rotation, schedule);
+	flight_table_done(&schedule->airplanes, free_airplane, NULL);
 	flight_table_done(&schedule->legs, NULL, NULL); /* The rotations have freed all legs. */
 	troupe_free(schedule->airports);
 	troupe_free(schedule);

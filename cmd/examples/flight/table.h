@@ -26,7 +26,8 @@ void flight_table_remove(struct flight_table *table, struct flight_link *link);
  * the previous result. Returns NULL after the last element. */
 struct flight_link *flight_table_next(
 	const struct flight_table *table, uint32_t hash, const struct flight_link *after);
-/* Calls `release` for each element that is left, and frees the buckets. */
+/* Calls `release` for each element that is left, and frees the buckets. `release` may free its
+ * element, and may be NULL if the table is empty. */
 void flight_table_done(struct flight_table *table,
 	void (*release)(void *arg, struct flight_link *link), void *arg);
 
