@@ -15,7 +15,8 @@
 #include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* a larger message takes no more calls */
-/* A request takes at least this many waiting calls before another request gets any. */
+/* Waiting calls are spread over the idle requests in shares of at least this many, unless a
+ * request's own limit is lower. */
 #define SPREAD_AT      8u
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
