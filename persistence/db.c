@@ -180,9 +180,7 @@ static uint32_t db_find_shard(struct ps_store *store, uint32_t asked, const char
 {
 	char name[PS_FILE_NAME_BYTES];
 	struct ps_live_file file;
-	bool is_alone;
-	return ps_health_find_file(message, name) &&
-			       ps_live_file_find(store, name, &file, &is_alone) &&
+	return ps_health_find_file(message, name) && ps_live_file_find(store, name, &file) &&
 			       file.family == PS_LOG &&
 			       ps_get_u16(file.low) == ps_get_u16(file.high)
 		       ? ps_get_u16(file.low)

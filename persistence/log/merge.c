@@ -4,6 +4,7 @@
 #include <sys/prctl.h>
 
 #include "persistence/background.h"
+#include "persistence/repair/repair_files.h"
 #include "runtime/base/background.h"
 #include "runtime/base/log.h"
 
@@ -73,25 +74,18 @@ static int merge_compare_files(const void *left, const void *right)
  * as part of the file after it. */
 static struct ps_log_file *merge_list_files(struct ps_store *store, size_t *out_count)
 {
-	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
-	const int total = rocksdb_livefiles_count(live);
-	struct ps_log_file *files = RT_MUST(calloc((size_t)total + 1, sizeof(*files)));
-	size_t count = 0;
-	for (int i = 0; i < total; i++) {
-		size_t low_size, high_size;
-		const uint8_t *low =
-			(const uint8_t *)rocksdb_livefiles_smallestkey(live, i, &low_size);
-		const uint8_t *high =
-			(const uint8_t *)rocksdb_livefiles_largestkey(live, i, &high_size);
-		if (strcmp(rocksdb_livefiles_column_family_name(live, i), "log") == 0 &&
-			rocksdb_livefiles_level(live, i) == LAST_LEVEL && low_size == PS_KEY_LOG &&
-			high_size == PS_KEY_LOG && ps_get_u16(low) == ps_get_u16(high) &&
-			ps_get_u16(low) < store->log_count) {
-			files[count++] = (struct ps_log_file){ps_get_u16(low), ps_get_u64(low + 2),
-				ps_get_u64(high + 2), rocksdb_livefiles_size(live, i)};
+	size_t total, count = 0;
+	struct ps_live_file *live = ps_live_files(store, &total);
+	struct ps_log_file *files = RT_MUST(calloc(total + 1, sizeof(*files)));
+	for (const struct ps_live_file *file = live; file < live + total; file++) {
+		const uint32_t shard = ps_get_u16(file->low);
+		if (file->has_log_keys && file->level == LAST_LEVEL &&
+			shard == ps_get_u16(file->high) && shard < store->log_count) {
+			files[count++] = (struct ps_log_file){shard, ps_get_u64(file->low + 2),
+				ps_get_u64(file->high + 2), file->bytes};
 		}
 	}
-	rocksdb_livefiles_destroy(live);
+	free(live);
 	qsort(files, count, sizeof(*files), merge_compare_files);
 	for (size_t i = 1; i < count; i++) {
 		if (files[i].shard == files[i - 1].shard &&

@@ -16,9 +16,11 @@
 
 /* ---- table files ---- */
 
-static void live_copy_key(uint8_t out[PS_KEY_LOG], const char *key, size_t size)
+/* Copies the start of a key. Returns true if the key has the size of a key of the log. */
+static bool live_copy_key(uint8_t out[PS_KEY_LOG], const char *key, size_t size)
 {
 	memcpy(out, key, size < PS_KEY_LOG ? size : PS_KEY_LOG);
+	return size == PS_KEY_LOG;
 }
 
 struct ps_live_file *ps_live_files(struct ps_store *store, size_t *out_count)
@@ -36,12 +38,13 @@ struct ps_live_file *ps_live_files(struct ps_store *store, size_t *out_count)
 			file->family++;
 		}
 		file->level = rocksdb_livefiles_level(live, i);
+		file->bytes = rocksdb_livefiles_size(live, i);
 		file->has_deletions = rocksdb_livefiles_deletions(live, i) > 0;
 		size_t size;
 		const char *key = rocksdb_livefiles_smallestkey(live, i, &size);
-		live_copy_key(file->low, key, size);
+		file->has_log_keys = live_copy_key(file->low, key, size) && file->family == PS_LOG;
 		key = rocksdb_livefiles_largestkey(live, i, &size);
-		live_copy_key(file->high, key, size);
+		file->has_log_keys &= live_copy_key(file->high, key, size);
 	}
 	rocksdb_livefiles_destroy(live);
 	*out_count = (size_t)count;
@@ -61,8 +64,7 @@ static bool live_is_alone(
 	return true;
 }
 
-bool ps_live_file_find(
-	struct ps_store *store, const char *name, struct ps_live_file *out, bool *out_is_alone)
+bool ps_live_file_find(struct ps_store *store, const char *name, struct ps_live_file *out)
 {
 	size_t count, at = 0;
 	struct ps_live_file *files = ps_live_files(store, &count);
@@ -70,7 +72,7 @@ bool ps_live_file_find(
 		at++;
 	}
 	*out = files[at];
-	*out_is_alone = at < count && live_is_alone(files, count, &files[at]);
+	out->is_alone = at < count && live_is_alone(files, count, &files[at]);
 	free(files);
 	return at < count;
 }
@@ -118,14 +120,13 @@ void ps_live_files_limit_span(struct ps_store *store, struct ps_span *span)
 enum ps_remedy ps_repair_find_remedy(struct ps_store *store, const char *file)
 {
 	struct ps_live_file live;
-	bool is_alone;
 	if (file[0] == '\0') {
 		return PS_REMEDY_REFILL;
 	}
 	if (strstr(file, ".blob") != NULL) {
 		return PS_REMEDY_DROP_SNAPSHOTS;
 	}
-	if (!ps_live_file_find(store, file, &live, &is_alone)) {
+	if (!ps_live_file_find(store, file, &live)) {
 		return PS_REMEDY_NONE;
 	}
 	if (live.family == PS_LOG) { /* Files of the formats 1 and 2 may mix shards. */
@@ -142,10 +143,9 @@ bool ps_repair_request(struct ps_store *store, const char *why)
 	char file[PS_FILE_NAME_BYTES];
 	struct rt_errinfo info = {0};
 	struct ps_live_file live;
-	bool is_alone;
 	return !store->is_lenient && ps_health_find_file(why, file) &&
 	       ps_repair_find_remedy(store, file) == PS_REMEDY_FETCH &&
-	       ps_live_file_find(store, file, &live, &is_alone) && is_alone && live.level > 0 &&
+	       ps_live_file_find(store, file, &live) && live.is_alone && live.level > 0 &&
 	       ps_file_write(store->db_dir, REQUEST, why, &info) == RT_OK;
 }
 

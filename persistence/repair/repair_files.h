@@ -19,14 +19,16 @@ struct ps_live_file {
 	char name[PS_FILE_NAME_BYTES];
 	enum ps_family family;
 	int level;
+	uint64_t bytes;
 	bool has_deletions;
+	bool has_log_keys; /* true if `low` and `high` are whole keys of the log family */
+	bool is_alone;     /* true if no other file overlaps its keys; set by ps_live_file_find */
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
 };
 /* Returns a malloc'd array of the live table files. Within level 0, the newest come first. */
 struct ps_live_file *ps_live_files(struct ps_store *store, size_t *out_count);
-/* Returns false if there is no such file. *out_is_alone is true if no file overlaps its keys. */
-bool ps_live_file_find(
-	struct ps_store *store, const char *name, struct ps_live_file *out, bool *out_is_alone);
+/* Returns false if there is no such file. */
+bool ps_live_file_find(struct ps_store *store, const char *name, struct ps_live_file *out);
 /* Finds the last offset of a shard's log without reading a block. Returns false if it cannot. */
 bool ps_live_files_find_end(struct ps_store *store, uint32_t shard, uint64_t *out);
 /* Shortens a range of offsets to exclude table files with a damaged footer, which RocksDB may

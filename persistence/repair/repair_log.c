@@ -381,13 +381,12 @@ static rt_err replacement_exchange(struct replacement *job, const char *path)
 	struct ps_store *store = job->store;
 	struct ps_live_file old;
 	char *message = NULL;
-	bool is_alone;
 	uv_rwlock_wrlock(&store->replacing);
 	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_LOG],
 		(const char *)job->old.low, PS_KEY_LOG, (const char *)job->old.high, PS_KEY_LOG,
 		&message);
 	rt_err err = message == NULL ? RT_OK : ps_db_fail(store, message, job->info, "drop files");
-	if (err == RT_OK && ps_live_file_find(store, job->old.name, &old, &is_alone)) {
+	if (err == RT_OK && ps_live_file_find(store, job->old.name, &old)) {
 		err = ps_file_remove(store->db_dir, strrchr(path, '/') + 1, job->info);
 		err = err == RT_OK ? replacement_again(job) : ps_db_stop(store, err, job->info);
 	} else {
@@ -405,9 +404,8 @@ static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 	struct ps_store *store = job->store;
 	struct ps_shard *at = &store->shards[job->shard];
 	struct ps_live_file old;
-	bool is_alone;
 	RT_TRY(ps_db_writable(store, job->info));
-	if (!ps_live_file_find(store, job->old.name, &old, &is_alone) || !is_alone ||
+	if (!ps_live_file_find(store, job->old.name, &old) || !old.is_alone ||
 		at->wipes != job->wipes || at->sweep.applied != job->applied) {
 		return replacement_again(job);
 	}
@@ -432,8 +430,7 @@ static rt_err replacement_swap(struct replacement *job, bool rebuilds)
 static rt_err replacement_begin(struct replacement *job, const char *file)
 {
 	struct ps_store *store = job->store;
-	bool is_alone;
-	if (!ps_live_file_find(store, file, &job->old, &is_alone) || !is_alone ||
+	if (!ps_live_file_find(store, file, &job->old) || !job->old.is_alone ||
 		job->old.level == 0) {
 		return replacement_again(job);
 	}
@@ -490,8 +487,7 @@ rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info)
 		return err;
 	}
 	struct ps_live_file old;
-	bool is_alone;
-	if (ps_live_file_find(store, table, &old, &is_alone)) {
+	if (ps_live_file_find(store, table, &old)) {
 		return ps_file_remove(store->db_dir, name, info);
 	}
 	path = ps_path(store->db_dir, name);

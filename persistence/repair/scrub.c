@@ -9,6 +9,7 @@
 #include "persistence/db.h"
 #include "persistence/files.h"
 #include "persistence/journal/progress.h"
+#include "persistence/repair/repair_files.h"
 #include "persistence/repair/scrub_file.h"
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/array.h"
@@ -31,47 +32,30 @@ void ps_scrub_enter(void)
 
 /* ---- files ---- */
 
-/* Returns false unless the table belongs to the log. */
-static bool scrub_log_keys(const rocksdb_livefiles_t *live, int i, const uint8_t *out[2])
-{
-	size_t sizes[2];
-	out[0] = (const uint8_t *)rocksdb_livefiles_smallestkey(live, i, &sizes[0]);
-	out[1] = (const uint8_t *)rocksdb_livefiles_largestkey(live, i, &sizes[1]);
-	return strcmp(rocksdb_livefiles_column_family_name(live, i), "log") == 0 &&
-	       sizes[0] == PS_KEY_LOG && sizes[1] == PS_KEY_LOG;
-}
-
-static uint64_t scrub_table_number(const rocksdb_livefiles_t *live, int i)
-{
-	const char *name = rocksdb_livefiles_name(live, i); /* "/000012.sst" */
-	return strtoull(name + (name[0] == '/'), NULL, 10);
-}
-
 struct ps_scrub_file *ps_scrub_list(struct ps_store *store, size_t *out_count)
 {
 	struct ps_journal *journal = store->journal;
-	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
-	const int tables = rocksdb_livefiles_count(live);
+	size_t tables;
+	struct ps_live_file *live = ps_live_files(store, &tables);
 	ps_journal_lock(journal);
 	const size_t segments = journal->current + 1;
-	struct ps_scrub_file *files = RT_MUST(calloc(segments + (size_t)tables, sizeof(*files)));
+	struct ps_scrub_file *files = RT_MUST(calloc(segments + tables, sizeof(*files)));
 	for (size_t i = 0; i < segments; i++) {
 		const struct ps_segment *segment = journal->segments[i];
 		files[i] = (struct ps_scrub_file){segment->number, segment->size,
 			i == journal->current ? journal->at : segment->span, PS_NO_SHARD};
 	}
 	ps_journal_unlock(journal);
-	for (int i = 0; i < tables; i++) {
-		const uint8_t *keys[2];
+	for (size_t i = 0; i < tables; i++) {
+		const uint32_t shard = ps_get_u16(live[i].low);
 		const bool is_of_one_log =
-			scrub_log_keys(live, i, keys) && ps_get_u16(keys[0]) == ps_get_u16(keys[1]);
-		files[segments + (size_t)i] = (struct ps_scrub_file){scrub_table_number(live, i),
-			rocksdb_livefiles_size(live, i), 0,
-			is_of_one_log ? ps_get_u16(keys[0]) : PS_NO_SHARD};
+			live[i].has_log_keys && shard == ps_get_u16(live[i].high);
+		files[segments + i] = (struct ps_scrub_file){strtoull(live[i].name, NULL, 10),
+			live[i].bytes, 0, is_of_one_log ? shard : PS_NO_SHARD};
 	}
-	rocksdb_livefiles_destroy(live);
-	qsort(files + segments, (size_t)tables, sizeof(*files), rt_compare_u64);
-	*out_count = segments + (size_t)tables;
+	free(live);
+	qsort(files + segments, tables, sizeof(*files), rt_compare_u64);
+	*out_count = segments + tables;
 	return files;
 }
 
@@ -226,16 +210,15 @@ static char *scrub_find_record(struct ps_store *store, uint32_t shard, uint64_t 
 	ps_journal_unlock(store->journal);
 	uint8_t key[PS_KEY_LOG];
 	ps_key_log(key, shard, offset);
-	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
-	for (int i = 0; path == NULL && i < rocksdb_livefiles_count(live); i++) {
-		const uint8_t *keys[2];
-		if (scrub_log_keys(live, i, keys) && memcmp(keys[0], key, sizeof(key)) <= 0 &&
-			memcmp(key, keys[1], sizeof(key)) <= 0) {
-			path = scrub_path(store,
-				&(struct ps_scrub_file){.number = scrub_table_number(live, i)});
+	size_t count;
+	struct ps_live_file *live = ps_live_files(store, &count);
+	for (size_t i = 0; path == NULL && i < count; i++) {
+		if (live[i].has_log_keys && memcmp(live[i].low, key, sizeof(key)) <= 0 &&
+			memcmp(key, live[i].high, sizeof(key)) <= 0) {
+			path = ps_path(store->db_dir, live[i].name);
 		}
 	}
-	rocksdb_livefiles_destroy(live);
+	free(live);
 	return path;
 }
 
