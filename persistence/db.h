@@ -253,6 +253,12 @@ struct ps_range {
 };
 void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
 	const struct ps_range *range);
+/* Like ps_iter_init, for the rows of a shard's log whose offsets are in [from, end). */
+void ps_iter_init_log(struct ps_iter *iter, struct ps_store *store, uint32_t shard, uint64_t from,
+	uint64_t end, size_t readahead);
+/* Like ps_iter_init, for the rows of one pid or tag whose numbers are in [from, end). */
+void ps_iter_init_named(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
+	const struct ps_id *name, uint64_t from, uint64_t end);
 /* Seeks to the first key of the range. */
 void ps_iter_rewind(struct ps_iter *iter);
 void ps_iter_seek(struct ps_iter *iter, struct rt_bytes key);
@@ -263,6 +269,8 @@ void ps_iter_seek_last(struct ps_iter *iter);
 void ps_iter_prev(struct ps_iter *iter);
 bool ps_iter_valid(const struct ps_iter *iter);
 struct rt_bytes ps_iter_key(const struct ps_iter *iter);
+/* Returns the offset or sequence number at the end of the current key. */
+uint64_t ps_iter_number(const struct ps_iter *iter);
 struct rt_bytes ps_iter_value(const struct ps_iter *iter);
 /* Destroys the iterator. Returns an error if it stopped for any reason other than its bounds. */
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what);

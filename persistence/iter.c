@@ -131,6 +131,28 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 	}
 }
 
+void ps_iter_init_log(struct ps_iter *iter, struct ps_store *store, uint32_t shard, uint64_t from,
+	uint64_t end, size_t readahead)
+{
+	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
+	const struct ps_range range = {
+		ps_key_log(low, shard, from), ps_key_log(high, shard, end), true, readahead};
+	ps_iter_init(iter, store, PS_LOG, &range);
+}
+
+/* The tags family has no prefix extractor, so it is read in total order. */
+void ps_iter_init_named(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
+	const struct ps_id *name, uint64_t from, uint64_t end)
+{
+	RT_ASSERT(name->pid.size > 0 && name->pid.size <= PS_PID_MAX);
+	uint8_t low[PS_KEY_NAMED], high[PS_KEY_NAMED];
+	const size_t size = ps_key_named(low, name->shard, name->pid, from);
+	(void)ps_key_named(high, name->shard, name->pid, end);
+	const struct ps_range range = {
+		rt_bytes_of(low, size), rt_bytes_of(high, size), family == PS_TAGS, 0};
+	ps_iter_init(iter, store, family, &range);
+}
+
 static void iter_keep_error(struct ps_iter *iter, const rocksdb_iterator_t *it)
 {
 	if (iter->message == NULL && !rocksdb_iter_valid(it)) {
@@ -168,6 +190,12 @@ static struct rt_bytes iter_key_of(const rocksdb_iterator_t *it)
 struct rt_bytes ps_iter_key(const struct ps_iter *iter)
 {
 	return iter_key_of(iter->it);
+}
+
+uint64_t ps_iter_number(const struct ps_iter *iter)
+{
+	const struct rt_bytes key = ps_iter_key(iter);
+	return ps_get_u64(key.data + key.size - 8);
 }
 
 struct rt_bytes ps_iter_value(const struct ps_iter *iter)

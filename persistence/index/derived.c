@@ -50,20 +50,6 @@ static rt_err derived_give(struct ps_offsets list, rt_err err, struct ps_offsets
 	return err;
 }
 
-/* Returns the number at the end of the iterator's current key. */
-static uint64_t derived_key_number(const struct ps_iter *iter)
-{
-	struct rt_bytes key = ps_iter_key(iter);
-	return ps_get_u64(key.data + key.size - 8);
-}
-
-static rt_err derived_damaged(struct ps_store *store, const char *what, uint32_t shard,
-	struct rt_bytes pid, struct rt_errinfo *info)
-{
-	return rt_errinfo_set(info, RT_E_CORRUPT, "%s: shard %u: damaged %s row of %.*s",
-		store->db_dir, shard, what, (int)pid.size, (const char *)pid.data);
-}
-
 static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size)
 {
 	ps_iter_seek_back(iter, rt_bytes_of(key, size));
@@ -122,21 +108,6 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	return RT_OK;
 }
 
-/* Opens an iterator over the rows of one pid or tag whose numbers are in [from, end). The tags
- * family has no prefix extractor, so it is read in total order. */
-static void derived_open_named(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
-	const struct ps_id *name, uint64_t from, uint64_t end)
-{
-	RT_ASSERT(name->pid.size > 0 && name->pid.size <= PS_PID_MAX);
-	uint8_t low[PS_KEY_NAMED];
-	uint8_t high[PS_KEY_NAMED];
-	size_t size = ps_key_named(low, name->shard, name->pid, from);
-	(void)ps_key_named(high, name->shard, name->pid, end);
-	struct ps_range range = {
-		rt_bytes_of(low, size), rt_bytes_of(high, size), family == PS_TAGS, 0};
-	ps_iter_init(iter, store, family, &range);
-}
-
 /* Closes the iterator, and returns its error or else `err`, the result of decoding the rows.
  * RT_E_FULL only ends a walk, and becomes RT_OK. */
 static rt_err index_end(struct ps_store *store, struct ps_iter *iter, const struct ps_id *entity,
@@ -147,7 +118,8 @@ static rt_err index_end(struct ps_store *store, struct ps_iter *iter, const stru
 		return ended;
 	}
 	return err == RT_E_CORRUPT
-		       ? derived_damaged(store, "index", entity->shard, entity->pid, info)
+		       ? rt_errinfo_set(info, err, "%s: shard %u: damaged index row of %.*s",
+				 store->db_dir, entity->shard, RT_BYTES_ARG(entity->pid))
 		       : rt_errinfo_set(info, err, "out of memory");
 }
 
@@ -160,13 +132,13 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 		.sweeping = store->shards[entity->shard].sweep.needed >
 			    store->shards[entity->shard].sweep.applied};
 	struct ps_iter iter;
-	derived_open_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
+	ps_iter_init_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
 	uint8_t at[PS_KEY_NAMED];
 	/* After a snapshot, the entity's last row is usually the only one that matters. Reading it
 	 * alone avoids a change of the iterator's direction, which costs a second seek. */
 	const size_t size = ps_key_named(at, entity->shard, entity->pid, UINT64_MAX - 1);
-	if (from_seq > 1 && seek_back(&iter, at, size) && derived_key_number(&iter) <= from_seq) {
-		rt_err err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
+	if (from_seq > 1 && seek_back(&iter, at, size) && ps_iter_number(&iter) <= from_seq) {
+		rt_err err = walk_row(&walk, ps_iter_number(&iter), ps_iter_value(&iter));
 		return derived_give(walk.list, index_end(store, &iter, entity, err, info), out);
 	}
 	/* Find the row that contains from_seq, which begins at or before that number. */
@@ -176,7 +148,7 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	}
 	rt_err err = RT_OK;
 	for (; ps_iter_valid(&iter); ps_iter_next(&iter)) {
-		err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
+		err = walk_row(&walk, ps_iter_number(&iter), ps_iter_value(&iter));
 		if (err != RT_OK) {
 			break;
 		}
@@ -206,14 +178,14 @@ static void seek_offset(struct ps_iter *iter, const struct ps_entity_span *span)
 		return; /* the usual case for a reader near the log's end */
 	}
 	uint64_t low = 0; /* bounds of the binary search, as sequence numbers */
-	uint64_t high = found ? derived_key_number(iter) - 1 : 0;
+	uint64_t high = found ? ps_iter_number(iter) - 1 : 0;
 	while (low < high) {
 		uint64_t middle = low + (high - low + 1) / 2;
 		(void)ps_key_named(key, span->shard, span->pid, middle);
 		if (!seek_back(iter, key, size) || row_offset(iter) <= span->from) {
 			low = middle;
 		} else {
-			high = derived_key_number(iter) - 1;
+			high = ps_iter_number(iter) - 1;
 		}
 	}
 	(void)ps_key_named(key, span->shard, span->pid, low);
@@ -254,7 +226,7 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 	want.upto = want.upto < mark ? want.upto : mark;
 	struct ps_offsets list = {.max = out->max};
 	struct ps_iter iter;
-	derived_open_named(&iter, store, PS_INDEX, &entity, 0, UINT64_MAX);
+	ps_iter_init_named(&iter, store, PS_INDEX, &entity, 0, UINT64_MAX);
 	seek_offset(&iter, &want);
 	rt_err err = RT_OK;
 	for (; err == RT_OK && ps_iter_valid(&iter); ps_iter_next(&iter)) {
@@ -388,11 +360,11 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	struct ps_offsets list = {.max = out->max};
 	struct ps_iter iter;
 	rt_err err = RT_OK;
-	derived_open_named(&iter, store, PS_TAGS, &(struct ps_id){.shard = shard, .pid = tag}, from,
+	ps_iter_init_named(&iter, store, PS_TAGS, &(struct ps_id){.shard = shard, .pid = tag}, from,
 		upto == UINT64_MAX ? upto : upto + 1);
 	ps_iter_rewind(&iter);
 	for (; err == RT_OK && ps_iter_valid(&iter) && list.count < list.max; ps_iter_next(&iter)) {
-		if (!derived_push(&list, derived_key_number(&iter))) {
+		if (!derived_push(&list, ps_iter_number(&iter))) {
 			err = rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 		}
 	}

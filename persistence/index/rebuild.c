@@ -49,13 +49,10 @@ rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct 
 static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;
-	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
 	struct ps_iter iter;
 	uint64_t expected = 0;
 	ps_sweep_state_reset(state);
-	ps_iter_init(&iter, store, PS_LOG,
-		&(struct ps_range){
-			ps_key_log(low, shard, 0), ps_key_log(high, shard, UINT64_MAX), true, 0});
+	ps_iter_init_log(&iter, store, shard, 0, UINT64_MAX, 0);
 	for (ps_iter_seek_last(&iter); ps_iter_valid(&iter); ps_iter_prev(&iter)) {
 		const uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 2);
 		struct ps_record record;

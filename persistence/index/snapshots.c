@@ -68,19 +68,13 @@ static rt_err snapshots_get_current(const struct snapshot_search *search)
 
 static rt_err snapshots_get_numbered(const struct snapshot_search *search)
 {
-	uint8_t low[PS_KEY_NAMED];
-	uint8_t high[PS_KEY_NAMED];
-	size_t size =
-		ps_key_named(low, search->entity.shard, search->entity.pid, ~search->upto_seq);
-	(void)ps_key_named(high, search->entity.shard, search->entity.pid, CURRENT);
 	struct ps_iter iter;
-	ps_iter_init(&iter, search->store, PS_SNAPSHOTS,
-		&(struct ps_range){rt_bytes_of(low, size), rt_bytes_of(high, size), false, 0});
+	ps_iter_init_named(
+		&iter, search->store, PS_SNAPSHOTS, &search->entity, ~search->upto_seq, CURRENT);
 	rt_err err = RT_E_NOTFOUND;
 	for (ps_iter_rewind(&iter); err == RT_E_NOTFOUND && ps_iter_valid(&iter);
 		ps_iter_next(&iter)) {
-		err = snapshots_take_row(search, ps_get_u64(ps_iter_key(&iter).data + size - 8),
-			ps_iter_value(&iter));
+		err = snapshots_take_row(search, ps_iter_number(&iter), ps_iter_value(&iter));
 	}
 	rt_err ended = ps_iter_done(&iter, search->info, "read snapshot");
 	if (ended != RT_OK && err == RT_OK) {

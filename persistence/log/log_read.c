@@ -77,12 +77,8 @@ static uint64_t read_term_of(struct rt_bytes bytes)
 /* Reads the term of the last row before `offset`. */
 static rt_err read_term_before(const struct log_reader *reader, uint64_t offset, uint64_t *out)
 {
-	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
-	const uint32_t shard = reader->fetch.shard;
 	struct ps_iter iter;
-	ps_iter_init(&iter, reader->store, PS_LOG,
-		&(struct ps_range){
-			ps_key_log(low, shard, 0), ps_key_log(high, shard, offset), true, 0});
+	ps_iter_init_log(&iter, reader->store, reader->fetch.shard, 0, offset, 0);
 	ps_iter_seek_last(&iter);
 	*out = ps_iter_valid(&iter) ? read_term_of(ps_iter_value(&iter)) : 0;
 	RT_TRY(ps_iter_done(&iter, reader->info, "read log"));
@@ -196,13 +192,9 @@ static rt_err read_missing(struct log_reader *reader, struct log_visit *to, uint
 static rt_err read_rows(
 	struct log_reader *reader, struct log_visit *to, uint64_t upto, size_t bytes)
 {
-	uint8_t low[PS_KEY_LOG];
-	uint8_t high[PS_KEY_LOG];
-	uint32_t shard = reader->fetch.shard;
-	struct ps_range range = {ps_key_log(low, shard, to->next),
-		ps_key_log(high, shard, upto + 1), true, ahead_of(upto - to->next + 1, bytes)};
 	struct ps_iter iter;
-	ps_iter_init(&iter, reader->store, PS_LOG, &range);
+	ps_iter_init_log(&iter, reader->store, reader->fetch.shard, to->next, upto + 1,
+		ahead_of(upto - to->next + 1, bytes));
 	const uint64_t reach = reader->at->sweep.reach;
 	rt_err err = RT_OK;
 	to->term = 0;

@@ -8,11 +8,8 @@
 static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,
 	struct rt_errinfo *info)
 {
-	uint8_t low[PS_KEY_LOG];
-	uint8_t high[PS_KEY_LOG];
-	struct ps_range range = {ps_key_log(low, shard, 0), ps_key_log(high, shard, end), true, 0};
 	struct ps_iter iter;
-	ps_iter_init(&iter, store, PS_LOG, &range);
+	ps_iter_init_log(&iter, store, shard, 0, end, 0);
 	ps_iter_seek_last(&iter);
 	bool found = ps_iter_valid(&iter) && ps_iter_key(&iter).size == PS_KEY_LOG;
 	*out = found ? ps_get_u64(ps_iter_key(&iter).data + 2) : 0;

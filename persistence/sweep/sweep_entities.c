@@ -74,11 +74,8 @@ static rt_err entity_trim_row(
 static void entity_trim_open(
 	const struct entity_trim *trim, enum ps_family family, uint64_t end, struct ps_iter *iter)
 {
-	uint8_t low[PS_KEY_NAMED], high[PS_KEY_NAMED];
-	const size_t size = ps_key_named(low, trim->shard, trim->removed->pid, 0);
-	(void)ps_key_named(high, trim->shard, trim->removed->pid, end);
-	ps_iter_init(iter, trim->store, family,
-		&(struct ps_range){rt_bytes_of(low, size), rt_bytes_of(high, size), false, 0});
+	const struct ps_id entity = {.shard = trim->shard, .pid = trim->removed->pid};
+	ps_iter_init_named(iter, trim->store, family, &entity, 0, end);
 	ps_iter_rewind(iter);
 }
 
