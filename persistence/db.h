@@ -305,6 +305,9 @@ rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take
 rt_err ps_log_sync(struct ps_store *store, struct rt_errinfo *info);
 
 void ps_store_update_space(struct ps_store *store);
+/* Measures the free disk space, and returns RT_E_NOSPACE if it is low. Call it before RocksDB
+ * writes files, because a full disk inside RocksDB would fail the store. */
+rt_err ps_store_check_space(struct ps_store *store, struct rt_errinfo *info);
 /* Returns an integer property of a family, or 0 if RocksDB does not report it. */
 uint64_t ps_db_property(const struct ps_store *store, int family, const char *name);
 uint64_t ps_store_backlog(const struct ps_store *store);

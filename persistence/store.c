@@ -85,6 +85,14 @@ void ps_store_update_space(struct ps_store *store)
 	ps_checkpoint_fit(store, space > reserve ? space - reserve : 0);
 }
 
+rt_err ps_store_check_space(struct ps_store *store, struct rt_errinfo *info)
+{
+	ps_store_update_space(store);
+	return ps_store_space_low(store)
+		       ? rt_errinfo_set(info, RT_E_NOSPACE, "%s is low on disk space", store->dir)
+		       : RT_OK;
+}
+
 /* NOLINTNEXTLINE(readability-function-size): a range and its visitor */
 rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)

@@ -109,20 +109,11 @@ static bool checkpoint_was_wiped(
 	return atomic_load(&checkpoint->store->shards[shard].wipes) != wipes;
 }
 
-/* Returns RT_E_NOSPACE if disk space is low, since a full disk in RocksDB would fail the store. */
-static rt_err checkpoint_has_space(struct ps_store *store, struct rt_errinfo *info)
-{
-	ps_store_update_space(store);
-	return ps_store_space_low(store)
-		       ? rt_errinfo_set(info, RT_E_NOSPACE, "%s is low on disk space", store->dir)
-		       : RT_OK;
-}
-
 static rt_err checkpoint_write_file(struct checkpoint_part *part, uint32_t wipes, uint64_t upto)
 {
 	struct checkpoint *checkpoint = part->checkpoint;
 	struct ps_store *store = checkpoint->store;
-	RT_TRY(checkpoint_has_space(store, &part->info));
+	RT_TRY(ps_store_check_space(store, &part->info));
 	ps_table_init(&part->table, store, PS_LOG, 0);
 	part->filled = 0;
 	rt_err err = ps_store_read(
@@ -423,7 +414,7 @@ static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force, bool rec
 	if (checkpoint_is_stopped(checkpoint)) {
 		return RT_OK;
 	}
-	RT_TRY(checkpoint_has_space(store, checkpoint->info));
+	RT_TRY(ps_store_check_space(store, checkpoint->info));
 	RT_TRY(checkpoint_carry(checkpoint, &start));
 	RT_TRY(checkpoint_save_from(store, start, checkpoint->info));
 	/* Keep spares for two checkpoints, because the writer continues while the next one runs. */
@@ -439,7 +430,7 @@ static rt_err checkpoint_replace_segments(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;
 	struct ps_journal *journal = store->journal;
-	RT_TRY(checkpoint_has_space(store, checkpoint->info));
+	RT_TRY(ps_store_check_space(store, checkpoint->info));
 	RT_TRY(ps_db_stop(
 		store, ps_journal_drop_spares(journal, checkpoint->info), checkpoint->info));
 	const uint64_t first_new = journal->segments[journal->count - 1]->number + 1;

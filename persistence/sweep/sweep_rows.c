@@ -315,7 +315,6 @@ static void window_forget_record(struct ps_sweep_window *window, const struct ps
 
 /* ---- windows ---- */
 
-/* Checks the free space first, because running out of it in a compaction would fail the store. */
 rt_err ps_sweep_window_open(
 	struct ps_sweep_run *run, uint64_t upto, uint64_t *out_from, struct ps_sweep_window **out)
 {
@@ -324,11 +323,7 @@ rt_err ps_sweep_window_open(
 	while (ps_merge_measure(run->store, &files) > WINDOW_BYTES && files.first < upto) {
 		files.first += (upto - files.first + 1) / 2;
 	}
-	ps_store_update_space(run->store);
-	if (ps_store_space_low(run->store)) {
-		return rt_errinfo_set(
-			&run->info, RT_E_NOSPACE, "%s is low on disk space", run->store->dir);
-	}
+	RT_TRY(ps_store_check_space(run->store, &run->info));
 	struct ps_sweep_window *window = RT_MUST(calloc(1, sizeof(*window)));
 	window->run = run;
 	window->from = *out_from = files.first;

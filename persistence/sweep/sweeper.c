@@ -51,10 +51,7 @@ static void sweeper_report(struct ps_sweeper *sweeper, const char *why)
 static rt_err sweeper_check_space(struct ps_store *store, struct rt_errinfo *info)
 {
 	RT_TRY(ps_db_writable(store, info));
-	ps_store_update_space(store);
-	return ps_store_space_low(store)
-		       ? rt_errinfo_set(info, RT_E_NOSPACE, "%s is low on disk space", store->dir)
-		       : RT_OK;
+	return ps_store_check_space(store, info);
 }
 
 /* ---- sweeps ---- */
