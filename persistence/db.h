@@ -146,10 +146,12 @@ struct ps_counts {
 struct ps_store {
 	/* Set at open. */
 	struct ps_rocks rocks;
-	char *dir;         /* the data directory, as in the options */
-	char *db_dir;      /* dir/db */
-	char *tmp_dir;     /* dir/tmp: table files that await ingestion */
-	char manifest[64]; /* name of the MANIFEST file found at open, before it was replaced */
+	char *dir;           /* the data directory, as in the options */
+	char *db_dir;        /* dir/db */
+	char *tmp_dir;       /* dir/tmp: table files that await ingestion */
+	char manifest[64];   /* name of the MANIFEST file found at open, before it was replaced */
+	char wal_names[200]; /* names of RocksDB's write-ahead logs found at open */
+	uint32_t format;     /* the storage format found at open, before any upgrade */
 	char id[33];
 	uint32_t shards_expected; /* from the options; used until shard_count has been read */
 	uint32_t shard_count;

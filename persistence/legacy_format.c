@@ -124,8 +124,8 @@ static rt_err legacy_finish_wipe(struct ps_store *store, uint32_t shard, struct 
 	return ps_db_flush(store, PS_LOG, info);
 }
 
-static rt_err legacy_load_shard(struct ps_store *store, uint32_t shard, uint64_t mark,
-	const char *wal_names, struct rt_errinfo *info)
+static rt_err legacy_load_shard(
+	struct ps_store *store, uint32_t shard, uint64_t mark, struct rt_errinfo *info)
 {
 	const struct ps_shard *at = &store->shards[shard];
 	RT_TRY(legacy_finish_wipe(store, shard, info));
@@ -138,15 +138,15 @@ static rt_err legacy_load_shard(struct ps_store *store, uint32_t shard, uint64_t
 		"%s: shard %u ends at offset %llu but %llu was durable: the end of the log is "
 		"lost (write-ahead log: %s)",
 		store->db_dir, shard, (unsigned long long)at->last, (unsigned long long)expected,
-		wal_names);
+		store->wal_names);
 }
 
-rt_err ps_legacy_load(struct ps_store *store, const char *wal_names, struct rt_errinfo *info)
+rt_err ps_legacy_load(struct ps_store *store, struct rt_errinfo *info)
 {
 	uint64_t *marks = RT_MUST(calloc(store->log_count, sizeof(*marks)));
 	rt_err err = highwater_load(store, marks, info);
 	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
-		err = legacy_load_shard(store, shard, marks[shard], wal_names, info);
+		err = legacy_load_shard(store, shard, marks[shard], info);
 	}
 	free(marks);
 	return err;

@@ -166,8 +166,8 @@ static rt_err opening_create(const struct ps_store_options *options, struct rt_e
 
 /* ---- opening an existing store ---- */
 
-static rt_err read_identity(struct ps_store *store, const struct ps_store_options *options,
-	uint32_t *out_version, struct rt_errinfo *info)
+static rt_err read_identity(
+	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
 	struct rt_bytes row;
 	RT_TRY(ps_meta_load(store, info));
@@ -181,7 +181,7 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 	}
 	RT_TRY(err);
 	uint32_t version = row.size >= 4 ? ps_get_u32(row.data) : 0;
-	*out_version = version;
+	store->format = version;
 	if (version >= 1 && version <= PS_STORE_FORMAT && row.size == STORE_ROW_BYTES) {
 		store->shard_count = ps_get_u32(row.data + 4);
 		memcpy(store->id, row.data + 8, 32);
@@ -322,11 +322,11 @@ static bool names_a_file(const char *text)
 	       strstr(text, "CURRENT") != NULL;
 }
 
-static rt_err open_database(struct ps_store *store, const char *wal_names, struct rt_errinfo *info)
+static rt_err open_database(struct ps_store *store, struct rt_errinfo *info)
 {
+	ps_file_names(store->db_dir, ".log", store->wal_names, sizeof(store->wal_names));
 	ps_file_names(store->db_dir, "MANIFEST-", store->manifest, sizeof(store->manifest));
-	rt_err err = ps_db_open(store, store->db_dir, false, info);
-	err = missing_is_corrupt(err, info);
+	rt_err err = missing_is_corrupt(ps_db_open(store, store->db_dir, false, info), info);
 	bool repaired = false;
 	if (err == RT_E_CORRUPT && ps_torn_repair(store->db_dir, &repaired) == RT_OK && repaired) {
 		ps_db_close(store);
@@ -342,17 +342,17 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 	}
 	if (err == RT_E_CORRUPT && !names_a_file(info->text)) {
 		return rt_errinfo_wrap(info, err, "damage in %s or in the write-ahead log %s",
-			store->manifest, wal_names);
+			store->manifest, store->wal_names);
 	}
 	return err;
 }
 
 /* Loads a legacy store, and upgrades it unless it is opened read-only. The new format number is
  * written only once the journal is complete, so an earlier crash leaves the legacy store. */
-static rt_err open_older(struct ps_store *store, const struct ps_store_options *options,
-	const char *wal_names, struct rt_errinfo *info)
+static rt_err open_older(
+	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	RT_TRY(ps_legacy_load(store, wal_names, info));
+	RT_TRY(ps_legacy_load(store, info));
 	if (options->read_only) {
 		return RT_OK;
 	}
@@ -360,18 +360,14 @@ static rt_err open_older(struct ps_store *store, const struct ps_store_options *
 	return write_format(store, FORMAT_JOURNAL, store->shard_count, info);
 }
 
-#define WAL_NAMES_BYTES 200u
-
-/* Opens everything but the journal. `wal_names` gets the names of RocksDB's old write-ahead
- * logs. */
-static rt_err open_tables(struct ps_store *store, const struct ps_store_options *options,
-	char wal_names[WAL_NAMES_BYTES], uint32_t *out_version, struct rt_errinfo *info)
+/* Opens everything but the journal. */
+static rt_err open_tables(
+	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	ps_file_names(store->db_dir, ".log", wal_names, WAL_NAMES_BYTES);
-	RT_TRY(open_database(store, wal_names, info));
+	RT_TRY(open_database(store, info));
 	RT_TRY(ps_dir_remove(store->tmp_dir, info)); /* may hold files left by a crash */
 	RT_TRY(ps_dir_make(store->tmp_dir, info));
-	RT_TRY(read_identity(store, options, out_version, info));
+	RT_TRY(read_identity(store, options, info));
 	store->shards = RT_MUST(calloc(store->log_count, sizeof(*store->shards)));
 	store->writing.dirty = RT_MUST(calloc(store->log_count, sizeof(*store->writing.dirty)));
 	ps_iter_find_deletions(store);
@@ -382,14 +378,12 @@ static rt_err open_tables(struct ps_store *store, const struct ps_store_options 
 static rt_err open_rebuild(
 	const struct ps_store_options *options, bool *out_has_run, struct rt_errinfo *info)
 {
-	char wal_names[WAL_NAMES_BYTES];
-	uint32_t version = 0;
 	struct ps_store *store = store_new(options);
 	store->is_lenient = true;
 	*out_has_run = ps_rebuild_is_due(store);
-	rt_err err = *out_has_run ? open_tables(store, options, wal_names, &version, info) : RT_OK;
+	rt_err err = *out_has_run ? open_tables(store, options, info) : RT_OK;
 	if (*out_has_run && err == RT_OK) {
-		err = ps_rebuild_run(store, version >= FORMAT_SWEPT, info);
+		err = ps_rebuild_run(store, store->format >= FORMAT_SWEPT, info);
 	}
 	store_free(store);
 	return err;
@@ -398,19 +392,17 @@ static rt_err open_rebuild(
 static rt_err open_existing(
 	struct ps_store *store, const struct ps_store_options *options, struct rt_errinfo *info)
 {
-	char wal_names[WAL_NAMES_BYTES];
-	uint32_t version = 0;
 	RT_TRY(open_rebuild(options, &store->was_rebuilt, info));
-	RT_TRY(open_tables(store, options, wal_names, &version, info));
-	bool older = version < FORMAT_JOURNAL;
+	RT_TRY(open_tables(store, options, info));
+	bool older = store->format < FORMAT_JOURNAL;
 	if (older) {
-		RT_TRY(open_older(store, options, wal_names, info));
+		RT_TRY(open_older(store, options, info));
 	}
 	if (!older || !options->read_only) {
 		RT_TRY(ps_legacy_clean_up(store, info));
 		RT_TRY(ps_replay(store, info));
 	}
-	if (version < FORMAT_TIMERS && !options->read_only) {
+	if (store->format < FORMAT_TIMERS && !options->read_only) {
 		RT_TRY(ps_timers_find(store, info));
 		RT_TRY(write_format(store, FORMAT_TIMERS, store->shard_count, info));
 	}
@@ -455,20 +447,16 @@ rt_err ps_store_open(
  * logs, also requests it. */
 static enum ps_remedy open_diagnose(const struct ps_store_options *options, const char *file)
 {
-	char wal_names[WAL_NAMES_BYTES];
-	uint32_t version = 0;
 	struct rt_errinfo info = {0};
 	struct ps_store *store = store_new(options);
 	char *path = ps_path(store->db_dir, file);
 	store->is_lenient = true;
 	/* Do not open if the file is missing: the cause may be a truncated manifest, and RocksDB
 	 * would then delete the files that the manifest no longer lists. */
-	enum ps_remedy remedy =
-		ps_exists(path) &&
-				open_tables(store, options, wal_names, &version, &info) == RT_OK &&
-				version >= FORMAT_TIMERS
-			? ps_repair_find_remedy(store, file)
-			: PS_REMEDY_REFILL;
+	const bool is_open = ps_exists(path) && open_tables(store, options, &info) == RT_OK;
+	enum ps_remedy remedy = is_open && store->format >= FORMAT_TIMERS
+					? ps_repair_find_remedy(store, file)
+					: PS_REMEDY_REFILL;
 	if ((remedy == PS_REMEDY_REBUILD || remedy == PS_REMEDY_DROP_SNAPSHOTS) &&
 		ps_rebuild_request(store, remedy, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "store", "%s cannot be repaired: %s", path, info.text);
