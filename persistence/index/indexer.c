@@ -11,6 +11,7 @@
 #include "persistence/index/snapshots.h"
 #include "persistence/tuning.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/background.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -61,12 +62,10 @@ struct ps_indexer {
 	struct ps_store *store;
 	struct ps_stage *stages;
 	uint32_t stage_count;
-	uv_thread_t thread;
+	struct rt_background thread;
 
-	/* Guarded by `lock`. */
-	uv_mutex_t lock;
-	uv_cond_t wake;
-	bool woken, stopping;
+	/* Guarded by thread.lock. */
+	bool woken;
 	struct block *spare;
 	uint32_t spare_count;
 	struct snapshot_node *snapshots, **snapshots_tail;
@@ -92,13 +91,13 @@ static struct block *block_new(struct ps_indexer *indexer, size_t size)
 {
 	struct block *block = NULL;
 	if (size <= BLOCK_BYTES) {
-		uv_mutex_lock(&indexer->lock);
+		uv_mutex_lock(&indexer->thread.lock);
 		block = indexer->spare;
 		if (block != NULL) {
 			indexer->spare = block->link;
 			indexer->spare_count--;
 		}
-		uv_mutex_unlock(&indexer->lock);
+		uv_mutex_unlock(&indexer->thread.lock);
 		size = BLOCK_BYTES;
 	}
 	if (block == NULL) {
@@ -127,10 +126,10 @@ uint64_t ps_indexer_backlog(const struct ps_indexer *indexer)
 
 static void wake_indexer(struct ps_indexer *indexer)
 {
-	uv_mutex_lock(&indexer->lock);
+	uv_mutex_lock(&indexer->thread.lock);
 	indexer->woken = true;
-	uv_mutex_unlock(&indexer->lock);
-	uv_cond_signal(&indexer->wake);
+	uv_mutex_unlock(&indexer->thread.lock);
+	uv_cond_signal(&indexer->thread.wake);
 }
 
 void ps_stage_record(
@@ -191,15 +190,15 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	node->pid = rt_bytes_of(node->bytes, pid.size);
 	node->snapshot = *snapshot;
 	node->snapshot.state = rt_bytes_of(node->bytes + pid.size, snapshot->state.size);
-	uv_mutex_lock(&indexer->lock);
-	bool space = indexer->snapshot_bytes + size <= SNAPSHOT_BYTES && !indexer->stopping;
+	uv_mutex_lock(&indexer->thread.lock);
+	bool space = indexer->snapshot_bytes + size <= SNAPSHOT_BYTES && !indexer->thread.stopping;
 	if (space) {
 		*indexer->snapshots_tail = node;
 		indexer->snapshots_tail = &node->next;
 		indexer->snapshot_bytes += size;
 	}
 	bool wake = !indexer->woken && indexer->snapshot_bytes >= SNAPSHOT_BATCH;
-	uv_mutex_unlock(&indexer->lock);
+	uv_mutex_unlock(&indexer->thread.lock);
 	if (wake) {
 		wake_indexer(indexer);
 	}
@@ -212,12 +211,12 @@ void ps_stage_barrier(struct ps_stage *stage, struct ps_barrier *barrier)
 {
 	struct ps_indexer *indexer = stage->indexer;
 	ps_stage_flush(stage);
-	uv_mutex_lock(&indexer->lock);
+	uv_mutex_lock(&indexer->thread.lock);
 	barrier->next = indexer->barriers;
 	indexer->barriers = barrier;
 	indexer->woken = true;
-	uv_mutex_unlock(&indexer->lock);
-	uv_cond_signal(&indexer->wake);
+	uv_mutex_unlock(&indexer->thread.lock);
+	uv_cond_signal(&indexer->thread.wake);
 }
 
 /* ---- indexer thread ---- */
@@ -227,14 +226,14 @@ static void release_blocks(struct ps_indexer *indexer)
 	while (indexer->held != NULL) {
 		struct block *block = indexer->held;
 		indexer->held = block->link;
-		uv_mutex_lock(&indexer->lock);
+		uv_mutex_lock(&indexer->thread.lock);
 		bool keep = block->cap == BLOCK_BYTES && indexer->spare_count < BLOCKS_KEPT;
 		if (keep) {
 			block->link = indexer->spare;
 			indexer->spare = block;
 			indexer->spare_count++;
 		}
-		uv_mutex_unlock(&indexer->lock);
+		uv_mutex_unlock(&indexer->thread.lock);
 		if (!keep) {
 			free(block);
 		}
@@ -353,12 +352,12 @@ static struct snapshot_node *write_snapshot_batch(
 
 static void write_snapshots(struct ps_indexer *indexer)
 {
-	uv_mutex_lock(&indexer->lock);
+	uv_mutex_lock(&indexer->thread.lock);
 	struct snapshot_node *node = indexer->snapshots;
 	indexer->snapshots = NULL;
 	indexer->snapshots_tail = &indexer->snapshots;
 	indexer->snapshot_bytes = 0;
-	uv_mutex_unlock(&indexer->lock);
+	uv_mutex_unlock(&indexer->thread.lock);
 	while (node != NULL) {
 		node = write_snapshot_batch(indexer->store, node);
 	}
@@ -393,19 +392,20 @@ static void indexer_housekeeping(struct ps_indexer *indexer)
  * before it, so the next drain_stage sees them. */
 static bool indexer_wait_for_work(struct ps_indexer *indexer)
 {
-	uv_mutex_lock(&indexer->lock);
-	if (!indexer->woken && !indexer->stopping) {
-		uv_cond_timedwait(&indexer->wake, &indexer->lock, TICK_MS * RT_NS_PER_MS);
+	uv_mutex_lock(&indexer->thread.lock);
+	if (!indexer->woken && !indexer->thread.stopping) {
+		uv_cond_timedwait(
+			&indexer->thread.wake, &indexer->thread.lock, TICK_MS * RT_NS_PER_MS);
 	}
 	indexer->woken = false;
-	bool stopping = indexer->stopping;
+	bool stopping = indexer->thread.stopping;
 	while (indexer->barriers != NULL) {
 		struct ps_barrier *barrier = indexer->barriers;
 		indexer->barriers = barrier->next;
 		barrier->next = indexer->waiting;
 		indexer->waiting = barrier;
 	}
-	uv_mutex_unlock(&indexer->lock);
+	uv_mutex_unlock(&indexer->thread.lock);
 	return !stopping;
 }
 
@@ -473,8 +473,7 @@ static void indexer_free(struct ps_indexer *indexer)
 		free(block);
 	}
 	ps_chunk_free(indexer->chunk);
-	uv_cond_destroy(&indexer->wake);
-	uv_mutex_destroy(&indexer->lock);
+	rt_background_done(&indexer->thread);
 	free(indexer->stages);
 	free(indexer);
 }
@@ -484,8 +483,7 @@ rt_err ps_indexer_start(
 {
 	RT_ASSERT(threads > 0);
 	struct ps_indexer *indexer = RT_MUST(calloc(1, sizeof(*indexer)));
-	int failed = uv_mutex_init(&indexer->lock) | uv_cond_init(&indexer->wake);
-	RT_ASSERT(failed == 0);
+	rt_background_init(&indexer->thread);
 	indexer->store = store;
 	indexer->kept_ms = rt_clock_now_ms();
 	indexer->snapshots_tail = &indexer->snapshots;
@@ -500,7 +498,7 @@ rt_err ps_indexer_start(
 		stage->indexer = indexer;
 		stage->head = stage->tail = block_new(indexer, 0);
 	}
-	if (uv_thread_create(&indexer->thread, indexer_run, indexer) != 0) {
+	if (!rt_background_start(&indexer->thread, indexer_run, indexer)) {
 		indexer_free(indexer);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the indexer thread");
 	}
@@ -513,10 +511,6 @@ void ps_indexer_stop(struct ps_indexer *indexer)
 	if (indexer == NULL) {
 		return;
 	}
-	uv_mutex_lock(&indexer->lock);
-	indexer->stopping = true;
-	uv_mutex_unlock(&indexer->lock);
-	uv_cond_signal(&indexer->wake);
-	uv_thread_join(&indexer->thread);
+	rt_background_stop(&indexer->thread);
 	indexer_free(indexer);
 }

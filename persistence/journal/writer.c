@@ -11,6 +11,7 @@
 #include "persistence/index/indexer.h"
 #include "persistence/log/checkpoint.h"
 #include "runtime/base/array.h"
+#include "runtime/base/background.h"
 
 #define ROUNDS_KEPT   64u /* maximum released rounds that are kept for reuse */
 #define STALL_STEP_NS UINT64_C(250000000)
@@ -19,18 +20,16 @@
 struct ps_writer {
 	/* Set at start. */
 	struct ps_store *store;
-	uv_thread_t thread;
+	struct rt_background thread;
 	struct rt_system *system;
 	struct ps_checkpointer *checkpointer;
 
-	/* Guarded by `lock`. */
-	uv_mutex_t lock;
-	uv_cond_t queued;
+	/* Guarded by thread.lock. */
 	struct ps_round *head, **tail;
 	struct ps_round *idle;
 	uint32_t idle_count;
 	uint32_t rounds_out; /* rounds in use; releasing the last one frees a stopped writer */
-	bool waiting, stopping, stopped;
+	bool waiting, stopped;
 
 	/* Owned by the writer thread. */
 	struct ps_log_row *rows;
@@ -55,8 +54,7 @@ static void writer_free(struct ps_writer *writer)
 		writer->idle = round->next;
 		round_free(round);
 	}
-	uv_cond_destroy(&writer->queued);
-	uv_mutex_destroy(&writer->lock);
+	rt_background_done(&writer->thread);
 	free(writer->rows);
 	free(writer->meta);
 	free(writer->start);
@@ -67,7 +65,7 @@ static void writer_free(struct ps_writer *writer)
 
 struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread)
 {
-	uv_mutex_lock(&writer->lock);
+	uv_mutex_lock(&writer->thread.lock);
 	struct ps_round *round = writer->idle;
 	if (round != NULL) {
 		writer->idle = round->next;
@@ -76,7 +74,7 @@ struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *th
 		round = RT_MUST(calloc(1, sizeof(*round)));
 	}
 	writer->rounds_out++;
-	uv_mutex_unlock(&writer->lock);
+	uv_mutex_unlock(&writer->thread.lock);
 	round->writer = writer;
 	round->thread = thread;
 	round->next = NULL;
@@ -170,7 +168,7 @@ void ps_round_release(struct ps_round *round)
 		round->bytes = NULL;
 		round->byte_cap = 0;
 	}
-	uv_mutex_lock(&writer->lock);
+	uv_mutex_lock(&writer->thread.lock);
 	bool keep = writer->idle_count < ROUNDS_KEPT;
 	if (keep) {
 		round->next = writer->idle;
@@ -178,7 +176,7 @@ void ps_round_release(struct ps_round *round)
 		writer->idle_count++;
 	}
 	bool last = --writer->rounds_out == 0 && writer->stopped;
-	uv_mutex_unlock(&writer->lock);
+	uv_mutex_unlock(&writer->thread.lock);
 	if (!keep) {
 		round_free(round);
 	}
@@ -214,14 +212,14 @@ void ps_writer_submit(struct ps_writer *writer, struct ps_round *round)
 	RT_ASSERT(round->done != NULL && round->writer == writer);
 	round->post.run = writer_run_done;
 	round->next = NULL;
-	uv_mutex_lock(&writer->lock);
-	RT_ASSERT(!writer->stopping);
+	uv_mutex_lock(&writer->thread.lock);
+	RT_ASSERT(!writer->thread.stopping);
 	*writer->tail = round;
 	writer->tail = &round->next;
 	bool wake = writer->waiting;
-	uv_mutex_unlock(&writer->lock);
+	uv_mutex_unlock(&writer->thread.lock);
 	if (wake) {
-		uv_cond_signal(&writer->queued);
+		uv_cond_signal(&writer->thread.wake);
 	}
 }
 
@@ -230,16 +228,16 @@ void ps_writer_submit(struct ps_writer *writer, struct ps_round *round)
 /* Waits for rounds, and returns all that are queued. Returns NULL if the thread must stop. */
 static struct ps_round *writer_take(struct ps_writer *writer)
 {
-	uv_mutex_lock(&writer->lock);
-	while (writer->head == NULL && !writer->stopping) {
+	uv_mutex_lock(&writer->thread.lock);
+	while (writer->head == NULL && !writer->thread.stopping) {
 		writer->waiting = true;
-		uv_cond_wait(&writer->queued, &writer->lock);
+		uv_cond_wait(&writer->thread.wake, &writer->thread.lock);
 	}
 	writer->waiting = false;
 	struct ps_round *rounds = writer->head;
 	writer->head = NULL;
 	writer->tail = &writer->head;
-	uv_mutex_unlock(&writer->lock);
+	uv_mutex_unlock(&writer->thread.lock);
 	return rounds;
 }
 
@@ -380,12 +378,11 @@ rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct 
 	writer->tail = &writer->head;
 	writer->system = system;
 	writer->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*writer->start)));
-	int failed = uv_mutex_init(&writer->lock) | uv_cond_init(&writer->queued);
-	RT_ASSERT(failed == 0);
+	rt_background_init(&writer->thread);
 	store->checkpoint_pool.limit = rt_system_thread_count(system) / PS_THREADS_PER_HELPER;
 	writer->checkpointer = ps_checkpointer_start(store);
 	if (writer->checkpointer == NULL ||
-		uv_thread_create(&writer->thread, writer_run, writer) != 0) {
+		!rt_background_start(&writer->thread, writer_run, writer)) {
 		ps_checkpointer_stop(writer->checkpointer);
 		writer_free(writer);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the writer thread");
@@ -399,16 +396,12 @@ void ps_writer_stop(struct ps_writer *writer)
 	if (writer == NULL) {
 		return;
 	}
-	uv_mutex_lock(&writer->lock);
-	writer->stopping = true;
-	uv_mutex_unlock(&writer->lock);
-	uv_cond_signal(&writer->queued);
-	uv_thread_join(&writer->thread);
+	rt_background_stop(&writer->thread);
 	ps_checkpointer_stop(writer->checkpointer);
-	uv_mutex_lock(&writer->lock);
+	uv_mutex_lock(&writer->thread.lock);
 	writer->stopped = true;
 	bool last = writer->rounds_out == 0;
-	uv_mutex_unlock(&writer->lock);
+	uv_mutex_unlock(&writer->thread.lock);
 	if (last) {
 		writer_free(writer);
 	}
