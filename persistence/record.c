@@ -1,40 +1,14 @@
 /* record.c - the hand-written protobuf codec for log records. */
 #include "persistence/record.h"
 
+#include "persistence/record_fields.h"
 #include "persistence/timer.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 
-/* Field numbers of troupe.Record and troupe.Event. */
-enum {
-	REC_TERM = 1,
-	REC_KIND,
-	REC_TIME,
-	REC_PID,
-	REC_FIRST_SEQ,
-	REC_COMMAND_ID,
-	REC_EVENT,
-	REC_ANSWER,
-	REC_DEPENDS,
-	REC_REFUSAL,
-	REC_CONTENT,
-	REC_BY,
-	REC_TRACE,
-	REC_TIMERS,
-	REC_SENDER,
-	REC_METADATA,
-	REC_CATALOG_MARK,
-	REC_BOUNDARY,
-	REC_NEEDS_SWEEP,
-	REC_PATCHES,
-	REC_STRIPPED,
-	REC_TOGETHER,
-	REC_OWNERS,
-};
-_Static_assert(REC_FIRST_SEQ == (int)PS_FIELD_FIRST_SEQ && REC_DEPENDS == (int)PS_FIELD_DEPENDS &&
-		       REC_TIMERS == (int)PS_FIELD_TIMERS && REC_STRIPPED == (int)PS_FIELD_STRIPPED,
-	"record.h has the same numbers");
 #define SENDER_BYTES 12u
+
+/* The field numbers of troupe.Event. */
 enum {
 	EV_MANIFEST = 1,
 	EV_VERSION,
@@ -169,23 +143,23 @@ static bool parse_event(struct rt_bytes bytes, struct ps_event *event)
 static bool record_rare_field(struct ps_record *record, const struct field *f)
 {
 	switch (f->number) {
-	case REC_CATALOG_MARK:
+	case PS_FIELD_CATALOG_MARK:
 		record->catalog_mark = f->number_value;
 		return f->wire == PR_WIRE_VARINT;
-	case REC_BOUNDARY:
+	case PS_FIELD_BOUNDARY:
 		record->boundary = (uint32_t)f->number_value;
 		return f->wire == PR_WIRE_VARINT && f->number_value <= PS_BOUNDARY_BEGINS;
-	case REC_NEEDS_SWEEP:
+	case PS_FIELD_NEEDS_SWEEP:
 		record->needs_sweep = f->number_value;
 		return f->wire == PR_WIRE_VARINT;
-	case REC_PATCHES:
-	case REC_STRIPPED:
-		*(f->number == REC_PATCHES ? &record->patches : &record->stripped) =
+	case PS_FIELD_PATCHES:
+	case PS_FIELD_STRIPPED:
+		*(f->number == PS_FIELD_PATCHES ? &record->patches : &record->stripped) =
 			(uint32_t)f->number_value;
 		return f->wire == PR_WIRE_VARINT && f->number_value <= UINT32_MAX;
-	case REC_TOGETHER:
-	case REC_OWNERS:
-		*(f->number == REC_TOGETHER ? &record->together : &record->owners) = f->bytes;
+	case PS_FIELD_TOGETHER:
+	case PS_FIELD_OWNERS:
+		*(f->number == PS_FIELD_TOGETHER ? &record->together : &record->owners) = f->bytes;
 		return f->wire == PR_WIRE_BYTES;
 	default:
 		return true;
@@ -196,50 +170,50 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 {
 	struct ps_event event;
 	switch (f->number) {
-	case REC_TERM:
+	case PS_FIELD_TERM:
 		record->term = f->number_value;
 		return f->wire == PR_WIRE_VARINT;
-	case REC_KIND:
+	case PS_FIELD_KIND:
 		record->kind = (uint32_t)f->number_value;
 		return f->wire == PR_WIRE_VARINT && f->number_value <= 255;
-	case REC_TIME:
+	case PS_FIELD_TIME:
 		record->time_ms = f->number_value;
 		return f->wire == PR_WIRE_VARINT;
-	case REC_PID:
+	case PS_FIELD_PID:
 		record->pid = f->bytes;
 		return record_is_text(f, PS_PID_MAX);
-	case REC_FIRST_SEQ:
+	case PS_FIELD_FIRST_SEQ:
 		record->first_seq = f->number_value;
 		return f->wire == PR_WIRE_VARINT;
-	case REC_COMMAND_ID:
+	case PS_FIELD_COMMAND_ID:
 		record->command_id = f->bytes;
 		return f->wire == PR_WIRE_BYTES && f->bytes.size <= PS_COMMAND_ID_MAX;
-	case REC_EVENT:
+	case PS_FIELD_EVENT:
 		record_extend(&record->events, f, end);
 		return f->wire == PR_WIRE_BYTES && ++record->event_count <= PS_EVENTS_MAX &&
 		       parse_event(f->bytes, &event);
-	case REC_ANSWER:
+	case PS_FIELD_ANSWER:
 		record->answer = f->bytes;
 		return f->wire == PR_WIRE_BYTES;
-	case REC_DEPENDS:
+	case PS_FIELD_DEPENDS:
 		record->depends_on = f->bytes;
 		return record_is_text(f, PS_DEPENDS_MAX);
-	case REC_BY:
+	case PS_FIELD_BY:
 		record->by = f->bytes;
 		return record_is_text(f, PS_BY_MAX);
-	case REC_TRACE:
+	case PS_FIELD_TRACE:
 		record->traceparent = f->bytes;
 		return record_is_text(f, PS_TRACE_MAX);
-	case REC_METADATA:
+	case PS_FIELD_METADATA:
 		record->metadata = f->bytes;
 		return record_is_text(f, PR_METADATA_MAX);
-	case REC_TIMERS:
+	case PS_FIELD_TIMERS:
 		record->timers = f->bytes;
 		return f->wire == PR_WIRE_BYTES && ps_timers_check(f->bytes);
-	case REC_REFUSAL:
+	case PS_FIELD_REFUSAL:
 		record->refusal = f->bytes;
 		return record_is_text(f, PS_REFUSAL_MAX);
-	case REC_SENDER:
+	case PS_FIELD_SENDER:
 		/* Another type or size is from a later release, and is skipped like an unknown
 		 * field. */
 		if (f->wire == PR_WIRE_BYTES && f->bytes.size == SENDER_BYTES) {
@@ -247,7 +221,7 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 			record->fingerprint = rt_get_le(f->bytes.data + 4, 8);
 		}
 		return true;
-	case REC_CONTENT:
+	case PS_FIELD_CONTENT:
 		if (f->wire != PR_WIRE_32) {
 			return false;
 		}
@@ -286,7 +260,7 @@ static inline bool record_take_fields(
 	uint32_t last = 0;
 	while (at < end) {
 		struct field f;
-		if (!record_take_field(&at, end, &f) || !in_order(last, f.number, REC_EVENT)) {
+		if (!record_take_field(&at, end, &f) || !in_order(last, f.number, PS_FIELD_EVENT)) {
 			return false;
 		}
 		if (f.number > upto) {
@@ -319,12 +293,12 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	const uint8_t *at = bytes.data;
 	const uint8_t *end = at + bytes.size;
 	uint32_t last = 0;
-	while (at < end && last < REC_FIRST_SEQ) {
+	while (at < end && last < PS_FIELD_FIRST_SEQ) {
 		struct field f;
 		if (!record_take_field(&at, end, &f) || !in_order(last, f.number, 0)) {
 			return RT_E_CORRUPT;
 		}
-		if (f.number > REC_FIRST_SEQ) {
+		if (f.number > PS_FIELD_FIRST_SEQ) {
 			break;
 		}
 		if (!record_field(&record, &f, at)) {
@@ -343,18 +317,18 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
-	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_TOGETHER) {
-		if (f.number == REC_ANSWER && f.wire == PR_WIRE_BYTES) {
+	while (at < end && record_take_field(&at, end, &f) && f.number <= PS_FIELD_TOGETHER) {
+		if (f.number == PS_FIELD_ANSWER && f.wire == PR_WIRE_BYTES) {
 			record->answer = f.bytes;
-		} else if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
+		} else if (f.number == PS_FIELD_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
 			record->depends_on = f.bytes;
-		} else if (f.number == REC_BY && record_is_text(&f, PS_BY_MAX)) {
+		} else if (f.number == PS_FIELD_BY && record_is_text(&f, PS_BY_MAX)) {
 			record->by = f.bytes;
-		} else if (f.number == REC_TRACE && record_is_text(&f, PS_TRACE_MAX)) {
+		} else if (f.number == PS_FIELD_TRACE && record_is_text(&f, PS_TRACE_MAX)) {
 			record->traceparent = f.bytes;
-		} else if (f.number == REC_METADATA && record_is_text(&f, PR_METADATA_MAX)) {
+		} else if (f.number == PS_FIELD_METADATA && record_is_text(&f, PR_METADATA_MAX)) {
 			record->metadata = f.bytes;
-		} else if (f.number == REC_TOGETHER && f.wire == PR_WIRE_BYTES) {
+		} else if (f.number == PS_FIELD_TOGETHER && f.wire == PR_WIRE_BYTES) {
 			record->together = f.bytes;
 		}
 	}
@@ -363,7 +337,8 @@ static void record_find_causes(struct ps_record *record, const uint8_t *at, cons
 rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out)
 {
 	struct ps_record record = {0};
-	if (bytes.size > PS_RECORD_MAX || !record_take_fields(&bytes, REC_COMMAND_ID, &record) ||
+	if (bytes.size > PS_RECORD_MAX ||
+		!record_take_fields(&bytes, PS_FIELD_COMMAND_ID, &record) ||
 		!record_makes_sense(&record)) {
 		return RT_E_CORRUPT;
 	}
@@ -384,7 +359,7 @@ int ps_record_step(struct rt_bytes *cursor, struct ps_event *out)
 	if (!record_take_field(&at, end, &f)) {
 		return -1;
 	}
-	if (f.number != REC_EVENT) {
+	if (f.number != PS_FIELD_EVENT) {
 		return 0;
 	}
 	*cursor = rt_bytes_of(at, (size_t)(end - at));
@@ -449,7 +424,7 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 
 static uint8_t *record_put_event(uint8_t *at, const struct ps_event_out *event)
 {
-	at = pr_item_begin(at, REC_EVENT, event_size(event));
+	at = pr_item_begin(at, PS_FIELD_EVENT, event_size(event));
 	at = pr_bytes_put(at, EV_MANIFEST, event->manifest);
 	at = pr_number_put(at, EV_VERSION, event->version);
 	at = pr_bytes_put(at, EV_PAYLOAD, event->payload);
@@ -464,7 +439,7 @@ static uint8_t *put_content(uint8_t *at, uint32_t content)
 	if (content == 0) {
 		return at;
 	}
-	*at++ = (uint8_t)(REC_CONTENT << 3 | PR_WIRE_32);
+	*at++ = (uint8_t)(PS_FIELD_CONTENT << 3 | PR_WIRE_32);
 	return rt_put_le(at, content, 4);
 }
 
@@ -472,33 +447,33 @@ uint8_t *ps_record_encode(
 	uint8_t *at, const struct ps_record *head, const struct ps_event_out *events)
 {
 	const uint8_t *start = at;
-	at = pr_number_put(at, REC_TERM, head->term);
-	at = pr_number_put(at, REC_KIND, head->kind);
-	at = pr_number_put(at, REC_TIME, head->time_ms);
-	at = pr_bytes_put(at, REC_PID, head->pid);
-	at = pr_number_put(at, REC_FIRST_SEQ, head->first_seq);
-	at = pr_bytes_put(at, REC_COMMAND_ID, head->command_id);
+	at = pr_number_put(at, PS_FIELD_TERM, head->term);
+	at = pr_number_put(at, PS_FIELD_KIND, head->kind);
+	at = pr_number_put(at, PS_FIELD_TIME, head->time_ms);
+	at = pr_bytes_put(at, PS_FIELD_PID, head->pid);
+	at = pr_number_put(at, PS_FIELD_FIRST_SEQ, head->first_seq);
+	at = pr_bytes_put(at, PS_FIELD_COMMAND_ID, head->command_id);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		at = record_put_event(at, &events[i]);
 	}
-	at = pr_bytes_put(at, REC_ANSWER, head->answer);
-	at = pr_bytes_put(at, REC_DEPENDS, head->depends_on);
-	at = pr_bytes_put(at, REC_REFUSAL, head->refusal);
+	at = pr_bytes_put(at, PS_FIELD_ANSWER, head->answer);
+	at = pr_bytes_put(at, PS_FIELD_DEPENDS, head->depends_on);
+	at = pr_bytes_put(at, PS_FIELD_REFUSAL, head->refusal);
 	at = put_content(at, head->content);
-	at = pr_bytes_put(at, REC_BY, head->by);
-	at = pr_bytes_put(at, REC_TRACE, head->traceparent);
-	at = pr_bytes_put(at, REC_TIMERS, head->timers);
+	at = pr_bytes_put(at, PS_FIELD_BY, head->by);
+	at = pr_bytes_put(at, PS_FIELD_TRACE, head->traceparent);
+	at = pr_bytes_put(at, PS_FIELD_TIMERS, head->timers);
 	if (head->permissions != 0) {
-		at = pr_item_begin(at, REC_SENDER, SENDER_BYTES);
+		at = pr_item_begin(at, PS_FIELD_SENDER, SENDER_BYTES);
 		at = rt_put_le(rt_put_le(at, head->permissions, 4), head->fingerprint, 8);
 	}
-	at = pr_wide_bytes_put(at, REC_METADATA, head->metadata);
-	at = pr_wide_number_put(at, REC_CATALOG_MARK, head->catalog_mark);
-	at = pr_wide_number_put(at, REC_BOUNDARY, head->boundary);
-	at = pr_wide_number_put(at, REC_NEEDS_SWEEP, head->needs_sweep);
-	at = pr_wide_number_put(at, REC_STRIPPED, head->stripped);
-	at = pr_wide_bytes_put(at, REC_TOGETHER, head->together);
-	at = pr_wide_bytes_put(at, REC_OWNERS, head->owners);
+	at = pr_wide_bytes_put(at, PS_FIELD_METADATA, head->metadata);
+	at = pr_wide_number_put(at, PS_FIELD_CATALOG_MARK, head->catalog_mark);
+	at = pr_wide_number_put(at, PS_FIELD_BOUNDARY, head->boundary);
+	at = pr_wide_number_put(at, PS_FIELD_NEEDS_SWEEP, head->needs_sweep);
+	at = pr_wide_number_put(at, PS_FIELD_STRIPPED, head->stripped);
+	at = pr_wide_bytes_put(at, PS_FIELD_TOGETHER, head->together);
+	at = pr_wide_bytes_put(at, PS_FIELD_OWNERS, head->owners);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

@@ -51,20 +51,6 @@ enum ps_stripped {
 	PS_STRIPPED_REPLY
 };
 
-/* Field numbers, for code that rewrites a record field by field. */
-enum {
-	PS_FIELD_FIRST_SEQ = 5,
-	PS_FIELD_EVENT = 7,
-	PS_FIELD_DEPENDS = 9,
-	PS_FIELD_REFUSAL = 10,
-	PS_FIELD_BY = 12,
-	PS_FIELD_TIMERS = 14,
-	PS_FIELD_METADATA = 16,
-	PS_FIELD_NEEDS_SWEEP = 19,
-	PS_FIELD_PATCHES = 20,
-	PS_FIELD_STRIPPED = 21
-};
-
 #define PS_PID_MAX        200u /* maximum bytes of a persistence id, "type|id" */
 #define PS_COMMAND_ID_MAX 64u
 #define PS_EVENTS_MAX     1000u
