@@ -109,15 +109,18 @@ uint64_t ps_backup_hash(const struct ps_backup_part *part, struct rt_bytes recor
 RT_NODISCARD rt_err ps_backup_unlock(
 	struct ps_backup *backup, const char *keys, struct rt_errinfo *info);
 
-/* A range for ps_backup_read, which passes one log's records to a visitor in order, from offset
- * `from` to the end of the part with index `last`. The records are borrowed. If out_part is not
- * NULL, it holds the index of the current record's part during each visit. */
+/* Passes one log's records from offset `from` on to a visitor, in order. The records are
+ * borrowed. */
+RT_NODISCARD rt_err ps_backup_read(struct ps_backup *backup, uint32_t log, uint64_t from,
+	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
+/* A range for ps_backup_read_span, which is like ps_backup_read but ends with the part whose index
+ * is `last`. If out_part is not NULL, it holds the index of the visited record's part. */
 struct ps_backup_span {
 	uint32_t log, last;
 	uint64_t from;
 	uint32_t *out_part;
 };
-RT_NODISCARD rt_err ps_backup_read(struct ps_backup *backup, const struct ps_backup_span *span,
+RT_NODISCARD rt_err ps_backup_read_span(struct ps_backup *backup, const struct ps_backup_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
 /* Reads all records of the part with this index, and checks them against the part's block table. */
 RT_NODISCARD rt_err ps_backup_verify(

@@ -87,7 +87,7 @@ static bool block_visit(const struct ps_backup_block *block, struct rt_bytes rec
 	return true;
 }
 
-rt_err ps_backup_read(struct ps_backup *backup, const struct ps_backup_span *span,
+rt_err ps_backup_read_span(struct ps_backup *backup, const struct ps_backup_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)
 {
 	RT_ASSERT(span->last < backup->part_count && span->log < backup->log_count);
@@ -110,6 +110,13 @@ rt_err ps_backup_read(struct ps_backup *backup, const struct ps_backup_span *spa
 		}
 	}
 	return RT_OK;
+}
+
+rt_err ps_backup_read(struct ps_backup *backup, uint32_t log, uint64_t from, ps_visit_fn *visit,
+	void *arg, struct rt_errinfo *info)
+{
+	const struct ps_backup_span span = {log, backup->part_count - 1, from, NULL};
+	return ps_backup_read_span(backup, &span, visit, arg, info);
 }
 
 rt_err ps_backup_verify(struct ps_backup *backup, uint32_t index, struct rt_errinfo *info)

@@ -234,15 +234,16 @@ static bool copying_find_beginning(void *arg, uint64_t offset, struct rt_bytes b
 
 static enum tr_exit copying_read(struct copying *copying, struct ps_backup *backup)
 {
-	const struct ps_backup_span span = {
-		.log = copying->shard, .last = backup->part_count - 1, .from = 1};
 	uint64_t most = copying->point->most[copying->shard];
 	copying->events = copying->expired = 0;
-	rt_err err = copying->client == NULL ? ps_backup_read(backup, &span, copying_find_beginning,
-						       copying, &copying->info)
-					     : RT_OK;
+	rt_err err = RT_OK;
+	if (copying->client == NULL) {
+		err = ps_backup_read(
+			backup, copying->shard, 1, copying_find_beginning, copying, &copying->info);
+	}
 	copying->point->most[copying->shard] = most;
-	err = err == RT_OK ? ps_backup_read(backup, &span, copying_visit, copying, &copying->info)
+	err = err == RT_OK ? ps_backup_read(backup, copying->shard, 1, copying_visit, copying,
+				     &copying->info)
 			   : err;
 	err = err == RT_OK ? copying->err : err;
 	copying->point->most[copying->shard] = most; /* reset for the next pass */

@@ -48,7 +48,7 @@ static rt_err walk_run(struct walk *walk, uint32_t shard, uint64_t from, uint32_
 {
 	const struct ps_backup_span span = {shard, last, from, &walk->part};
 	walk->shard = shard;
-	RT_TRY(ps_backup_read(walk->cut->backup, &span, cut_visit, walk, walk->info));
+	RT_TRY(ps_backup_read_span(walk->cut->backup, &span, cut_visit, walk, walk->info));
 	return walk->err;
 }
 

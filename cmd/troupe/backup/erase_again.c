@@ -334,8 +334,6 @@ static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_again_shard *shard,
 	struct rt_errinfo *info)
 {
-	const struct ps_backup_span span = {
-		.log = shard->shard, .last = shard->backup->part_count - 1, .from = 1};
 	struct again_pass pass = {.again = again,
 		.shard = shard,
 		.entities.entry_size = sizeof(struct again_entity),
@@ -346,11 +344,12 @@ rt_err tr_erase_again_run(struct tr_erase_again *again, const struct tr_erase_ag
 	again->plan.shard = shard->shard;
 	for (bool more = again->plan.subjects.by_key.count > 0; err == RT_OK && more;
 		pass.drafts = true) {
-		err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
+		err = ps_backup_read(shard->backup, shard->shard, 1, again_visit, &pass, info);
 		if (err == RT_OK && !pass.drafts && pass.owned.count > 0) {
 			/* Read again: the log of removals says whose data a deleted entity held
 			 * only after the scan has passed its tombstone. */
-			err = ps_backup_read(shard->backup, &span, again_visit, &pass, info);
+			err = ps_backup_read(
+				shard->backup, shard->shard, 1, again_visit, &pass, info);
 		}
 		more = !pass.drafts && pass.entities.count > 0;
 		for (size_t cursor = 0; pass.drafts && (entity = ps_pid_table_next(&pass.entities,
@@ -413,8 +412,6 @@ static bool again_visit_history(void *arg, uint64_t offset, struct rt_bytes byte
 rt_err tr_erase_again_next(struct tr_erase_again *again, const struct tr_erase_again_shard *shard,
 	const struct tr_stored *next, struct rt_bytes *out, struct rt_errinfo *info)
 {
-	const struct ps_backup_span span = {
-		.log = shard->shard, .last = shard->backup->part_count - 1, .from = 1};
 	struct again_history history = {
 		.plan = &again->plan, .patches = shard->patches, .next = next, .info = info};
 	struct ac_drafted drafted = {0};
@@ -424,7 +421,8 @@ rt_err tr_erase_again_next(struct tr_erase_again *again, const struct tr_erase_a
 		return RT_OK;
 	}
 	again->plan.shard = shard->shard;
-	rt_err err = ps_backup_read(shard->backup, &span, again_visit_history, &history, info);
+	rt_err err =
+		ps_backup_read(shard->backup, shard->shard, 1, again_visit_history, &history, info);
 	err = err == RT_OK ? history.err : err;
 	again_begin_history(&history, &next->record);
 	for (bool takes = err == RT_OK; takes; takes = err == RT_E_AGAIN) {

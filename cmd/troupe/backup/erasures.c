@@ -135,19 +135,15 @@ static bool erasures_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 static rt_err erasures_scan_backup(struct erasures_scan *scan, struct ps_backup *backup,
 	const struct tr_point *point, struct rt_errinfo *info)
 {
-	struct ps_backup_span span = {
-		.log = backup->log_count - 1, .last = backup->part_count - 1, .from = 1};
-	RT_TRY(ps_backup_read(backup, &span, erasures_visit_meta, scan, info));
+	RT_TRY(ps_backup_read(backup, backup->log_count - 1, 1, erasures_visit_meta, scan, info));
 	for (scan->shard = 0; scan->shard < scan->erasures->shard_count; scan->shard++) {
 		scan->least = point->least[scan->shard];
-		span.log = scan->shard;
-		span.from = scan->has_patches ? 1 : scan->least + 1;
-		RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
+		const uint64_t from = scan->has_patches ? 1 : scan->least + 1;
+		RT_TRY(ps_backup_read(backup, scan->shard, from, erasures_visit, scan, info));
 		/* An erasure's patches can exist before the meta log notes the erasure. Each patch
 		 * builds on earlier ones, so reread the whole shard. */
-		if (span.from > 1 && scan->erasures->patches[scan->shard].count > 0) {
-			span.from = 1;
-			RT_TRY(ps_backup_read(backup, &span, erasures_visit, scan, info));
+		if (from > 1 && scan->erasures->patches[scan->shard].count > 0) {
+			RT_TRY(ps_backup_read(backup, scan->shard, 1, erasures_visit, scan, info));
 		}
 	}
 	return RT_OK;

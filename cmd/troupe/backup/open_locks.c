@@ -45,10 +45,8 @@ static rt_err locks_find_release(
 	if (backup == NULL || search->offset != 0) {
 		return RT_OK;
 	}
-	const struct ps_backup_span rest = {.log = search->lock->prepared.shard,
-		.last = backup->part_count - 1,
-		.from = search->lock->prepared.offset + 1};
-	return ps_backup_read(backup, &rest, locks_visit, search, info);
+	const struct tr_stored *lock = &search->lock->prepared;
+	return ps_backup_read(backup, lock->shard, lock->offset + 1, locks_visit, search, info);
 }
 
 /* Returns the encoded record, malloc'd. Its timers that may send erased values are suspended. */
@@ -170,10 +168,8 @@ rt_err tr_open_locks_erase(struct tr_held_timers *held, struct ps_backup *backup
 	follows = follows && reading.verdicts.count > 0;
 	for (uint32_t shard = 0; follows && err == RT_OK && shard + 1 < backup->log_count;
 		shard++) {
-		const struct ps_backup_span all = {
-			.log = shard, .last = backup->part_count - 1, .from = 1};
 		reading.end = ends[shard];
-		err = ps_backup_read(backup, &all, locks_visit_restored, &reading, info);
+		err = ps_backup_read(backup, shard, 1, locks_visit_restored, &reading, info);
 	}
 	for (size_t cursor = 0;
 		follows && err == RT_OK && tr_held_timers_next_lock(held, &cursor, &lock);) {

@@ -101,10 +101,8 @@ static rt_err point_check_not_empty(
 	char wanted[RT_INSTANT_CHARS], begin[RT_INSTANT_CHARS];
 	uint64_t begin_ms = UINT64_MAX;
 	for (uint32_t shard = 0; shard + 1 < backup->log_count; shard++) {
-		const struct ps_backup_span all = {
-			.log = shard, .from = 1, .last = backup->part_count - 1};
 		struct first_event first = {0};
-		RT_TRY(ps_backup_read(backup, &all, point_find_event, &first, info));
+		RT_TRY(ps_backup_read(backup, shard, 1, point_find_event, &first, info));
 		if (first.offset == 0) {
 			continue;
 		}
@@ -172,10 +170,9 @@ static rt_err point_read_places(struct ps_backup *backup, const struct pr_shard_
 {
 	uint64_t time_ms = ps_backup_last(backup)->time_ms;
 	for (const struct pr_shard_offset *at = places->at; at < places->at + places->count; at++) {
-		const struct ps_backup_span next = {
-			.log = at->shard, .from = at->offset + 1, .last = backup->part_count - 1};
 		RT_TRY(point_check_place(backup, at->shard, at->offset, info));
-		RT_TRY(ps_backup_read(backup, &next, point_take_time, &time_ms, info));
+		RT_TRY(ps_backup_read(
+			backup, at->shard, at->offset + 1, point_take_time, &time_ms, info));
 	}
 	point_set_time(backup, time_ms, out);
 	for (const struct pr_shard_offset *at = places->at; at < places->at + places->count; at++) {

@@ -121,9 +121,7 @@ static rt_err restoring_read_own(
 	void *arg, ps_visit_fn *visit, void *visit_arg, struct rt_errinfo *info)
 {
 	struct ps_backup *backup = arg;
-	const struct ps_backup_span own = {
-		.log = backup->log_count - 1, .last = backup->part_count - 1, .from = 1};
-	return ps_backup_read(backup, &own, visit, visit_arg, info);
+	return ps_backup_read(backup, backup->log_count - 1, 1, visit, visit_arg, info);
 }
 
 static rt_err restoring_copy(struct tr_restoring *restoring)

@@ -122,7 +122,8 @@ static void what_was_added_comes_back_from_any_offset(void **state)
 		for (uint32_t part = 1; part < 3; part++) {
 			const struct ps_backup_span span = {.log = 2, .last = part, .from = from};
 			uint64_t last = from - 1;
-			assert_err(ps_backup_read(backup, &span, expect_next, &last, NULL), RT_OK);
+			assert_err(ps_backup_read_span(backup, &span, expect_next, &last, NULL),
+				RT_OK);
 			assert_int_equal(last, part == 1 ? 20 : 27);
 		}
 	}
