@@ -1,6 +1,9 @@
-/* keys.c - creates and reads the key files of encrypted backup sets. */
-#include "persistence/backup/keys.h"
-
+/*
+ * keys.c - creates and reads the key files of encrypted backup sets.
+ *
+ * A key file holds 64 hexadecimal digits. It is never overwritten, because a copy of the backup may
+ * depend on it.
+ */
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>

@@ -75,6 +75,11 @@ RT_NODISCARD rt_err ps_backup_load(
 struct ps_backup_part ps_backup_new_part(const struct ps_backup *backup, uint32_t number);
 void ps_backup_part_done(struct ps_backup_part *part);
 void ps_backup_drop_parts(struct ps_backup *backup);
+/* ---- keys.c ---- */
+/* Creates a key in the directory `keys` for the backup set that begins with `part`, and sets
+ * part->key. The key is durable on return. A key left by an interrupted backup is reused. */
+RT_NODISCARD rt_err ps_keys_create(const char *keys, struct ps_backup_part *part,
+	struct ps_cipher **out, struct rt_errinfo *info);
 /* ---- write.c ---- */
 void ps_backup_give_up(struct ps_backup *backup);
 

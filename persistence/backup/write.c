@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "persistence/backup/keys.h"
 #include "persistence/backup/layout.h"
 #include "persistence/files.h"
 #include "proto/field.h"

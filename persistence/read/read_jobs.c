@@ -394,7 +394,6 @@ void ps_scan_run(struct ps_scan *scan, struct ps_store *store)
 	struct ps_walk walk = {.shard = scan->shard,
 		.from = scan->from,
 		.upto = scan->upto,
-
 		.bytes = scanning.max_bytes};
 	rt_err err = ps_walk_run(&walk, store, scan_visit, &scanning, &scan->info);
 	scan->err = err == RT_OK && scanning.err != RT_E_FULL ? scanning.err : err;

@@ -1,12 +1,12 @@
 /* footer.c - checks the footer and the properties of RocksDB table files. */
 #include "persistence/repair/footer.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "persistence/files.h"
 #include "proto/wire.h"
@@ -156,28 +156,20 @@ rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info)
 	return err;
 }
 
-static int is_table(const struct dirent *entry)
-{
-	const char *ending = strrchr(entry->d_name, '.');
-	return ending != NULL && strcmp(ending, ".sst") == 0;
-}
-
 void ps_footers_diagnose(const char *dir, struct rt_errinfo *info)
 {
-	struct dirent **names;
-	int count = scandir(dir, &names, is_table, alphasort);
-	bool found = false;
-	for (int i = 0; i < count; i++) {
-		char *path = ps_path(dir, names[i]->d_name);
-		if (!found && !table_is_good(path, true)) {
-			found = true;
+	uv_fs_t list;
+	uv_dirent_t entry;
+	bool good = uv_fs_scandir(NULL, &list, dir, 0, NULL) >= 0;
+	while (good && uv_fs_scandir_next(&list, &entry) == 0) {
+		char *path = ps_path(dir, entry.name);
+		good = !rt_bytes_has_suffix(rt_bytes_str(path), ".sst") ||
+		       table_is_good(path, true);
+		if (!good) {
 			(void)rt_errinfo_wrap(info, info->code,
-				"the footer of the table file %s is damaged", names[i]->d_name);
+				"the footer of the table file %s is damaged", entry.name);
 		}
 		free(path);
-		free(names[i]);
 	}
-	if (count >= 0) {
-		free(names);
-	}
+	uv_fs_req_cleanup(&list);
 }

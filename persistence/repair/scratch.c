@@ -10,6 +10,7 @@
 
 #include "persistence/files.h"
 #include "runtime/base/file.h"
+#include "runtime/base/text.h"
 
 bool ps_scratch_needed(const char *dir)
 {
@@ -19,18 +20,12 @@ bool ps_scratch_needed(const char *dir)
 	return needed;
 }
 
-static bool ends_in(const char *name, const char *end)
-{
-	size_t size = strlen(name);
-	size_t tail = strlen(end);
-	return size > tail && strcmp(name + size - tail, end) == 0;
-}
-
 /* Links a table file, and copies any other file. A copy gets write permission, which the original
  * may lack. Returns 0 or a negative errno. */
 static int scratch_bring(const char *from, const char *to)
 {
-	if (ends_in(from, ".sst") || ends_in(from, ".blob")) {
+	const struct rt_bytes name = rt_bytes_str(from);
+	if (rt_bytes_has_suffix(name, ".sst") || rt_bytes_has_suffix(name, ".blob")) {
 		return symlink(from, to) == 0 ? 0 : -errno;
 	}
 	uv_fs_t req;
@@ -57,8 +52,8 @@ static int bring_all(const char *from_dir, const char *to_dir)
 
 rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info)
 {
-	const char *base = getenv("TMPDIR"); // NOLINT(concurrency-mt-unsafe): nobody sets it
-	char *scratch = ps_path(base != NULL && base[0] != '\0' ? base : "/tmp", "troupe-XXXXXX");
+	const char *base = rt_text_getenv("TMPDIR");
+	char *scratch = ps_path(base[0] != '\0' ? base : "/tmp", "troupe-XXXXXX");
 	char *absolute = realpath(dir, NULL);
 	*out = NULL;
 	if (absolute == NULL || mkdtemp(scratch) == NULL) {
