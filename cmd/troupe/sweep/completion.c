@@ -72,13 +72,11 @@ static bool sweeping_store_receipt(
 
 void tr_sweeping_await_owners(struct sweeping *sweeping)
 {
-	const struct tr_sweep_call call = {"Removals", NULL, &troupe__sweeps__removals__descriptor};
 	const uint64_t until_ms = rt_clock_now_ms() + sweeping->options->timeout_ms;
 	struct troupe_client *client = tr_client_open(sweeping->options);
 	uint64_t owners = 1;
 	for (bool goes_on = client != NULL; goes_on; uv_sleep(goes_on ? TR_SWEEP_POLL_MS : 0)) {
-		Troupe__Sweeps__Removals *removals = NULL;
-		(void)tr_sweep_call(sweeping->options, client, &call, (void **)&removals);
+		Troupe__Sweeps__Removals *removals = tr_sweep_removals(sweeping->options, client);
 		owners = removals != NULL ? removals->owners : owners;
 		goes_on = removals != NULL && owners > 0 && rt_clock_now_ms() <= until_ms;
 		troupe__sweeps__removals__free_unpacked(removals, NULL);

@@ -203,14 +203,10 @@ static json_t *projections_judge(struct projections_check *check, const json_t *
 
 json_t *tr_projections_with_data(const struct tr_options *options, const struct tr_patched *patched)
 {
-	const struct tr_sweep_call call = {"Removals", NULL, &troupe__sweeps__removals__descriptor};
 	const uint64_t until_ms = rt_clock_now_ms() + options->timeout_ms;
 	struct troupe_client *client = tr_client_open(options);
-	Troupe__Sweeps__Removals *removals = NULL;
+	Troupe__Sweeps__Removals *removals = tr_sweep_removals(options, client);
 	json_t *found = NULL;
-	if (client != NULL) {
-		(void)tr_sweep_call(options, client, &call, (void **)&removals);
-	}
 	troupe_client_close(client);
 	for (struct projections_check check = {removals, patched, removals != NULL};
 		check.is_behind && rt_clock_now_ms() <= until_ms;) {

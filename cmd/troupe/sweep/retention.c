@@ -1,5 +1,4 @@
 /* retention.c - troupe keep: lists and sets the retention rules, or makes a dry run of a rule. */
-#include <strings.h>
 
 #include "actors/access/access.h"
 #include "actors/call/sweep_calls.h"
@@ -16,8 +15,7 @@ static bool rule_read_duration(const char *what, const char *typed, uint64_t *ou
 {
 	struct rt_errinfo info = {0};
 	const struct rt_bytes text = rt_text_trim(rt_bytes_str(typed != NULL ? typed : FOREVER));
-	const bool is_forever = text.size == strlen(FOREVER) &&
-				strncasecmp(rt_bytes_chars(text), FOREVER, text.size) == 0;
+	const bool is_forever = text.size == strlen(FOREVER) && rt_text_begins(text, FOREVER);
 	return is_forever ||
 	       rt_duration_parse(text, &rt_duration_long_ms, out_ms, &info) == RT_OK ||
 	       TR_FAIL(false, "%s: %s", what, info.text);
@@ -25,8 +23,8 @@ static bool rule_read_duration(const char *what, const char *typed, uint64_t *ou
 
 static bool rule_read(const struct tr_options *options, Troupe__Sweeps__Rule *out)
 {
-	out->type = (char *)(uintptr_t)options->words[0];
-	out->carry = (char *)(uintptr_t)cmd_text_field(options->sweep.carry);
+	out->type = cmd_text_field(options->words[0]);
+	out->carry = cmd_text_field(options->sweep.carry);
 	if (options->word_count == 1) {
 		return TR_FAIL(false,
 			"say how long the events of %s are kept, such as 90d or " FOREVER,
@@ -82,8 +80,7 @@ static enum tr_exit rules_call(const struct tr_options *options, const Troupe__S
 	struct troupe_client *client = tr_client_open(options);
 	Troupe__Sweeps__Rules *rules = NULL;
 	struct pr_buffer text = {0};
-	const enum tr_exit code =
-		client != NULL ? tr_sweep_call(options, client, &call, (void **)&rules) : TR_USAGE;
+	const enum tr_exit code = tr_sweep_call(options, client, &call, (void **)&rules);
 	troupe_client_close(client);
 	if (code != TR_DONE) {
 		return code;

@@ -43,6 +43,9 @@ static const struct {
 enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_sweep_call *call, void **out)
 {
+	if (client == NULL) {
+		return TR_USAGE;
+	}
 	const struct rt_bytes payload =
 		call->message != NULL ? pr_pack(call->message) : (struct rt_bytes){0};
 	const struct troupe_call sent = {
@@ -69,6 +72,15 @@ enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_clien
 	troupe_answer_free(&answer);
 	rt_bytes_free(payload);
 	return code == TR_DONE && *out == NULL ? tr_client_malformed() : code;
+}
+
+Troupe__Sweeps__Removals *tr_sweep_removals(
+	const struct tr_options *options, struct troupe_client *client)
+{
+	const struct tr_sweep_call call = {"Removals", NULL, &troupe__sweeps__removals__descriptor};
+	void *removals = NULL;
+	(void)tr_sweep_call(options, client, &call, &removals);
+	return removals;
 }
 
 bool tr_sweep_has_reason(const struct tr_options *options)
@@ -143,10 +155,7 @@ static void sweeping_take_rewrite(struct sweeping *sweeping, const Troupe__Sweep
 		sweeping_fall_short(sweeping, LEFT_COPIES);
 	}
 	if (shard->changed != NULL) {
-		const struct rt_bytes packed = pr_pack(&shard->changed->base);
-		sweeping->changed[sweeping->changed_count++] =
-			RT_MUST(troupe__sweeps__changed__unpack(NULL, packed.size, packed.data));
-		rt_bytes_free(packed);
+		sweeping->changed[sweeping->changed_count++] = pr_copy(&shard->changed->base, NULL);
 	}
 	sweeping_take_findings(sweeping, shard);
 	sweeping_take_pending(sweeping, shard);
@@ -401,7 +410,7 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 {
 	struct sweeping *sweeping = sweeping_new(options, tr_client_open(options));
 	start->id = rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
-	enum tr_exit code = sweeping->client != NULL ? sweeping_plan(sweeping, *start) : TR_USAGE;
+	enum tr_exit code = sweeping_plan(sweeping, *start);
 	if (code == TR_DONE && sweeping->changed_count > 0) {
 		code = sweeping_plan_journals(sweeping, start);
 	}

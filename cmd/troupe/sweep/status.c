@@ -47,9 +47,7 @@ static void sweep_add_projections(const struct tr_options *options, struct pr_bu
 static void sweep_add_owners(
 	const struct tr_options *options, struct troupe_client *client, struct pr_buffer *out)
 {
-	const struct tr_sweep_call call = {"Removals", NULL, &troupe__sweeps__removals__descriptor};
-	Troupe__Sweeps__Removals *removals = NULL;
-	(void)tr_sweep_call(options, client, &call, (void **)&removals);
+	Troupe__Sweeps__Removals *removals = tr_sweep_removals(options, client);
 	const uint64_t owners = removals != NULL ? removals->owners : 0;
 	if (options->json) {
 		pr_json_uint(out, "owners", owners);
@@ -68,8 +66,7 @@ enum tr_exit tr_sweep_status(const struct tr_options *options)
 	struct troupe_client *client = tr_client_open(options);
 	Troupe__Sweeps__Report *report = NULL;
 	struct pr_buffer text = {0};
-	enum tr_exit code =
-		client != NULL ? tr_sweep_call(options, client, &call, (void **)&report) : TR_USAGE;
+	enum tr_exit code = tr_sweep_call(options, client, &call, (void **)&report);
 	if (code != TR_DONE) {
 		troupe_client_close(client);
 		return code;

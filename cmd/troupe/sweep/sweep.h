@@ -17,7 +17,8 @@
 #define TR_SWEEP_POLL_MS 100u
 
 /* Calls "$sweeps/all": a command if `message` is given, and otherwise a query. On TR_DONE *out is
- * the response, which the caller frees with protobuf-c. */
+ * the response, which the caller frees with protobuf-c. Returns TR_USAGE if `client` is NULL,
+ * because tr_client_open has failed. */
 struct tr_sweep_call {
 	const char *name;
 	const ProtobufCMessage *message;
@@ -25,6 +26,11 @@ struct tr_sweep_call {
 };
 enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_sweep_call *call, void **out);
+
+/* Fetches what sweeps have removed, and how many deleted entities await their erasure in other
+ * entities. Returns NULL on failure; otherwise the caller frees the response. */
+Troupe__Sweeps__Removals *tr_sweep_removals(
+	const struct tr_options *options, struct troupe_client *client);
 
 /* Prints an error and returns false unless --why gives a valid reason. */
 bool tr_sweep_has_reason(const struct tr_options *options);
