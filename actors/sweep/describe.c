@@ -88,7 +88,7 @@ static bool describe_is_waste(
 	return record->event_count == 0 &&
 	       (record->command_id.size == 0 || offset + PS_DEDUPE_WINDOW <= plan->upto ||
 		       describe_is_fired(plan, record) ||
-		       ac_plan_is_old_journal(plan, offset, record));
+		       ac_plan_is_old_step(plan, offset, record));
 }
 
 static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *entity,

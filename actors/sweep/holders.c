@@ -125,7 +125,7 @@ const char *ac_plan_find_sender(
 	return NULL;
 }
 
-bool ac_plan_is_old_journal(
+bool ac_plan_is_old_step(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
 	bool is_known = false;

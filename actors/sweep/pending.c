@@ -106,7 +106,7 @@ static rt_err pending_judge(struct ac_plan *plan, const struct ps_timer_row *row
 	const struct rt_bytes pid = ac_pending_entity_of(&row->timer);
 	const struct ac_plan_touched *entity = ps_pid_table_find(&plan->touched, pid);
 	if (ac_sweep_is_for_journals(plan->request)) {
-		*out = ac_journals_have_changed(plan, pid);
+		*out = ac_sagas_have_changed(plan, pid);
 		return RT_OK;
 	}
 	if (entity != NULL && (entity->named != 0 || entity->is_ours)) {

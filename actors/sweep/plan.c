@@ -87,7 +87,7 @@ void ac_plan_done(struct ac_plan *plan)
 		rt_bytes_free(ruled->owners);
 	}
 	ac_subjects_done(&plan->subjects);
-	ps_pid_table_clear(&plan->journals.runs);
+	ps_pid_table_clear(&plan->sagas.runs);
 	ps_pid_table_clear(&plan->touched);
 	ac_removals_done(&plan->removals);
 	ps_pid_table_clear(&plan->entities);

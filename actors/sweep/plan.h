@@ -15,9 +15,9 @@
 #define ACTORS_SWEEP_PLAN_H
 
 #include "actors/call/sweep_calls.h"
-#include "actors/sweep/journals.h"
 #include "actors/sweep/removals.h"
 #include "actors/sweep/replaced.h"
+#include "actors/sweep/sagas.h"
 #include "actors/sweep/subjects.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep/sweep_range.h"
@@ -80,7 +80,7 @@ struct ac_plan {
 	struct ac_plan_stop {
 		uint64_t event, command;
 	} * stops;
-	struct ac_journals journals;
+	struct ac_sagas sagas;
 	char awaited_why[RT_ERRINFO_TEXT];
 	char *missed_by; /* a subscription that misses removed events, or NULL; in `request` */
 	struct ac_subjects subjects;
@@ -109,7 +109,7 @@ RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
 /* Extends a finished survey up to the offset `committed`. */
 void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
-/* Frees everything except the data for the shard's report, such as plan->journals. */
+/* Frees everything except the data for the shard's report, such as plan->sagas. */
 void ac_plan_done(struct ac_plan *plan);
 
 /* Return the name of a process manager that has not handled the record's events yet (_reader), or
@@ -123,9 +123,9 @@ const char *ac_plan_find_sender(
  * true. */
 bool ac_plan_is_unread_notice(
 	const struct ac_plan *plan, uint64_t offset, struct rt_bytes pid, bool by_anybody);
-/* Returns true for a record of the aggregate "$journal" (actors/system/journal_type.h) that is no
- * longer needed, because the process manager that wrote it has finished the triggering event. */
-bool ac_plan_is_old_journal(
+/* Returns true for a recorded step in the built-in aggregate AC_JOURNAL_TYPE that is no longer
+ * needed, because the process manager that wrote it has finished the triggering event. */
+bool ac_plan_is_old_step(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
 /* Returns true if the entity is deleted, and the sweep removes its history. */
 bool ac_plan_ends_history(const struct ac_plan *plan, struct rt_bytes pid);

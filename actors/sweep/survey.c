@@ -144,9 +144,9 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 		}
 		return RT_OK;
 	}
-	RT_TRY(ac_journals_find_run(plan, record->pid, cut, &pin));
+	RT_TRY(ac_sagas_find_run(plan, record->pid, cut, &pin));
 	if (pin.offset == 0) {
-		RT_TRY(ac_journals_find_watch(
+		RT_TRY(ac_sagas_find_watch(
 			plan, record->pid, is_carry ? record->first_seq : UINT64_MAX, &pin));
 	}
 	if (pin.offset == 0) {
@@ -250,7 +250,7 @@ static rt_err survey_note_named(
 	plan->counts.found += entity->named == 0 && !entity->is_ours;
 	if (entity->named == 0) {
 		struct ac_pin pin;
-		RT_TRY(ac_journals_find_run(plan, record->pid, UINT64_MAX, &pin));
+		RT_TRY(ac_sagas_find_run(plan, record->pid, UINT64_MAX, &pin));
 		entity->pin = pin.offset != 0
 				      ? memcpy(RT_MUST(malloc(sizeof(pin))), &pin, sizeof(pin))
 				      : NULL;
@@ -363,7 +363,7 @@ static void survey_note_old_rows(
 {
 	struct rt_bytes rest = record->timers, packed;
 	struct ps_timer row;
-	plan->has_old_rows = plan->has_old_rows || ac_plan_is_old_journal(plan, offset, record);
+	plan->has_old_rows = plan->has_old_rows || ac_plan_is_old_step(plan, offset, record);
 	while (!plan->has_old_rows && ps_timers_next(&rest, &packed, &row)) {
 		plan->has_old_rows = ac_pending_may_be_copy(plan, &row);
 	}
@@ -389,7 +389,7 @@ static rt_err survey_take_record(
 			survey_note_old_rows(plan, offset, record);
 		}
 		if (ac_sweep_is_for_journals(plan->request)) {
-			ac_journals_take(plan, record);
+			ac_sagas_take(plan, record);
 		} else if (rt_bytes_is(record->pid, AC_REMOVAL_LOG_PID) &&
 			   plan->request->n_subjects + plan->request->n_owners > 0) {
 			return survey_note_entries(plan, record);
@@ -417,10 +417,10 @@ rt_err ac_plan_survey(struct ac_plan *plan)
 		plan->next = first;
 		RT_TRY(ac_replaced_load(
 			&plan->replaced, plan->store, plan->shard, plan->committed, &plan->info));
-		RT_TRY(ac_journals_load(plan));
+		RT_TRY(ac_sagas_load(plan));
 		RT_TRY(ac_removals_load(plan));
 	}
-	if (ac_sweep_is_for_journals(plan->request) && !plan->journals.has_rows) {
+	if (ac_sweep_is_for_journals(plan->request) && !plan->sagas.has_rows) {
 		return ac_pending_survey(plan);
 	}
 	RT_TRY(ac_plan_read(plan, plan->committed, survey_take_record, plan));

@@ -89,7 +89,7 @@ static void sweeps_wake(struct ac_sweeps *sweeps, uint64_t after_ms)
 static void run_free(struct run *run)
 {
 	ac_plan_done(&run->plan);
-	ac_journals_done(&run->plan.journals);
+	ac_sagas_done(&run->plan.sagas);
 	pr_buffer_clear(&run->plan.kept_keys);
 	while (run->plan.copy_count > 0) {
 		free(run->plan.copies[--run->plan.copy_count]);
@@ -138,7 +138,7 @@ static void run_conclude(struct run *run, rt_err result)
 	run_list_entities(run);
 	run->result = result;
 	run->stage = RUN_ENDED;
-	ac_journals_conclude(&run->plan);
+	ac_sagas_conclude(&run->plan);
 	ac_plan_done(&run->plan);
 	TAILQ_REMOVE(&sweeps->queue, run, queued);
 	sweeps_wake(sweeps, 0);
@@ -277,7 +277,7 @@ static void run_rewritten(void *arg, bool has_written)
 
 static void run_surveyed(struct run *run)
 {
-	if (ac_sweep_is_for_journals(run->request) && !run->plan.journals.has_copies) {
+	if (ac_sweep_is_for_journals(run->request) && !run->plan.sagas.has_copies) {
 		run_conclude(run, RT_OK);
 		return;
 	}
@@ -486,11 +486,11 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 		report.metadata = run->plan.kept_keys.data;
 		report.copies = run->plan.copies;
 		report.n_copies = run->plan.copy_count;
-		report.holders = run->plan.journals.named;
-		report.n_holders = run->plan.journals.named_count;
-		if (run->plan.journals.changed.offset != 0 &&
+		report.holders = run->plan.sagas.named;
+		report.n_holders = run->plan.sagas.named_count;
+		if (run->plan.sagas.changed.offset != 0 &&
 			ac_feature_is_on(run->plan.registry, AC_FEATURE_RUNS)) {
-			report.changed = &run->plan.journals.changed;
+			report.changed = &run->plan.sagas.changed;
 		}
 	}
 	ac_call_reply(call, &report.base);

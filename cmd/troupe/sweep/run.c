@@ -161,7 +161,7 @@ static void sweeping_take_rewrite(struct sweeping *sweeping, const Troupe__Sweep
 	sweeping_take_pending(sweeping, shard);
 }
 
-static void sweeping_take_journals(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
+static void sweeping_take_runs(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
 {
 	sweeping->counts.records += shard->counts->records;
 	sweeping->counts.bytes += shard->counts->bytes;
@@ -194,8 +194,8 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 			TR_UNAVAILABLE, "shard %u was not swept: %s", shard->shard, shard->error);
 		return;
 	}
-	if (sweeping->is_for_journals) {
-		sweeping_take_journals(sweeping, shard);
+	if (sweeping->is_for_runs) {
+		sweeping_take_runs(sweeping, shard);
 		return;
 	}
 	sweeping->partial = sweeping->partial || shard->partial;
@@ -334,7 +334,7 @@ static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Star
 /* Runs the second sweep of an erasure or redaction, which cleans up the operations that sagas' runs
  * have stored in all shards. It needs a new id, because a leader ignores the id of a sweep that it
  * has finished. */
-static enum tr_exit sweeping_plan_journals(
+static enum tr_exit sweeping_plan_runs(
 	struct sweeping *sweeping, const Troupe__Sweeps__Start *first)
 {
 	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
@@ -343,7 +343,7 @@ static enum tr_exit sweeping_plan_journals(
 	start.dry_run = first->dry_run;
 	start.changed = sweeping->changed;
 	start.n_changed = sweeping->changed_count;
-	sweeping->is_for_journals = true;
+	sweeping->is_for_runs = true;
 	const enum tr_exit code = sweeping_plan(sweeping, start);
 	if (sweeping->counts.runs > 0) {
 		tr_terminal_error("wait for these runs, and run this again. Or end a run now: "
@@ -412,7 +412,7 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 	start->id = rt_clock_wall_ms() * 1000 + (uint64_t)getpid() % 1000;
 	enum tr_exit code = sweeping_plan(sweeping, *start);
 	if (code == TR_DONE && sweeping->changed_count > 0) {
-		code = sweeping_plan_journals(sweeping, start);
+		code = sweeping_plan_runs(sweeping, start);
 	}
 	if (code == TR_DONE && sweeping->copies->count > 0) {
 		code = sweeping_check_copies(sweeping, start);

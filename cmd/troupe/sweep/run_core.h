@@ -38,7 +38,7 @@ struct sweeping {
 	size_t changed_count;
 	/* True during the second sweep of an erasure or redaction, which cleans up the stored
 	 * operations of runs. */
-	bool is_for_journals;
+	bool is_for_runs;
 	enum tr_exit code; /* the combined result of the finished shards */
 };
 

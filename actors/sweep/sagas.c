@@ -1,5 +1,5 @@
-/* journals.c - finds the runs that pin an entity, and the runs that may hold erased values. */
-#include "actors/sweep/journals.h"
+/* sagas.c - finds the runs that pin an entity, and the runs that may hold erased values. */
+#include "actors/sweep/sagas.h"
 
 #include "actors/sweep/plan.h"
 #include "actors/system/stored_run.h"
@@ -15,7 +15,7 @@
 #define ENTITY_BYTES  8u
 #define FILTER_PROBES 16u
 
-struct journals_run {
+struct sagas_run {
 	struct rt_bytes name; /* name of the run's Head row */
 	bool has_ended;
 };
@@ -28,18 +28,18 @@ struct pin_search {
 	struct ac_pin *pin;
 };
 
-static bool journals_visit_any(void *arg, const struct ps_timer_row *row)
+static bool sagas_visit_any(void *arg, const struct ps_timer_row *row)
 {
 	(void)row;
 	*(bool *)arg = true;
 	return false;
 }
 
-rt_err ac_journals_load(struct ac_plan *plan)
+rt_err ac_sagas_load(struct ac_plan *plan)
 {
-	const struct ps_timer_walk walk = {plan->store, plan->shard, journals_visit_any,
-		&plan->journals.has_rows, &plan->info};
-	plan->journals.runs.entry_size = sizeof(struct journals_run);
+	const struct ps_timer_walk walk = {
+		plan->store, plan->shard, sagas_visit_any, &plan->sagas.has_rows, &plan->info};
+	plan->sagas.runs.entry_size = sizeof(struct sagas_run);
 	return ps_timers_named(&walk, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0});
 }
 
@@ -49,7 +49,7 @@ static void pin_set(struct ac_pin *pin, const struct ac_run_name *name, uint32_t
 	(void)rt_bytes_put((uint8_t *)pin->process, name->process);
 }
 
-static bool journals_visit_head(void *arg, const struct ps_timer_row *row)
+static bool sagas_visit_head(void *arg, const struct ps_timer_row *row)
 {
 	struct pin_search *search = arg;
 	struct ac_stored_row stored;
@@ -62,7 +62,7 @@ static bool journals_visit_head(void *arg, const struct ps_timer_row *row)
 	return true;
 }
 
-static bool journals_visit_watch(void *arg, const struct ps_timer_row *row)
+static bool sagas_visit_watch(void *arg, const struct ps_timer_row *row)
 {
 	const struct pin_search *search = arg;
 	char alias[AC_PROCESS_ALIAS_SIZE];
@@ -78,33 +78,33 @@ static bool journals_visit_watch(void *arg, const struct ps_timer_row *row)
 	return search->pin->offset == 0;
 }
 
-static rt_err journals_search(struct ac_plan *plan, const char *prefix, struct rt_bytes pid,
+static rt_err sagas_search(struct ac_plan *plan, const char *prefix, struct rt_bytes pid,
 	const struct ps_timer_walk *walk)
 {
 	char owner[PS_PID_MAX];
-	return plan->journals.has_rows && strlen(prefix) + pid.size <= PS_PID_MAX
+	return plan->sagas.has_rows && strlen(prefix) + pid.size <= PS_PID_MAX
 		       ? ps_timers_named(walk, ac_run_pid(prefix, pid, owner), (struct rt_bytes){0})
 		       : RT_OK;
 }
 
-rt_err ac_journals_find_run(
+rt_err ac_sagas_find_run(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out)
 {
 	struct pin_search search = {before, plan->shard, out};
 	const struct ps_timer_walk walk = {
-		plan->store, plan->shard, journals_visit_head, &search, &plan->info};
+		plan->store, plan->shard, sagas_visit_head, &search, &plan->info};
 	out->offset = 0;
-	return journals_search(plan, AC_RUN_PID_PREFIX, pid, &walk);
+	return sagas_search(plan, AC_RUN_PID_PREFIX, pid, &walk);
 }
 
-rt_err ac_journals_find_watch(
+rt_err ac_sagas_find_watch(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out)
 {
 	struct pin_search search = {before_seq, plan->shard, out};
 	const struct ps_timer_walk walk = {
-		plan->store, plan->shard, journals_visit_watch, &search, &plan->info};
+		plan->store, plan->shard, sagas_visit_watch, &search, &plan->info};
 	out->offset = 0;
-	return journals_search(plan, AC_WATCH_PID_PREFIX, pid, &walk);
+	return sagas_search(plan, AC_WATCH_PID_PREFIX, pid, &walk);
 }
 
 /* ---- changed entities ---- */
@@ -116,7 +116,7 @@ static size_t filter_bit(const ProtobufCBinaryData *filter, uint64_t hash, uint3
 
 /* If the erasure's first sweep has reported the entity as changed, returns the report of the
  * entity's shard. Otherwise returns NULL. */
-static const Troupe__Sweeps__Changed *journals_find_change(
+static const Troupe__Sweeps__Changed *sagas_find_change(
 	const struct ac_plan *plan, struct rt_bytes pid)
 {
 	const uint64_t hash = rt_hash(pid.data, pid.size);
@@ -135,17 +135,17 @@ static const Troupe__Sweeps__Changed *journals_find_change(
 	return NULL;
 }
 
-bool ac_journals_have_changed(const struct ac_plan *plan, struct rt_bytes pid)
+bool ac_sagas_have_changed(const struct ac_plan *plan, struct rt_bytes pid)
 {
-	return journals_find_change(plan, pid) != NULL;
+	return sagas_find_change(plan, pid) != NULL;
 }
 
 /* Builds the Bloom filter of the entities that the erasure has changed, by which the second sweep
  * finds their runs. It includes entities that could not be changed yet, so that their runs are
  * listed at once, and entities that a restore erased without a patch. */
-static void journals_report_changed(struct ac_plan *plan)
+static void sagas_report_changed(struct ac_plan *plan)
 {
-	Troupe__Sweeps__Changed *changed = &plan->journals.changed;
+	Troupe__Sweeps__Changed *changed = &plan->sagas.changed;
 	const size_t most = FILTERS_BYTES / plan->shard_count;
 	const size_t wanted = FILTER_LEAST + ENTITY_BYTES * plan->counts.found;
 	const struct ac_plan_touched *entity;
@@ -175,13 +175,12 @@ static void journals_report_changed(struct ac_plan *plan)
 /* Returns true if a run's stored operation may hold erased values, because it addressed an entity
  * before that entity was patched. The clocks of two leaders may differ, so this compares the
  * outcome's offset as well as the time. */
-static bool journals_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op *op)
+static bool sagas_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op *op)
 {
 	struct ac_op_targets targets;
 	ac_op_find_targets(op, &targets);
 	for (uint32_t i = 0; i < targets.count; i++) {
-		const Troupe__Sweeps__Changed *changed =
-			journals_find_change(plan, targets.pids[i]);
+		const Troupe__Sweeps__Changed *changed = sagas_find_change(plan, targets.pids[i]);
 		if (changed != NULL && (op->time_ms <= changed->time_ms ||
 					       (op->shard == changed->shard && op->offset != 0 &&
 						       op->offset <= changed->offset))) {
@@ -191,40 +190,40 @@ static bool journals_op_holds(const struct ac_plan *plan, const Troupe__Rows__Op
 	return false;
 }
 
-static bool journals_row_holds(const struct ac_plan *plan, const struct ac_stored_row *row)
+static bool sagas_row_holds(const struct ac_plan *plan, const struct ac_stored_row *row)
 {
-	const Troupe__Sweeps__Changed *own = journals_find_change(plan, row->entity);
+	const Troupe__Sweeps__Changed *own = sagas_find_change(plan, row->entity);
 	bool holds = own != NULL && row->name.offset <= own->offset;
 	for (size_t i = 0; !holds && i < row->op_count; i++) {
-		holds = journals_op_holds(plan, row->ops[i]);
+		holds = sagas_op_holds(plan, row->ops[i]);
 	}
 	return holds;
 }
 
 /* Returns true if the run has ended and stores no operations, result or error, as after a skip. */
-static bool journals_head_is_bare(const Troupe__Rows__Head *head)
+static bool sagas_head_is_bare(const Troupe__Rows__Head *head)
 {
 	return head != NULL && head->state == TROUPE__ROWS__STATE__STATE_ENDED &&
 	       head->op_count == 0 && head->result.len == 0 && head->error[0] == '\0';
 }
 
-static void journals_take_row(
+static void sagas_take_row(
 	struct ac_plan *plan, const struct ps_timer *timer, struct ac_stored_row *row)
 {
-	struct ac_journals *journals = &plan->journals;
-	struct journals_run *run = ps_pid_table_find(&journals->runs, row->run);
+	struct ac_sagas *sagas = &plan->sagas;
+	struct sagas_run *run = ps_pid_table_find(&sagas->runs, row->run);
 	const bool is_head = row->name.op == AC_RUN_NO_OP;
 	const bool is_readable = ac_stored_row_unpack(timer, row);
-	if (timer->due_ms == 0 || journals_head_is_bare(row->head)) {
+	if (timer->due_ms == 0 || sagas_head_is_bare(row->head)) {
 		if (is_head) {
-			ps_pid_table_remove(&journals->runs, row->run);
+			ps_pid_table_remove(&sagas->runs, row->run);
 		}
 		return;
 	}
-	if (run == NULL && (!is_readable || journals_row_holds(plan, row))) {
-		journals->has_copies = true;
-		plan->is_partial = plan->is_partial || journals->runs.bytes > AC_PLAN_BYTES;
-		run = plan->is_partial ? NULL : ps_pid_table_put(&journals->runs, row->run);
+	if (run == NULL && (!is_readable || sagas_row_holds(plan, row))) {
+		sagas->has_copies = true;
+		plan->is_partial = plan->is_partial || sagas->runs.bytes > AC_PLAN_BYTES;
+		run = plan->is_partial ? NULL : ps_pid_table_put(&sagas->runs, row->run);
 	}
 	if (run != NULL && row->head != NULL) {
 		run->has_ended = row->head->state == TROUPE__ROWS__STATE__STATE_ENDED;
@@ -233,7 +232,7 @@ static void journals_take_row(
 
 /* In a record that a sweep has changed, a superseded row looks like a change that clears the row.
  * So changes that clear a row are ignored in such a record. */
-void ac_journals_take(struct ac_plan *plan, const struct ps_record *record)
+void ac_sagas_take(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;
 	struct ac_stored_row row;
@@ -241,40 +240,40 @@ void ac_journals_take(struct ac_plan *plan, const struct ps_record *record)
 	while (ps_timers_next(&rest, &packed, &timer)) {
 		if ((timer.due_ms != 0 || record->needs_sweep == 0) &&
 			ac_stored_row_peek(&timer, &row)) {
-			journals_take_row(plan, &timer, &row);
+			sagas_take_row(plan, &timer, &row);
 			ac_stored_row_done(&row);
 		}
 	}
 }
 
-static void journals_report_runs(struct ac_plan *plan)
+static void sagas_report_runs(struct ac_plan *plan)
 {
-	struct ac_journals *journals = &plan->journals;
-	const struct journals_run *run;
+	struct ac_sagas *sagas = &plan->sagas;
+	const struct sagas_run *run;
 	struct ac_run_name name;
-	plan->counts.runs = journals->runs.count;
-	for (size_t cursor = 0; journals->named_count < AC_JOURNALS_NAMED &&
-				(run = ps_pid_table_next(&journals->runs, &cursor)) != NULL;) {
-		const size_t at = journals->named_count++;
-		Troupe__Sweeps__Holder *holder = journals->named[at] = &journals->holders[at];
+	plan->counts.runs = sagas->runs.count;
+	for (size_t cursor = 0; sagas->named_count < AC_SAGAS_NAMED &&
+				(run = ps_pid_table_next(&sagas->runs, &cursor)) != NULL;) {
+		const size_t at = sagas->named_count++;
+		Troupe__Sweeps__Holder *holder = sagas->named[at] = &sagas->holders[at];
 		RT_ASSERT(ac_run_name_parse(run->name, &name));
-		(void)rt_bytes_put((uint8_t *)journals->names[at], name.process);
+		(void)rt_bytes_put((uint8_t *)sagas->names[at], name.process);
 		troupe__sweeps__holder__init(holder);
-		holder->process = journals->names[at];
+		holder->process = sagas->names[at];
 		holder->offset = name.offset;
 		holder->ended = run->has_ended;
 	}
 }
 
-void ac_journals_conclude(struct ac_plan *plan)
+void ac_sagas_conclude(struct ac_plan *plan)
 {
 	if (ac_sweep_rewrites(plan->request) && plan->counts.found > 0) {
-		journals_report_changed(plan);
+		sagas_report_changed(plan);
 	}
-	journals_report_runs(plan);
+	sagas_report_runs(plan);
 }
 
-void ac_journals_done(struct ac_journals *journals)
+void ac_sagas_done(struct ac_sagas *sagas)
 {
-	free(journals->changed.filter.data);
+	free(sagas->changed.filter.data);
 }

@@ -1,5 +1,5 @@
 /*
- * journals.h - finds the runs of process managers that a sweep must take into account
+ * sagas.h - finds the runs of process managers that a sweep must take into account
  * (actors/system/run_rows.h).
  *
  * A run that has not ended rereads its triggering event at each replay, so it pins its entity's
@@ -12,15 +12,15 @@
  *
  * Threads: whichever thread runs the plan's current step.
  */
-#ifndef ACTORS_SWEEP_JOURNALS_H
-#define ACTORS_SWEEP_JOURNALS_H
+#ifndef ACTORS_SWEEP_SAGAS_H
+#define ACTORS_SWEEP_SAGAS_H
 
 #include "actors/system/run_rows.h"
 #include "persistence/pid_table.h"
 #include "proto/json.h"
 #include "proto/sweeps.pb-c.h"
 
-#define AC_JOURNALS_NAMED 10u /* the most runs that a shard's report names */
+#define AC_SAGAS_NAMED 10u /* the most runs that a shard's report names */
 
 struct ac_plan;
 
@@ -32,32 +32,32 @@ struct ac_pin {
 	char process[AC_PROCESS_NAME_MAX + 1];
 };
 
-struct ac_journals {              /* must be zeroed before use */
+struct ac_sagas {                 /* must be zeroed before use */
 	bool has_rows;            /* the shard has had runs or watches */
 	bool has_copies;          /* some row in the log may hold a changed value */
 	struct ps_pid_table runs; /* the runs that own such rows and are still stored */
 
 	/* These fields go into the shard's response to the sweep's Status query. */
 	Troupe__Sweeps__Changed changed;
-	Troupe__Sweeps__Holder holders[AC_JOURNALS_NAMED], *named[AC_JOURNALS_NAMED];
-	char names[AC_JOURNALS_NAMED][AC_PROCESS_NAME_MAX + 1];
+	Troupe__Sweeps__Holder holders[AC_SAGAS_NAMED], *named[AC_SAGAS_NAMED];
+	char names[AC_SAGAS_NAMED][AC_PROCESS_NAME_MAX + 1];
 	size_t named_count;
 };
 
 /* These three functions block on the disk. _find_run finds an unfinished run that was triggered
  * below the offset `before`. _find_watch finds a watch for events below `before_seq`. */
-RT_NODISCARD rt_err ac_journals_load(struct ac_plan *plan);
-RT_NODISCARD rt_err ac_journals_find_run(
+RT_NODISCARD rt_err ac_sagas_load(struct ac_plan *plan);
+RT_NODISCARD rt_err ac_sagas_find_run(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out);
-RT_NODISCARD rt_err ac_journals_find_watch(
+RT_NODISCARD rt_err ac_sagas_find_watch(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out);
 
 /* Returns true if the first of an erasure's two sweeps has reported the entity as changed. */
-bool ac_journals_have_changed(const struct ac_plan *plan, struct rt_bytes pid);
+bool ac_sagas_have_changed(const struct ac_plan *plan, struct rt_bytes pid);
 /* Examines the rows of runs that a record sets or clears, in the second sweep of an erasure. */
-void ac_journals_take(struct ac_plan *plan, const struct ps_record *record);
+void ac_sagas_take(struct ac_plan *plan, const struct ps_record *record);
 /* Fills in the fields for the report and the count of runs, once the plan is complete. */
-void ac_journals_conclude(struct ac_plan *plan);
-void ac_journals_done(struct ac_journals *journals);
+void ac_sagas_conclude(struct ac_plan *plan);
+void ac_sagas_done(struct ac_sagas *sagas);
 
 #endif
