@@ -219,7 +219,7 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info);
 /* Fails the store if a RocksDB flush or compaction has failed. Returns RT_OK if it is writable. */
 rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info);
 /* Durably raises the store's format version, because a sweep is about to leave gaps in its logs. */
-rt_err ps_store_mark_swept(struct ps_store *store, struct rt_errinfo *info);
+rt_err ps_store_allow_gaps(struct ps_store *store, struct rt_errinfo *info);
 
 /* Opens or creates the database in dir with all families; fills db, family, options, cache. */
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info);

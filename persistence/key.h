@@ -66,13 +66,14 @@ static inline uint64_t ps_get_u64(const uint8_t *at)
 
 /* Size of the key of a shard's index watermark. The key of the row that says how far the indexer's
  * current write reaches is one byte longer. */
-#define PS_KEY_MARK 3u
-static inline struct rt_bytes ps_key_mark(uint8_t out[PS_KEY_MARK + 1], uint32_t shard, bool chunk)
+#define PS_KEY_WATERMARK 3u
+static inline struct rt_bytes ps_key_watermark(
+	uint8_t out[PS_KEY_WATERMARK + 1], uint32_t shard, bool chunk)
 {
 	ps_put_u16(out, shard);
 	out[2] = 0;
 	out[3] = 1;
-	return rt_bytes_of(out, PS_KEY_MARK + chunk);
+	return rt_bytes_of(out, PS_KEY_WATERMARK + chunk);
 }
 
 /* Returns an upper bound for all keys of the shard, in any column family. */

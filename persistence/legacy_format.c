@@ -64,7 +64,7 @@ static bool highwater_is_ours(const struct ps_store *store, const struct highwat
 }
 
 static rt_err highwater_read(
-	struct ps_store *store, int fd, const char *path, uint64_t *marks, struct rt_errinfo *info)
+	struct ps_store *store, int fd, const char *path, uint64_t *synced, struct rt_errinfo *info)
 {
 	struct highwater_head head;
 	RT_TRY(ps_file_read_at(fd, path, 0, &head, sizeof(head), info));
@@ -79,9 +79,9 @@ static rt_err highwater_read(
 			fd, path, SLOTS_AT + shard * sizeof(slots), slots, sizeof(slots), info));
 		for (int i = 0; i < 2; i++) {
 			if (slots[i].check == highwater_mix(slots[i].offset, shard) &&
-				slots[i].offset >= marks[shard]) {
+				slots[i].offset >= synced[shard]) {
 				found = true;
-				marks[shard] = slots[i].offset;
+				synced[shard] = slots[i].offset;
 			}
 		}
 		if (!found) {
@@ -92,11 +92,11 @@ static rt_err highwater_read(
 	return RT_OK;
 }
 
-static rt_err highwater_load(struct ps_store *store, uint64_t *marks, struct rt_errinfo *info)
+static rt_err highwater_load(struct ps_store *store, uint64_t *synced, struct rt_errinfo *info)
 {
 	char *path = ps_path(store->db_dir, HIGHWATER);
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	rt_err err = fd >= 0 ? highwater_read(store, fd, path, marks, info)
+	rt_err err = fd >= 0 ? highwater_read(store, fd, path, synced, info)
 		     : errno != ENOENT
 			     ? ps_file_failed(info, "open", path, -errno)
 			     : rt_errinfo_set(info, RT_E_CORRUPT,
@@ -125,12 +125,12 @@ static rt_err legacy_finish_wipe(struct ps_store *store, uint32_t shard, struct 
 }
 
 static rt_err legacy_load_shard(
-	struct ps_store *store, uint32_t shard, uint64_t mark, struct rt_errinfo *info)
+	struct ps_store *store, uint32_t shard, uint64_t synced, struct rt_errinfo *info)
 {
 	const struct ps_shard *at = &store->shards[shard];
 	RT_TRY(legacy_finish_wipe(store, shard, info));
 	RT_TRY(ps_rows_load(store, shard, info));
-	uint64_t expected = mark > at->watermark ? mark : at->watermark;
+	uint64_t expected = synced > at->watermark ? synced : at->watermark;
 	if (at->last >= expected) {
 		return RT_OK;
 	}
@@ -143,12 +143,12 @@ static rt_err legacy_load_shard(
 
 rt_err ps_legacy_load(struct ps_store *store, struct rt_errinfo *info)
 {
-	uint64_t *marks = RT_MUST(calloc(store->log_count, sizeof(*marks)));
-	rt_err err = highwater_load(store, marks, info);
+	uint64_t *synced = RT_MUST(calloc(store->log_count, sizeof(*synced)));
+	rt_err err = highwater_load(store, synced, info);
 	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
-		err = legacy_load_shard(store, shard, marks[shard], info);
+		err = legacy_load_shard(store, shard, synced[shard], info);
 	}
-	free(marks);
+	free(synced);
 	return err;
 }
 

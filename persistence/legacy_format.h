@@ -2,9 +2,9 @@
  * legacy_format.h - opens and upgrades stores of formats 1 and 2, which have no journal. Private to
  * this module.
  *
- * In these formats all records are in RocksDB, even those that may still be truncated. A row marks
- * an unfinished wipe. The file HIGHWATER records how far each log was synced, because RocksDB
- * cannot detect that its write-ahead log has lost its end.
+ * In these formats all records are in RocksDB, even those that may still be truncated. A meta row
+ * notes an unfinished wipe. The file HIGHWATER records how far each log was synced, because
+ * RocksDB cannot detect that its write-ahead log has lost its end.
  *
  * Order: the upgrade copies the records above the index watermark into a new journal, with
  *        PS_RUN_VOID. The caller then writes the new format number, and the replay deletes their

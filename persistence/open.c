@@ -112,7 +112,7 @@ static rt_err write_format(
 	return err == RT_OK ? ps_db_flush(store, PS_META, info) : err;
 }
 
-rt_err ps_store_mark_swept(struct ps_store *store, struct rt_errinfo *info)
+rt_err ps_store_allow_gaps(struct ps_store *store, struct rt_errinfo *info)
 {
 	if (!store->swept) {
 		RT_TRY(write_format(store, FORMAT_SWEPT, store->shard_count, info));

@@ -446,7 +446,7 @@ static rt_err write_tags(struct ps_chunk *chunk, struct rt_errinfo *info)
 	return ps_table_ingest(&table, info);
 }
 
-static void put_mark(
+static void chunk_put_offset(
 	struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_bytes key, uint64_t offset)
 {
 	uint8_t value[8];
@@ -460,10 +460,10 @@ static void put_mark(
 static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		uint8_t key[PS_KEY_MARK + 1];
+		uint8_t key[PS_KEY_WATERMARK + 1];
 		if (chunk->last[shard] > chunk->store->shards[shard].chunk_end) {
-			put_mark(chunk->store, chunk->batch, ps_key_mark(key, shard, true),
-				chunk->last[shard]);
+			chunk_put_offset(chunk->store, chunk->batch,
+				ps_key_watermark(key, shard, true), chunk->last[shard]);
 		}
 	}
 	return ps_db_write(chunk->store, chunk->batch, info);
@@ -568,10 +568,11 @@ static rt_err save_watermarks(struct ps_store *store, struct rt_errinfo *info)
 	RT_TRY(ps_db_flush(store, PS_TIMERS, info));
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	for (uint32_t shard = 0; shard < store->log_count; shard++) {
-		uint8_t key[PS_KEY_MARK + 1];
+		uint8_t key[PS_KEY_WATERMARK + 1];
 		struct ps_shard *at = &store->shards[shard];
 		if (at->unsaved != 0) {
-			put_mark(store, batch, ps_key_mark(key, shard, false), at->unsaved);
+			chunk_put_offset(
+				store, batch, ps_key_watermark(key, shard, false), at->unsaved);
 			at->unsaved = 0;
 		}
 	}

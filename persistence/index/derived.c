@@ -222,8 +222,8 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 {
 	const struct ps_id entity = {.shard = span->shard, .pid = span->pid};
 	struct ps_entity_span want = *span;
-	uint64_t mark = ps_store_index_watermark(store, span->shard);
-	want.upto = want.upto < mark ? want.upto : mark;
+	uint64_t watermark = ps_store_index_watermark(store, span->shard);
+	want.upto = want.upto < watermark ? want.upto : watermark;
 	struct ps_offsets list = {.max = out->max};
 	struct ps_iter iter;
 	ps_iter_init_named(&iter, store, PS_INDEX, &entity, 0, UINT64_MAX);
@@ -238,21 +238,23 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 
 /* ---- dedupe ---- */
 
-static bool in_window(const struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t mark)
+static bool in_window(
+	const struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t watermark)
 {
 	uint64_t first = ps_store_first_offset(store, shard);
-	return offset >= first && offset <= mark && offset + PS_DEDUPE_WINDOW > mark;
+	return offset >= first && offset <= watermark && offset + PS_DEDUPE_WINDOW > watermark;
 }
 
 rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,
 	void *arg, struct rt_errinfo *info)
 {
-	const uint64_t mark = ps_store_index_watermark(store, shard);
-	const uint64_t expired = mark > PS_DEDUPE_WINDOW ? mark - PS_DEDUPE_WINDOW : 0;
+	const uint64_t watermark = ps_store_index_watermark(store, shard);
+	const uint64_t expired = watermark > PS_DEDUPE_WINDOW ? watermark - PS_DEDUPE_WINDOW : 0;
 	const uint64_t trimmed = ps_store_first_offset(store, shard) - 1;
-	struct ps_id_scan scan = {shard, expired > trimmed ? expired : trimmed, mark, visit, arg};
+	struct ps_id_scan scan = {
+		shard, expired > trimmed ? expired : trimmed, watermark, visit, arg};
 	RT_TRY(ps_id_list_scan(store, &scan, info));
-	if (scan.after >= mark) {
+	if (scan.after >= watermark) {
 		return RT_OK;
 	}
 	uint8_t low[PS_KEY_DEDUPE];
@@ -266,7 +268,7 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 	for (; go && ps_iter_valid(&iter); ps_iter_next(&iter)) {
 		const uint8_t *key = ps_iter_key(&iter).data;
 		uint64_t offset = ps_get_u64(key + 8);
-		if (offset > scan.after && offset <= mark) {
+		if (offset > scan.after && offset <= watermark) {
 			uint64_t plain = ps_iter_value(&iter).size == 0 ? PS_DEDUPE_PLAIN : 0;
 			go = visit(arg, ps_key_dedupe_hash(key) | plain, offset);
 		}
@@ -300,7 +302,7 @@ static rt_err derived_take_record(struct ps_store *store, const struct ps_id *id
 static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t hash,
 	struct ps_found *out, struct rt_errinfo *info)
 {
-	uint64_t mark = ps_store_index_watermark(store, id->shard);
+	uint64_t watermark = ps_store_index_watermark(store, id->shard);
 	uint8_t low[PS_KEY_DEDUPE];
 	uint8_t high[PS_KEY_DEDUPE];
 	struct ps_range range = {ps_key_dedupe(low, id->shard, hash, 0),
@@ -315,7 +317,7 @@ static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t 
 		bool plain = ps_iter_value(&iter).size == 0;
 		if (plain != ((hash & PS_DEDUPE_PLAIN) != 0) ||
 			(id->below != 0 && offset >= id->below) ||
-			!in_window(store, id->shard, offset, mark)) {
+			!in_window(store, id->shard, offset, watermark)) {
 			continue;
 		}
 		struct ps_found newer;
@@ -351,8 +353,8 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	uint64_t upto, struct ps_offsets *out, struct rt_errinfo *info)
 {
 	RT_ASSERT(tag.size > 0 && tag.size <= PS_TAG_MAX);
-	uint64_t mark = ps_store_index_watermark(store, shard);
-	upto = upto < mark ? upto : mark;
+	uint64_t watermark = ps_store_index_watermark(store, shard);
+	upto = upto < watermark ? upto : watermark;
 	if (from > upto) {
 		*out = (struct ps_offsets){.max = out->max};
 		return RT_OK;

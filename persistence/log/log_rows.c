@@ -70,14 +70,15 @@ rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errin
 rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	struct ps_shard *at = &store->shards[shard];
-	uint8_t key[PS_KEY_MARK + 1];
+	uint8_t key[PS_KEY_WATERMARK + 1];
 	uint64_t first = 1;
 	uint64_t watermark = 0;
 	uint64_t last;
 	RT_TRY(ps_meta_get_number(store, PS_META_FLOOR, shard, &first, info));
-	RT_TRY(ps_db_get_number(store, PS_INDEX, ps_key_mark(key, shard, false), &watermark, info));
 	RT_TRY(ps_db_get_number(
-		store, PS_INDEX, ps_key_mark(key, shard, true), &at->chunk_end, info));
+		store, PS_INDEX, ps_key_watermark(key, shard, false), &watermark, info));
+	RT_TRY(ps_db_get_number(
+		store, PS_INDEX, ps_key_watermark(key, shard, true), &at->chunk_end, info));
 	RT_TRY(ps_sweep_rows_load(store, shard, info));
 	RT_TRY(rows_find_last(store, shard, UINT64_MAX, &last, info));
 	at->first = first;

@@ -322,8 +322,8 @@ static rt_err loading_walk_rows(struct walking *walking)
 {
 	struct ps_walk *walk = walking->walk;
 	for (;;) {
-		uint64_t mark = ps_store_index_watermark(walking->batch.store, walk->shard);
-		uint64_t end = mark < walk->upto ? mark : walk->upto;
+		uint64_t watermark = ps_store_index_watermark(walking->batch.store, walk->shard);
+		uint64_t end = watermark < walk->upto ? watermark : walk->upto;
 		if (walk->next > end) {
 			return RT_OK;
 		}

@@ -42,7 +42,7 @@ static uint64_t piece_add_to_hash(uint64_t hash, uint64_t offset, struct rt_byte
 
 /* Adds a record to the response for a repairing replica. Omits the placeholder of a removed record
  * if the requester would read a missing row as the same placeholder. The last placeholder is sent,
- * because the last row of a log marks its end. */
+ * because the last row of a log shows where it ends. */
 static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct piece_reader *reader = arg;

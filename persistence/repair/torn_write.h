@@ -18,7 +18,7 @@
 
 /* Truncates a torn last record from the manifest or the newest write-ahead log in `dir`, syncs the
  * file and logs it. *out_repaired says whether there was such a record. The journal or the
- * high-water mark later shows whether durable records are missing. May return RT_E_IO. */
+ * file HIGHWATER later shows whether durable records are missing. May return RT_E_IO. */
 RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
 
 #endif

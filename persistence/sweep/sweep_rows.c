@@ -41,10 +41,10 @@ struct ps_sweep_window {
 
 /* ---- the state ---- */
 
-static struct rt_bytes sweep_state_key(uint8_t out[PS_KEY_MARK + 1], uint32_t shard)
+static struct rt_bytes sweep_state_key(uint8_t out[PS_KEY_WATERMARK + 1], uint32_t shard)
 {
-	const struct rt_bytes key = ps_key_mark(out, shard, true);
-	out[PS_KEY_MARK] = 2;
+	const struct rt_bytes key = ps_key_watermark(out, shard, true);
+	out[PS_KEY_WATERMARK] = 2;
 	return key;
 }
 
@@ -58,7 +58,7 @@ static _Atomic uint64_t *sweep_state_number(struct ps_sweep_state *state, size_t
 
 rt_err ps_sweep_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
-	uint8_t bytes[PS_KEY_MARK + 1];
+	uint8_t bytes[PS_KEY_WATERMARK + 1];
 	const struct rt_bytes key = sweep_state_key(bytes, shard);
 	char *message = NULL;
 	size_t size = 0;
@@ -83,7 +83,7 @@ rt_err ps_sweep_rows_load(struct ps_store *store, uint32_t shard, struct rt_erri
 rt_err ps_sweep_rows_save(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;
-	uint8_t key[PS_KEY_MARK + 1], value[STATE_NUMBERS * 8];
+	uint8_t key[PS_KEY_WATERMARK + 1], value[STATE_NUMBERS * 8];
 	state->unsaved = false;
 	for (size_t i = 0; i < STATE_NUMBERS; i++) {
 		ps_put_u64(value + 8 * i, *sweep_state_number(state, i));
@@ -123,7 +123,7 @@ static rt_err sweep_unlock(struct ps_sweep_run *run, rt_err err)
 rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 {
 	struct ps_sweep_state *state = &run->store->shards[run->shard].sweep;
-	RT_TRY(ps_store_mark_swept(run->store, &run->info));
+	RT_TRY(ps_store_allow_gaps(run->store, &run->info));
 	RT_TRY(sweep_lock(run));
 	state->begun = run->sweep;
 	state->reach = run->reach > state->reach ? run->reach : state->reach;

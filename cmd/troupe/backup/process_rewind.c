@@ -11,7 +11,7 @@
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 
-/* the most events that a restore marks as unfinished again in one row (Finished.except) */
+/* The most events that a restore reopens as unfinished in one row (Finished.except). */
 #define REOPENED_MAX 1024u
 
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)

@@ -66,10 +66,10 @@ static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes
 
 /* Records that the whole log is committed and that node 1 is its only member, so that the log's
  * earlier Raft memberships are never read. */
-static rt_err restoring_mark(struct tr_restoring *restoring, uint32_t log)
+static rt_err restoring_put_restart_marker(struct tr_restoring *restoring, uint32_t log)
 {
 	uint64_t last = ps_store_last_offset(restoring->store, log);
-	const struct sh_mark mark = {.floor = last,
+	const struct sh_mark restart = {.floor = last,
 		.floor_term = restoring->terms[log],
 		.mark = last,
 		.base = {.index = last, .members = {.node = {1}, .count = 1, .voters = 1}}};
@@ -77,8 +77,8 @@ static rt_err restoring_mark(struct tr_restoring *restoring, uint32_t log)
 	struct ps_meta_row rows[] = {
 		{sh_mark_hard_key(log, keys[0]), rt_bytes_of(hard, sizeof(hard))},
 		{sh_mark_key(log, keys[1]), {0}}};
-	sh_mark_hard_encode(mark.floor_term, 0, hard);
-	RT_TRY(sh_mark_encode(&mark, &rows[1].value));
+	sh_mark_hard_encode(restart.floor_term, 0, hard);
+	RT_TRY(sh_mark_encode(&restart, &rows[1].value));
 	rt_err err = ps_store_append(restoring->store, NULL, 0, rows, 2, restoring->info);
 	rt_bytes_free(rows[1].value);
 	return err;
@@ -134,7 +134,7 @@ static rt_err restoring_copy(struct tr_restoring *restoring)
 	RT_TRY(restoring->err);
 	RT_TRY(ps_bulk_load_flush(restoring->fill, info));
 	for (uint32_t log = 0; log < backup->log_count; log++) {
-		RT_TRY(restoring_mark(restoring, log));
+		RT_TRY(restoring_put_restart_marker(restoring, log));
 	}
 	RT_TRY(tr_open_locks_erase(&restoring->held, backup, restoring->cut.ends, info));
 	tr_held_timers_conclude(&restoring->held, restoring->cut.ends);

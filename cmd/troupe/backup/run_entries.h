@@ -21,7 +21,7 @@ struct tr_entries { /* a zeroed struct is empty */
 /* Pass 1: collects the runs' stored operations (entries) in a record after the cut. `end` is the
  * cut's last offset in the record's shard. Returns true if one of them was not known yet. */
 bool tr_entries_see_later(struct tr_entries *entries, const struct tr_stored *stored, uint64_t end);
-/* Pass 2: if this record of the cut is the command of an entry from pass 1, marks it as needed. */
+/* Pass 2: if this record of the cut is the command of an entry from pass 1, the entry is needed. */
 void tr_entries_see_command(struct tr_entries *entries, const struct tr_stored *stored);
 /* Pass 3: drops the entries from pass 1 that the cut already has, in an earlier record. Start each
  * shard at the offset that tr_entries_first_trigger returns; 0 means that it needs no such pass. */

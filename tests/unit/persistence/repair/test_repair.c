@@ -149,7 +149,7 @@ static void edit(struct world *world, uint64_t offset, struct rt_bytes record)
 static void sweep(struct world *world)
 {
 	struct ps_sweep_state *state = &world->store->shards[SHARD].sweep;
-	assert_err(ps_store_mark_swept(world->store, NULL), RT_OK);
+	assert_err(ps_store_allow_gaps(world->store, NULL), RT_OK);
 	state->newest = state->begun = state->applied = SWEEP;
 	state->reach = 2;
 	assert_err(ps_sweep_rows_save(world->store, SHARD, NULL), RT_OK);
@@ -395,7 +395,7 @@ static void a_sweep_that_a_rebuild_had_to_assume_is_not_awaited_for_ever(void **
 	struct world *world = group->replicas[0];
 	struct rt_errinfo info = {0};
 	const struct ps_store_options options = {.dir = world->dir, .leave_tail = true};
-	assert_err(ps_store_mark_swept(world->store, NULL), RT_OK);
+	assert_err(ps_store_allow_gaps(world->store, NULL), RT_OK);
 	assert_err(ps_rebuild_request(world->store, PS_REMEDY_REBUILD, &info), RT_OK);
 	flip(world, group->files[0], 100);
 	ps_store_close(world->store);
