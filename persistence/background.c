@@ -18,7 +18,7 @@
 /* Compactions no longer sleep at this many level-0 files. A second compaction begins at 64. */
 #define FILES_URGENT     60u
 #define PACE_ROWS        512u
-#define PACE_WORK_MAX_NS 2000000u /* cap, to exclude idle time between compactions */
+#define PACE_WORK_MAX_NS 2000000u /* A longer time between two calls was idle time, not work. */
 
 void ps_background_enter(void)
 {

@@ -433,7 +433,8 @@ static rt_err make_options(
 
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info)
 {
-	ps_background_compactions(); /* flushes keep normal priority: others wait for them */
+	/* Only compactions get a low priority, because writes wait for flushes. */
+	ps_background_compactions();
 	store->rocks.cache = make_cache(rt_budget(RT_BUDGET_BLOCKS));
 	RT_TRY(make_options(store, dir, create, info));
 	store->rocks.wal = rocksdb_writeoptions_create();

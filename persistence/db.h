@@ -101,7 +101,7 @@ struct ps_rocks {
 /* The net effect of an append, which log.c computes before it writes. */
 struct ps_plan {
 	struct ps_change *changes; /* one for each shard in the batch */
-	/* records that survive later truncations and wipes in the batch */
+	/* The records that no later truncation or wipe of the same batch removes. */
 	struct ps_kept *kept;
 	size_t change_count, change_cap, kept_count, kept_cap;
 };
@@ -179,7 +179,7 @@ struct ps_store {
 	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* numbers the next table file in tmp_dir */
 	_Atomic bool space_low;
-	/* how long compactions of command ids sleep (background.h) */
+	/* How long compactions of command ids sleep, in percent of their work (background.h). */
 	_Atomic uint32_t rest_percent;
 	/* True while the indexer waits for disk space. The writer then does not wait for the
 	 * indexer. */
@@ -189,9 +189,9 @@ struct ps_store {
 	uv_mutex_t lock;       /* guards `failure` and `sweep_stall`; used with `space` */
 	uv_cond_t space;       /* signalled when a backlog shrinks or the store fails */
 	char failure[256], sweep_stall[256];
-	/* Owned by the thread that applies sweeps (removals of records). `swept`: the stored format
-	 * version already allows gaps in the logs. `dedupe_is_stale`: a sweep has deleted many
-	 * command ids. */
+	/* The sweeper thread owns these two. `swept`: the stored format version already allows gaps
+	 * in the logs. `dedupe_is_stale`: a sweep has deleted so many command ids that their column
+	 * family is worth compacting. */
 	bool swept, dedupe_is_stale;
 	uv_mutex_t indexing; /* held while rows are added to RocksDB or erased */
 	uv_mutex_t tails;    /* guards the shards' tails (tail.h); held only briefly */
@@ -221,7 +221,7 @@ rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info);
 /* Durably raises the store's format version, because a sweep is about to leave gaps in its logs. */
 rt_err ps_store_allow_gaps(struct ps_store *store, struct rt_errinfo *info);
 
-/* Opens or creates the database in dir with all families; fills db, family, options, cache. */
+/* Opens or creates the RocksDB database in `dir` with all families, and fills store->rocks. */
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info);
 void ps_db_close(struct ps_store *store);
 /* Flush one family's memtable. ps_db_flush waits for the flush, and ps_db_flush_soon does not. */
@@ -238,7 +238,8 @@ rt_err ps_db_decode_number(const struct ps_store *store, struct rt_bytes value, 
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info);
 
-/* Iterates over the keys in [lower, upper) of one shard or of `meta`. An error ends it for good. */
+/* Iterates over the keys in [lower, upper) of one shard or of `meta`. After an error the iterator
+ * stays invalid. `judge` checks that a row is not deleted: see iter.c. */
 struct ps_iter {
 	rocksdb_iterator_t *it, *judge;
 	char *message; /* RocksDB's first error message, or NULL */

@@ -205,7 +205,8 @@ struct rt_bytes ps_iter_value(const struct ps_iter *iter)
 	return rt_bytes_of(value, size);
 }
 
-/* Skips deleted rows after a move. Saves any error, because the next seek would clear it. */
+/* Steps past rows that a range deletion covers, after the iterator has moved. Saves any error,
+ * because the next seek would clear it. */
 static void iter_settle(struct ps_iter *iter, iter_step_fn *step)
 {
 	for (; iter->judge != NULL && ps_iter_valid(iter); step(iter->it)) {

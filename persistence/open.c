@@ -25,9 +25,9 @@
 #define DIR_MAX         400u   /* maximum bytes of the data directory's path */
 #define SHARDS_MAX      65535u
 #define SHARDS_DEFAULT  64u
-/* Open reindexes twice as many records in one write (a chunk) as the indexer does. A chunk that a
- * crash left half written thus lies within the first chunk here, so its rows get the same keys
- * again. */
+/* An open reindexes twice as many records in one write (a chunk) as the indexer does. A chunk that
+ * a crash left half written thus lies within the open's first chunk, which overwrites its rows
+ * under the same keys. */
 #define REINDEX_CHUNK   (2u * PS_CHUNK_RECORDS)
 
 static uint32_t shards_wanted(const struct ps_store_options *options)
@@ -294,7 +294,7 @@ static rt_err opening_reindex(struct ps_store *store, struct rt_errinfo *info)
 	rt_arena_done(&job.staged);
 	ps_chunk_free(job.chunk);
 	if (err == RT_OK && behind >= REINDEX_CHUNK) {
-		/* so that a crash does not repeat the work */
+		/* Flush the new index rows, so that a crash does not repeat the work. */
 		err = ps_chunk_save(store, true, info);
 	}
 	return err;

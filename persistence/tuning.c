@@ -26,8 +26,8 @@ void ps_tuning_pace_compactions(struct ps_store *store)
 	rocksdb_free(files);
 }
 
-/* Adds the value of a field like "index block size (...)=123; " to *sum. Returns false if
- * absent. */
+/* Adds the value of a property like "index block size (...)=123; " to *sum. Returns false if the
+ * text lacks the property. */
 static bool tuning_add_field(const char *text, const char *name, uint64_t *sum)
 {
 	const char *field = text == NULL ? NULL : strstr(text, name);

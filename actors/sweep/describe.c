@@ -32,9 +32,9 @@ static bool describe_visit_timer(void *arg, const struct ps_timer_row *row)
 	return false;
 }
 
-/* Checks whether a timer is still pending. The rows may be newer than the plan, which is harmless
- * because an ended timer never comes back. A deleted entity's timers end with its history, but its
- * effects belong to the shard. */
+/* Checks whether a timer is still pending. The stored timers may be newer than the records that the
+ * sweep covers, which is harmless because an ended timer never comes back. A deleted entity's
+ * timers end with its history, but its effects belong to the shard and stay. */
 static rt_err describe_find_timer(
 	struct ac_plan *plan, struct rt_bytes owner, struct timer_search *search)
 {
@@ -113,9 +113,9 @@ static void describe_count_entity(struct ac_plan *plan, struct ac_plan_entity *e
 	}
 }
 
-/* While a deleted entity's history is removed, stores in the log of removals whose personal data
- * its tombstone holds. Only that history may name these people, and other entities may still name a
- * copy. Call this before describe_count_entity. */
+/* Collects the people whose personal data a deleted entity holds, and stores them in the log of
+ * removals once its tombstone is reached. Without the history, a later erasure could not tell whose
+ * data the tombstone holds. Call this before describe_count_entity. */
 static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset,
 	const struct ps_record *record)
 {
@@ -134,8 +134,8 @@ static void describe_owners(struct ac_plan *plan, struct ac_plan_entity *entity,
 	}
 }
 
-/* Strips the reply or refusal from a patched entity's record. The node cannot tell which of them
- * repeat a value that the patch has replaced. */
+/* Strips the reply or refusal from a record of an entity whose events were erased or redacted,
+ * because the node cannot tell whether that text repeats a replaced value. */
 static void describe_strip(
 	struct describing *describing, uint64_t offset, const struct ps_record *record)
 {

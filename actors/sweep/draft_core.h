@@ -22,7 +22,7 @@ struct ac_draft {
 	const struct ac_type *type;
 	struct ac_personal personal;
 	struct rt_bytes pid;
-	/* hashes of the entity's id and, for a copy, of the original's */
+	/* The hashes of the entity's id and, if it is a copy, of the original entity's id. */
 	uint64_t id_hash, original_hash;
 	uint64_t number, seq;
 	uint64_t first_offset;       /* offset of the entity's first record with events */
@@ -41,7 +41,7 @@ struct ac_draft {
 		struct pr_buffer seqs; /* sequence numbers of the changed events, as ",1,2" */
 		uint32_t events;
 	} * records;
-	/* a patch too large for a record omits those before `first` */
+	/* The patch omits the records before index `first`, so that it fits into one log record. */
 	size_t first, count, cap, bytes;
 	bool redacted;
 };

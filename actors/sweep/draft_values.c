@@ -34,8 +34,9 @@ static uint64_t *draft_numbers_of(struct ac_draft *draft, uint64_t hash)
 	return known->numbers;
 }
 
-/* Equal texts get the same stand-in, so that a text which is a key in the state still replays. The
- * second number is based on the clock, because a restored cluster reuses offsets. */
+/* Writes the replacement "erased-N-M" for a text. Equal texts get the same replacement, so that a
+ * history still replays if the text is a key in the state. M is based on the clock, because N comes
+ * from the log's offset, and a restored cluster reuses offsets. */
 static void draft_put_stand_in(
 	struct ac_draft *draft, const struct ac_value *value, struct rt_bytes text)
 {
@@ -255,8 +256,9 @@ void ac_draft_note_expired(struct ac_draft *draft)
 	}
 }
 
-/* Tracks the owners that an event names. Earlier values without an owner, as in an anonymous cart,
- * belong to the first owner. Returns RT_E_AGAIN, to start over, if that is a subject. */
+/* Tracks whose personal data the entity holds, from the ids in an event. Values that came before
+ * any id, as in an anonymous cart, belong to the first person named. Returns RT_E_AGAIN if that
+ * person is being erased: the history must then be read again from its start. */
 static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message)
 {
 	bool again = false;

@@ -36,9 +36,9 @@ static bool process_gets_event(
 }
 
 /* Returns true if the process manager has stored the outcome of the command at `offset`. Its
- * checkpoint does not tell, because that also passes runs that have not ended. `answered` does: up
- * to these offsets, no run had a command without a stored outcome. But a run may have sent a
- * command since `answered` was read, so it says nothing about records that were committed later. */
+ * checkpoint cannot tell, because the checkpoint also passes runs that have not ended. Up to the
+ * offsets in `answered`, every command of a run had a stored outcome. A run may have sent a command
+ * since `answered` was read, so records that were committed later never count. */
 static bool process_has_outcome(const struct ac_plan *plan, const Troupe__Sweeps__Process *process,
 	uint64_t offset, struct pr_shard_offset trigger)
 {

@@ -50,7 +50,7 @@ struct ac_plan_touched {
 	uint64_t checked;       /* its records up to this offset need no further patch */
 	struct ac_pin *pin;     /* malloc'd if it has a run that has not ended; or NULL */
 	struct rt_bytes owners; /* malloc'd: whose data its tombstone holds (owners.h) */
-	/* it has a patch for the same people, or the same redacted entity */
+	/* True if it has a patch for the people or the entity that this request names. */
 	bool is_ours;
 	uint64_t events; /* number of its events that this sweep changes */
 	uint64_t told;   /* offset of its newest patch that counts for `is_ours` */

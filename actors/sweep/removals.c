@@ -12,7 +12,7 @@
 #include "proto/buffer_fields.h"
 
 #define ENTRY_BYTES   (256u << 10) /* an entry of this size is closed, and a new row begins */
-/* once the entries exceed this, patches wait for the next sweep */
+/* Once a sweep's entries exceed this size, further patches stay until the next sweep. */
 #define PATCHES_BYTES (16u << 20)
 #define KEY_BYTES     (PS_PID_MAX + 40u)
 /* Each shard may queue AC_OWNERS_MAX / (shards + ROW_SHARE) deleted entities for erasure, so that
@@ -189,8 +189,8 @@ static void removals_extend_entry(struct ac_plan *plan, const Troupe__Removals__
 	removals_end_entry(plan, ENTRY_BYTES);
 }
 
-/* These items are kept forever, so they go into packed fields, which need only one tag and
- * length. */
+/* Adds a deleted entity to the current entry. The log of removals keeps these items forever, so
+ * they go into packed protobuf fields, which need only one tag and length. */
 static void removals_add_deleted(struct ac_plan *plan, uint64_t hash, uint64_t offset)
 {
 	uint8_t item[10];

@@ -23,10 +23,10 @@ struct ac_removals {
 	 * below. */
 	struct pr_buffer entry;
 	struct pr_buffer deleted, offsets; /* packed items of Entry.deleted and Entry.offsets */
-	/* finished rows, each as the `timers` field of a record */
+	/* The finished rows, each encoded as the `timers` field of a record. */
 	struct rt_byte_list rows;
 	size_t bytes; /* total size of the finished entries */
-	/* deleted entities queued for an erasure in other entities */
+	/* How many deleted entities are queued for an erasure of their data in other entities. */
 	uint32_t owner_count;
 	struct ps_pid_table notes; /* struct ac_removal_note */
 };

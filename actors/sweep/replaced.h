@@ -42,7 +42,8 @@ void ac_replaced_done(struct ac_replaced *replaced);
 
 enum ac_replaced_verdict {
 	AC_REPLACED_NOT,
-	/* superseded if the range being built is written; not a reason to write that range */
+	/* The record is superseded if the range being built is written. That alone is no reason to
+	 * write the range. */
 	AC_REPLACED_IF_WRITTEN,
 	AC_REPLACED_ALREADY
 };

@@ -230,8 +230,8 @@ static void sagas_take_row(
 	}
 }
 
-/* In a record that a sweep has changed, a superseded row looks like a change that clears the row.
- * So changes that clear a row are ignored in such a record. */
+/* A sweep rewrites a superseded row of a run as an entry that clears the row, although the run may
+ * still exist. So such entries are ignored in a record that a sweep has changed. */
 void ac_sagas_take(struct ac_plan *plan, const struct ps_record *record)
 {
 	struct rt_bytes rest = record->timers, packed;

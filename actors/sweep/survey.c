@@ -37,7 +37,8 @@ static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
 }
 
 /* Drops half of the entities from the plan, by one more bit of their hashes, to save memory. The
- * sweep's id selects the half. Daily sweeps have consecutive ids, so each subset gets its turn. */
+ * sweep's id selects the half. Daily sweeps have consecutive ids, so every entity is swept
+ * eventually. */
 static void survey_halve(struct ac_plan *plan)
 {
 	struct ps_pid_table all = plan->entities;
@@ -139,7 +140,7 @@ static rt_err survey_try_cut(struct ac_plan *plan, struct ac_plan_entity *entity
 	const Troupe__Sweeps__Process *holder = ac_plan_find_holder(plan, type, false);
 	if (holder != NULL) {
 		if (!ac_sweep_rewrites(plan->request)) {
-			/* An erasure does not get here: it patches the records that stay. */
+			/* An erasure reports nothing, because it patches the records that stay. */
 			ac_plan_spare_for(plan, record->pid, holder);
 		}
 		return RT_OK;

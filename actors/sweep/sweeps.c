@@ -255,8 +255,8 @@ static void run_check(struct run *run)
 	run->retention = ac_retention_start(&run->plan, &run->sweeps->port, run_checked, run);
 }
 
-/* A new event may have copied personal data during the patching, so the survey is repeated until it
- * finds nothing. */
+/* Continues after the patches of an erasure or redaction are written. A new event may have copied
+ * personal data meanwhile, so the log is surveyed again until no patch is needed. */
 static void run_rewritten(void *arg, bool has_written)
 {
 	struct run *run = arg;

@@ -120,7 +120,8 @@ static void writing_list_earlier(
 	}
 }
 
-/* Returns the empty part that follows the last one according to the plan. */
+/* Returns the empty part that follows the last one. The plan says whether it is a full backup, and
+ * which earlier backup sets it lists. */
 static struct ps_backup_part writing_plan_part(
 	const struct ps_backup *backup, const struct ps_backup_plan *plan)
 {

@@ -493,8 +493,8 @@ struct chunk_job {
 	struct rt_errinfo info[PS_CHUNK_PARTS];
 };
 
-/* Writes one of a chunk's three kinds of rows. After a full disk all three are written again, which
- * is idempotent. */
+/* Writes one of the three kinds of rows that are derived from a chunk of records. After a full disk
+ * all three are written again, which is idempotent. */
 static void chunk_write_part(void *arg, size_t index)
 {
 	static rt_err (*const parts[PS_CHUNK_PARTS])(struct ps_chunk *, struct rt_errinfo *) = {

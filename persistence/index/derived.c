@@ -84,7 +84,8 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	const uint8_t *end = at + value.size;
 	uint64_t offset = 0;
 	if (pr_varint_get(at, end, &offset) != NULL && offset > walk->watermark) {
-		/* Stop here: the indexer's write of this row is unfinished or was interrupted. */
+		/* Stop at a row above the index watermark: the indexer is still writing it, or a
+		 * crash interrupted that write. */
 		return RT_E_FULL;
 	}
 	if (walk->next_seq != 0 && seq != walk->next_seq && !walk->sweeping) {

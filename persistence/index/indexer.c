@@ -413,14 +413,15 @@ static void release_barriers(struct ps_indexer *indexer)
 {
 	while (indexer->waiting != NULL) {
 		struct ps_barrier *barrier = indexer->waiting;
-		indexer->waiting = barrier->next; /* read first: posting hands the barrier over */
+		/* Read `next` first: after the post, the shard thread owns the barrier. */
+		indexer->waiting = barrier->next;
 		barrier->post.next = NULL;
 		rt_thread_post(barrier->thread, &barrier->post);
 	}
 }
 
-/* Takes the published records, and writes the chunk if it is full or old enough, or if `now` is
- * set. Returns false if the disk is full. */
+/* Collects the records that the shard threads have queued, and writes their index rows if they are
+ * many or old enough, or if `now` is set. Returns false if the disk is full. */
 static bool write_ripe(struct ps_indexer *indexer, bool now)
 {
 	for (;;) {

@@ -44,8 +44,8 @@ rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct 
 /* ---- the state of sweeps ---- */
 
 /* Recovers the state of sweeps (removals of records) by reading the log backwards to the newest
- * sweep's last record. A sweep changes rows only once that record is in RocksDB too, so no row
- * above it is missing. All sweeps are then applied again. */
+ * sweep's last record. A sweep removes rows only after its last record is in RocksDB, so no later
+ * row is missing. All sweeps are then applied again. */
 static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;

@@ -12,8 +12,8 @@
 
 struct log_usage {
 	struct ps_type_usages types;
-	uint64_t first, next,
-		end; /* offsets below `next` are counted; the pass stops before `end` */
+	/* The offsets from `first` to before `next` are counted. The pass stops before `end`. */
+	uint64_t first, next, end;
 	uint32_t wipes;
 	uint64_t sweep; /* the last sweep (removal of records) applied when the counting began */
 };

@@ -104,7 +104,8 @@ void ps_journal_begin(
 	}
 	bool fits = journal->at + ps_group_bytes(most) <= journal->segments[journal->current]->size;
 	if (!fits && journal->spares > 0) {
-		/* Sync first, so that a group in a segment proves all earlier segments complete. */
+		/* Sync before moving on, so that a write found in a segment proves that all earlier
+		 * segments are complete. */
 		draft->err = ps_journal_sync(journal, info);
 		ps_journal_advance(journal);
 	}

@@ -126,7 +126,7 @@ RT_NODISCARD rt_err ps_journal_fetch(
 	struct ps_journal *journal, struct ps_fetch *fetch, struct rt_errinfo *info);
 
 /* ---- segments ---- */
-/* Returns the segment that contains a place. */
+/* Returns the segment that holds the record at `place` (see ps_place_of). */
 const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, uint64_t place);
 /* Returns the segment in which the journal's newest `bytes` begin. Needs the lock. */
 const struct ps_segment *ps_journal_recent(const struct ps_journal *journal, uint64_t bytes);

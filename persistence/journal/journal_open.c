@@ -79,7 +79,7 @@ rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *i
 	rt_err err = ps_synced_open(&synced, home, true, info);
 	ps_synced_close(&synced);
 	RT_TRY(err);
-	/* also syncs SYNCED's name */
+	/* Making the segment syncs the directory, and with it the name of the file SYNCED. */
 	RT_TRY(ps_segment_make(home, 1, FIRST_BYTES, &segment, info));
 	ps_segment_close(segment);
 	return RT_OK;

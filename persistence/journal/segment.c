@@ -19,7 +19,8 @@
 #define SALT_AT     56u
 #define CHECK_AT    64u
 #define HEAD_BYTES  72u
-#define ZEROS_BYTES (512u * 1024u) /* per write; small, as the writer's sync queues behind it */
+/* Zeros per write. The size is small because the writer's sync queues behind each write. */
+#define ZEROS_BYTES (512u * 1024u)
 
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number)
 {

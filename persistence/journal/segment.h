@@ -40,7 +40,7 @@ struct ps_segment {
 	_Atomic uint64_t span; /* how many journal bytes from `base` on are in this file */
 };
 
-/* returns a malloc'd path */
+/* Returns the malloc'd path of the segment with this number. */
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number);
 /* Creates a segment file of `size` bytes, atomically and durably. */
 RT_NODISCARD rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number,

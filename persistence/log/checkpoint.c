@@ -8,17 +8,17 @@
 
 #include "persistence/table.h"
 
-#define FILE_BYTES   (64u * 1024u * 1024u) /* record bytes per table file */
-#define SEGMENT_MAX  (32u * 1024u * 1024u)
-#define SEGMENTS     8u /* journal segments per checkpoint */
+#define FILE_BYTES    (64u * 1024u * 1024u) /* record bytes per table file */
+#define SEGMENT_MAX   (32u * 1024u * 1024u)
+#define SEGMENTS      8u /* journal segments per checkpoint */
 /* A shard with few records in the journal gets no table file. Such records total at most 1/16 of a
  * checkpoint's bytes. */
-#define SHORT_SHARE  16u
+#define SHORT_SHARE   16u
 /* The newest 1/16 of a checkpoint's bytes stays in the journal, since it may be uncommitted. */
-#define RECENT_SHARE 16u
-#define META_JOURNAL "\0journal"
-#define JOURNAL_BYTES \
-	24u /* of that row: first segment, its first group, the group that was saved */
+#define RECENT_SHARE  16u
+#define META_JOURNAL  "\0journal"
+/* The row META_JOURNAL holds the first segment, its first group, and the group that was saved. */
+#define JOURNAL_BYTES 24u
 
 /* A finished table file that awaits ingestion into RocksDB. */
 struct piece {
@@ -247,9 +247,9 @@ static rt_err checkpoint_write_files(struct checkpoint *checkpoint)
 
 /* ---- tails that stay in the journal ---- */
 
-/* Copies a shard's tail (its records that are only in the journal) to the journal's end. They form
- * one run of one group, so that a replay also replaces the whole old tail. The caller holds the
- * journal's lock, so no tail changes. */
+/* Copies a shard's tail (its records that are only in the journal) to the journal's end. The copies
+ * are one atomic write, so that a replay replaces the whole old tail or none of it. The caller
+ * holds the journal's lock, so no tail changes. */
 static rt_err carry_tail(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	struct ps_journal *journal = store->journal;
@@ -352,7 +352,7 @@ rt_err ps_checkpoint_load(struct ps_store *store, struct ps_start *out, struct r
 }
 
 /* Syncs the journal, and adds its start position and the new meta rows to the batch. The locks
- * ensure that the batch has only durable data, and that no erasure is half done. */
+ * ensure that the batch has only durable data, and that no wipe of a log is half done. */
 static rt_err checkpoint_gather(struct ps_store *store, const struct ps_segment *start,
 	rocksdb_writebatch_t *batch, bool *erased, struct rt_errinfo *info)
 {

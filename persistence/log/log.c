@@ -252,9 +252,9 @@ static rt_err log_commit(
 	return batch->erases ? ps_log_sync(store, info) : RT_OK;
 }
 
-/* Reduces a batch to its net changes, and writes them. A wipe is durable before the first row is
- * deleted. The indexer and the checkpointer wait meanwhile, then see a new wipe count, and drop
- * their data of the old log. */
+/* Reduces a batch to its net changes, and writes them. A wipe (the emptying of a log) is durable in
+ * the journal before its first row is deleted from RocksDB. The indexer and the checkpointer wait
+ * meanwhile, then see a new wipe count, and drop their data of the old log. */
 static rt_err log_append(struct ps_store *store, struct log_batch *batch, struct rt_errinfo *info)
 {
 	const struct ps_plan *plan = batch->plan;

@@ -2,7 +2,8 @@
 #include "persistence/sweep/sweep_range.h"
 #include "runtime/base/hash.h"
 
-/* Adds a record to the hash. Skips placeholders, whose number depends on how a gap is stored. */
+/* Adds a record to the hash. Skips the placeholders of removed records, because replicas may store
+ * different numbers of them for the same gap. */
 static bool log_hash_add(void *arg, uint64_t offset, struct rt_bytes record)
 {
 	struct ps_log_hash *sum = arg;

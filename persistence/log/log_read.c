@@ -122,8 +122,8 @@ static void read_find_places(struct log_reader *reader, size_t count)
 	}
 }
 
-/* Reads up to `count` offsets of the fetch, as far as the journal has them. Sets *settled to the
- * tail's first offset; earlier records are in RocksDB. */
+/* Reads the records at up to `count` of reader->fetch.offsets, as far as the journal has them. Sets
+ * *settled to the first offset that is only in the journal; earlier records are in RocksDB. */
 static rt_err read_journal(struct log_reader *reader, size_t count, uint64_t *settled)
 {
 	struct ps_store *store = reader->store;

@@ -8,12 +8,11 @@
 #include "runtime/base/background.h"
 #include "runtime/base/log.h"
 
-#define RUN_FILES_MAX 256u
-#define LAST_LEVEL    6
-#define FORCE_OPTIMIZED \
-	3 /* of RocksDB's BottommostLevelCompaction, which its C API does not name */
-#define SWEPT_BYTES  (4u << 20) /* files that sweeps have shrunk are merged up to this size */
-#define PAUSE_FACTOR 9u         /* after a merge, pause for this many times its duration */
+#define RUN_FILES_MAX   256u
+#define LAST_LEVEL      6
+#define FORCE_OPTIMIZED 3          /* RocksDB's BottommostLevelCompaction::kForceOptimized */
+#define SWEPT_BYTES     (4u << 20) /* files that sweeps have shrunk are merged up to this size */
+#define PAUSE_FACTOR    9u         /* after a merge, pause for this many times its duration */
 
 struct ps_merger {
 	struct ps_store *store;

@@ -280,7 +280,8 @@ static rt_err walk_record(void *arg, uint64_t offset, struct rt_bytes record)
 	return walk_visit(arg, offset, record) ? RT_OK : RT_E_FULL;
 }
 
-/* Merges the offsets of the walk's other tag into `found`, and keeps the lowest found->max. */
+/* Merges the offsets of the records with walk->other_tag into `found`, and keeps the lowest
+ * found->max offsets. */
 static rt_err find_other_rows(struct walking *walking, uint64_t end, struct ps_offsets *found)
 {
 	const struct ps_walk *walk = walking->walk;

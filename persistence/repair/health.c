@@ -158,8 +158,8 @@ uint64_t ps_health_stall_ns(const struct ps_store *store)
 	return atomic_load(&store->counts.stall_ns);
 }
 
-/* Relapses double an ailment's duration, because a node that leads no shard reads little, so a disk
- * that is still bad seems to recover. */
+/* A symptom soon after the last problem has ended doubles how long the disk counts as sick. A node
+ * that has given up its shards reads little, so a disk that is still bad seems to recover. */
 void ps_health_note_symptom(struct ps_store *store, enum ps_ailment ailment, uint64_t now_ms)
 {
 	struct ps_health *health = &store->health;

@@ -35,9 +35,8 @@ struct ps_damage {
 
 struct ps_health {
 	_Atomic uint64_t failed_reads, io_errors;
-	_Atomic uint64_t symptom_ms,
-		/* When the last symptom was seen, and how long the ailment lasts after that. */
-		lasts_ms;
+	/* When the last symptom was seen, and how long the ailment lasts after that. */
+	_Atomic uint64_t symptom_ms, lasts_ms;
 	_Atomic enum ps_ailment ailment;
 	uv_mutex_t lock;               /* guards changes to the fields below */
 	char suspect[RT_ERRINFO_TEXT]; /* the last read I/O error, until the scrub checks it */

@@ -64,7 +64,8 @@ static bool piece_add_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	       offset - request->from < PIECE_OFFSETS;
 }
 
-/* Reads the requested piece from the local log, and stops before the first unreadable record. */
+/* Reads the requested range of records from the local log, and stops before the first unreadable
+ * record. */
 static struct ps_piece piece_read(
 	struct ps_store *store, const struct ps_piece_request *request, struct pr_buffer *buffer)
 {
@@ -148,7 +149,7 @@ struct replacement {
 
 	struct ps_table table;
 	uint64_t next; /* the first offset that the table does not cover */
-	uint64_t hash; /* of the new table file's keys and values, to verify it */
+	uint64_t hash; /* the hash of the new file's keys and values, to verify the file */
 	uint64_t fetched_bytes;
 	uint64_t sweep; /* the newest sweep that has changed a fetched record */
 	bool compares, must_compare, is_outvoted;

@@ -19,7 +19,7 @@
 #include "runtime/base/text.h"
 
 #define HASH_BYTES (1024u * 1024u)
-#define BLOB_BYTES (16u * 1024u * 1024u) /* read between two pauses */
+#define BLOB_BYTES (16u * 1024u * 1024u) /* bytes of snapshots read between two pauses */
 /* This file says that a record differed from the other replicas. It holds the time before which
  * views may have read that record; a future time stands for the next start. */
 #define OUTVOTED   "outvoted"
@@ -65,7 +65,8 @@ static char *scrub_path(const struct ps_store *store, const struct ps_scrub_file
 			      : rt_text_format("%s/%06" PRIu64 ".sst", store->db_dir, file->number);
 }
 
-/* A file leaves the list before it is deleted or recycled, and file numbers are never reused. */
+/* Returns true if the store still has the file. A file leaves the list of live files before it is
+ * deleted or recycled, and file numbers are never reused. */
 static bool scrub_is_live(struct ps_store *store, const struct ps_scrub_file *file)
 {
 	size_t count;

@@ -237,7 +237,7 @@ static rt_err scrub_tree(struct scrub_reader *reader, struct scrub_block block, 
 	return err;
 }
 
-/* Returns false if the table has no such block. */
+/* Looks up a block by name in a table's metaindex. Returns false if the table has no such block. */
 static bool scrub_find_block(struct rt_bytes names, const char *prefix, struct scrub_block *out)
 {
 	struct rt_bytes handle = {0};

@@ -10,8 +10,9 @@ struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t
 {
 	RT_ASSERT(shard < store->log_count);
 	const struct ps_sweep_state *state = &store->shards[shard].sweep;
-	/* Read `applied` before `residue`. They are written in the opposite order, so a sweep is
-	 * never seen as applied without the leftover data that it still has in the files. */
+	/* Read `applied` before `residue`, which says that files still hold removed data. They are
+	 * written in the opposite order, so a sweep never appears both applied and purged too
+	 * early. */
 	const uint64_t applied = state->applied;
 	return (struct ps_sweep_status){state->newest, applied, state->needed, state->patched,
 		state->residue != 0, state->reach, state->is_current};

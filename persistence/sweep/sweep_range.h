@@ -70,7 +70,7 @@ struct ps_sweep_edit {
 	uint64_t offset;
 	struct rt_bytes bytes;   /* the encoded record, after patches have edited it */
 	struct ps_record record; /* the record as stored, before those edits */
-	/* the range that covers it; NULL leaves its timers alone */
+	/* The range that covers the record. With NULL, the record's timers stay as they are. */
 	const struct ps_sweep_range *range;
 	enum ps_sweep_effect effect;
 	bool patched; /* `bytes` differ from what is stored */

@@ -118,8 +118,8 @@ static rt_err sweep_unlock(struct ps_sweep_run *run, rt_err err)
 	return err;
 }
 
-/* Also saves the offset up to which the log is indexed. Otherwise, after a crash, the indexer would
- * read records that set timers, but miss the removed records that ended them. */
+/* Saves the index watermark along with the sweep's state. Otherwise, after a crash, the indexer
+ * would read records that set timers, but miss the removed records that ended them. */
 rt_err ps_sweep_rows_begin(struct ps_sweep_run *run)
 {
 	struct ps_sweep_state *state = &run->store->shards[run->shard].sweep;

@@ -61,7 +61,8 @@ static bool sweeper_is_urgent(const struct ps_store *store, uint32_t shard)
 	return ps_sweep_blocks_leader(ps_sweep_status_of(store, shard));
 }
 
-/* Returns the next shard that is due, an urgent one first, or log_count if there is none. */
+/* Returns the next shard with a sweep to apply, or log_count if there is none. A shard that cannot
+ * be served without its sweep goes first. */
 static uint32_t sweeper_choose(const struct ps_sweeper *sweeper)
 {
 	const struct ps_store *store = sweeper->store;

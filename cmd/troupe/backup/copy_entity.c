@@ -246,7 +246,7 @@ static enum tr_exit copying_read(struct copying *copying, struct ps_backup *back
 				     &copying->info)
 			   : err;
 	err = err == RT_OK ? copying->err : err;
-	copying->point->most[copying->shard] = most; /* reset for the next pass */
+	copying->point->most[copying->shard] = most; /* tr_point_includes has changed it */
 	if (err == RT_OK && (copying->events == 0 || copying->events < copying->point->seq)) {
 		err = rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
 			"%s has %" PRIu64 " events in %s%s", copying->options->backup.only,

@@ -305,9 +305,9 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
 }
 
-/* Adds a part to the backup. If a sweep overtakes the copying, that part can be restored only
- * together with the sweep's record, so another part is added at once. Nothing expires before
- * that. */
+/* Adds a part (one increment) to the backup. If a sweep removes records during the copying, that
+ * part can be restored only together with the sweep's own record, so another part is added at once.
+ * No backup set expires until then. */
 static enum tr_exit backup_job_add_parts(struct backup_job *job)
 {
 	for (uint32_t i = 0; i < PARTS_MAX; i++) {
@@ -323,8 +323,8 @@ static enum tr_exit backup_job_add_parts(struct backup_job *job)
 				       "again when `troupe sweep status` shows none");
 }
 
-/* Opens and locks the backup. A full part needs no earlier part, so --full works after file
- * loss. */
+/* Opens and locks the backup. A full backup needs no earlier one, so --full works even if earlier
+ * files are lost. */
 static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
 {
 	const bool moved = job->options->backup.moved;

@@ -18,10 +18,9 @@ struct walk {
 	bool (*see)(struct walk *walk, const struct tr_stored *stored);
 	uint32_t shard, part;
 	struct tr_entries entries;
-	uint32_t
-		/* The first backup part with a process manager's command or a run's stored
-		 * operation that is outside the cut; UINT32_MAX if none. */
-		first_part;
+	/* The first backup part with a process manager's command or a run's stored operation that
+	 * is outside the cut; UINT32_MAX if none. */
+	uint32_t first_part;
 	rt_err err;
 	struct rt_errinfo *info;
 };
@@ -59,8 +58,8 @@ static void walk_want(struct walk *walk, uint32_t shard, uint64_t offset)
 
 /* ---- causes that records name ---- */
 
-/* Extends the cut to one cause of a record. Nodes do not validate depends_on, so an offset that did
- * not exist yet is ignored. */
+/* Extends the cut (the restored prefix of each log) to one cause of a record. Nodes do not validate
+ * depends_on, so an offset that did not exist yet when the record was backed up is ignored. */
 static void walk_want_cause(
 	struct walk *walk, const struct tr_stored *stored, struct pr_shard_offset cause)
 {

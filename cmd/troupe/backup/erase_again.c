@@ -325,8 +325,8 @@ static bool again_finish(struct again_pass *pass, struct again_entity *entity)
 	entity->has_ended = false;
 	entity->draft =
 		goes_on ? ac_draft_new(&pass->again->plan, entity->pid, entity->last) : NULL;
-	/* Advance the time, so that the next patch replaces erased values with different
-	 * stand-ins. */
+	/* Advance the time, from which replacement values are derived, so that the next patch uses
+	 * different ones. */
 	pass->again->plan.now_ms += drafted.events;
 	return goes_on;
 }

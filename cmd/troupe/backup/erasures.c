@@ -177,7 +177,7 @@ static void erasures_note_named(void *arg, struct rt_bytes pid, uint64_t patched
 	entity->shard = scan->shard;
 	entity->drafted = patched;
 	/* A restore point given as a feed position has no time (after_ms is 0), so the erasure may
-	 * precede it. Then only a new patch shows that it does not. */
+	 * precede that point. The entity then counts only if the restore had to patch it. */
 	entity->is_named = patched != 0 || scan->erasures->again.after_ms != 0;
 }
 

@@ -18,7 +18,8 @@ struct tr_erasures {
 	struct ps_patches *patches; /* one set for each shard */
 	uint32_t shard_count;
 	struct ps_pid_table entities;
-	/* erased or deleted entities known only by their id's hash, from removal_log.h */
+	/* The erased or deleted entities that are known only by the hash of their id
+	 * (removal_log.h). */
 	struct ps_pid_table logged;
 	struct tr_erase_again again;
 	struct ps_backup *newest; /* NULL unless a newer backup than the chosen one exists */

@@ -74,9 +74,9 @@ enum tr_exit tr_replicas_show(const struct tr_options *options, struct pr_buffer
 /* Prints on standard error which projections of the type keep the data of deleted entities. */
 void tr_projections_name_unforgetting(const struct tr_options *options, const char *type);
 struct tr_patched {
-	/* the offset of each shard's newest patch (a record that changes stored events), or 0 */
+	/* The offset of each shard's newest patch (a record that changes stored events), or 0. */
 	uint64_t offsets[TR_SHARDS_MAX];
-	/* an erased entity is deleted, so projections must also have dropped deleted entities */
+	/* True if an erased entity is deleted, so projections must also have dropped its data. */
 	bool has_deleted;
 };
 /* Returns an array of the projections that still have removed data, each as {"name", "problem"}; or
