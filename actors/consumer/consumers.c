@@ -167,6 +167,7 @@ static void waiter_finish(struct ac_consumer_waiter *waiter)
 	}
 	protobuf_c_message_free_unpacked(waiter->message, NULL);
 	free(waiter->places);
+	free(waiter->starts);
 	free(waiter->why);
 	ac_survey_free(&waiter->survey);
 	free(waiter);

@@ -363,22 +363,21 @@ enum {
 static void start_module_answered(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;
-	waiter->places->count--;
+	const uint32_t shard = waiter->starts[--waiter->start_count].shard;
 	waiter->finished = call->out.code != TROUPE__CODE__CODE_OK &&
 			   ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNAVAILABLE,
-				   "cannot start %s in shard %u: %.*s", waiter->name,
-				   waiter->places->at[waiter->places->count].shard,
+				   "cannot start %s in shard %u: %.*s", waiter->name, shard,
 				   RT_BYTES_ARG(call->out.error));
 	ac_consumers_wake(waiter->host);
 }
 
-/* Sets waiter->places to the shards that suspect the module's process manager to be a rename. */
+/* Sets waiter->starts to the shards that suspect the module's process manager to be a rename. */
 static void start_module_find(struct ac_consumer_waiter *waiter, uint64_t offset)
 {
-	waiter->places = RT_MUST(calloc(1, sizeof(*waiter->places)));
+	waiter->starts = RT_MUST(calloc(waiter->survey->shard_count, sizeof(*waiter->starts)));
 	for (uint32_t i = 0; i < waiter->survey->shard_count; i++) {
 		if (waiter->survey->shards[i].needs_start) {
-			waiter->places->at[waiter->places->count++] =
+			waiter->starts[waiter->start_count++] =
 				(struct pr_shard_offset){.shard = i, .offset = offset};
 		}
 	}
@@ -396,7 +395,7 @@ static bool start_module(struct ac_consumer_waiter *waiter, bool now)
 			return waiter->finished;
 		}
 		start_module_find(waiter, now ? UINT64_MAX : 0);
-		if (waiter->places->count == 0) {
+		if (waiter->start_count == 0) {
 			return start_refuse_again(waiter);
 		}
 		waiter->stage = after ? MODULE_PLACING : MODULE_STARTING;
@@ -408,21 +407,21 @@ static bool start_module(struct ac_consumer_waiter *waiter, bool now)
 		if (start_refuse_after(waiter, waiter->survey)) {
 			return true;
 		}
-		for (uint32_t i = 0; i < waiter->places->count; i++) {
-			struct pr_shard_offset *place = &waiter->places->at[i];
+		for (uint32_t i = 0; i < waiter->start_count; i++) {
+			struct pr_shard_offset *place = &waiter->starts[i];
 			place->offset = ac_survey_checkpoint(waiter->survey, place->shard);
 		}
 		waiter->stage = MODULE_STARTING;
 	}
-	if (waiter->request == NULL && waiter->places->count > 0) {
-		ac_front_pass_on(waiter, "Start", waiter->places->at[waiter->places->count - 1],
+	if (waiter->request == NULL && waiter->start_count > 0) {
+		ac_front_pass_on(waiter, "Start", waiter->starts[waiter->start_count - 1],
 			start_module_answered);
 	}
-	if (waiter->places->count == 0) {
+	if (waiter->start_count == 0) {
 		const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;
 		ac_reply_message(waiter->call, &nothing.base);
 	}
-	return waiter->places->count == 0;
+	return waiter->start_count == 0;
 }
 
 bool ac_front_start(struct ac_consumer_waiter *waiter)

@@ -234,16 +234,19 @@ uint64_t ac_survey_checkpoint(const struct ac_survey *survey, uint32_t shard)
 }
 
 /* Returns true for a worker that a node relays to the run engines, if the worker's session or that
- * node is gone. An engine keeps listing such a worker until its lease expires. */
+ * node is gone. An engine keeps listing such a worker until its lease expires. Only a consumer's
+ * survey of its own name can tell, because only that consumer has the sessions. */
 static bool survey_is_orphan(
 	const struct ac_survey *survey, const Troupe__Runs__WorkerStatus *worker)
 {
+	if (survey->owner == NULL || strcmp(survey->name, survey->owner->entry->name) != 0) {
+		return false;
+	}
 	const struct ac_consumer_session *session = TAILQ_FIRST(&survey->owner->sessions);
 	while (session != NULL && session->id != worker->worker) {
 		session = TAILQ_NEXT(session, in_consumer);
 	}
-	return worker->relayed && session == NULL &&
-	       strcmp(survey->name, survey->owner->entry->name) == 0;
+	return worker->relayed && session == NULL;
 }
 
 const Troupe__Runs__WorkerStatus *ac_survey_next_worker(

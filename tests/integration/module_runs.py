@@ -187,6 +187,24 @@ class Renamed(Case):
         self.alert("gets no events")
         self.assertIn("has unfinished runs", self.refusal("--after", "echo"))
 
+    def test_it_cannot_go_on_after_a_name_that_a_worker_runs(self) -> None:
+        self.open("", "--shards", "1")
+        self.send("echo", "a")
+        self.rename()
+        self.alert("gets no events")
+        consumers.Worker(self.client, "other", types=["rough"])
+        self.assertIn("the worker w still runs that", self.refusal("--after", "other"))
+
+    def test_it_starts_in_more_than_64_shards(self) -> None:
+        self.open("", "--shards", "130")
+        ids = [f"e{i}" for i in range(400)]
+        self.send("echo", *ids)
+        self.rename()
+        self.alert("gets no events")
+        self.troupe("process", "start", self.NEW, "--after", "echo")
+        self.send(self.NEW, *ids)
+        self.assertEqual(self.count("target"), 800)
+
     def test_other_code_under_a_new_name_starts_at_the_first_event(self) -> None:
         self.open("", "--shards", "1")
         self.send("echo", "a")
