@@ -232,6 +232,22 @@ rt_err readbed_call(struct readbed *bed, const char *verb, const char *projectio
 				  &bed->text, &bed->info));
 }
 
+rt_err readbed_query(struct ac_projections *projections, const char *projection,
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
+{
+	const uint64_t until = uv_hrtime() + question->timeout_ms * UINT64_C(1000000);
+	rt_err err;
+	while ((err = ac_projections_reached(projections, projection, question, info)) ==
+		RT_E_AGAIN) {
+		if (uv_hrtime() >= until) {
+			return RT_E_TIMEOUT;
+		}
+		uv_sleep(1);
+	}
+	return err == RT_OK ? ac_projections_query(projections, projection, question, out, info)
+			    : err;
+}
+
 rt_err readbed_ask(struct readbed *bed, const char *projection, const char *query, const char *json,
 	const char *position)
 {
@@ -241,8 +257,8 @@ rt_err readbed_ask(struct readbed *bed, const char *projection, const char *quer
 		.timeout_ms = 20000};
 	bed->text.size = 0;
 	bed->info.text[0] = '\0';
-	return ended(bed, ac_projections_query(
-				  bed->projections, projection, &question, &bed->text, &bed->info));
+	return ended(bed,
+		readbed_query(bed->projections, projection, &question, &bed->text, &bed->info));
 }
 
 int64_t readbed_number(const struct readbed *bed, const char *name)

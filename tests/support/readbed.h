@@ -45,6 +45,9 @@ void readbed_at_end(struct readbed *bed, char *out, size_t size);
 /* The verb for the projection; json: more fields, or NULL. The answer in bed->text. */
 rt_err readbed_call(
 	struct readbed *bed, const char *verb, const char *projection, const char *json);
+/* Waits for the question's position as the daemon does, and then runs the query. */
+rt_err readbed_query(struct ac_projections *projections, const char *projection,
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 /* The query at the position ("": any). The answer in bed->text. */
 rt_err readbed_ask(struct readbed *bed, const char *projection, const char *query, const char *json,
 	const char *position);

@@ -14,9 +14,8 @@
  * Threads:  call open, stop and close from one thread; the other functions from any.
  * Order:    queries run between events, and never between the events of one command. A query sees
  *           at least the position that the model has reported. There is no order between shards.
- * Blocking: a query waits for the position that it names, up to its timeout, and for at most
- *           AC_MODEL_BATCH_EVENTS events to be applied. print_status reads the feed. close joins
- *           the thread.
+ * Blocking: a query waits for at most AC_MODEL_BATCH_EVENTS events to be applied. print_status
+ *           reads the feed. close joins the thread.
  */
 #ifndef ACTORS_CONSUMER_PROJECTION_MODEL_H
 #define ACTORS_CONSUMER_PROJECTION_MODEL_H

@@ -1,4 +1,4 @@
-/* model_query.c - runs queries on a read model, after waiting for a position if one is named. Also
+/* model_query.c - runs queries on a read model, and checks whether it has reached a position. Also
  * implements the troupe_text and troupe_parameter functions that the model's code calls. */
 #include <inttypes.h>
 #include <jansson.h>
@@ -120,10 +120,15 @@ int64_t troupe_parameter_integer(
 }
 
 /* ---- positions ---- */
+uint32_t ac_model_shard_count(struct ac_model *model)
+{
+	uv_mutex_lock(&model->lock);
+	uint32_t count = model->status.shard_count;
+	uv_mutex_unlock(&model->lock);
+	return count;
+}
 
-/* Checks once whether the model has reached the offsets `wants`. If not, wakes the model's thread
- * and returns RT_E_AGAIN. The caller holds model->lock. */
-static rt_err model_query_look(
+rt_err ac_model_check_reached(
 	struct ac_model *model, const uint64_t *wants, struct rt_errinfo *info)
 {
 	const struct ac_model_status *status = &model->status;
@@ -144,61 +149,22 @@ static rt_err model_query_look(
 	return RT_OK;
 }
 
-/* Waits until the model has reached `wants`, at most until until_ns. */
-rt_err ac_model_wait_for(
-	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info)
+rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_errinfo *info)
 {
-	for (;;) {
-		rt_err err = model_query_look(model, wants, info);
-		uint64_t now = rt_clock_now_ns();
-		if (err != RT_E_AGAIN || now >= until_ns) {
-			return err;
-		}
-		uv_cond_timedwait(&model->changed, &model->lock, until_ns - now);
-	}
-}
-
-/* Waits, at most until until_ns, for the model to learn the number of shards, and returns it.
- * Returns 0 if the model is still starting. The caller holds model->lock. */
-static uint32_t wait_for_shards(struct ac_model *model, uint64_t until_ns)
-{
-	uint64_t now = rt_clock_now_ns();
-	while (model->status.reached == NULL && !model->closing && now < until_ns) {
-		uv_cond_timedwait(&model->changed, &model->lock, until_ns - now);
-		now = rt_clock_now_ns();
-	}
-	return model->status.reached == NULL ? 0 : model->status.shard_count;
-}
-
-static rt_err model_query_reach(
-	struct ac_model *model, const char *position, uint64_t until_ns, struct rt_errinfo *info)
-{
+	const uint32_t count = ac_model_shard_count(model);
 	uint64_t *wants = NULL;
-	rt_err err = RT_OK;
-	uv_mutex_lock(&model->lock);
-	uint32_t count = wait_for_shards(model, until_ns);
 	if (count == 0) {
-		err = rt_errinfo_set(
+		return rt_errinfo_set(
 			info, RT_E_AGAIN, "model %s is starting", model->options.model->name);
-	} else if (position[0] != '\0') {
-		wants = RT_MUST(calloc(count, sizeof(*wants)));
-		if (!ac_projection_parse_position(count, position, wants)) {
-			err = rt_errinfo_set(info, RT_E_INVAL,
-				"position: neither a position from the event feed nor "
-				"SHARD:OFFSET");
-		}
 	}
-	if (err == RT_OK) {
-		err = ac_model_wait_for(model, wants, until_ns, info);
+	if (position[0] != '\0') {
+		RT_TRY(ac_projection_wanted_position(count, position, &wants, info));
 	}
+	uv_mutex_lock(&model->lock);
+	const rt_err err = ac_model_check_reached(model, wants, info);
 	uv_mutex_unlock(&model->lock);
 	free(wants);
 	return err;
-}
-
-rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_errinfo *info)
-{
-	return model_query_reach(model, position, 0, info);
 }
 
 /* ---- queries ---- */
@@ -252,13 +218,11 @@ static rt_err model_query_run(struct ac_model *model, uint32_t query, const json
 rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *question,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
-	uint64_t until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS;
 	uint32_t query = 0;
 	RT_TRY(find_query(model->options.model, question->query, &query, info));
 	json_t *given = NULL;
 	RT_TRY(ac_projection_parameters_parse(question->parameters, &given, info));
-	rt_err err = model_query_reach(model, question->position, until_ns, info);
-	err = err == RT_E_AGAIN ? RT_E_TIMEOUT : err;
+	rt_err err = ac_model_reached(model, "", info);
 	if (err == RT_OK) {
 		err = model_query_run(model, query, given, out, info);
 	}

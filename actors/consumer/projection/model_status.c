@@ -6,14 +6,6 @@
 #include "proto/status_fields.h"
 #include "runtime/base/clock.h"
 
-uint32_t ac_model_shard_count(struct ac_model *model)
-{
-	uv_mutex_lock(&model->lock);
-	uint32_t count = model->status.shard_count;
-	uv_mutex_unlock(&model->lock);
-	return count;
-}
-
 bool ac_model_caught_up(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);
@@ -83,9 +75,12 @@ void ac_model_print_status(
 	uint32_t count = ac_model_shard_count(model);
 	uint64_t *head = ac_projection_source_head(source, count, NULL);
 	uv_mutex_lock(&model->lock);
-	if (head != NULL && model_status_behind(status, head, count) > 0) {
-		/* The lag may be only events of other types, which one quick read will clear. */
-		(void)ac_model_wait_for(model, head, rt_clock_now_ns() + 50 * RT_NS_PER_MS, NULL);
+	/* The lag may be only events of other types, which one quick read will clear. */
+	const uint64_t until_ns = rt_clock_now_ns() + 50 * RT_NS_PER_MS;
+	uint64_t now_ns = 0;
+	while (head != NULL && ac_model_check_reached(model, head, NULL) == RT_E_AGAIN &&
+		(now_ns = rt_clock_now_ns()) < until_ns) {
+		uv_cond_timedwait(&model->changed, &model->lock, until_ns - now_ns);
 	}
 	(void)model_status_add_common(model, head, count, out);
 	ac_projection_put_types(out, model->options.model->types, false);

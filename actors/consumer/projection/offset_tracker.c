@@ -25,6 +25,19 @@ bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *of
 	return true;
 }
 
+rt_err ac_projection_wanted_position(
+	uint32_t count, const char *text, uint64_t **out, struct rt_errinfo *info)
+{
+	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
+	if (!ac_projection_parse_position(count, text, offsets)) {
+		free(offsets);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"position: neither a position from the event feed nor SHARD:OFFSET");
+	}
+	*out = offsets;
+	return RT_OK;
+}
+
 void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count)
 {
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));

@@ -57,6 +57,9 @@ struct ac_projection_tracker {
 /* Parses a feed's position token, or a list SHARD:OFFSET,..., into offsets[0..count). Returns false
  * if the text is neither. */
 bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets);
+/* Parses the position that a query names into a malloc'd array, or returns RT_E_INVAL. */
+RT_NODISCARD rt_err ac_projection_wanted_position(
+	uint32_t count, const char *text, uint64_t **out, struct rt_errinfo *info);
 /* Appends a position as a JSON string. */
 void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count);
 

@@ -316,13 +316,13 @@ rt_err ac_projections_query(struct ac_projections *projections, const char *proj
 }
 
 rt_err ac_projections_reached(struct ac_projections *projections, const char *projection,
-	const char *position, struct rt_errinfo *info)
+	const struct ac_projection_query *question, struct rt_errinfo *info)
 {
 	const struct entry *entry = projections_find(projections, projection, info);
 	return entry == NULL ? RT_E_NOTFOUND
 	       : entry->model != NULL
-		       ? ac_model_reached(entry->model, position, info)
-		       : ac_projection_queries_reached(entry->queries, position, info);
+		       ? ac_model_reached(entry->model, question->position, info)
+		       : ac_projection_queries_reached(entry->queries, question->position, info);
 }
 
 /* ---- summaries ---- */

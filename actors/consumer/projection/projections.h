@@ -7,7 +7,7 @@
  *
  * Threads:  call the functions from any thread that may block, never from a shard thread.
  * Blocking: ac_projections_call waits for the projection to finish its transaction, and
- *           ac_projections_query for a position and for the database; both waits are bounded.
+ *           ac_projections_query for the database; both waits are bounded.
  *           ac_projections_close lets every runner commit, and joins its thread.
  */
 #ifndef ACTORS_CONSUMER_PROJECTION_PROJECTIONS_H
@@ -85,11 +85,12 @@ RT_NODISCARD rt_err ac_projections_call(struct ac_projections *projections, cons
  * ac_projection_queries_run in query.h. */
 RT_NODISCARD rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
-/* Checks, without waiting, whether a view or read model has reached `position`. Returns RT_OK if
+/* Checks, without waiting, whether a view or read model has reached question->position. Returns RT_OK if
  * so, RT_E_AGAIN if not yet, RT_E_INVAL for a malformed position, or RT_E_NOTFOUND for an unknown
  * projection. */
 RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
-	const char *projection, const char *position, struct rt_errinfo *info);
+	const char *projection, const struct ac_projection_query *question,
+	struct rt_errinfo *info);
 /* Verifies the next pages of the SQLite views; implements `scrub` of struct sh_node_hooks. */
 RT_NODISCARD rt_err ac_projections_scrub(
 	struct ac_projections *projections, uint64_t *cursor, struct rt_errinfo *info);

@@ -1,5 +1,4 @@
-/* query.c - runs the queries of a view on a pool of database readers. It waits for a requested
- * position, and verifies that the rows come from this cluster's history. */
+/* query.c - runs the queries of a view on a pool of database readers. It checks whether the view has reached a position, and verifies that the rows come from this cluster's history. */
 #include "actors/consumer/projection/query.h"
 
 #include <inttypes.h>
@@ -16,7 +15,7 @@
 #define RETRY_MS      2u
 #define RETRY_MAX_MS  50u
 #define SHOWN         8u   /* most lagging shards that an error message lists */
-#define CHECK_ONCE_MS 500u /* database timeout for a caller that does not wait for a position */
+#define CHECK_ONCE_MS 500u /* database timeout for reading the offsets of other instances */
 
 struct ac_projection_queries {
 	struct ac_projection_runner *runner;
@@ -116,14 +115,7 @@ static uint32_t left_ms(uint64_t until_ns)
 	return now >= until_ns ? 0 : (uint32_t)((until_ns - now) / RT_NS_PER_MS) + 1;
 }
 
-/* ---- waiting for a position ---- */
-static bool ignore_row(void *arg, const struct ps_view_row *row)
-{
-	(void)arg;
-	(void)row;
-	return false;
-}
-
+/* ---- checking a position ---- */
 /* Returns the live generation as the runner knows it. A read that starts now sees no older one. */
 static uint64_t query_generation(struct ac_projection_runner *runner)
 {
@@ -161,13 +153,14 @@ static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t ge
 }
 
 /* Reads the view's committed offsets of all shards from the database. */
-static rt_err query_read_offsets(struct ac_projection_queries *queries, uint64_t until_ns,
-	uint64_t *offsets, struct rt_errinfo *info)
+static rt_err query_read_offsets(
+	struct ac_projection_queries *queries, uint64_t *offsets, struct rt_errinfo *info)
 {
+	const uint64_t until_ns = rt_clock_now_ns() + CHECK_ONCE_MS * RT_NS_PER_MS;
 	struct ps_view_reader *reader = NULL;
 	const uint64_t generation = query_generation(queries->runner);
 	RT_TRY(take_reader(queries, until_ns, &reader, info));
-	rt_err err = ps_view_query(reader, "SELECT 1", NULL, 0, left_ms(until_ns), ignore_row, NULL,
+	rt_err err = ps_view_query(reader, "SELECT 1", NULL, 0, left_ms(until_ns), NULL, NULL,
 		&(struct ps_view_position){.offsets = offsets}, info);
 	give_reader(queries, reader);
 	return query_note_result(queries->runner, generation, err, info);
@@ -208,8 +201,8 @@ static rt_err query_fail_gone(
 
 /* Builds the error for a position that was not reached, listing the view's offsets in the lagging
  * shards. The caller holds the runner's lock. */
-static rt_err too_late(const struct ac_projection_runner *runner, const struct wait *wait,
-	rt_err err, struct rt_errinfo *info)
+static rt_err query_fail_behind(
+	const struct ac_projection_runner *runner, const struct wait *wait, struct rt_errinfo *info)
 {
 	char at[SHOWN * 32] = "";
 	size_t size = 0;
@@ -218,7 +211,7 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 		return query_fail_damaged(runner, info);
 	}
 	if (runner->status.gone) {
-		return query_fail_gone(runner, err, info);
+		return query_fail_gone(runner, RT_E_AGAIN, info);
 	}
 	for (uint32_t i = 0; i < wait->count; i++) {
 		if (wait->has[i] < wait->wants[i] && shown++ < SHOWN) {
@@ -229,50 +222,13 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 	/* Omit status.error: it may quote an event, which the caller may lack permission to
 	 * read. */
 	const enum ac_projection_state state = runner->status.state;
-	return rt_errinfo_set(info, err,
+	return rt_errinfo_set(info, RT_E_AGAIN,
 		"the view is at %s%s only, before the requested position%s", at,
 		shown > SHOWN ? ",..." : "",
 		state == AC_PROJECTION_STOPPED
 			? "; its projection has stopped, and troupe projection status says why"
 		: state == AC_PROJECTION_PAUSED ? "; its projection is paused"
 						: "");
-}
-
-static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait *wait,
-	uint64_t until_ns, struct rt_errinfo *info)
-{
-	struct ac_projection_runner *runner = queries->runner;
-	uint32_t pause_ms = RETRY_MS;
-	uv_mutex_lock(&runner->lock);
-	while (!is_there(runner, wait)) {
-		uint64_t now = rt_clock_now_ns();
-		if (runner->closing) {
-			uv_mutex_unlock(&runner->lock);
-			return rt_errinfo_set(info, RT_E_CLOSED, "the projection is closing");
-		}
-		if (now >= until_ns || runner->status.is_damaged) {
-			rt_err err = too_late(runner, wait, RT_E_TIMEOUT, info);
-			uv_mutex_unlock(&runner->lock);
-			return err;
-		}
-		ac_projection_runner_nudge(runner);
-		uint64_t left = until_ns - now;
-		if (wait->others && left > pause_ms * RT_NS_PER_MS) {
-			left = pause_ms * RT_NS_PER_MS;
-		}
-		uv_cond_timedwait(&runner->changed, &runner->lock, left);
-		if (wait->others) {
-			uv_mutex_unlock(&runner->lock);
-			rt_err err = query_read_offsets(queries, until_ns, wait->has, info);
-			if (err != RT_OK && err != RT_E_AGAIN) {
-				return err;
-			}
-			pause_ms = rt_backoff_next_ms(pause_ms, RETRY_MS, RETRY_MAX_MS);
-			uv_mutex_lock(&runner->lock);
-		}
-	}
-	uv_mutex_unlock(&runner->lock);
-	return RT_OK;
 }
 
 /* Checks once whether the view has reached the position. Returns RT_E_AGAIN if it has not. */
@@ -287,8 +243,7 @@ static rt_err query_check_once(
 	}
 	uv_mutex_unlock(&runner->lock);
 	if (!there && wait->others) {
-		rt_err err = query_read_offsets(
-			queries, rt_clock_now_ns() + CHECK_ONCE_MS * RT_NS_PER_MS, wait->has, info);
+		rt_err err = query_read_offsets(queries, wait->has, info);
 		if (err != RT_OK && err != RT_E_AGAIN) {
 			/* RT_E_AGAIN means that no view exists yet. */
 			return err;
@@ -296,7 +251,7 @@ static rt_err query_check_once(
 	}
 	uv_mutex_lock(&runner->lock);
 	rt_err err =
-		there || is_there(runner, wait) ? RT_OK : too_late(runner, wait, RT_E_AGAIN, info);
+		there || is_there(runner, wait) ? RT_OK : query_fail_behind(runner, wait, info);
 	uv_mutex_unlock(&runner->lock);
 	return err;
 }
@@ -338,32 +293,6 @@ static rt_err check_history(
 	return err;
 }
 
-/* Parses `position` into wait->wants; wait->count must be set. The caller frees wait->wants, which
- * shares its allocation with wait->has. */
-static rt_err query_read_position(struct wait *wait, const char *position, struct rt_errinfo *info)
-{
-	wait->wants = RT_MUST(calloc(2 * (size_t)wait->count, sizeof(*wait->wants)));
-	wait->has = wait->wants + wait->count;
-	return ac_projection_parse_position(wait->count, position, wait->wants)
-		       ? RT_OK
-		       : rt_errinfo_set(info, RT_E_INVAL,
-				 "position: neither a position from the event feed nor "
-				 "SHARD:OFFSET");
-}
-
-static rt_err wait_for_position(struct ac_projection_queries *queries, const char *position,
-	uint64_t until_ns, struct rt_errinfo *info)
-{
-	struct wait wait = {0};
-	RT_TRY(ac_projection_runner_shards(queries->runner, until_ns, &wait.count, info));
-	rt_err err = query_read_position(&wait, position, info);
-	if (err == RT_OK) {
-		err = query_wait_for(queries, &wait, until_ns, info);
-	}
-	free(wait.wants);
-	return err;
-}
-
 rt_err ac_projection_queries_reached(
 	struct ac_projection_queries *queries, const char *position, struct rt_errinfo *info)
 {
@@ -378,10 +307,10 @@ rt_err ac_projection_queries_reached(
 	if (position[0] == '\0') {
 		return RT_OK;
 	}
-	rt_err err = query_read_position(&wait, position, info);
-	if (err == RT_OK) {
-		err = query_check_once(queries, &wait, info);
-	}
+	RT_TRY(ac_projection_wanted_position(wait.count, position, &wait.wants, info));
+	wait.has = RT_MUST(calloc(wait.count, sizeof(*wait.has)));
+	const rt_err err = query_check_once(queries, &wait, info);
+	free(wait.has);
 	free(wait.wants);
 	return err;
 }
@@ -560,9 +489,6 @@ rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	json_t *fallbacks = json_array();
 	rt_err err = ac_projection_parameters(
 		asked.query, given, fallbacks, asked.values, &asked.count, info);
-	if (err == RT_OK && question->position[0] != '\0') {
-		err = wait_for_position(queries, question->position, asked.until_ns, info);
-	}
 	out->limit = AC_PROJECTION_RESULT_MAX;
 	if (err == RT_OK) {
 		err = run_until(&asked, out, info);

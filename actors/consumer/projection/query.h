@@ -1,9 +1,5 @@
 /*
- * query.h - runs the named SQL queries of one view, from many threads at once. A query may wait
- * until the view has reached a position (read-your-writes).
- *
- * A waiting caller is woken when the local runner commits. For shards that another instance writes,
- * the caller polls the database with backoff.
+ * query.h - runs the named SQL queries of one view, from many threads at once. For read-your-writes, the caller first repeats ac_projection_queries_reached until the view has reached the position of its write.
  *
  * Threads: any; the caller blocks, at most until its timeout.
  * Limits:  AC_PROJECTION_READERS queries run at once and the others queue. A result has at most
@@ -39,14 +35,12 @@ struct ac_projection_query {
 	const char *query;
 	/* The query's parameters as a JSON object; empty if there are none. */
 	struct rt_bytes parameters;
-	/* The position that the view must reach first: a feed's token, or the "shard:offset" of a
-	 * command's response. "" does not wait. */
+	/* The position that ac_projections_reached checks: a feed's token, the "shard:offset" of a command's response, or "" for none. */
 	const char *position;
 	uint32_t timeout_ms;
 };
-/* Runs the query and writes {"rows":[...],"position":"..."} to `out`. Returns RT_E_NOTFOUND for an
- * unknown query, RT_E_INVAL for bad parameters or a malformed position, RT_E_TIMEOUT if the query
- * took too long or the view did not reach the position (`info` says where it is), RT_E_TOOLARGE if
+/* Runs the query at the view's current position, and writes {"rows":[...],"position":"..."} to `out`. Returns RT_E_NOTFOUND for an
+ * unknown query, RT_E_INVAL for bad parameters, RT_E_TIMEOUT if the query took too long, RT_E_TOOLARGE if
  * the result is too large, or RT_E_UNAVAILABLE if the database cannot be used. */
 RT_NODISCARD rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);

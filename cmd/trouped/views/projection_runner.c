@@ -155,19 +155,6 @@ static uint32_t time_left_ms(const struct ac_call *call)
 	return call->deadline_ms == 0 || left > QUERY_MS ? QUERY_MS : (uint32_t)left;
 }
 
-/* Returns RT_E_AGAIN if the view is not open yet, or has not reached the query's position. */
-static rt_err views_check_position(struct ac_projections *projections, const char *name,
-	const struct ac_call *call, struct rt_errinfo *info)
-{
-	if (projections == NULL) {
-		return rt_errinfo_set(info, RT_E_AGAIN, "the projections are starting");
-	}
-	struct rt_bytes position = rt_bytes_dup(call->in.position);
-	rt_err err = ac_projections_reached(projections, name, (const char *)position.data, info);
-	rt_bytes_free(position);
-	return err;
-}
-
 static enum td_served views_serve_query(void *arg, struct ac_call *call, bool late)
 {
 	struct td_views *views = arg;
@@ -175,23 +162,26 @@ static enum td_served views_serve_query(void *arg, struct ac_call *call, bool la
 	struct word name = views_word_of(call->in.type), query = views_word_of(call->in.name);
 	struct rt_errinfo info = {0};
 	struct pr_buffer text = {0};
-	rt_err err = views_check_position(projections, name.text, call, &info);
-	if (err == RT_E_AGAIN && !late) {
-		return TD_LATER;
-	}
-	if (err == RT_E_AGAIN) {
-		err = RT_E_TIMEOUT;
-	} else if (err == RT_OK && late && call->in.position.size == 0) {
+	const struct rt_bytes position = rt_bytes_dup(call->in.position);
+	struct ac_projection_query question = {.query = query.text,
+		.parameters = call->in.payload,
+		.position = (const char *)position.data};
+	rt_err err = projections != NULL
+			     ? ac_projections_reached(projections, name.text, &question, &info)
+			     : rt_errinfo_set(&info, RT_E_AGAIN, "the projections are starting");
+	const bool is_behind = err == RT_E_AGAIN;
+	if (err == RT_OK && late && position.size == 0) {
 		err = rt_errinfo_set(
 			&info, RT_E_TIMEOUT, "timed out while queued after other queries of views");
 	} else if (err == RT_OK) {
-		const struct ac_projection_query question = {.query = query.text,
-			.parameters = call->in.payload,
-			.position = "",
-			.timeout_ms = time_left_ms(call)};
+		question.timeout_ms = time_left_ms(call);
 		err = ac_projections_query(projections, name.text, &question, &text, &info);
 	}
-	views_answer(call, err, &text, &info);
+	rt_bytes_free(position);
+	if (is_behind && !late) {
+		return TD_LATER;
+	}
+	views_answer(call, is_behind ? RT_E_TIMEOUT : err, &text, &info);
 	return TD_SERVED;
 }
 

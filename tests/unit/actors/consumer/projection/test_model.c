@@ -148,11 +148,14 @@ static void an_answer_is_a_position_to_ask_for(void **state)
 	free(token);
 	const struct ac_projection_query late = {
 		.query = "totals", .position = "0:1000000", .timeout_ms = 30};
-	assert_err(ac_projections_query(bed.projections, "bank", &late, &bed.text, &bed.info),
-		RT_E_TIMEOUT);
-	assert_err(ac_projections_reached(bed.projections, "bank", "0:1000000", &bed.info),
+	assert_err(
+		readbed_query(bed.projections, "bank", &late, &bed.text, &bed.info), RT_E_TIMEOUT);
+	assert_err(ac_projections_reached(bed.projections, "bank",
+			   &(struct ac_projection_query){.position = "0:1000000"}, &bed.info),
 		RT_E_AGAIN);
-	assert_err(ac_projections_reached(bed.projections, "bank", "soon", &bed.info), RT_E_INVAL);
+	assert_err(ac_projections_reached(bed.projections, "bank",
+			   &(struct ac_projection_query){.position = "soon"}, &bed.info),
+		RT_E_INVAL);
 	readbed_done(&bed);
 }
 
@@ -165,7 +168,8 @@ static void is_not_unavailable_while_it_starts(void **state)
 	readbed_start(&bed, NULL);
 	rt_err err = RT_E_AGAIN;
 	while (err == RT_E_AGAIN) {
-		err = ac_projections_reached(bed.projections, "bank", "", &bed.info);
+		err = ac_projections_reached(bed.projections, "bank",
+			&(struct ac_projection_query){.position = ""}, &bed.info);
 	}
 	assert_err(err, RT_OK);
 	readbed_done(&bed);
@@ -238,8 +242,8 @@ static void ask_on(void *arg)
 	while (deposits < 5000) {
 		long long accounts = 0;
 		long long sum = 0;
-		rt_err err = ac_projections_query(
-			asker->bed->projections, "bank", &question, &text, &info);
+		rt_err err =
+			readbed_query(asker->bed->projections, "bank", &question, &text, &info);
 		pr_buffer_add(&text, "", 1);
 		int read = sscanf(text.data, "{\"accounts\":%lld,\"deposits\":%lld,\"sum\":%lld",
 			&accounts, &deposits, &sum);

@@ -114,8 +114,7 @@ static void names_what_is_wrong(void **state)
 	/* A position that is never reached. */
 	const struct ac_projection_query late = {
 		.query = "accounts", .position = "0:1000000", .timeout_ms = 30};
-	assert_err(
-		ac_projections_query(bed.projections, "account_list", &late, &bed.text, &bed.info),
+	assert_err(readbed_query(bed.projections, "account_list", &late, &bed.text, &bed.info),
 		RT_E_TIMEOUT);
 	assert_non_null(strstr(bed.info.text, "the view is at 0:"));
 	readbed_done(&bed);
@@ -134,8 +133,8 @@ static void a_filter_does_not_delay_who_waits_for_a_position(void **state)
 		const struct ac_projection_query question = {
 			.query = "all", .position = bed.position, .timeout_ms = 3000};
 		bed.text.size = 0;
-		assert_err(ac_projections_query(
-				   bed.projections, "tagged", &question, &bed.text, &bed.info),
+		assert_err(
+			readbed_query(bed.projections, "tagged", &question, &bed.text, &bed.info),
 			RT_OK);
 		assert_int_equal(readbed_number(&bed, "events"), 0);
 	}
@@ -401,8 +400,8 @@ static void watch(void *arg)
 	while (!atomic_load(&watcher->stop)) {
 		struct rt_errinfo info;
 		text.size = 0;
-		rt_err err = ac_projections_query(
-			watcher->bed->projections, "sums", &question, &text, &info);
+		rt_err err =
+			readbed_query(watcher->bed->projections, "sums", &question, &text, &info);
 		pr_buffer_add(&text, "", 1);
 		const char *at = err == RT_OK ? strstr(text.data, "\"events\":") : NULL;
 		int64_t events = at == NULL ? -1 : strtoll(at + 9, NULL, 10);
@@ -528,7 +527,7 @@ static void a_view_of_another_history_is_refused_until_it_is_made_good(void **st
 	assert_false(ac_projections_caught_up(bed.projections));
 	const struct ac_projection_query question = {
 		.query = "all", .position = "", .timeout_ms = 20};
-	assert_err(ac_projections_query(bed.projections, "slow", &question, &bed.text, &bed.info),
+	assert_err(readbed_query(bed.projections, "slow", &question, &bed.text, &bed.info),
 		RT_E_UNAVAILABLE);
 	assert_non_null(strstr(bed.info.text, "does not match the store's event history"));
 	assert_err(readbed_call(&bed, "reset", "slow", "\"to\":\"beginning\""), RT_OK);
@@ -665,8 +664,8 @@ static void an_early_query_blames_no_view(void **state)
 	assert_err(ac_projections_open(&options, &bed.projections, &bed.info), RT_OK);
 	const struct ac_projection_query early = {
 		.query = "all", .position = "0:1", .timeout_ms = 100};
-	assert_err(ac_projections_query(bed.projections, "sums", &early, &bed.text, &bed.info),
-		RT_E_TIMEOUT);
+	assert_err(
+		readbed_query(bed.projections, "sums", &early, &bed.text, &bed.info), RT_E_TIMEOUT);
 	readbed_done(&bed);
 }
 
