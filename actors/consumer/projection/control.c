@@ -113,7 +113,7 @@ static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projec
  * the feed cannot rule that out. */
 static bool reset_passes_notice(struct ac_projection_runner *runner, const uint64_t *to)
 {
-	const char *const *types = runner->options.projection->types;
+	const char *const *types = runner->projection->types;
 	const uint32_t count = runner->shard_count;
 	uint64_t *at = RT_MUST(calloc(count, sizeof(*at)));
 	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
@@ -282,8 +282,7 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 	struct rt_errinfo info = {0};
 	if (runner->view != NULL && !runner->outdated &&
 		ps_view_setting_put(runner->view, "rebuild", value, &info) != RT_OK) {
-		rt_log(RT_LOG_WARN, "projection", "%s: %s", runner->options.projection->name,
-			info.text);
+		rt_log(RT_LOG_WARN, "projection", "%s: %s", runner->projection->name, info.text);
 	}
 }
 
@@ -304,8 +303,7 @@ static rt_err control_take_over(
 	RT_TRY(ac_projection_need_view(runner, &task->info));
 	if (runner->slot_state.slot == 0) {
 		return rt_errinfo_set(&task->info, RT_E_EXISTS,
-			"the view %s belongs to this cluster already",
-			runner->options.projection->name);
+			"the view %s belongs to this cluster already", runner->projection->name);
 	}
 	RT_TRY(ac_projection_runner_may_take_over(runner, &task->info));
 	return ac_projection_runner_build(runner, 0, &task->info);
@@ -320,7 +318,7 @@ static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_pr
 	if (err == RT_E_AGAIN) {
 		return rt_errinfo_set(&task->info, RT_E_EXISTS,
 			"%s is being rebuilt, or its old generation is in use; retry later",
-			runner->options.projection->name);
+			runner->projection->name);
 	}
 	if (err == RT_OK && json_is_true(json_object_get(task->action->args, "all"))) {
 		err = ac_projection_runner_drop_slots(runner, &task->info);

@@ -24,16 +24,16 @@
 
 static void *model_open_state(const struct ac_model *model)
 {
-	rt_crash_enter("open", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
-	void *state = model->options.model->open();
+	rt_crash_enter("open", rt_bytes_str(model->declared->name), (struct rt_bytes){0});
+	void *state = model->declared->open();
 	rt_crash_leave();
 	return state;
 }
 
 static void model_close_state(struct ac_model *model)
 {
-	rt_crash_enter("close", rt_bytes_str(model->options.model->name), (struct rt_bytes){0});
-	model->options.model->close(model->state);
+	rt_crash_enter("close", rt_bytes_str(model->declared->name), (struct rt_bytes){0});
+	model->declared->close(model->state);
 	rt_crash_leave();
 }
 
@@ -46,9 +46,9 @@ static bool apply_one(struct ac_model *model, const struct ac_projection_event *
 	struct troupe_view_event view;
 	rt_err err = ac_projection_event_read(&model->codec, event, &view, &info);
 	if (err == RT_OK) {
-		err = ac_blame_event("apply", model->options.model->name, &view, &info);
+		err = ac_blame_event("apply", model->declared->name, &view, &info);
 	}
-	bool good = err == RT_OK && model->options.model->apply(model->state, &view);
+	bool good = err == RT_OK && model->declared->apply(model->state, &view);
 	rt_crash_leave();
 	rt_arena_reset(&model->codec.arena);
 	if (!good) {
@@ -59,8 +59,7 @@ static bool apply_one(struct ac_model *model, const struct ac_projection_event *
 			(unsigned long long)event->seq, event->manifest,
 			err == RT_OK ? "the model's apply function rejected the event" : info.text);
 		uv_mutex_unlock(&model->lock);
-		rt_log(RT_LOG_ERROR, "model", "%s: %s", model->options.model->name,
-			model->status.error);
+		rt_log(RT_LOG_ERROR, "model", "%s: %s", model->declared->name, model->status.error);
 	}
 	return good;
 }
@@ -112,7 +111,7 @@ static void model_publish(struct ac_model *model, uint64_t applied, bool whole)
 	if (caught_up && !status->caught_up) {
 		status->caught_up = true;
 		rt_log(RT_LOG_INFO, "model", "%s: caught up with %llu events in %llu ms",
-			model->options.model->name, (unsigned long long)status->applied,
+			model->declared->name, (unsigned long long)status->applied,
 			(unsigned long long)((rt_clock_now_ns() - status->started_ns) /
 					     RT_NS_PER_MS));
 	}
@@ -121,8 +120,8 @@ static void model_publish(struct ac_model *model, uint64_t applied, bool whole)
 	}
 	uv_cond_broadcast(&model->changed);
 	uv_mutex_unlock(&model->lock);
-	if (model->options.moved != NULL) {
-		model->options.moved(model->options.arg);
+	if (model->options->moved != NULL) {
+		model->options->moved(model->options->arg);
 	}
 }
 
@@ -170,7 +169,7 @@ static void model_request_page(struct ac_model *model, enum ac_projection_lane l
 	const struct ac_projection_feed_request wanted = {.position = model->next,
 		.marks = model->marks,
 		.shard_count = model->status.shard_count,
-		.types = model->options.model->types,
+		.types = model->declared->types,
 		.since_ms = model->since_ms,
 		.wait_ms = lane == AC_PROJECTION_PEEK ? 0
 			   : caught_up                ? POLL_MS
@@ -205,7 +204,7 @@ static void model_reset(struct ac_model *model)
 		"%s: the store was restored from a backup, recovered or recreated, or has removed "
 		"events that were not read yet, so the read "
 		"model is rebuilt from the first event",
-		model->options.model->name);
+		model->declared->name);
 	if (state == NULL) {
 		model_feed_failed(model, "no memory for the read model's state");
 		return;
@@ -303,7 +302,7 @@ static void model_follow(struct ac_model *model)
 /* Fetches the feed's end into model->head. Returns the shard count, or 0 with `info` set. */
 static uint32_t model_fetch_head(struct ac_model *model, struct rt_errinfo *info)
 {
-	uint32_t count = model->options.shard_count;
+	uint32_t count = model->options->shard_count;
 	if (count == 0 && ac_projection_source_shards(model->source, &count, info) != RT_OK) {
 		return 0;
 	}
@@ -355,9 +354,9 @@ static void model_run(void *arg)
 }
 
 /* ---- life cycle ---- */
-static rt_err model_check(const struct ac_model_options *options, struct rt_errinfo *info)
+static rt_err model_check(const struct ac_projections_options *options,
+	const struct troupe_model *model, struct rt_errinfo *info)
 {
-	const struct troupe_model *model = options->model;
 	if (model->name == NULL || model->types == NULL || model->queries == NULL ||
 		model->open == NULL || model->close == NULL || model->apply == NULL ||
 		model->answer == NULL) {
@@ -375,19 +374,6 @@ static rt_err model_check(const struct ac_model_options *options, struct rt_erri
 		}
 	}
 	return RT_OK;
-}
-
-static void model_init(struct ac_model *model, const struct ac_model_options *options)
-{
-	model->options = *options;
-	ac_codec_init(&model->codec, options->registry);
-	model->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
-	model->status.started_ns = rt_clock_now_ns();
-	uv_mutex_init(&model->gate);
-	uv_rwlock_init(&model->state_lock);
-	uv_mutex_init(&model->lock);
-	uv_cond_init(&model->wakeup);
-	uv_cond_init(&model->changed);
 }
 
 static void free_model(struct ac_model *model)
@@ -410,12 +396,21 @@ static void free_model(struct ac_model *model)
 	free(model);
 }
 
-rt_err ac_model_open(
-	const struct ac_model_options *options, struct ac_model **out, struct rt_errinfo *info)
+rt_err ac_model_open(const struct ac_projections_options *options,
+	const struct troupe_model *declared, struct ac_model **out, struct rt_errinfo *info)
 {
-	RT_TRY(model_check(options, info));
+	RT_TRY(model_check(options, declared, info));
 	struct ac_model *model = RT_MUST(calloc(1, sizeof(*model)));
-	model_init(model, options);
+	model->options = options;
+	model->declared = declared;
+	ac_codec_init(&model->codec, options->registry);
+	model->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
+	model->status.started_ns = rt_clock_now_ns();
+	uv_mutex_init(&model->gate);
+	uv_rwlock_init(&model->state_lock);
+	uv_mutex_init(&model->lock);
+	uv_cond_init(&model->wakeup);
+	uv_cond_init(&model->changed);
 	model->state = model_open_state(model);
 	rt_err err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM,
 						    "no memory for the read model's state")

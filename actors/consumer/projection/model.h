@@ -27,24 +27,10 @@
 
 struct ac_model;
 
-struct ac_model_options {
-	const struct ac_registry *registry; /* must outlive the model */
-	const struct troupe_model *model;
-	/* The URLs of the nodes to read the feed from, and this process's name. Both must outlive
-	 * the model. */
-	const char *feed_url, *instance;
-	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
-	uint32_t shard_count;
-	/* Called on the model's thread, with no lock held, whenever the model has advanced. May be
-	 * NULL. */
-	void (*moved)(void *arg);
-	void *arg;
-};
-
-/* Creates the model's state and starts its thread. Returns RT_E_INVAL if options->model lacks a
+/* Creates the model's state and starts its thread. `options` must outlive the model. Returns RT_E_INVAL if `declared` lacks a
  * required field, or RT_E_NOTFOUND if an aggregate type that it follows is not loaded. */
-RT_NODISCARD rt_err ac_model_open(
-	const struct ac_model_options *options, struct ac_model **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_model_open(const struct ac_projections_options *options,
+	const struct troupe_model *declared, struct ac_model **out, struct rt_errinfo *info);
 /* Asks the model's thread to end, without waiting for it. */
 void ac_model_stop(struct ac_model *model);
 /* Stops the model, joins its thread and frees it. NULL is a no-op. */

@@ -19,7 +19,8 @@ struct ac_model_status {
 };
 
 struct ac_model {
-	struct ac_model_options options;
+	const struct ac_projections_options *options;
+	const struct troupe_model *declared;
 	struct ac_projection_source *source;
 	uv_thread_t thread;
 	uint64_t created_ms; /* wall-clock time */

@@ -133,8 +133,7 @@ rt_err ac_model_check_reached(
 {
 	const struct ac_model_status *status = &model->status;
 	if (model->closing || status->stopped) {
-		return rt_errinfo_set(info, RT_E_UNAVAILABLE, "model %s: %s",
-			model->options.model->name,
+		return rt_errinfo_set(info, RT_E_UNAVAILABLE, "model %s: %s", model->declared->name,
 			status->stopped ? status->error : "the node is shutting down");
 	}
 	for (uint32_t i = 0; wants != NULL && i < status->shard_count; i++) {
@@ -143,7 +142,7 @@ rt_err ac_model_check_reached(
 			uv_cond_signal(&model->wakeup);
 			return rt_errinfo_set(info, RT_E_AGAIN,
 				"model %s is at %u:%" PRIu64 " only, before the requested position",
-				model->options.model->name, i, status->reached[i]);
+				model->declared->name, i, status->reached[i]);
 		}
 	}
 	return RT_OK;
@@ -155,7 +154,7 @@ rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_
 	uint64_t *wants = NULL;
 	if (count == 0) {
 		return rt_errinfo_set(
-			info, RT_E_AGAIN, "model %s is starting", model->options.model->name);
+			info, RT_E_AGAIN, "model %s is starting", model->declared->name);
 	}
 	if (position[0] != '\0') {
 		RT_TRY(ac_projection_wanted_position(count, position, &wants, info));
@@ -197,9 +196,9 @@ static rt_err model_query_run(struct ac_model *model, uint32_t query, const json
 	uv_mutex_lock(&model->gate);
 	uv_rwlock_rdlock(&model->state_lock);
 	uv_mutex_unlock(&model->gate);
-	rt_crash_enter("answer", rt_bytes_str(model->options.model->name),
-		rt_bytes_str(model->options.model->queries[query]));
-	rt_err err = errors[model->options.model->answer(model->state, query, &parameters, &text)];
+	rt_crash_enter("answer", rt_bytes_str(model->declared->name),
+		rt_bytes_str(model->declared->queries[query]));
+	rt_err err = errors[model->declared->answer(model->state, query, &parameters, &text)];
 	rt_crash_leave();
 	uv_rwlock_rdunlock(&model->state_lock);
 	if (wrong[0] != '\0') {
@@ -219,7 +218,7 @@ rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	uint32_t query = 0;
-	RT_TRY(find_query(model->options.model, question->query, &query, info));
+	RT_TRY(find_query(model->declared, question->query, &query, info));
 	json_t *given = NULL;
 	RT_TRY(ac_projection_parameters_parse(question->parameters, &given, info));
 	rt_err err = ac_model_reached(model, "", info);
@@ -234,7 +233,7 @@ rt_err ac_model_query_state(const struct troupe_model *of, void *state,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	uint64_t reached = 0;
-	struct ac_model model = {.options.model = of,
+	struct ac_model model = {.declared = of,
 		.state = state,
 		.status = {.caught_up = true, .shard_count = 1, .reached = &reached}};
 	RT_ASSERT(question->position[0] == '\0');

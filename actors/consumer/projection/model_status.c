@@ -42,7 +42,7 @@ static uint64_t model_status_add_common(
 	bool known = head != NULL && status->reached != NULL && shard_count == status->shard_count;
 	uint64_t events = known ? model_status_behind(status, head, shard_count) : 0;
 	pr_buffer_str(out, "{");
-	pr_json_text(out, PR_FIELD(name), model->options.model->name);
+	pr_json_text(out, PR_FIELD(name), model->declared->name);
 	pr_json_text(out, PR_FIELD(state), model_status_state_of(status));
 	pr_json_bool(out, PR_FIELD(inMemory), true);
 	ac_projection_put_lag(out, known, events, events > 0 ? ac_model_lag_ms(status) : 0);
@@ -83,7 +83,7 @@ void ac_model_print_status(
 		uv_cond_timedwait(&model->changed, &model->lock, until_ns - now_ns);
 	}
 	(void)model_status_add_common(model, head, count, out);
-	ac_projection_put_types(out, model->options.model->types, false);
+	ac_projection_put_types(out, model->declared->types, false);
 	pr_json_uint(out, PR_FIELD(createdMs), model->created_ms);
 	double seconds = (double)(rt_clock_now_ns() - status->started_ns) / 1e9;
 	pr_json_uint(out, PR_FIELD(applied), status->applied);
@@ -92,7 +92,7 @@ void ac_model_print_status(
 	pr_json_uint(out, PR_FIELD(shards), count);
 	pr_json_uint(out, PR_FIELD(shardCount), count);
 	pr_json_uint(out, PR_FIELD(instances), 1);
-	pr_json_text(out, PR_FIELD(instance), model->options.instance);
+	pr_json_text(out, PR_FIELD(instance), model->options->instance);
 	pr_json_text(out, PR_FIELD(error), status->error);
 	uv_mutex_unlock(&model->lock);
 	pr_json_key(out, PR_FIELD(position));

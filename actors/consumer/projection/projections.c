@@ -20,6 +20,7 @@ struct entry {
 };
 
 struct ac_projections {
+	struct ac_projections_options options; /* its three strings are the copies below */
 	char *view_url, *feed_url, *instance;
 	struct entry *all; /* the projections first, and then the read models */
 	uint32_t count, cap, model_count;
@@ -31,24 +32,11 @@ struct ac_projections {
 };
 
 static rt_err projections_add(struct ac_projections *projections,
-	const struct ac_projections_options *options, const struct troupe_projection *projection,
-	struct rt_errinfo *info)
+	const struct troupe_projection *projection, struct rt_errinfo *info)
 {
-	const struct ac_projection_options own = {.registry = options->registry,
-		.projection = projection,
-		.view_url = projections->view_url,
-		.feed_url = projections->feed_url,
-		.instance = projections->instance,
-		.shard_count = options->shard_count,
-		.control = projections->source,
-		.reserve_bytes = options->reserve_bytes,
-		.home = options->home,
-		.is_private = options->is_private,
-		.outvoted_ms = options->outvoted_ms,
-		.moved = options->moved,
-		.arg = options->arg};
 	struct entry entry = {.name = projection->name};
-	RT_TRY(ac_projection_runner_open(&own, NULL, &entry.runner, info));
+	RT_TRY(ac_projection_runner_open(
+		&projections->options, projection, projections->source, &entry.runner, info));
 	entry.queries = ac_projection_queries_open(entry.runner);
 	RT_ARRAY_GROW(projections->all, projections->cap, projections->count + 1);
 	uint32_t at = projections->count++ - projections->model_count;
@@ -58,23 +46,15 @@ static rt_err projections_add(struct ac_projections *projections,
 	return RT_OK;
 }
 
-static rt_err add_model(struct ac_projections *projections,
-	const struct ac_projections_options *options, const struct troupe_model *model,
+static rt_err add_model(struct ac_projections *projections, const struct troupe_model *model,
 	struct rt_errinfo *info)
 {
-	const struct ac_model_options own = {.registry = options->registry,
-		.model = model,
-		.feed_url = projections->feed_url,
-		.instance = projections->instance,
-		.shard_count = options->shard_count,
-		.moved = options->moved,
-		.arg = options->arg};
 	if (projections->model_count == AC_PROJECTIONS_MAX) {
 		return rt_errinfo_set(
 			info, RT_E_FULL, "cannot run more than %u read models", AC_PROJECTIONS_MAX);
 	}
 	struct entry entry = {.name = model->name};
-	RT_TRY(ac_model_open(&own, &entry.model, info));
+	RT_TRY(ac_model_open(&projections->options, model, &entry.model, info));
 	RT_ARRAY_GROW(projections->all, projections->cap, projections->count + 1);
 	projections->all[projections->count++] = entry;
 	projections->model_count++;
@@ -96,36 +76,34 @@ static const struct troupe_model *find_declared(
 	return NULL;
 }
 
-static rt_err add_named(struct ac_projections *projections,
-	const struct ac_projections_options *options, struct rt_errinfo *info)
+static rt_err add_named(struct ac_projections *projections, struct rt_errinfo *info)
 {
-	for (const char *const *name = options->names; *name != NULL; name++) {
+	for (const char *const *name = projections->options.names; *name != NULL; name++) {
 		const struct troupe_projection *projection =
-			ac_registry_projection(options->registry, *name);
-		const struct troupe_model *model = find_declared(options->registry, *name);
+			ac_registry_projection(projections->options.registry, *name);
+		const struct troupe_model *model =
+			find_declared(projections->options.registry, *name);
 		if (projection == NULL && model == NULL) {
 			return rt_errinfo_set(
 				info, RT_E_NOTFOUND, "there is no projection %.60s here", *name);
 		}
-		RT_TRY(projection != NULL ? projections_add(projections, options, projection, info)
-					  : add_model(projections, options, model, info));
+		RT_TRY(projection != NULL ? projections_add(projections, projection, info)
+					  : add_model(projections, model, info));
 	}
 	return RT_OK;
 }
 
-static rt_err add_all(struct ac_projections *projections,
-	const struct ac_projections_options *options, struct rt_errinfo *info)
+static rt_err add_all(struct ac_projections *projections, struct rt_errinfo *info)
 {
-	const struct ac_registry *registry = options->registry;
+	const struct ac_registry *registry = projections->options.registry;
 	for (uint32_t i = 0; i < ac_registry_projection_count(registry); i++) {
-		RT_TRY(projections_add(
-			projections, options, ac_registry_projection_at(registry, i), info));
+		RT_TRY(projections_add(projections, ac_registry_projection_at(registry, i), info));
 	}
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
 		const struct troupe_model *const *model =
 			ac_registry_application_at(registry, i)->models;
 		for (; model != NULL && *model != NULL; model++) {
-			RT_TRY(add_model(projections, options, *model, info));
+			RT_TRY(add_model(projections, *model, info));
 		}
 	}
 	return RT_OK;
@@ -136,14 +114,15 @@ rt_err ac_projections_open(const struct ac_projections_options *options,
 {
 	struct ac_projections *projections = RT_MUST(calloc(1, sizeof(*projections)));
 	uv_mutex_init(&projections->lock);
-	projections->view_url = RT_MUST(strdup(options->view_url));
-	projections->feed_url = RT_MUST(strdup(options->feed_url));
-	projections->instance = RT_MUST(strdup(options->instance));
+	projections->options = *options;
+	projections->options.view_url = projections->view_url = RT_MUST(strdup(options->view_url));
+	projections->options.feed_url = projections->feed_url = RT_MUST(strdup(options->feed_url));
+	projections->options.instance = projections->instance = RT_MUST(strdup(options->instance));
 	rt_err err = ac_projection_source_open(
 		projections->feed_url, NULL, NULL, &projections->source, info);
 	if (err == RT_OK) {
-		err = options->names != NULL ? add_named(projections, options, info)
-					     : add_all(projections, options, info);
+		err = options->names != NULL ? add_named(projections, info)
+					     : add_all(projections, info);
 	}
 	if (err != RT_OK) {
 		ac_projections_close(projections);

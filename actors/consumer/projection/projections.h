@@ -17,34 +17,6 @@
 
 struct ac_projections;
 
-struct ac_projections_options {
-	const struct ac_registry *registry; /* must outlive the projections */
-	const char *view_url;
-	/* The URLs of the nodes to read the feed from, separated by commas. */
-	const char *feed_url;
-	/* This process's name, which must be unique among the processes that share a view. */
-	const char *instance;
-	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
-	uint32_t shard_count;
-	/* The projections and read models to run, as a NULL-terminated list of names. NULL runs
-	 * all. */
-	const char *const *names;
-	/* A hash of the host name and the data directory, by which a node recognizes the views that
-	 * it wrote itself. */
-	uint64_t home;
-	/* True if the views are stored inside the node's data directory. */
-	bool is_private;
-	/* A view created before this Unix time may have applied a log record that this node had
-	 * stored wrongly (as the scrub found). */
-	uint64_t outvoted_ms;
-	/* The reserve of free space on the views' disk. A rebuild pauses while less than half of it
-	 * is free. */
-	uint64_t reserve_bytes;
-	/* Called on a runner's thread whenever a view has advanced. May be NULL. */
-	void (*moved)(void *arg);
-	void *arg;
-};
-
 /* Starts a thread for each projection and read model. The database and the feed need not be
  * reachable yet. Returns RT_E_NOTFOUND if options->names has an unknown name, or if an aggregate
  * type that one of them follows is not loaded. */

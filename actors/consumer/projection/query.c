@@ -130,7 +130,7 @@ static rt_err query_fail_damaged(const struct ac_projection_runner *runner, stru
 	return rt_errinfo_set(info, RT_E_UNAVAILABLE,
 		"the view %s is damaged on this node, and serves no queries until it has been "
 		"rebuilt; ask another node, or retry later",
-		runner->options.projection->name);
+		runner->projection->name);
 }
 
 /* Returns the result of a database read, translating a corruption error. Reports the damage to the
@@ -138,7 +138,7 @@ static rt_err query_fail_damaged(const struct ac_projection_runner *runner, stru
 static rt_err query_note_result(struct ac_projection_runner *runner, uint64_t generation,
 	rt_err err, struct rt_errinfo *info)
 {
-	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options.view_url)) {
+	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options->view_url)) {
 		return err;
 	}
 	if (generation == 0) { /* No view was open yet, so the file may be another cluster's. */
@@ -195,8 +195,8 @@ static bool is_there(const struct ac_projection_runner *runner, struct wait *wai
 static rt_err query_fail_gone(
 	const struct ac_projection_runner *runner, rt_err err, struct rt_errinfo *info)
 {
-	return rt_errinfo_set(info, err, "view %s: %s", runner->options.projection->name,
-		AC_PROJECTION_GONE_TEXT);
+	return rt_errinfo_set(
+		info, err, "view %s: %s", runner->projection->name, AC_PROJECTION_GONE_TEXT);
 }
 
 /* Builds the error for a position that was not reached, listing the view's offsets in the lagging
@@ -408,7 +408,7 @@ static rt_err query_verify(const struct asked *asked, const struct ps_view_posit
 	if (!unknown) {
 		return RT_OK;
 	}
-	RT_TRY(ac_projection_source_has(runner->options.control, &ask, &ours, info));
+	RT_TRY(ac_projection_source_has(runner->control, &ask, &ours, info));
 	uv_mutex_lock(&runner->lock);
 	if (ours) {
 		query_remember(asked->queries, at, count);
@@ -477,7 +477,7 @@ static rt_err run_until(const struct asked *asked, struct pr_buffer *out, struct
 rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
 {
-	const struct troupe_projection *projection = queries->runner->options.projection;
+	const struct troupe_projection *projection = queries->runner->projection;
 	struct asked asked = {.queries = queries,
 		.query = ac_rows_query(projection, question->query, info),
 		.until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS};

@@ -24,8 +24,8 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projecti
 		/* The damaged view's offsets are unknown, so the rebuild must reach the feed's end
 		 * instead. */
 		memset(builder->takeover.marks, 0, live->shard_count * sizeof(uint32_t));
-		return ac_projection_source_end(live->options.control, live->shard_count,
-			builder->takeover.target, &task->info);
+		return ac_projection_source_end(
+			live->control, live->shard_count, builder->takeover.target, &task->info);
 	}
 	RT_TRY(ac_projection_runner_exclude(live, &task->info));
 	if (!live->outdated) {
@@ -58,12 +58,12 @@ static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projec
 static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	struct ac_projection_runner *builder = task->builder;
-	bool takes_over = builder->options.takes_over;
+	bool takes_over = builder->takeover.takes_over;
 	const bool is_apart =
 		builder->takeover.gone || takes_over || live->state == AC_PROJECTION_DAMAGED;
 	if (takes_over) {
 		RT_TRY(ac_projection_runner_may_take_over(live, &task->info));
-	} else if (builder->options.slot != live->slot_state.slot) {
+	} else if (builder->slot_state.slot != live->slot_state.slot) {
 		return rt_errinfo_set(
 			&task->info, RT_E_FENCED, "another cluster has taken the view over");
 	}
@@ -103,8 +103,7 @@ void ac_projection_runner_build_end(struct ac_projection_runner *runner)
 
 static void rebuild_give_up(struct ac_projection_runner *runner, const char *why)
 {
-	rt_log(RT_LOG_ERROR, "projection", "%s: rebuild failed: %s",
-		runner->options.projection->name, why);
+	rt_log(RT_LOG_ERROR, "projection", "%s: rebuild failed: %s", runner->projection->name, why);
 	ac_projection_runner_reopen(runner);
 	ac_projection_runner_build_end(runner);
 	ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, why);
@@ -184,7 +183,7 @@ static void rebuild_take_over(struct ac_projection_runner *runner)
 	}
 	runner->takeover.live_held = false;
 	rt_log(RT_LOG_INFO, "projection", "%s: generation %llu is live, with %llu events",
-		runner->options.projection->name, (unsigned long long)generation,
+		runner->projection->name, (unsigned long long)generation,
 		(unsigned long long)runner->apply.applied);
 	ac_projection_runner_reopen(runner);
 	ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, "");
@@ -213,39 +212,6 @@ void ac_projection_runner_build_step(struct ac_projection_runner *runner)
 	if (check_target(runner) && reached_target(runner)) {
 		rebuild_take_over(runner);
 	}
-}
-
-rt_err ac_projection_runner_build(
-	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info)
-{
-	struct ac_projection_runner *builder = NULL;
-	ac_projection_runner_reap(runner);
-	if (runner->rebuild.builder != NULL) {
-		return rt_errinfo_set(info, RT_E_EXISTS, "projection %s: is being rebuilt already",
-			runner->options.projection->name);
-	}
-	struct ac_projection_options options = runner->options;
-	options.shard_count = runner->shard_count;
-	options.slot = slot;
-	options.takes_over = slot != runner->slot_state.slot;
-	options.repairs = runner->state == AC_PROJECTION_DAMAGED;
-	options.instead_of =
-		runner->view != NULL && !options.takes_over ? ps_view_generation(runner->view) : 0;
-	RT_TRY(ac_projection_runner_open(&options, runner, &builder, info));
-	uv_mutex_lock(&runner->lock);
-	runner->rebuild.builder = builder;
-	runner->status.rebuild[0] = '\0';
-	uv_mutex_unlock(&runner->lock);
-	return RT_OK;
-}
-
-void ac_projection_runner_build_over(struct ac_projection_runner *runner)
-{
-	struct ac_projection_runner *live = runner->live;
-	uv_mutex_lock(&live->lock);
-	live->rebuild.ended = true;
-	uv_cond_signal(&live->wakeup);
-	uv_mutex_unlock(&live->lock);
 }
 
 /* The builder is freed only after its thread has reported its end. Until then it may have paused
@@ -279,7 +245,7 @@ rt_err ac_projection_runner_exclude(struct ac_projection_runner *runner, struct 
 	if (runner->status.instances > 1 || runner->share.leaving) {
 		char text[160];
 		snprintf(text, sizeof(text), "%llu %s",
-			(unsigned long long)rt_clock_wall_ms() + 60000u, runner->options.instance);
+			(unsigned long long)rt_clock_wall_ms() + 60000u, runner->options->instance);
 		RT_TRY(ps_view_setting_put(runner->view, "hold", text, info));
 		runner->share.excludes = true;
 	}
@@ -300,6 +266,6 @@ void ac_projection_runner_include(struct ac_projection_runner *runner)
 		rt_log(RT_LOG_WARN, "projection",
 			"%s: cannot tell other instances to resume, so they wait up to a minute: "
 			"%s",
-			runner->options.projection->name, info.text);
+			runner->projection->name, info.text);
 	}
 }

@@ -73,15 +73,15 @@ void ac_projection_runner_publish(struct ac_projection_runner *runner)
 	}
 	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
-	if (runner->options.moved != NULL) {
-		runner->options.moved(runner->options.arg);
+	if (runner->options->moved != NULL) {
+		runner->options->moved(runner->options->arg);
 	}
 }
 
 void ac_projection_runner_set_state(
 	struct ac_projection_runner *runner, enum ac_projection_state state, const char *error)
 {
-	const char *name = runner->options.projection->name;
+	const char *name = runner->projection->name;
 	if (error[0] != '\0' && state == AC_PROJECTION_STOPPED) {
 		rt_log(RT_LOG_ERROR, "projection", "%s stopped: %s", name, error);
 	}
@@ -119,7 +119,7 @@ static void runner_report_outage(
 	uv_mutex_unlock(&runner->lock);
 	if (changed) {
 		rt_log(RT_LOG_WARN, "projection", "%s waits for the %s: %s",
-			runner->options.projection->name, database ? "database" : "feed", error);
+			runner->projection->name, database ? "database" : "feed", error);
 	}
 }
 
@@ -414,8 +414,8 @@ static void runner_run(void *arg)
 		/* Release the lease, so that other instances can take the shards without waiting
 		 * for it to expire. */
 		if (ps_view_leave(runner->view, &info) != RT_OK) {
-			rt_log(RT_LOG_DEBUG, "projection", "%s: %s",
-				runner->options.projection->name, info.text);
+			rt_log(RT_LOG_DEBUG, "projection", "%s: %s", runner->projection->name,
+				info.text);
 		}
 	}
 	ps_view_close(runner->view);
@@ -425,7 +425,11 @@ static void runner_run(void *arg)
 			runner, AC_PROJECTION_ENDED, runner->live != NULL ? "aborted" : "");
 	}
 	if (runner->live != NULL) {
-		ac_projection_runner_build_over(runner);
+		/* This must be the thread's last action: the live runner may then free the builder. */
+		uv_mutex_lock(&runner->live->lock);
+		runner->live->rebuild.ended = true;
+		uv_cond_signal(&runner->live->wakeup);
+		uv_mutex_unlock(&runner->live->lock);
 	}
 }
 
@@ -458,9 +462,9 @@ static void free_runner(struct ac_projection_runner *runner)
 
 /* Checks that each type that the projection lists has an aggregate loaded here, which is needed to
  * decode its events. Raw projections are exempt. */
-static rt_err check_types(const struct ac_projection_options *options, struct rt_errinfo *info)
+static rt_err check_types(const struct ac_projections_options *options,
+	const struct troupe_projection *projection, struct rt_errinfo *info)
 {
-	const struct troupe_projection *projection = options->projection;
 	const char *type;
 	for (size_t i = 0; (type = ac_projection_types_at(projection->types, i)) != NULL; i++) {
 		if (!projection->raw && !ac_example_is_taken(options->registry, type) &&
@@ -474,33 +478,69 @@ static rt_err check_types(const struct ac_projection_options *options, struct rt
 	return RT_OK;
 }
 
-rt_err ac_projection_runner_open(const struct ac_projection_options *options,
-	struct ac_projection_runner *live, struct ac_projection_runner **out,
-	struct rt_errinfo *info)
+/* Starts the thread of a runner that has only the fields in `settings` set. */
+static rt_err runner_start(const struct ac_projection_runner *settings,
+	struct ac_projection_runner **out, struct rt_errinfo *info)
 {
-	RT_TRY(check_types(options, info));
-	struct ac_projection_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
-	runner->options = *options;
-	runner->live = live;
-	runner->slot_state.slot = options->slot;
-	runner->shard_count = options->shard_count;
+	RT_TRY(check_types(settings->options, settings->projection, info));
+	struct ac_projection_runner *runner = RT_MUST(malloc(sizeof(*runner)));
+	*runner = *settings;
 	TAILQ_INIT(&runner->task.queue);
 	runner->restart = true;
 	runner->status.started_ns = rt_clock_now_ns();
 	uv_mutex_init(&runner->lock);
 	uv_cond_init(&runner->wakeup);
 	uv_cond_init(&runner->changed);
-	rt_err err = ac_projection_source_open(
-		options->feed_url, &runner->lock, &runner->wakeup, &runner->feed.source, info);
+	rt_err err = ac_projection_source_open(runner->options->feed_url, &runner->lock,
+		&runner->wakeup, &runner->feed.source, info);
 	if (err == RT_OK && uv_thread_create(&runner->thread, runner_run, runner) != 0) {
 		err = rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for projection %s",
-			options->projection->name);
+			runner->projection->name);
 	}
 	if (err != RT_OK) {
 		free_runner(runner);
 		return err;
 	}
 	*out = runner;
+	return RT_OK;
+}
+
+rt_err ac_projection_runner_open(const struct ac_projections_options *options,
+	const struct troupe_projection *projection, struct ac_projection_source *control,
+	struct ac_projection_runner **out, struct rt_errinfo *info)
+{
+	const struct ac_projection_runner settings = {.options = options,
+		.projection = projection,
+		.control = control,
+		.shard_count = options->shard_count};
+	return runner_start(&settings, out, info);
+}
+
+rt_err ac_projection_runner_build(
+	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info)
+{
+	struct ac_projection_runner *builder = NULL;
+	ac_projection_runner_reap(runner);
+	if (runner->rebuild.builder != NULL) {
+		return rt_errinfo_set(info, RT_E_EXISTS, "projection %s: is being rebuilt already",
+			runner->projection->name);
+	}
+	const bool takes_over = slot != runner->slot_state.slot;
+	const struct ac_projection_runner settings = {.options = runner->options,
+		.projection = runner->projection,
+		.control = runner->control,
+		.live = runner,
+		.shard_count = runner->shard_count,
+		.slot_state.slot = slot,
+		.takeover.takes_over = takes_over,
+		.takeover.repairs = runner->state == AC_PROJECTION_DAMAGED,
+		.takeover.instead_of =
+			runner->view != NULL && !takes_over ? ps_view_generation(runner->view) : 0};
+	RT_TRY(runner_start(&settings, &builder, info));
+	uv_mutex_lock(&runner->lock);
+	runner->rebuild.builder = builder;
+	runner->status.rebuild[0] = '\0';
+	uv_mutex_unlock(&runner->lock);
 	return RT_OK;
 }
 

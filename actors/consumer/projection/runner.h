@@ -66,35 +66,31 @@ enum ac_projection_state {
 	AC_PROJECTION_ENDED
 };
 
-struct ac_projection_options {
-	const struct ac_registry *registry;
-	const struct troupe_projection *projection;
-	/* The database's URL, the URLs of the nodes with the feed, and this process's name. All
-	 * must outlive the runner. */
-	const char *view_url, *feed_url, *instance;
+/* The options that all projections and read models of a process share. */
+struct ac_projections_options {
+	const struct ac_registry *registry; /* must outlive the projections */
+	const char *view_url;
+	/* The URLs of the nodes to read the feed from, separated by commas. */
+	const char *feed_url;
+	/* This process's name, which must be unique among the processes that share a view. */
+	const char *instance;
 	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
 	uint32_t shard_count;
-	uint64_t instead_of; /* For a builder: the generation that it replaces. */
-	/* For a builder: which of the database's places for a view it builds in (runner_slot.c). */
-	uint32_t slot;
-	/* A second source for blocking reads from any thread, because the runner's own client may
-	 * be busy with long polls. */
-	struct ac_projection_source *control;
-	/* The reserve of free space on the view's disk. A backlog of events is not applied while
-	 * less than half of it is free. */
-	uint64_t reserve_bytes;
-	/* For a builder: it replaces a view that currently belongs to another cluster. */
-	bool takes_over;
-	bool repairs; /* For a builder: the live view is damaged. */
-	/* A hash of this node's host name and data directory. */
+	/* The projections and read models to run, as a NULL-terminated list of names. NULL runs
+	 * all. */
+	const char *const *names;
+	/* A hash of the host name and the data directory, by which a node recognizes the views that
+	 * it wrote itself. */
 	uint64_t home;
-	/* True if the view is stored inside the node's data directory. */
+	/* True if the views are stored inside the node's data directory. */
 	bool is_private;
 	/* A view created before this Unix time may have applied a log record that this node had
 	 * stored wrongly (as the scrub found). */
 	uint64_t outvoted_ms;
-	/* Called on the runner's thread, with no lock held, whenever the view has advanced. May be
-	 * NULL. */
+	/* The reserve of free space on the views' disk. A rebuild pauses while less than half of it
+	 * is free. */
+	uint64_t reserve_bytes;
+	/* Called on a runner's thread whenever a view has advanced. May be NULL. */
 	void (*moved)(void *arg);
 	void *arg;
 };
@@ -249,6 +245,9 @@ struct ac_projection_slot_state {
 
 /* A builder's progress in replacing the live view (rebuild.c). */
 struct ac_projection_takeover {
+	uint64_t instead_of; /* the generation to replace; 0 for any */
+	bool takes_over;     /* the view to replace belongs to another cluster */
+	bool repairs;        /* the view to replace is damaged */
 	bool sealed, live_held;
 	/* The live view's offsets, which the builder must reach. NULL until the builder first tries
 	 * to pause the live runner. */
@@ -270,7 +269,12 @@ struct ac_projection_repair {
 };
 
 struct ac_projection_runner {
-	struct ac_projection_options options; /* set at creation */
+	/* The next four fields are set at creation, and point to what outlives the runner. */
+	const struct ac_projections_options *options;
+	const struct troupe_projection *projection;
+	/* A second source for blocking reads from any thread, because the runner's own client may
+	 * be busy with long polls. */
+	struct ac_projection_source *control;
 	/* For a builder, the live runner whose view it replaces. NULL for a live runner. */
 	struct ac_projection_runner *live;
 	uv_thread_t thread;
@@ -308,9 +312,10 @@ struct ac_projection_runner {
 	uint64_t watch_ns;
 };
 
-RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projection_options *options,
-	struct ac_projection_runner *live, struct ac_projection_runner **out,
-	struct rt_errinfo *info);
+/* Starts a live runner. Returns RT_E_NOTFOUND if a type that the projection follows is not loaded. */
+RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projections_options *options,
+	const struct troupe_projection *projection, struct ac_projection_source *control,
+	struct ac_projection_runner **out, struct rt_errinfo *info);
 /* Asks the runner's thread to end, without waiting for it. */
 void ac_projection_runner_stop(struct ac_projection_runner *runner);
 /* Stops the runner, joins its thread and frees it. NULL is a no-op. */
@@ -334,6 +339,9 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner);
  * failure has been handled then. */
 bool ac_projection_runner_commit(struct ac_projection_runner *runner);
 void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
+/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from another cluster. Returns RT_E_EXISTS if a builder is already running. */
+RT_NODISCARD rt_err ac_projection_runner_build(
+	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
 /* Reads the view's offsets and settings, and this instance's share of the shards, from the database
  * again. */
 RT_NODISCARD rt_err ac_projection_runner_restart(
@@ -459,15 +467,8 @@ void ac_projection_runner_build_step(struct ac_projection_runner *runner);
 /* Resumes the live runner if this builder has paused it. Call it when the build or the builder's
  * thread ends. */
 void ac_projection_runner_build_end(struct ac_projection_runner *runner);
-/* Tells the live runner that it may free this builder. It is the last action of the builder's
- * thread. */
-void ac_projection_runner_build_over(struct ac_projection_runner *runner);
 
 /* ---- rebuild.c; for a live runner ---- */
-/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from
- * another cluster. Returns RT_E_EXISTS if a builder is already running. */
-RT_NODISCARD rt_err ac_projection_runner_build(
-	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
 /* Frees the builder if it has ended, and records the outcome of the rebuild in the status. */
 void ac_projection_runner_reap(struct ac_projection_runner *runner);
 /* Makes this instance the view's only writer, by a setting that tells the other instances to give

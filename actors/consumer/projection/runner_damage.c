@@ -38,7 +38,7 @@ void ac_projection_runner_note_damage(struct ac_projection_runner *runner, const
 
 bool ac_projection_runner_damaged(struct ac_projection_runner *runner, rt_err err, const char *what)
 {
-	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options.view_url)) {
+	if (err != RT_E_CORRUPT || !ps_view_is_on_disk(runner->options->view_url)) {
 		return false;
 	}
 	uv_mutex_lock(&runner->lock);
@@ -50,7 +50,7 @@ bool ac_projection_runner_damaged(struct ac_projection_runner *runner, rt_err er
 bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner)
 {
 	const uint64_t created_ms = ps_view_created_ms(runner->view);
-	if (created_ms >= runner->options.outvoted_ms) {
+	if (created_ms >= runner->options->outvoted_ms) {
 		return false;
 	}
 	runner->feed.since_ms = created_ms + 1;
@@ -72,7 +72,7 @@ static rt_err damage_scrub_step(
 	const uint64_t step = ((struct scrub_task *)task)->step;
 	if (runner->view == NULL) {
 		return rt_errinfo_set(&task->info, RT_E_AGAIN, "the view %s is not open",
-			runner->options.projection->name);
+			runner->projection->name);
 	}
 	if (step == 0) {
 		ac_projection_runner_measure(runner);
@@ -91,7 +91,7 @@ rt_err ac_projection_runner_scrub(
 	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info)
 {
 	struct scrub_task scrub = {{.run = damage_scrub_step}, step};
-	if (!ps_view_is_on_disk(runner->options.view_url)) {
+	if (!ps_view_is_on_disk(runner->options->view_url)) {
 		return RT_E_NOTFOUND;
 	}
 	const rt_err err = ac_projection_runner_run_task(runner, &scrub.task);
@@ -123,9 +123,8 @@ void ac_projection_runner_watch_damage(struct ac_projection_runner *runner)
 	if (!is_damaged || runner->state == AC_PROJECTION_DAMAGED) {
 		return;
 	}
-	rt_log(RT_LOG_ERROR, "projection", "%s: the %s is damaged: %s",
-		runner->options.projection->name, runner->live != NULL ? "rebuilt view" : "view",
-		status->damage);
+	rt_log(RT_LOG_ERROR, "projection", "%s: the %s is damaged: %s", runner->projection->name,
+		runner->live != NULL ? "rebuilt view" : "view", status->damage);
 	ac_projection_runner_reopen(runner);
 	if (runner->live != NULL) {
 		ac_projection_runner_set_state(runner, AC_PROJECTION_ENDED, status->damage);
@@ -142,7 +141,7 @@ void ac_projection_runner_watch_damage(struct ac_projection_runner *runner)
  * that time is unknown. Returns TROUPE_GONE if so, TROUPE_OK if not, or the feed's error. */
 static int damage_ask_for_removals(struct ac_projection_runner *runner)
 {
-	const char *const *types = runner->options.projection->types;
+	const char *const *types = runner->projection->types;
 	int code = TROUPE_OK;
 	for (uint32_t shard = 0; shard < runner->shard_count && code == TROUPE_OK; shard++) {
 		const struct ac_projection_feed_request ask = {.shard_count = runner->shard_count,
@@ -154,7 +153,7 @@ static int damage_ask_for_removals(struct ac_projection_runner *runner)
 			.since_ms = runner->feed.since_ms != 0 ? runner->feed.since_ms : 1,
 			.limit = 1};
 		struct troupe_answer answer;
-		code = ac_projection_source_read(runner->options.control, &ask, &answer);
+		code = ac_projection_source_read(runner->control, &ask, &answer);
 		troupe_answer_free(&answer);
 	}
 	return code;

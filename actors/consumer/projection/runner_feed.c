@@ -47,7 +47,7 @@ static uint64_t runner_feed_since_ms(struct ac_projection_runner *runner, const 
 static void runner_feed_ask(
 	struct ac_projection_runner *runner, enum ac_projection_lane lane, uint32_t wait_ms)
 {
-	const struct troupe_projection *projection = runner->options.projection;
+	const struct troupe_projection *projection = runner->projection;
 	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
 	const bool one_type = ac_projection_types_at(projection->types, 1) == NULL;
 	bool any = false;
@@ -119,7 +119,7 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 		runner->feed.source, lane, runner->shard_count, page, error);
 	if (code == TROUPE_OK) {
 		code = ac_projection_source_check_examples(
-			runner->feed.source, runner->options.registry, page, error);
+			runner->feed.source, runner->options->registry, page, error);
 	}
 	if (code == TROUPE_GONE) {
 		ac_projection_runner_gone(runner);
@@ -235,7 +235,7 @@ static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
 {
 	static const char text[] =
 		"disk space is low: the projection continues when half of --disk-reserve is free";
-	const struct ac_projection_options *options = &runner->options;
+	const struct ac_projections_options *options = runner->options;
 	bool low = runner->feed.more &&
 		   ps_view_free_bytes(options->view_url) < options->reserve_bytes / 2;
 	if (low != (strcmp(runner->status.error, text) == 0)) {

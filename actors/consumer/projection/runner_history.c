@@ -32,8 +32,8 @@ void ac_projection_runner_confirm(struct ac_projection_runner *runner)
 		runner->status.confirmed = true;
 		uv_cond_broadcast(&runner->changed);
 		uv_mutex_unlock(&runner->lock);
-		if (runner->options.moved != NULL) {
-			runner->options.moved(runner->options.arg);
+		if (runner->options->moved != NULL) {
+			runner->options->moved(runner->options->arg);
 		}
 	}
 }
@@ -79,8 +79,7 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 		runner_history_tell(runner, true);
 	}
 	if (gone && state != AC_PROJECTION_GONE && state != AC_PROJECTION_HELD) {
-		rt_log(RT_LOG_WARN, "projection", "%s: %s", runner->options.projection->name,
-			gone_text);
+		rt_log(RT_LOG_WARN, "projection", "%s: %s", runner->projection->name, gone_text);
 		ac_projection_runner_drop_page(runner);
 		ac_projection_apply_clear_failures(&runner->apply);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_GONE, gone_text);

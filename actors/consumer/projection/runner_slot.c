@@ -44,12 +44,12 @@ static rt_err slot_learn_self(
 	struct ac_projection_runner *runner, uint32_t timeout_ms, struct rt_errinfo *info)
 {
 	struct ac_projection_owner *self = &runner->slot_state.self;
-	RT_TRY(ac_projection_owner_fetch(self, runner->options.control, timeout_ms, info));
+	RT_TRY(ac_projection_owner_fetch(self, runner->control, timeout_ms, info));
 	/* Fetch the id again if the terms have changed, because another cluster may now be at the
 	 * feed's address. Only this thread writes the terms, so no lock is needed. */
 	if (self->cluster[0] == '\0' ||
 		!ac_projection_owner_has_terms(self, runner->published.terms)) {
-		RT_TRY(ac_projection_source_cluster(runner->options.control, self->cluster, info));
+		RT_TRY(ac_projection_source_cluster(runner->control, self->cluster, info));
 	}
 	uv_mutex_lock(&runner->lock);
 	memcpy(runner->published.terms, self->marks, self->shard_count * sizeof(*self->marks));
@@ -76,8 +76,8 @@ static rt_err survey_slot(struct ac_projection_runner *runner, struct ps_view_re
 		return RT_OK;
 	}
 	RT_TRY(err);
-	err = ac_projection_owner_check_slot(&runner->slot_state.self, runner->options.is_private,
-		runner->options.control, probe, check, &survey->info);
+	err = ac_projection_owner_check_slot(&runner->slot_state.self, runner->options->is_private,
+		runner->control, probe, check, &survey->info);
 	survey->feed_failed = err != RT_OK;
 	return err;
 }
@@ -176,7 +176,7 @@ static void slot_enter(struct ac_projection_runner *runner, uint32_t slot, struc
 		rt_log(RT_LOG_WARN, "projection",
 			"%s: the view in its database belongs to another cluster, and is left "
 			"alone; this cluster keeps its own as %s@%u",
-			runner->options.projection->name, runner->options.projection->name, slot);
+			runner->projection->name, runner->projection->name, slot);
 	}
 	uv_mutex_lock(&runner->lock);
 	slot_state->slot = runner->status.slot = slot;
@@ -303,8 +303,7 @@ static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projecti
 		return RT_OK;
 	}
 	if (strcmp(*stored, slot_state->stored) != 0) {
-		if (ours && ac_projection_source_has(runner->options.control, &ask, &ours, NULL) !=
-				    RT_OK) {
+		if (ours && ac_projection_source_has(runner->control, &ask, &ours, NULL) != RT_OK) {
 			return RT_OK;
 		}
 		if (!ours) {
@@ -413,7 +412,7 @@ rt_err ac_projection_runner_may_take_over(
 		err = rt_errinfo_set(info, RT_E_EXISTS,
 			"the view %s belongs to %s%s, which is running or was within the last %u "
 			"s; stop that cluster first, or give this one another --view",
-			runner->options.projection->name,
+			runner->projection->name,
 			cluster[0] != '\0' ? "the cluster " : "another cluster", cluster,
 			IN_USE_MS / 1000);
 	}

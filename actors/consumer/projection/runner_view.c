@@ -29,11 +29,11 @@
 static void runner_view_allocate(struct ac_projection_runner *runner)
 {
 	uint32_t count = runner->shard_count;
-	const struct ac_projection_options *options = &runner->options;
+	const struct ac_projections_options *options = runner->options;
 	if (runner->apply.projection != NULL) {
 		return;
 	}
-	ac_projection_apply_init(&runner->apply, options->projection, options->registry, count);
+	ac_projection_apply_init(&runner->apply, runner->projection, options->registry, count);
 	runner->apply.cluster = ac_projection_source_client(runner->feed.source);
 	runner->feed.page.from = RT_MUST(calloc(count, sizeof(uint64_t)));
 	runner->feed.page.upto = RT_MUST(calloc(count, sizeof(uint64_t)));
@@ -79,13 +79,13 @@ bool ac_projection_runner_is_full(void *arg)
 
 struct ps_view_options ac_projection_runner_view_options(const struct ac_projection_runner *runner)
 {
-	return (struct ps_view_options){.url = runner->options.view_url,
-		.projection = runner->options.projection,
+	return (struct ps_view_options){.url = runner->options->view_url,
+		.projection = runner->projection,
 		.shard_count = runner->shard_count,
-		.instance = runner->options.instance,
-		.instead_of = runner->options.instead_of,
+		.instance = runner->options->instance,
+		.instead_of = runner->takeover.instead_of,
 		.slot = runner->slot_state.slot,
-		.repairs = runner->options.repairs};
+		.repairs = runner->takeover.repairs};
 }
 
 /* Sets *out to true if the view's setting `name` exists and is not empty. */
@@ -108,7 +108,7 @@ static void resume_build(struct ac_projection_runner *runner)
 		runner_view_flag(runner, "rebuild", &wanted, &info) == RT_OK && wanted &&
 		ac_projection_runner_build(runner, runner->slot_state.slot, &info) != RT_OK) {
 		rt_log(RT_LOG_WARN, "projection", "%s: cannot resume the interrupted rebuild: %s",
-			runner->options.projection->name, info.text);
+			runner->projection->name, info.text);
 	}
 }
 
@@ -130,8 +130,7 @@ static void try_queries(struct ac_projection_runner *runner)
 	char text[sizeof(runner->status.query)] = "";
 	if (ps_view_try_queries(runner->view, &info) == RT_E_INVAL) {
 		snprintf(text, sizeof(text), "%.250s", info.text);
-		rt_log(RT_LOG_ERROR, "projection", "%s: %s", runner->options.projection->name,
-			text);
+		rt_log(RT_LOG_ERROR, "projection", "%s: %s", runner->projection->name, text);
 	}
 	uv_mutex_lock(&runner->lock);
 	memcpy(runner->status.query, text, sizeof(text));
@@ -143,7 +142,7 @@ static void try_queries(struct ac_projection_runner *runner)
 static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view_state state)
 {
 	char text[160];
-	uint32_t version = runner->options.projection->version;
+	uint32_t version = runner->projection->version;
 	runner->outdated = state != PS_VIEW_READY;
 	runner->feed.since_ms = ps_view_created_ms(runner->view) + 1;
 	runner->apply.view = runner->view;
@@ -247,7 +246,7 @@ static rt_err runner_view_read_settings(
 	uint64_t now = rt_clock_wall_ms();
 	/* Ignore a TIME that is too far ahead, which means that a clock was set back. */
 	bool out = until > now && until - now < HOLD_MAX_MS && name != NULL && *name == ' ' &&
-		   strcmp(name + 1, runner->options.instance) != 0;
+		   strcmp(name + 1, runner->options->instance) != 0;
 	if (runner->state == AC_PROJECTION_RUNNING && pause) {
 		ac_projection_runner_set_state(runner, AC_PROJECTION_PAUSED, "");
 	} else if (runner->state == AC_PROJECTION_PAUSED && !pause) {

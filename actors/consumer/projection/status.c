@@ -244,7 +244,7 @@ uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64
 	uint64_t events = known ? status_behind(&view, head) : 0;
 	uint64_t now = rt_clock_wall_ms();
 	pr_buffer_str(out, "{");
-	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
+	pr_json_text(out, PR_FIELD(name), runner->projection->name);
 	pr_json_text(out, PR_FIELD(state), status_state_of(status));
 	uint64_t since = events > 0 && now > status->oldest_ms ? status->oldest_ms : now;
 	bool dated = events == 0 || status->oldest_ms != 0;
@@ -275,13 +275,13 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 		     view.status.state != AC_PROJECTION_STARTING;
 	const struct ac_projection_status *status = &view.status;
 	pr_buffer_str(out, "{");
-	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
-	pr_json_uint(out, PR_FIELD(version), runner->options.projection->version);
-	ac_projection_put_types(out, runner->options.projection->types, status->has_skipped);
+	pr_json_text(out, PR_FIELD(name), runner->projection->name);
+	pr_json_uint(out, PR_FIELD(version), runner->projection->version);
+	ac_projection_put_types(out, runner->projection->types, status->has_skipped);
 	pr_json_uint(out, PR_FIELD(generation), status->generation);
 	pr_json_uint(out, PR_FIELD(createdMs), status->created_ms);
 	pr_json_text(out, PR_FIELD(state), status_state_of(status));
-	pr_json_text(out, PR_FIELD(instance), runner->options.instance);
+	pr_json_text(out, PR_FIELD(instance), runner->options->instance);
 	pr_json_uint(out, PR_FIELD(instances), status->instances);
 	pr_json_uint(out, PR_FIELD(shards), status->mine);
 	pr_json_uint(out, PR_FIELD(shardCount), status->shard_count);
