@@ -5,23 +5,11 @@
 #include <string.h>
 
 #include "actors/call/sweep_calls.h"
-
-static bool event_has_tag(const struct ac_projection_event *event, const char *tag)
-{
-	for (size_t i = 0; i < event->tag_count; i++) {
-		if (strcmp(event->tags[i], tag) == 0) {
-			return true;
-		}
-	}
-	return false;
-}
+#include "runtime/base/search.h"
 
 bool ac_projection_types_have(const char *const *types, const char *notice)
 {
-	while (types != NULL && *types != NULL && strcmp(*types, notice) != 0) {
-		types++;
-	}
-	return types != NULL && *types != NULL;
+	return types != NULL && rt_search_list(types, notice);
 }
 
 const char *ac_projection_types_at(const char *const *types, size_t index)
@@ -37,15 +25,14 @@ const char *ac_projection_types_at(const char *const *types, size_t index)
 bool ac_projection_event_is(
 	const struct ac_projection_event *event, const char *const *types, const char *tag)
 {
-	bool wanted =
-		types == NULL || (types[0] != NULL && ac_projection_types_at(types, 0) == NULL);
-	for (size_t i = 0; !wanted && types[i] != NULL; i++) {
-		wanted = strcmp(types[i], event->type) == 0;
-	}
+	const bool wanted = types == NULL ||
+			    (types[0] != NULL && ac_projection_types_at(types, 0) == NULL) ||
+			    rt_search_list(types, event->type);
 	if (ac_event_is_notice(rt_bytes_str(event->manifest))) {
 		return wanted && ac_projection_types_have(types, event->manifest);
 	}
-	return wanted && (tag == NULL || event_has_tag(event, tag));
+	return wanted && (tag == NULL || rt_search_strings((char *const *)(uintptr_t)event->tags,
+						 event->tag_count, rt_bytes_str(tag)));
 }
 
 rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projection_event *event,

@@ -1,11 +1,12 @@
 /* control.c - the operator's verbs for one projection: pause, resume, skip, reset, rebuild and the
  * others. Each runs as a task on the runner's thread. */
+#include "actors/consumer/projection/control.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/consumer/feed/event.h"
 #include "actors/consumer/feed/time_search.h"
-#include "actors/consumer/projection/control_core.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -14,13 +15,8 @@
 #define EXCLUDE_MS 30000u
 #define AGAIN_MS   100u
 
-struct verb_task {
-	struct ac_projection_task task; /* must be the first member */
-	uint64_t *offsets;              /* for reset: the position to continue from */
-	bool clear;                     /* for reset: also empty the tables */
-};
-
-rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_errinfo *info)
+/* Returns RT_OK if the runner's view is open, RT_E_AGAIN if it is still being opened, or RT_E_UNAVAILABLE, with the reason in `info`, if it cannot be opened. */
+static rt_err control_need_view(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	const struct ac_projection_status *status = &runner->status;
 	if (runner->view != NULL && (!runner->restart || runner->outdated)) {
@@ -41,7 +37,7 @@ rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_er
 /* Returns RT_OK if the view is open and was built by this version of the projection. */
 static rt_err control_need_version(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
-	RT_TRY(ac_projection_need_view(runner, info));
+	RT_TRY(control_need_view(runner, info));
 	if (runner->outdated) {
 		return rt_errinfo_set(info, RT_E_VERSION,
 			"the view was built by another version of the projection; rebuild it");
@@ -63,10 +59,10 @@ static rt_err put_setting(struct ac_projection_runner *runner, const char *name,
 }
 
 /* ---- pause and resume ---- */
-static rt_err control_pause(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_pause(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	RT_TRY(ac_projection_need_view(runner, &task->info));
-	RT_TRY(put_setting(runner, "paused", "1", &task->info));
+	struct ac_projection_runner *runner = action->runner;
+	RT_TRY(put_setting(runner, "paused", "1", info));
 	if (runner->state == AC_PROJECTION_RUNNING) {
 		ac_projection_runner_drop_page(runner);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_PAUSED, "");
@@ -76,14 +72,15 @@ static rt_err control_pause(struct ac_projection_runner *runner, struct ac_proje
 }
 
 /* Resumes a paused or stopped projection, and resets the attempt counts of failed events. */
-static rt_err control_resume(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_resume(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
+	struct ac_projection_runner *runner = action->runner;
 	if (runner->view == NULL && runner->state == AC_PROJECTION_STOPPED) {
 		ac_projection_runner_set_state(runner, AC_PROJECTION_STARTING, "");
 		return RT_OK;
 	}
-	RT_TRY(control_need_version(runner, &task->info));
-	RT_TRY(put_setting(runner, "paused", "", &task->info));
+	RT_TRY(control_need_version(runner, info));
+	RT_TRY(put_setting(runner, "paused", "", info));
 	if (runner->state == AC_PROJECTION_PAUSED || runner->state == AC_PROJECTION_STOPPED) {
 		ac_projection_apply_clear_failures(&runner->apply);
 		ac_projection_runner_fell_behind(runner);
@@ -92,16 +89,16 @@ static rt_err control_resume(struct ac_projection_runner *runner, struct ac_proj
 	return RT_OK;
 }
 
-static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_skip(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	RT_TRY(ac_projection_need_view(runner, &task->info));
+	struct ac_projection_runner *runner = action->runner;
 	if (runner->state == AC_PROJECTION_STOPPED && ac_projection_apply_skip(&runner->apply)) {
 		ac_projection_runner_fell_behind(runner);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	} else if (ac_projection_tracker_ignore(&runner->apply.tracker) > 0) {
 		ac_projection_runner_drop_page(runner);
 	} else {
-		return rt_errinfo_set(&task->info, RT_E_INVAL,
+		return rt_errinfo_set(info, RT_E_INVAL,
 			"there is nothing to skip: the projection is neither stopped at an event "
 			"nor waiting for one");
 	}
@@ -171,19 +168,18 @@ static rt_err reset_note_skipped(
 	return ps_view_commit(runner->view, info);
 }
 
-static rt_err control_reset(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_reset(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	const struct verb_task *action = (struct verb_task *)task;
-	RT_TRY(control_need_version(runner, &task->info));
-	RT_TRY(ac_projection_runner_exclude(runner, &task->info));
-	rt_err err =
-		action->clear ? RT_OK : reset_note_skipped(runner, action->offsets, &task->info);
+	struct ac_projection_runner *runner = action->runner;
+	RT_TRY(control_need_version(runner, info));
+	RT_TRY(ac_projection_runner_exclude(runner, info));
+	rt_err err = action->clear ? RT_OK : reset_note_skipped(runner, action->offsets, info);
 	if (err == RT_OK) {
-		err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
+		err = ps_view_reset(runner->view, action->offsets, action->clear, info);
 	}
 	if (err == RT_OK && runner->status.gone) {
 		/* The operator chose the position, so cancel the automatic rebuild. */
-		err = put_setting(runner, "gone", NULL, &task->info);
+		err = put_setting(runner, "gone", NULL, info);
 		if (runner->rebuild.builder != NULL) {
 			ac_projection_runner_stop(runner->rebuild.builder);
 		}
@@ -193,7 +189,7 @@ static rt_err control_reset(struct ac_projection_runner *runner, struct ac_proje
 	ac_projection_runner_fell_behind(runner);
 	runner->restart = true;
 	if (err == RT_OK) {
-		err = ac_projection_runner_restart(runner, &task->info);
+		err = ac_projection_runner_restart(runner, info);
 	}
 	if (err == RT_OK && runner->state == AC_PROJECTION_STOPPED) {
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
@@ -249,14 +245,18 @@ static rt_err control_find_time(struct ac_projection_source *source, uint32_t co
 	return err;
 }
 
-static rt_err reset_position(const struct ac_projection_action *action, uint32_t count,
-	uint64_t *offsets, bool *clear, struct rt_errinfo *info)
+/* Sets action->offsets, which the caller frees, and action->clear from the arguments. */
+static rt_err reset_prepare(struct ac_projection_action *action, struct rt_errinfo *info)
 {
+	uint32_t count = 0;
+	RT_TRY(ac_projection_runner_shards(
+		action->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info));
+	uint64_t *offsets = action->offsets = RT_MUST(calloc(count, sizeof(*offsets)));
 	const char *to = json_string_value(json_object_get(action->args, "to"));
 	const json_t *time = json_object_get(action->args, "time_ms");
 	const json_t *wish = json_object_get(action->args, "clear");
 	rt_err err = RT_OK;
-	*clear = to != NULL && strcmp(to, "beginning") == 0;
+	const bool is_beginning = to != NULL && strcmp(to, "beginning") == 0;
 	if ((to == NULL) == (time == NULL) || (time != NULL && !json_is_integer(time))) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"reset needs either \"to\" (beginning, end or a position) or \"time_ms\"");
@@ -265,13 +265,13 @@ static rt_err reset_position(const struct ac_projection_action *action, uint32_t
 			action->source, count, (uint64_t)json_integer_value(time), offsets, info);
 	} else if (strcmp(to, "end") == 0) {
 		err = ac_projection_source_end(action->source, count, offsets, info);
-	} else if (!*clear && !ac_projection_parse_position(count, to, offsets)) {
+	} else if (!is_beginning && !ac_projection_parse_position(count, to, offsets)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"field to: expected beginning, end or a position, found \"%.60s\"", to);
-	} else if (!*clear) {
+	} else if (!is_beginning) {
 		err = control_check_position(action, to, count, offsets, info);
 	}
-	*clear = wish != NULL ? json_is_true(wish) : *clear;
+	action->clear = wish != NULL ? json_is_true(wish) : is_beginning;
 	return err;
 }
 
@@ -286,53 +286,54 @@ static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 	}
 }
 
-static rt_err control_rebuild(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_rebuild(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
+	struct ac_projection_runner *runner = action->runner;
 	if (runner->slot_state.stored == NULL) {
 		/* The runner has not chosen its place in the database yet. */
-		return ac_projection_need_view(runner, &task->info);
+		return control_need_view(runner, info);
 	}
-	RT_TRY(ac_projection_runner_build(runner, runner->slot_state.slot, &task->info));
+	RT_TRY(ac_projection_runner_build(runner, runner->slot_state.slot, info));
 	note_rebuild(runner, "1");
 	return RT_OK;
 }
 
-static rt_err control_take_over(
-	struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_take_over(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	RT_TRY(ac_projection_need_view(runner, &task->info));
+	struct ac_projection_runner *runner = action->runner;
 	if (runner->slot_state.slot == 0) {
-		return rt_errinfo_set(&task->info, RT_E_EXISTS,
+		return rt_errinfo_set(info, RT_E_EXISTS,
 			"the view %s belongs to this cluster already", runner->projection->name);
 	}
-	RT_TRY(ac_projection_runner_may_take_over(runner, &task->info));
-	return ac_projection_runner_build(runner, 0, &task->info);
+	RT_TRY(ac_projection_runner_may_take_over(runner, info));
+	return ac_projection_runner_build(runner, 0, info);
 }
 
-static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_drop_old(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	RT_TRY(ac_projection_need_view(runner, &task->info));
+	struct ac_projection_runner *runner = action->runner;
 	ac_projection_runner_reap(runner);
-	rt_err err = runner->rebuild.builder != NULL ? RT_E_AGAIN
-						     : ps_view_drop_old(runner->view, &task->info);
+	rt_err err =
+		runner->rebuild.builder != NULL ? RT_E_AGAIN : ps_view_drop_old(runner->view, info);
 	if (err == RT_E_AGAIN) {
-		return rt_errinfo_set(&task->info, RT_E_EXISTS,
+		return rt_errinfo_set(info, RT_E_EXISTS,
 			"%s is being rebuilt, or its old generation is in use; retry later",
 			runner->projection->name);
 	}
-	if (err == RT_OK && json_is_true(json_object_get(task->action->args, "all"))) {
-		err = ac_projection_runner_drop_slots(runner, &task->info);
+	if (err == RT_OK && json_is_true(json_object_get(action->args, "all"))) {
+		err = ac_projection_runner_drop_slots(runner, info);
 	}
 	ac_projection_runner_measure(runner);
 	return err;
 }
 
-static rt_err abort_build(struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err abort_build(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
+	struct ac_projection_runner *runner = action->runner;
 	ac_projection_runner_reap(runner);
 	struct ac_projection_runner *builder = runner->rebuild.builder;
 	if (builder == NULL) {
-		return rt_errinfo_set(&task->info, RT_E_NOTFOUND, "the view is not being rebuilt");
+		return rt_errinfo_set(info, RT_E_NOTFOUND, "the view is not being rebuilt");
 	}
 	ac_projection_runner_stop(builder);
 	runner->rebuild.after_ns = UINT64_MAX; /* No more automatic rebuilds. */
@@ -340,20 +341,20 @@ static rt_err abort_build(struct ac_projection_runner *runner, struct ac_project
 	return RT_OK;
 }
 
-static rt_err control_swap_back(
-	struct ac_projection_runner *runner, struct ac_projection_task *task)
+static rt_err control_swap_back(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
+	struct ac_projection_runner *runner = action->runner;
 	const struct ps_view_options options = ac_projection_runner_view_options(runner);
 	ac_projection_runner_reap(runner);
 	if (runner->rebuild.builder != NULL) {
-		return rt_errinfo_set(&task->info, RT_E_EXISTS, "the view is being rebuilt");
+		return rt_errinfo_set(info, RT_E_EXISTS, "the view is being rebuilt");
 	}
-	rt_err err = ac_projection_need_view(runner, &task->info);
+	rt_err err = control_need_view(runner, info);
 	if (err == RT_OK) {
-		err = ac_projection_runner_exclude(runner, &task->info);
+		err = ac_projection_runner_exclude(runner, info);
 	}
 	if (err == RT_OK) {
-		err = ps_view_swap_back(&options, &task->info);
+		err = ps_view_swap_back(&options, info);
 	}
 	if (err == RT_OK) {
 		runner->rebuild.swapped_back = true;
@@ -371,14 +372,16 @@ static rt_err control_swap_back(
 /* ---- the table of verbs ---- */
 static const struct verb {
 	const char *name;
-	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
-	bool answers; /* true if `run` writes the response; otherwise the status is printed */
-} verbs[] = {{"pause", control_pause, false}, {"resume", control_resume, false},
-	{"skip", control_skip, false}, {"reset", control_reset, false},
-	{"parked", ac_projection_verb_parked, true}, {"redrive", ac_projection_verb_redrive, true},
-	{"drop", ac_projection_verb_drop, true}, {"rebuild", control_rebuild, false},
-	{"abort", abort_build, false}, {"swap-back", control_swap_back, false},
-	{"take-over", control_take_over, false}, {"drop-old", control_drop_old, false}};
+	rt_err (*run)(const struct ac_projection_action *action, struct rt_errinfo *info);
+	bool needs_view; /* true if the verb fails at once unless the view is open */
+	bool answers;    /* true if `run` writes the response; otherwise the status is printed */
+} verbs[] = {{"pause", control_pause, true, false}, {"resume", control_resume, false, false},
+	{"skip", control_skip, true, false}, {"reset", control_reset, false, false},
+	{"parked", ac_projection_verb_parked, true, true},
+	{"redrive", ac_projection_verb_redrive, true, true},
+	{"drop", ac_projection_verb_drop, true, true}, {"rebuild", control_rebuild, false, false},
+	{"abort", abort_build, false, false}, {"swap-back", control_swap_back, false, false},
+	{"take-over", control_take_over, true, false}, {"drop-old", control_drop_old, true, false}};
 
 static const struct verb *find_verb(const char *name)
 {
@@ -390,13 +393,24 @@ static const struct verb *find_verb(const char *name)
 	return NULL;
 }
 
-/* Retries while the view is being opened, or other instances have yet to give up their shards. */
-static rt_err control_run_with_retry(struct ac_projection_runner *runner, struct verb_task *task)
+static rt_err control_run_verb(
+	struct ac_projection_runner *runner, void *arg, struct rt_errinfo *info)
 {
+	const struct ac_projection_action *action = arg;
+	const struct verb *verb = find_verb(action->verb);
+	RT_ASSERT(verb != NULL);
+	RT_TRY(verb->needs_view ? control_need_view(runner, info) : RT_OK);
+	return verb->run(action, info);
+}
+
+/* Retries while the view is being opened, or other instances have yet to give up their shards. */
+static rt_err control_run_with_retry(struct ac_projection_action *action, struct rt_errinfo *info)
+{
+	struct ac_projection_runner *runner = action->runner;
 	uint64_t until = rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS;
 	for (;;) {
-		task->task.info.text[0] = '\0';
-		rt_err err = ac_projection_runner_run_task(runner, &task->task);
+		info->text[0] = '\0';
+		rt_err err = ac_projection_runner_run_task(runner, control_run_verb, action, info);
 		if (err != RT_E_AGAIN || rt_clock_now_ns() >= until) {
 			return err;
 		}
@@ -404,16 +418,6 @@ static rt_err control_run_with_retry(struct ac_projection_runner *runner, struct
 		uv_cond_timedwait(&runner->changed, &runner->lock, AGAIN_MS * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
 	}
-}
-
-static rt_err prepare_reset(struct verb_task *task, struct rt_errinfo *info)
-{
-	const struct ac_projection_action *action = task->task.action;
-	uint32_t count = 0;
-	RT_TRY(ac_projection_runner_shards(
-		action->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info));
-	task->offsets = RT_MUST(calloc(count, sizeof(*task->offsets)));
-	return reset_position(action, count, task->offsets, &task->clear, info);
 }
 
 /* Validates the arguments that select parked events. Dropping all of them needs "all":true. */
@@ -432,7 +436,7 @@ static rt_err check_selection(const struct ac_projection_action *action, struct 
 	return RT_OK;
 }
 
-rt_err ac_projection_action_run(const struct ac_projection_action *action, struct rt_errinfo *info)
+rt_err ac_projection_action_run(struct ac_projection_action *action, struct rt_errinfo *info)
 {
 	if (strcmp(action->verb, "status") == 0) {
 		ac_projection_print_status(action->runner, action->source, action->out);
@@ -443,16 +447,12 @@ rt_err ac_projection_action_run(const struct ac_projection_action *action, struc
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"there is no projection command \"%.40s\"", action->verb);
 	}
-	struct verb_task task = {.task = {.run = verb->run, .action = action}};
 	RT_TRY(check_selection(action, info));
-	rt_err err = verb->run == control_reset ? prepare_reset(&task, info) : RT_OK;
+	rt_err err = verb->run == control_reset ? reset_prepare(action, info) : RT_OK;
 	if (err == RT_OK) {
-		err = control_run_with_retry(action->runner, &task);
-		if (err != RT_OK && info != NULL) {
-			*info = task.task.info;
-		}
+		err = control_run_with_retry(action, info);
 	}
-	free(task.offsets);
+	free(action->offsets);
 	if (err == RT_OK && !verb->answers) {
 		ac_projection_print_status(action->runner, action->source, action->out);
 	}

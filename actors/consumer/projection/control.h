@@ -21,10 +21,21 @@ struct ac_projection_action {
 	const char *verb;
 	json_t *args;
 	struct pr_buffer *out;
+	/* For reset, control.c derives the next two fields from `args`. */
+	uint64_t *offsets; /* the position to continue from */
+	bool clear;        /* also empty the tables */
 };
 /* Executes the verb and appends its JSON result to action->out. Returns RT_E_NOTFOUND for an
- * unknown verb; projections.h lists the other errors. */
+ * unknown verb; projections.h lists the other errors. `info` must not be NULL. */
 RT_NODISCARD rt_err ac_projection_action_run(
+	struct ac_projection_action *action, struct rt_errinfo *info);
+
+/* The verbs of redrive.c, which run on the runner's thread while its view is open. */
+RT_NODISCARD rt_err ac_projection_verb_parked(
+	const struct ac_projection_action *action, struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_projection_verb_drop(
+	const struct ac_projection_action *action, struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_projection_verb_redrive(
 	const struct ac_projection_action *action, struct rt_errinfo *info);
 
 /* Appends the projection's full status as a JSON object. Reads the feed through `source` to measure

@@ -216,33 +216,10 @@ int ac_projection_source_take_code(
 	return source->lanes[lane].code;
 }
 
-int ac_projection_source_take_page(struct ac_projection_source *source,
-	enum ac_projection_lane lane, uint32_t shard_count, struct ac_projection_page *page,
-	char error[320])
-{
-	uv_mutex_lock(source->lock);
-	const struct lane taken = source->lanes[lane];
-	source->lanes[lane].bytes = NULL; /* The page takes ownership of the bytes. */
-	int code = ac_projection_source_take_code(source, lane);
-	uv_mutex_unlock(source->lock);
-	if (code != TROUPE_OK) {
-		snprintf(error, 320, "%s: %s", troupe_code_name(code), taken.error);
-		return code;
-	}
-	if (ac_projection_page_read(page, taken.bytes, taken.size) != RT_OK ||
-		!ac_projection_page_fits(page, shard_count) ||
-		!pr_position_parse_marked(page->position, page->upto, page->marks, shard_count)) {
-		snprintf(error, 320,
-			"a page of the feed is malformed, or comes from another cluster");
-		return TROUPE_E_PROTOCOL;
-	}
-	return TROUPE_OK;
-}
-
-/* A node that stores events of an example's type learns from their logs whether its catalog is
+/* Fetches the catalog if the page has an event under an example's name that may be a worker's (example_names.h). Returns a client code. A node that stores events of an example's type learns from their logs whether its catalog is
  * behind. For other nodes one fetch is enough, because no worker can take a name that has
  * events. */
-int ac_projection_source_check_examples(struct ac_projection_source *source,
+static int source_check_examples(struct ac_projection_source *source,
 	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320])
 {
 	bool fetched = false;
@@ -261,6 +238,29 @@ int ac_projection_source_check_examples(struct ac_projection_source *source,
 		ac_example_note_events(registry, type);
 	}
 	return TROUPE_OK;
+}
+
+int ac_projection_source_take_page(struct ac_projection_source *source,
+	const struct ac_registry *registry, enum ac_projection_lane lane, uint32_t shard_count,
+	struct ac_projection_page *page, char error[320])
+{
+	uv_mutex_lock(source->lock);
+	const struct lane taken = source->lanes[lane];
+	source->lanes[lane].bytes = NULL; /* The page takes ownership of the bytes. */
+	int code = ac_projection_source_take_code(source, lane);
+	uv_mutex_unlock(source->lock);
+	if (code != TROUPE_OK) {
+		snprintf(error, 320, "%s: %s", troupe_code_name(code), taken.error);
+		return code;
+	}
+	if (ac_projection_page_read(page, taken.bytes, taken.size) != RT_OK ||
+		!ac_projection_page_fits(page, shard_count) ||
+		!pr_position_parse_marked(page->position, page->upto, page->marks, shard_count)) {
+		snprintf(error, 320,
+			"a page of the feed is malformed, or comes from another cluster");
+		return TROUPE_E_PROTOCOL;
+	}
+	return source_check_examples(source, registry, page, error);
 }
 
 int ac_projection_source_read(struct ac_projection_source *source,

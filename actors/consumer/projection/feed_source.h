@@ -65,11 +65,10 @@ int ac_projection_source_take_code(
 
 /* Moves the lane's response into *page, including page->upto and page->marks. The lane must have
  * a response, and the caller must not hold the lock. Returns a client code: TROUPE_OK,
- * TROUPE_GONE if the requested position is not in the feed's history, or another error, which
- * `error` describes. */
+ * TROUPE_GONE if the requested position is not in the feed's history, or another error, which `error` describes. May block to bring the registry's catalog up to date. */
 int ac_projection_source_take_page(struct ac_projection_source *source,
-	enum ac_projection_lane lane, uint32_t shard_count, struct ac_projection_page *page,
-	char error[320]);
+	const struct ac_registry *registry, enum ac_projection_lane lane, uint32_t shard_count,
+	struct ac_projection_page *page, char error[320]);
 
 /* Reads one page, blocking, and returns a client code. Call it without the lock. Free *out with
  * troupe_answer_free whatever the result is. */
@@ -102,9 +101,5 @@ RT_NODISCARD rt_err ac_projection_source_cluster(struct ac_projection_source *so
 /* Fetches the cluster's number of shards into *out. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info);
-/* Fetches the catalog if the page has an event under an example's name that may be a worker's
- * (example_names.h). Returns a client code, and the reason in `error`. Blocks. */
-int ac_projection_source_check_examples(struct ac_projection_source *source,
-	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320]);
 
 #endif

@@ -227,11 +227,8 @@ static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane
 	uint32_t count = model->status.shard_count;
 	const uint64_t *upto = model->page.upto;
 	char error[320];
-	int code = ac_projection_source_take_page(model->source, lane, count, &model->page, error);
-	if (code == TROUPE_OK) {
-		code = ac_projection_source_check_examples(
-			model->source, model->codec.registry, &model->page, error);
-	}
+	int code = ac_projection_source_take_page(
+		model->source, model->codec.registry, lane, count, &model->page, error);
 	if (code == TROUPE_GONE) {
 		model_reset(model);
 		return false;

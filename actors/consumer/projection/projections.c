@@ -270,7 +270,7 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 			"is nothing to %.40s",
 			entry->name, name);
 	} else {
-		const struct ac_projection_action action = {.runner = entry->runner,
+		struct ac_projection_action action = {.runner = entry->runner,
 			.source = projections->source,
 			.verb = name,
 			.args = args,

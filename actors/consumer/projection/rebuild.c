@@ -17,23 +17,23 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projection_task *task)
+static rt_err rebuild_hold(struct ac_projection_runner *live, void *arg, struct rt_errinfo *info)
 {
-	const struct ac_projection_runner *builder = task->builder;
+	const struct ac_projection_runner *builder = arg;
 	if (live->state == AC_PROJECTION_DAMAGED) {
 		/* The damaged view's offsets are unknown, so the rebuild must reach the feed's end
 		 * instead. */
 		memset(builder->takeover.marks, 0, live->shard_count * sizeof(uint32_t));
 		return ac_projection_source_end(
-			live->control, live->shard_count, builder->takeover.target, &task->info);
+			live->control, live->shard_count, builder->takeover.target, info);
 	}
-	RT_TRY(ac_projection_runner_exclude(live, &task->info));
+	RT_TRY(ac_projection_runner_exclude(live, info));
 	if (!live->outdated) {
 		/* Clear the flag, or swapping back to this generation would restart the rebuild. */
-		RT_TRY(ps_view_setting_put(live->view, "rebuild", "", &task->info));
+		RT_TRY(ps_view_setting_put(live->view, "rebuild", "", info));
 	}
-	RT_TRY(ps_view_offsets(live->view, builder->takeover.target, &task->info));
-	RT_TRY(ps_view_marks(live->view, builder->takeover.marks, &task->info));
+	RT_TRY(ps_view_offsets(live->view, builder->takeover.target, info));
+	RT_TRY(ps_view_marks(live->view, builder->takeover.marks, info));
 	if (!live->outdated) {
 		ac_projection_runner_drop_page(live);
 		ac_projection_runner_set_state(live, AC_PROJECTION_HELD, "");
@@ -42,34 +42,31 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projecti
 }
 
 /* Makes the live runner continue, on the generation that is live now. */
-static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projection_task *task)
+static void rebuild_let_go(struct ac_projection_runner *live)
 {
-	(void)task;
 	/* Other instances read this setting from the old generation. */
 	ac_projection_runner_include(live);
 	ac_projection_runner_reopen(live);
 	live->outdated = false;
 	ac_projection_runner_set_state(live, AC_PROJECTION_STARTING, "");
-	return RT_OK;
 }
 
 /* Swaps the new generation in, while the builder waits. Runs on the live runner's thread, like all
  * code that writes settings, so that no setting is lost between the generations. */
-static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_task *task)
+static rt_err rebuild_take_place(
+	struct ac_projection_runner *live, void *arg, struct rt_errinfo *info)
 {
-	struct ac_projection_runner *builder = task->builder;
+	struct ac_projection_runner *builder = arg;
 	bool takes_over = builder->takeover.takes_over;
 	const bool is_apart =
 		builder->takeover.gone || takes_over || live->state == AC_PROJECTION_DAMAGED;
 	if (takes_over) {
-		RT_TRY(ac_projection_runner_may_take_over(live, &task->info));
+		RT_TRY(ac_projection_runner_may_take_over(live, info));
 	} else if (builder->slot_state.slot != live->slot_state.slot) {
-		return rt_errinfo_set(
-			&task->info, RT_E_FENCED, "another cluster has taken the view over");
+		return rt_errinfo_set(info, RT_E_FENCED, "another cluster has taken the view over");
 	}
-	RT_TRY(ac_projection_runner_claim_built(live, builder->view, &task->info));
-	RT_TRY(is_apart ? ps_view_replace(builder->view, &task->info)
-			: ps_view_swap(builder->view, &task->info));
+	RT_TRY(ac_projection_runner_claim_built(live, builder->view, info));
+	RT_TRY(is_apart ? ps_view_replace(builder->view, info) : ps_view_swap(builder->view, info));
 	if (takes_over && live->view != NULL && !live->outdated) {
 		rt_err err = ps_view_leave(live->view, NULL);
 		RT_MAYBE(err != RT_OK); /* On failure, the lease on the old slot just expires. */
@@ -77,26 +74,30 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 	const uint64_t generation = ps_view_generation(builder->view);
 	ps_view_close(builder->view); /* Only one runner may write a generation. */
 	builder->view = builder->apply.view = NULL;
-	const rt_err err = rebuild_let_go(live, task);
+	rebuild_let_go(live);
 	uv_mutex_lock(&live->lock);
 	live->status.is_damaged = false;
 	live->status.generation = generation;
 	uv_mutex_unlock(&live->lock);
-	return err;
+	return RT_OK;
 }
 
 /* Resumes the live runner after a build that ended without a swap. A damaged view stays closed. */
-static rt_err rebuild_release(struct ac_projection_runner *live, struct ac_projection_task *task)
+static rt_err rebuild_release(struct ac_projection_runner *live, void *arg, struct rt_errinfo *info)
 {
-	return live->state == AC_PROJECTION_DAMAGED ? RT_OK : rebuild_let_go(live, task);
+	(void)arg, (void)info;
+	if (live->state != AC_PROJECTION_DAMAGED) {
+		rebuild_let_go(live);
+	}
+	return RT_OK;
 }
 
 void ac_projection_runner_build_end(struct ac_projection_runner *runner)
 {
-	struct ac_projection_task task = {.run = rebuild_release};
 	if (runner->takeover.live_held) {
 		runner->takeover.live_held = false;
-		rt_err err = ac_projection_runner_run_task(runner->live, &task);
+		rt_err err =
+			ac_projection_runner_run_task(runner->live, rebuild_release, NULL, NULL);
 		RT_MAYBE(err != RT_OK); /* This fails if the live runner is closing. */
 	}
 }
@@ -112,12 +113,11 @@ static void rebuild_give_up(struct ac_projection_runner *runner, const char *why
 /* Makes the live runner stop writing. Returns false if it has not stopped yet. */
 static bool hold_live(struct ac_projection_runner *runner)
 {
-	struct ac_projection_task task = {.run = rebuild_hold, .builder = runner};
 	if (runner->takeover.target == NULL) {
 		runner->takeover.target = RT_MUST(calloc(runner->shard_count, sizeof(uint64_t)));
 		runner->takeover.marks = RT_MUST(calloc(runner->shard_count, sizeof(uint32_t)));
 	}
-	rt_err err = ac_projection_runner_run_task(runner->live, &task);
+	rt_err err = ac_projection_runner_run_task(runner->live, rebuild_hold, runner, NULL);
 	if (err == RT_E_CLOSED) {
 		ac_projection_runner_set_state(
 			runner, AC_PROJECTION_ENDED, "the projection is closing");
@@ -168,17 +168,17 @@ static bool reached_target(const struct ac_projection_runner *runner)
 
 static void rebuild_take_over(struct ac_projection_runner *runner)
 {
-	struct ac_projection_task task = {.run = rebuild_take_place, .builder = runner};
+	struct rt_errinfo info = {0};
 	if (!ac_projection_runner_commit(runner)) {
 		return;
 	}
 	uint64_t generation = ps_view_generation(runner->view);
-	rt_err err = ac_projection_runner_run_task(runner->live, &task);
+	rt_err err = ac_projection_runner_run_task(runner->live, rebuild_take_place, runner, &info);
 	if (err == RT_E_TIMEOUT && runner->view != NULL) {
 		return; /* The task did not run, and the next step retries it. */
 	}
 	if (err != RT_OK) {
-		rebuild_give_up(runner, task.info.text);
+		rebuild_give_up(runner, info.text);
 		return;
 	}
 	runner->takeover.live_held = false;

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "actors/consumer/projection/control_core.h"
+#include "actors/consumer/projection/control.h"
 #include "actors/entity/page.h"
 #include "runtime/base/array.h"
 
@@ -46,14 +46,6 @@ static bool add_item(void *arg, const struct ps_view_parked *parked)
 	return true;
 }
 
-static rt_err list_parked(struct ac_projection_runner *runner, struct ac_projection_task *task,
-	struct parked_list *out)
-{
-	*out = (struct parked_list){.args = task->action->args};
-	RT_TRY(ac_projection_need_view(runner, &task->info));
-	return ps_view_parked_each(runner->view, add_item, out, &task->info);
-}
-
 /* Commits the transaction, or rolls it back after an error. */
 static rt_err redrive_finish(
 	struct ac_projection_runner *runner, rt_err err, struct rt_errinfo *info)
@@ -65,23 +57,24 @@ static rt_err redrive_finish(
 	return err;
 }
 
-rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_task *task)
+rt_err ac_projection_verb_drop(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	struct parked_list list;
-	rt_err err = list_parked(runner, task, &list);
+	struct ac_projection_runner *runner = action->runner;
+	struct parked_list list = {.args = action->args};
+	rt_err err = ps_view_parked_each(runner->view, add_item, &list, info);
 	if (err == RT_OK) {
-		err = ps_view_begin(runner->view, &task->info);
+		err = ps_view_begin(runner->view, info);
 	}
 	if (err == RT_OK) {
 		for (size_t i = 0; err == RT_OK && i < list.count; i++) {
 			err = ps_view_unpark(runner->view, list.items[i].shard,
 				list.items[i].offset, list.items[i].index);
 		}
-		err = redrive_finish(runner, err, &task->info);
+		err = redrive_finish(runner, err, info);
 	}
 	if (err == RT_OK) {
 		runner->apply.parked -= list.count;
-		pr_buffer_printf(task->action->out, "{\"dropped\":%zu}", list.count);
+		pr_buffer_printf(action->out, "{\"dropped\":%zu}", list.count);
 		ac_projection_runner_publish(runner);
 	}
 	free(list.items);
@@ -150,15 +143,16 @@ static rt_err redrive_one(struct ac_projection_runner *runner, const struct park
 }
 
 rt_err ac_projection_verb_redrive(
-	struct ac_projection_runner *runner, struct ac_projection_task *task)
+	const struct ac_projection_action *action, struct rt_errinfo *info)
 {
+	struct ac_projection_runner *runner = action->runner;
 	struct ac_projection_page page = {0};
-	struct parked_list list;
+	struct parked_list list = {.args = action->args};
 	size_t applied = 0;
-	rt_err err = list_parked(runner, task, &list);
+	rt_err err = ps_view_parked_each(runner->view, add_item, &list, info);
 	for (size_t i = 0; err == RT_OK && i < list.count; i++) {
 		bool good = false;
-		err = redrive_one(runner, &list.items[i], &page, &good, &task->info);
+		err = redrive_one(runner, &list.items[i], &page, &good, info);
 		applied += good;
 		/* An event that a sweep has removed counts as failed, and does not stop the
 		 * rest. */
@@ -167,7 +161,7 @@ rt_err ac_projection_verb_redrive(
 	runner->apply.parked -= applied;
 	ac_projection_runner_publish(runner);
 	if (err == RT_OK) {
-		pr_buffer_printf(task->action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
+		pr_buffer_printf(action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
 			list.count - applied);
 	}
 	ac_projection_page_done(&page);
@@ -212,18 +206,16 @@ static bool redrive_show(void *arg, const struct ps_view_parked *parked)
 	return --shown->left > 0 && !out->failed;
 }
 
-rt_err ac_projection_verb_parked(
-	struct ac_projection_runner *runner, struct ac_projection_task *task)
+rt_err ac_projection_verb_parked(const struct ac_projection_action *action, struct rt_errinfo *info)
 {
-	const struct ac_projection_action *action = task->action;
+	struct ac_projection_runner *runner = action->runner;
 	json_int_t limit = json_integer_value(json_object_get(action->args, "limit"));
 	struct shown shown = {.runner = runner,
 		.out = action->out,
 		.left = limit < 1 || limit > SHOWN_MAX ? SHOWN : (uint64_t)limit,
 		.first = true};
-	RT_TRY(ac_projection_need_view(runner, &task->info));
 	pr_buffer_printf(action->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
-	rt_err err = ps_view_parked_each(runner->view, redrive_show, &shown, &task->info);
+	rt_err err = ps_view_parked_each(runner->view, redrive_show, &shown, info);
 	pr_buffer_str(action->out, "]}");
 	return err;
 }

@@ -17,6 +17,15 @@
 #define BACKOFF_MAX_MS  5000u
 #define TASK_TIMEOUT_MS 30000u
 
+struct ac_projection_task {
+	ac_projection_task_fn *run;
+	void *arg;
+	struct rt_errinfo *info;
+	rt_err err;
+	bool begun, done;
+	TAILQ_ENTRY(ac_projection_task) place;
+};
+
 /* ---- the published status ---- */
 static void runner_sample(struct ac_projection_status *status, uint64_t now_ns)
 {
@@ -248,7 +257,7 @@ void ac_projection_runner_wait(
 		bool ready = ac_projection_source_ready(runner->feed.source) != AC_PROJECTION_LANES;
 		bool answered = for_answer && (runner->nudged || ready);
 		if (now >= until_ns || answered || runner->closing ||
-			!TAILQ_EMPTY(&runner->task.queue) || runner->rebuild.ended) {
+			!TAILQ_EMPTY(&runner->tasks) || runner->rebuild.ended) {
 			break;
 		}
 		uv_cond_timedwait(&runner->wakeup, &runner->lock, until_ns - now);
@@ -280,13 +289,13 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner)
 /* ---- tasks ---- */
 static struct ac_projection_task *runner_next_task(struct ac_projection_runner *runner)
 {
-	struct ac_projection_task *task = TAILQ_FIRST(&runner->task.queue);
+	struct ac_projection_task *task = TAILQ_FIRST(&runner->tasks);
 	if (task != NULL) {
-		TAILQ_REMOVE(&runner->task.queue, task, place);
+		TAILQ_REMOVE(&runner->tasks, task, place);
 		task->begun = true;
 	}
-	atomic_store_explicit(&runner->task.attention,
-		!TAILQ_EMPTY(&runner->task.queue) || runner->closing, memory_order_relaxed);
+	atomic_store_explicit(&runner->attention, !TAILQ_EMPTY(&runner->tasks) || runner->closing,
+		memory_order_relaxed);
 	return task;
 }
 
@@ -297,7 +306,7 @@ static void runner_serve_tasks(struct ac_projection_runner *runner)
 	while (!runner->closing && (task = runner_next_task(runner)) != NULL) {
 		uv_mutex_unlock(&runner->lock);
 		(void)ac_projection_runner_commit(runner);
-		task->err = task->run(runner, task);
+		task->err = task->run(runner, task->arg, task->info);
 		uv_mutex_lock(&runner->lock);
 		task->done = true;
 		uv_cond_broadcast(&runner->changed);
@@ -312,31 +321,31 @@ static void runner_fail_tasks(struct ac_projection_runner *runner)
 	runner->closing = true;
 	struct ac_projection_task *task;
 	while ((task = runner_next_task(runner)) != NULL) {
-		task->err = rt_errinfo_set(&task->info, RT_E_CLOSED, "the projection is closing");
+		task->err = rt_errinfo_set(task->info, RT_E_CLOSED, "the projection is closing");
 		task->done = true;
 	}
 	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);
 }
 
-rt_err ac_projection_runner_run_task(
-	struct ac_projection_runner *runner, struct ac_projection_task *task)
+rt_err ac_projection_runner_run_task(struct ac_projection_runner *runner,
+	ac_projection_task_fn *run, void *arg, struct rt_errinfo *info)
 {
+	struct ac_projection_task task = {.run = run, .arg = arg, .info = info};
 	uint64_t until = rt_clock_now_ns() + TASK_TIMEOUT_MS * RT_NS_PER_MS;
 	uv_mutex_lock(&runner->lock);
 	if (runner->closing) {
 		uv_mutex_unlock(&runner->lock);
-		return rt_errinfo_set(&task->info, RT_E_CLOSED, "the projection is closing");
+		return rt_errinfo_set(info, RT_E_CLOSED, "the projection is closing");
 	}
-	task->begun = task->done = false;
-	TAILQ_INSERT_TAIL(&runner->task.queue, task, place);
-	atomic_store_explicit(&runner->task.attention, true, memory_order_relaxed);
+	TAILQ_INSERT_TAIL(&runner->tasks, &task, place);
+	atomic_store_explicit(&runner->attention, true, memory_order_relaxed);
 	uv_cond_signal(&runner->wakeup);
-	while (!task->done) {
+	while (!task.done) {
 		uint64_t now = rt_clock_now_ns();
-		if (now >= until && !task->begun) {
-			TAILQ_REMOVE(&runner->task.queue, task, place);
-			task->err = rt_errinfo_set(&task->info, RT_E_TIMEOUT,
+		if (now >= until && !task.begun) {
+			TAILQ_REMOVE(&runner->tasks, &task, place);
+			task.err = rt_errinfo_set(info, RT_E_TIMEOUT,
 				"the projection is busy: applying an event, or the database, is "
 				"slow; retry later");
 			break;
@@ -345,7 +354,7 @@ rt_err ac_projection_runner_run_task(
 			now < until ? until - now : 1000 * RT_NS_PER_MS);
 	}
 	uv_mutex_unlock(&runner->lock);
-	return task->err;
+	return task.err;
 }
 
 /* ---- life cycle ---- */
@@ -485,7 +494,7 @@ static rt_err runner_start(const struct ac_projection_runner *settings,
 	RT_TRY(check_types(settings->options, settings->projection, info));
 	struct ac_projection_runner *runner = RT_MUST(malloc(sizeof(*runner)));
 	*runner = *settings;
-	TAILQ_INIT(&runner->task.queue);
+	TAILQ_INIT(&runner->tasks);
 	runner->restart = true;
 	runner->status.started_ns = rt_clock_now_ns();
 	uv_mutex_init(&runner->lock);
@@ -548,7 +557,7 @@ void ac_projection_runner_stop(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
 	runner->closing = true;
-	atomic_store_explicit(&runner->task.attention, true, memory_order_relaxed);
+	atomic_store_explicit(&runner->attention, true, memory_order_relaxed);
 	uv_cond_signal(&runner->wakeup);
 	uv_cond_broadcast(&runner->changed);
 	uv_mutex_unlock(&runner->lock);

@@ -142,27 +142,12 @@ struct ac_projection_status {
 	char damage[RT_ERRINFO_TEXT];
 };
 
-struct ac_projection_action;
 struct ac_projection_runner;
-struct ac_projection_task {
-	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
-	/* The argument of `run`: an operator's verb (control.h), or the builder that hands over. */
-	const struct ac_projection_action *action;
-	struct ac_projection_runner *builder;
-	rt_err err;
-	struct rt_errinfo info;
-	bool begun, done;
-	TAILQ_ENTRY(ac_projection_task) place;
-};
+/* A function that another thread has run on the runner's thread. */
+typedef rt_err ac_projection_task_fn(
+	struct ac_projection_runner *runner, void *arg, struct rt_errinfo *info);
 
 /* ---- guarded by the runner's lock ---- */
-struct ac_projection_task_queue {
-	TAILQ_HEAD(, ac_projection_task) queue;
-	/* True if a task is queued or the runner is closing. The runner reads it between records
-	 * without the lock. */
-	_Atomic bool attention;
-};
-
 /* The runner's progress as published to queries, which see at least this much. The arrays are NULL
  * until the number of shards is known. */
 struct ac_projection_published {
@@ -284,7 +269,10 @@ struct ac_projection_runner {
 	/* Signalled when the runner has published progress or finished a task. */
 	uv_cond_t changed;
 	bool closing, nudged;
-	struct ac_projection_task_queue task;
+	TAILQ_HEAD(, ac_projection_task) tasks;
+	/* True if a task is queued or the runner is closing. The runner reads the flag between records
+ * without the lock. */
+	_Atomic bool attention;
 	struct ac_projection_status status;
 	struct ac_projection_published published;
 	struct ac_projection_rebuild rebuild;
@@ -321,11 +309,10 @@ void ac_projection_runner_stop(struct ac_projection_runner *runner);
 /* Stops the runner, joins its thread and frees it. NULL is a no-op. */
 void ac_projection_runner_close(struct ac_projection_runner *runner);
 
-/* Runs task->run on the runner's thread between transactions, and waits for it. Returns its result,
- * with the details in task->info. Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if
+/* Runs `run` on the runner's thread between transactions, waits for it, and returns its result. Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if
  * the task did not start in time; the task has not run then. */
-RT_NODISCARD rt_err ac_projection_runner_run_task(
-	struct ac_projection_runner *runner, struct ac_projection_task *task);
+RT_NODISCARD rt_err ac_projection_runner_run_task(struct ac_projection_runner *runner,
+	ac_projection_task_fn *run, void *arg, struct rt_errinfo *info);
 /* Waits, at most until until_ns, for the runner to learn the cluster's number of shards, and stores
  * it in *out. Returns RT_E_AGAIN if the number is still unknown. */
 RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *runner,

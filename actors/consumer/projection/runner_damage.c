@@ -59,30 +59,24 @@ bool ac_projection_runner_is_tainted(struct ac_projection_runner *runner)
 		runner, RT_E_CORRUPT, "it may reflect a record that this node had stored wrongly");
 }
 
-struct scrub_task {
-	struct ac_projection_task task; /* must be the first member */
-	uint32_t step;
-};
-
 /* Scrubs the next pages. The view's own scrub cursor wraps around, so enough steps cover all pages
  * from any starting point. */
 static rt_err damage_scrub_step(
-	struct ac_projection_runner *runner, struct ac_projection_task *task)
+	struct ac_projection_runner *runner, void *arg, struct rt_errinfo *info)
 {
-	const uint64_t step = ((struct scrub_task *)task)->step;
+	const uint64_t step = *(const uint32_t *)arg;
 	if (runner->view == NULL) {
-		return rt_errinfo_set(&task->info, RT_E_AGAIN, "the view %s is not open",
-			runner->projection->name);
+		return rt_errinfo_set(
+			info, RT_E_AGAIN, "the view %s is not open", runner->projection->name);
 	}
 	if (step == 0) {
 		ac_projection_runner_measure(runner);
 	}
 	if (!ps_view_scrub(runner->view, SCRUB_PAGES)) {
 		/* A checksum failed, so ps_view_scrub has checked the whole file. */
-		task->info = *ps_view_damage(runner->view);
-		return ac_projection_runner_damaged(runner, task->info.code, task->info.text)
-			       ? RT_E_CORRUPT
-			       : RT_E_NOTFOUND;
+		*info = *ps_view_damage(runner->view);
+		return ac_projection_runner_damaged(runner, info->code, info->text) ? RT_E_CORRUPT
+										    : RT_E_NOTFOUND;
 	}
 	return step * SCRUB_PAGES * PAGE_BYTES < runner->status.sizes.live ? RT_OK : RT_E_NOTFOUND;
 }
@@ -90,13 +84,11 @@ static rt_err damage_scrub_step(
 rt_err ac_projection_runner_scrub(
 	struct ac_projection_runner *runner, uint32_t step, struct rt_errinfo *info)
 {
-	struct scrub_task scrub = {{.run = damage_scrub_step}, step};
 	if (!ps_view_is_on_disk(runner->options->view_url)) {
 		return RT_E_NOTFOUND;
 	}
-	const rt_err err = ac_projection_runner_run_task(runner, &scrub.task);
-	*info = scrub.task.info;
-	return err;
+	*info = (struct rt_errinfo){0};
+	return ac_projection_runner_run_task(runner, damage_scrub_step, &step, info);
 }
 
 static void damage_scrub(struct ac_projection_runner *runner)

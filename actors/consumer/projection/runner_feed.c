@@ -115,12 +115,8 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 {
 	struct ac_projection_page *page = &runner->feed.page;
 	char error[320];
-	int code = ac_projection_source_take_page(
-		runner->feed.source, lane, runner->shard_count, page, error);
-	if (code == TROUPE_OK) {
-		code = ac_projection_source_check_examples(
-			runner->feed.source, runner->options->registry, page, error);
-	}
+	int code = ac_projection_source_take_page(runner->feed.source, runner->options->registry,
+		lane, runner->shard_count, page, error);
 	if (code == TROUPE_GONE) {
 		ac_projection_runner_gone(runner);
 		return;

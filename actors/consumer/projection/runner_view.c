@@ -63,7 +63,7 @@ bool ac_projection_runner_is_full(void *arg)
 {
 	struct ac_projection_runner *runner = arg;
 	const struct ac_projection_apply *apply = &runner->apply;
-	if (atomic_load_explicit(&runner->task.attention, memory_order_relaxed)) {
+	if (atomic_load_explicit(&runner->attention, memory_order_relaxed)) {
 		return true;
 	}
 	if (!apply->open) {
@@ -214,7 +214,7 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 		return true;
 	}
 	runner->view = NULL;
-	const char *text = info.text[0] != '\0' ? info.text : rt_err_text(err);
+	const char *text = rt_errinfo_text(&info, err);
 	if (ac_projection_runner_damaged(runner, err, text)) {
 		return false;
 	}
@@ -379,8 +379,7 @@ bool ac_projection_runner_prepare(struct ac_projection_runner *runner)
 			return false;
 		}
 		if (err != RT_OK) {
-			ac_projection_runner_database_failed(
-				runner, info.text[0] != '\0' ? info.text : rt_err_text(err));
+			ac_projection_runner_database_failed(runner, rt_errinfo_text(&info, err));
 			return false;
 		}
 	}
