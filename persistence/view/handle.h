@@ -8,7 +8,6 @@
 #include <sys/queue.h>
 
 #include "persistence/view/sql.h"
-#include "persistence/view/tx.h"
 
 /* The row of troupe_view which says that a $Deleted or $Changed event was skipped. */
 #define PS_META_SKIPPED "skipped_notice"
@@ -21,6 +20,15 @@ enum ps_view_phase {
 	PS_PHASE_BUILDING,
 	PS_PHASE_SEALED,
 	PS_PHASE_LIVE
+};
+
+/* The transaction that a projection's `project` gets (tx.c). */
+struct troupe_tx {
+	struct ps_write_set write_set;
+	struct ps_view *view;
+	bool failed;      /* true if an event has failed since the last savepoint */
+	bool unavailable; /* true if the database caused that failure, not the event */
+	char failure[512];
 };
 
 struct ps_view {
@@ -130,12 +138,12 @@ static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
 	return ps_meta_mark(offset, mark) == stored ? mark : 0;
 }
 /* Read or write a value in the table troupe_view. ps_meta_get returns a malloc'd string, or NULL if
- * the row is missing. ps_meta_get_u32 returns 0 for a missing row. */
+ * the row is missing. ps_meta_get_u64 returns 0 for a missing row. */
 rt_err ps_meta_get(struct ps_sql *sql, const char *name, char **out, struct rt_errinfo *info);
 rt_err ps_meta_set(
 	struct ps_sql *sql, const char *name, const char *value, struct rt_errinfo *info);
-rt_err ps_meta_get_u32(
-	struct ps_sql *sql, const char *name, uint32_t *out, struct rt_errinfo *info);
+rt_err ps_meta_get_u64(
+	struct ps_sql *sql, const char *name, uint64_t *out, struct rt_errinfo *info);
 /* Creates the tables of an empty generation. Needs an open transaction. */
 rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info);
 /* Compares the stored tables with the projection, runs migrations if possible, and sets

@@ -59,11 +59,11 @@ rt_err ps_meta_get(struct ps_sql *sql, const char *name, char **out, struct rt_e
 		sql, "SELECT value FROM troupe_view WHERE name = $1", name, out, info);
 }
 
-rt_err ps_meta_get_u32(struct ps_sql *sql, const char *name, uint32_t *out, struct rt_errinfo *info)
+rt_err ps_meta_get_u64(struct ps_sql *sql, const char *name, uint64_t *out, struct rt_errinfo *info)
 {
 	char *text = NULL;
 	RT_TRY(ps_meta_get(sql, name, &text, info));
-	*out = text == NULL ? 0 : (uint32_t)strtoul(text, NULL, 10);
+	*out = text == NULL ? 0 : strtoull(text, NULL, 10);
 	free(text);
 	return RT_OK;
 }
@@ -129,11 +129,14 @@ static void meta_done(struct meta *meta)
 
 static rt_err read_meta(struct ps_sql *sql, struct meta *out, struct rt_errinfo *info)
 {
+	uint64_t version = 0, shards = 0;
 	*out = (struct meta){0};
 	RT_TRY(ps_meta_get(sql, "projection", &out->projection, info));
 	RT_TRY(ps_meta_get(sql, "tables", &out->tables, info));
-	RT_TRY(ps_meta_get_u32(sql, "version", &out->version, info));
-	RT_TRY(ps_meta_get_u32(sql, "shards", &out->shards, info));
+	RT_TRY(ps_meta_get_u64(sql, "version", &version, info));
+	RT_TRY(ps_meta_get_u64(sql, "shards", &shards, info));
+	out->version = (uint32_t)version;
+	out->shards = (uint32_t)shards;
 	if (out->projection == NULL || out->tables == NULL || out->version == 0) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"the view is damaged: its metadata table troupe_view lacks required rows");
@@ -222,15 +225,6 @@ static rt_err meta_migrate(struct ps_view *view, uint32_t version, struct rt_err
 	return put_version(view, info);
 }
 
-static rt_err meta_read_created(struct ps_view *view, struct rt_errinfo *info)
-{
-	char *text = NULL;
-	RT_TRY(ps_meta_get(view->sql, "created_ms", &text, info));
-	view->created_ms = text == NULL ? 0 : strtoull(text, NULL, 10);
-	free(text);
-	return RT_OK;
-}
-
 static rt_err meta_adopt(struct ps_view *view, struct meta *meta, struct rt_errinfo *info)
 {
 	uint32_t wanted = view->projection->version;
@@ -238,7 +232,7 @@ static rt_err meta_adopt(struct ps_view *view, struct meta *meta, struct rt_erri
 	RT_TRY(read_meta(view->sql, meta, info));
 	RT_TRY(check_place(view, meta, info));
 	RT_TRY(add_marks(view, info));
-	RT_TRY(meta_read_created(view, info));
+	RT_TRY(ps_meta_get_u64(view->sql, "created_ms", &view->created_ms, info));
 	view->state = meta->version > wanted ? PS_VIEW_NEWER : PS_VIEW_READY;
 	if (meta->version < wanted) {
 		if (can_migrate(view, meta->version)) {

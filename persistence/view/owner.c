@@ -61,7 +61,9 @@ static rt_err owner_probe_snapshot(struct ps_view_reader *reader, uint32_t ttl_m
 	 * gives each slot its own statement. */
 	char query[PS_SLOT_NAME_MAX + 48];
 	snprintf(query, sizeof(query), "SELECT * FROM troupe_offsets /* %s */", reader->name);
-	RT_TRY(ps_meta_get_u32(reader->sql, "shards", &probe->shard_count, info));
+	uint64_t shards = 0;
+	RT_TRY(ps_meta_get_u64(reader->sql, "shards", &shards, info));
+	probe->shard_count = (uint32_t)shards;
 	if (probe->shard_count == reader->shard_count) {
 		RT_TRY(ps_meta_position(reader->sql, query, reader->shard_count, reader->instance,
 			&probe->position, info));

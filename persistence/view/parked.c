@@ -65,9 +65,9 @@ rt_err ps_view_note_skipped(struct ps_view *view, struct rt_errinfo *info)
 
 rt_err ps_view_has_skipped(struct ps_view *view, bool *out, struct rt_errinfo *info)
 {
-	uint32_t value = 0;
+	uint64_t value = 0;
 	RT_TRY(ps_view_connect(view, info));
-	RT_TRY(ps_meta_get_u32(view->sql, PS_META_SKIPPED, &value, info));
+	RT_TRY(ps_meta_get_u64(view->sql, PS_META_SKIPPED, &value, info));
 	*out = value != 0;
 	return RT_OK;
 }

@@ -12,6 +12,11 @@
 #include "proto/json.h"
 #include "runtime/base/hash.h"
 
+/* The printf format of a generation's quoted schema. Its arguments are the slot's name and the
+ * generation's number. SCHEMA_MAX bytes hold the result and a dot. */
+#define SCHEMA     "\"%s_%" PRIu64 "\""
+#define SCHEMA_MAX 80
+
 static const char *const state_words[] = {
 	[PS_PHASE_BUILDING] = "building", [PS_PHASE_SEALED] = "sealed", [PS_PHASE_LIVE] = "live"};
 
@@ -33,6 +38,63 @@ static void postgres_close_view(struct ps_view *view)
 	ps_sql_close(&view->sql);
 }
 
+/* ---- the list of generations: the table troupe.generations ---- */
+static rt_err catalog_set_state(struct ps_sql *sql, const char *projection, uint64_t generation,
+	const char *state, struct rt_errinfo *info)
+{
+	struct troupe_value values[] = {
+		troupe_text(projection), troupe_integer((int64_t)generation), troupe_text(state)};
+	return ps_sql_change(sql,
+		"INSERT INTO troupe.generations (projection, generation, state) "
+		"VALUES ($1, $2, $3) ON CONFLICT (projection, generation) "
+		"DO UPDATE SET state = excluded.state",
+		values, 3, info);
+}
+
+/* Finds the projection's generation in the given state. *out is 0 if there is none. */
+static rt_err catalog_find(struct ps_sql *sql, const char *projection, const char *state,
+	int64_t *out, struct rt_errinfo *info)
+{
+	struct troupe_value values[] = {troupe_text(projection), troupe_text(state)};
+	return ps_sql_ask(sql,
+		"SELECT generation FROM troupe.generations WHERE projection = $1 AND state = $2",
+		values, 2, out, info);
+}
+
+/* Sets the search_path to a generation's schema: for the current transaction if `local` is true, and otherwise for the session. */
+static rt_err catalog_enter(struct ps_sql *sql, const char *projection, uint64_t generation,
+	bool local, struct rt_errinfo *info)
+{
+	return ps_sql_printf(sql, info, "SET %s search_path TO " SCHEMA,
+		local ? "LOCAL" : "SESSION", projection, generation);
+}
+
+static rt_err catalog_make(struct ps_sql *sql, struct rt_errinfo *info)
+{
+	int64_t there = 0;
+	RT_TRY(ps_sql_ask(sql, "SELECT to_regclass('troupe.generations') IS NOT NULL", NULL, 0,
+		&there, info));
+	if (there != 0) {
+		return RT_OK;
+	}
+	return ps_sql_script(sql,
+		"CREATE SCHEMA IF NOT EXISTS troupe; "
+		"CREATE TABLE troupe.generations (projection text COLLATE \"C\", generation "
+		"bigint, "
+		"state text NOT NULL, PRIMARY KEY (projection, generation)); "
+		"CREATE UNIQUE INDEX generations_state ON troupe.generations (projection, state)",
+		info);
+}
+
+/* Begins a transaction during which no other connection changes the list of generations. */
+static rt_err catalog_begin(struct ps_sql *sql, struct rt_errinfo *info)
+{
+	RT_TRY(ps_sql_script(sql,
+		"BEGIN; SET LOCAL lock_timeout = 10000; SELECT pg_advisory_xact_lock(1414682192)",
+		info));
+	return catalog_make(sql, info);
+}
+
 /* ---- making and dropping a generation, in a transaction ---- */
 static rt_err next_generation(struct ps_view *view, struct rt_errinfo *info)
 {
@@ -50,18 +112,17 @@ static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 {
 	const char *name = view->name;
 	RT_TRY(next_generation(view, info));
-	RT_TRY(ps_sql_printf(view->sql, info, "CREATE SCHEMA " PS_SCHEMA, name, view->generation));
-	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
+	RT_TRY(ps_sql_printf(view->sql, info, "CREATE SCHEMA " SCHEMA, name, view->generation));
+	RT_TRY(catalog_enter(view->sql, name, view->generation, true, info));
 	RT_TRY(ps_meta_create(view, info));
-	return ps_catalog_set_state(
-		view->sql, name, view->generation, state_words[view->phase], info);
+	return catalog_set_state(view->sql, name, view->generation, state_words[view->phase], info);
 }
 
 static rt_err postgres_drop(
 	struct ps_sql *sql, const char *name, uint64_t generation, struct rt_errinfo *info)
 {
 	RT_TRY(ps_sql_printf(
-		sql, info, "DROP SCHEMA IF EXISTS " PS_SCHEMA " CASCADE", name, generation));
+		sql, info, "DROP SCHEMA IF EXISTS " SCHEMA " CASCADE", name, generation));
 	struct troupe_value values[] = {troupe_text(name), troupe_integer((int64_t)generation)};
 	return ps_sql_change(sql,
 		"DELETE FROM troupe.generations WHERE projection = $1 AND generation = $2", values,
@@ -71,7 +132,7 @@ static rt_err postgres_drop(
 static rt_err find_or_create(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t live = 0;
-	RT_TRY(ps_catalog_find(view->sql, view->name, "live", &live, info));
+	RT_TRY(catalog_find(view->sql, view->name, "live", &live, info));
 	view->generation = (uint64_t)live;
 	return live == 0 ? postgres_create(view, info) : RT_OK;
 }
@@ -80,7 +141,7 @@ static rt_err find_or_create(struct ps_view *view, struct rt_errinfo *info)
 static rt_err postgres_in_catalog(struct ps_view *view,
 	rt_err (*step)(struct ps_view *view, struct rt_errinfo *info), struct rt_errinfo *info)
 {
-	rt_err err = ps_catalog_begin(view->sql, info);
+	rt_err err = catalog_begin(view->sql, info);
 	return ps_sql_end(view->sql, err == RT_OK ? step(view, info) : err, info);
 }
 
@@ -88,7 +149,7 @@ static rt_err postgres_in_catalog(struct ps_view *view,
  * may lose the last transactions, but always offsets and rows together. */
 static rt_err postgres_set_session(struct ps_view *view, struct rt_errinfo *info)
 {
-	RT_TRY(ps_catalog_enter(view->sql, view->name, view->generation, false, info));
+	RT_TRY(catalog_enter(view->sql, view->name, view->generation, false, info));
 	return view->phase == PS_PHASE_BUILDING
 		       ? ps_sql_script(view->sql, "SET synchronous_commit = off", info)
 		       : RT_OK;
@@ -131,7 +192,7 @@ static rt_err postgres_drop_state(
 	struct ps_sql *sql, const char *name, const char *state, struct rt_errinfo *info)
 {
 	int64_t found = 0;
-	RT_TRY(ps_catalog_find(sql, name, state, &found, info));
+	RT_TRY(catalog_find(sql, name, state, &found, info));
 	return found != 0 ? postgres_drop(sql, name, (uint64_t)found, info) : RT_OK;
 }
 
@@ -142,12 +203,12 @@ static rt_err postgres_resume(
 	int64_t begun = 0;
 	const char *name = view->name;
 	*out_resumed = false;
-	RT_TRY(ps_catalog_find(view->sql, name, state_words[phase], &begun, info));
+	RT_TRY(catalog_find(view->sql, name, state_words[phase], &begun, info));
 	if (begun == 0) {
 		return RT_OK;
 	}
 	view->generation = (uint64_t)begun;
-	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
+	RT_TRY(catalog_enter(view->sql, name, view->generation, true, info));
 	RT_TRY(ps_meta_same(view, out_resumed, info));
 	if (!*out_resumed) {
 		return postgres_drop(view->sql, name, view->generation, info);
@@ -160,7 +221,7 @@ static rt_err begin_build(struct ps_view *view, struct rt_errinfo *info)
 {
 	bool resumed = false;
 	int64_t live = 0;
-	RT_TRY(ps_catalog_find(view->sql, view->name, "live", &live, info));
+	RT_TRY(catalog_find(view->sql, view->name, "live", &live, info));
 	RT_TRY(ps_view_still_wanted(view, (uint64_t)live, info));
 	RT_TRY(postgres_drop_state(view->sql, view->name, "kept", info));
 	RT_TRY(postgres_resume(view, PS_PHASE_SEALED, &resumed, info));
@@ -201,7 +262,7 @@ static rt_err postgres_check(struct ps_view *view, struct rt_errinfo *info)
 {
 	int64_t found = 0;
 	const char *state = state_words[view->phase];
-	RT_TRY(ps_catalog_find(view->sql, view->name, state, &found, info));
+	RT_TRY(catalog_find(view->sql, view->name, state, &found, info));
 	if ((uint64_t)found != view->generation) {
 		return rt_errinfo_set(info, RT_E_FENCED,
 			"the view's generation %" PRIu64 " is no longer %s", view->generation,
@@ -276,7 +337,7 @@ static rt_err postgres_finish(struct ps_view *view, struct rt_errinfo *info)
 		RT_TRY(ps_sql_printf(
 			view->sql, info, "ANALYZE \"%s\"", view->schema.tables[i].declared->name));
 	}
-	return ps_catalog_set_state(
+	return catalog_set_state(
 		view->sql, view->name, view->generation, state_words[PS_PHASE_SEALED], info);
 }
 
@@ -289,12 +350,12 @@ static rt_err postgres_seal(struct ps_view *view, struct rt_errinfo *info)
 
 static rt_err postgres_compare_with(struct ps_view *view, uint64_t live, struct rt_errinfo *info)
 {
-	char query[PS_SCHEMA_MAX + 48];
-	snprintf(query, sizeof(query), "SELECT shard, pos FROM " PS_SCHEMA ".troupe_offsets",
+	char query[SCHEMA_MAX + 48];
+	snprintf(query, sizeof(query), "SELECT shard, pos FROM " SCHEMA ".troupe_offsets",
 		view->name, live);
 	/* Wait for open transactions that write the live generation. Later writers are fenced. */
-	RT_TRY(ps_sql_printf(view->sql, info,
-		"LOCK TABLE " PS_SCHEMA ".troupe_offsets IN SHARE MODE", view->name, live));
+	RT_TRY(ps_sql_printf(view->sql, info, "LOCK TABLE " SCHEMA ".troupe_offsets IN SHARE MODE",
+		view->name, live));
 	return ps_meta_compare(view, view->sql, query, info);
 }
 
@@ -303,10 +364,10 @@ static rt_err postgres_compare_with(struct ps_view *view, uint64_t live, struct 
 static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection, int64_t from,
 	int64_t to, struct rt_errinfo *info)
 {
-	char source[PS_SCHEMA_MAX];
-	char target[PS_SCHEMA_MAX];
-	snprintf(source, sizeof(source), PS_SCHEMA ".", projection, (uint64_t)from);
-	snprintf(target, sizeof(target), PS_SCHEMA ".", projection, (uint64_t)to);
+	char source[SCHEMA_MAX];
+	char target[SCHEMA_MAX];
+	snprintf(source, sizeof(source), SCHEMA ".", projection, (uint64_t)from);
+	snprintf(target, sizeof(target), SCHEMA ".", projection, (uint64_t)to);
 	RT_TRY(ps_sql_printf(sql, info, "LOCK TABLE %stroupe_settings IN SHARE MODE", source));
 	return ps_meta_carry(&(struct ps_settings_place){sql, source},
 		&(struct ps_settings_place){sql, target}, info);
@@ -318,16 +379,16 @@ static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 {
 	const char *name = view->name;
 	int64_t live = 0;
-	RT_TRY(ps_catalog_find(view->sql, name, "live", &live, info));
+	RT_TRY(catalog_find(view->sql, name, "live", &live, info));
 	if (live != 0 && !view->apart) {
 		RT_TRY(postgres_compare_with(view, (uint64_t)live, info));
 	}
 	if (live != 0) {
 		RT_TRY(postgres_carry_settings(
 			view->sql, name, live, (int64_t)view->generation, info));
-		RT_TRY(ps_catalog_set_state(view->sql, name, (uint64_t)live, "kept", info));
+		RT_TRY(catalog_set_state(view->sql, name, (uint64_t)live, "kept", info));
 	}
-	return ps_catalog_set_state(view->sql, name, view->generation, "live", info);
+	return catalog_set_state(view->sql, name, view->generation, "live", info);
 }
 
 static rt_err postgres_swap(struct ps_view *view, struct rt_errinfo *info)
@@ -341,17 +402,17 @@ static rt_err postgres_exchange(struct ps_sql *sql, const char *name, struct rt_
 {
 	int64_t live = 0;
 	int64_t kept = 0;
-	RT_TRY(ps_catalog_begin(sql, info));
-	RT_TRY(ps_catalog_find(sql, name, "live", &live, info));
-	RT_TRY(ps_catalog_find(sql, name, "kept", &kept, info));
+	RT_TRY(catalog_begin(sql, info));
+	RT_TRY(catalog_find(sql, name, "live", &live, info));
+	RT_TRY(catalog_find(sql, name, "kept", &kept, info));
 	if (kept == 0) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"cannot swap back: no previous generation of the view %s is kept", name);
 	}
 	RT_TRY(postgres_carry_settings(sql, name, live, kept, info));
-	RT_TRY(ps_catalog_set_state(sql, name, (uint64_t)live, "leaving", info));
-	RT_TRY(ps_catalog_set_state(sql, name, (uint64_t)kept, "live", info));
-	return ps_catalog_set_state(sql, name, (uint64_t)live, "kept", info);
+	RT_TRY(catalog_set_state(sql, name, (uint64_t)live, "leaving", info));
+	RT_TRY(catalog_set_state(sql, name, (uint64_t)kept, "live", info));
+	return catalog_set_state(sql, name, (uint64_t)live, "kept", info);
 }
 
 static rt_err postgres_swap_back(const char *url, const char *name, struct rt_errinfo *info)
@@ -408,7 +469,7 @@ static rt_err postgres_drop_states(
 	struct ps_sql *sql, const char *name, bool with_live, struct rt_errinfo *info)
 {
 	static const char *const states[] = {"kept", "building", "sealed", "live"};
-	RT_TRY(ps_catalog_begin(sql, info));
+	RT_TRY(catalog_begin(sql, info));
 	RT_TRY(postgres_try_lock(sql, "SELECT pg_try_advisory_xact_lock($1)", name, info));
 	for (size_t i = 0; i < (with_live ? 4u : 3u); i++) {
 		RT_TRY(postgres_drop_state(sql, name, states[i], info));
@@ -448,7 +509,7 @@ static rt_err begin_reading(
 {
 	return ps_sql_printf(reader->sql, info,
 		"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "
-		"SET LOCAL statement_timeout = %u; SET LOCAL search_path TO " PS_SCHEMA,
+		"SET LOCAL statement_timeout = %u; SET LOCAL search_path TO " SCHEMA,
 		timeout_ms, reader->name, reader->generation);
 }
 
@@ -456,14 +517,14 @@ static rt_err begin_reading(
 static rt_err postgres_follow(struct ps_view_reader *reader, struct rt_errinfo *info)
 {
 	int64_t live = 0;
-	rt_err err = ps_catalog_find(reader->sql, reader->name, "live", &live, info);
+	rt_err err = catalog_find(reader->sql, reader->name, "live", &live, info);
 	reader->empty = err == RT_E_INVAL || (err == RT_OK && live == 0);
 	if (reader->empty) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "the view has not been created yet");
 	}
 	if (err == RT_OK && (uint64_t)live != reader->generation) {
 		reader->generation = (uint64_t)live;
-		err = ps_catalog_enter(reader->sql, reader->name, reader->generation, true, info);
+		err = catalog_enter(reader->sql, reader->name, reader->generation, true, info);
 	}
 	return err;
 }

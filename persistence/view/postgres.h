@@ -7,7 +7,6 @@
 #ifndef PERSISTENCE_VIEW_POSTGRES_H
 #define PERSISTENCE_VIEW_POSTGRES_H
 
-#include <inttypes.h>
 #include <libpq-fe.h>
 
 #include "persistence/view/sql.h"
@@ -46,23 +45,6 @@ rt_err ps_postgres_copy(struct ps_sql *sql, const char *text, struct rt_errinfo 
 rt_err ps_postgres_copy_data(
 	struct ps_sql *sql, const void *data, size_t size, struct rt_errinfo *info);
 rt_err ps_postgres_copy_end(struct ps_sql *sql, const char *failure, struct rt_errinfo *info);
-
-/* ---- the list of generations: the table troupe.generations (postgres_catalog.c) ---- */
-/* The printf format of a generation's quoted schema. Its arguments are the slot's name and the
- * generation's number. PS_SCHEMA_MAX bytes hold the result and a dot. */
-#define PS_SCHEMA     "\"%s_%" PRIu64 "\""
-#define PS_SCHEMA_MAX 80
-/* Begins a transaction during which no other connection changes the list of generations. */
-rt_err ps_catalog_begin(struct ps_sql *sql, struct rt_errinfo *info);
-/* Finds the projection's generation in the given state. *out is 0 if there is none. */
-rt_err ps_catalog_find(struct ps_sql *sql, const char *projection, const char *state, int64_t *out,
-	struct rt_errinfo *info);
-rt_err ps_catalog_set_state(struct ps_sql *sql, const char *projection, uint64_t generation,
-	const char *state, struct rt_errinfo *info);
-/* Sets the search_path to a generation's schema: for the current transaction if `local` is true,
- * and otherwise for the session. */
-rt_err ps_catalog_enter(struct ps_sql *sql, const char *projection, uint64_t generation, bool local,
-	struct rt_errinfo *info);
 
 /* Implements `write` of struct ps_sql_ops. */
 rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,

@@ -113,6 +113,17 @@ static rt_err postgres_sql_failed(
 	return postgres_sql_tell(info, err, message);
 }
 
+/* Frees the result, and returns its error unless it has the status `expected`. */
+static rt_err postgres_sql_expect(struct postgres *postgres, PGresult *result,
+	ExecStatusType expected, struct rt_errinfo *info)
+{
+	const rt_err err = PQresultStatus(result) == expected
+				   ? RT_OK
+				   : postgres_sql_failed(postgres, result, info);
+	PQclear(result);
+	return err;
+}
+
 static rt_err postgres_sql_script(struct ps_sql *sql, const char *text, struct rt_errinfo *info)
 {
 	struct postgres *postgres = postgres_sql_from(sql);
@@ -170,58 +181,37 @@ static bool postgres_sql_is(const struct statement *statement, uint64_t hash, co
 	       strcmp(statement->text, text) == 0;
 }
 
-static void postgres_sql_name_of(uint32_t index, char out[16])
+/* Writes the name of the prepared statement for this text and these parameter types. If the cache lacks the statement, prepares it in place of the oldest one. */
+static rt_err postgres_sql_statement_of(struct postgres *postgres, const char *text,
+	const struct ps_postgres_parameters *parameters, char name[16], struct rt_errinfo *info)
 {
-	snprintf(out, 16, "s%u", index);
-}
-
-static rt_err postgres_sql_prepare(struct postgres *postgres, uint32_t index, const char *text,
-	const struct ps_postgres_parameters *parameters, struct rt_errinfo *info)
-{
-	struct statement *place = &postgres->statements[index];
-	char name[16];
-	postgres_sql_name_of(index, name);
+	const uint64_t hash = postgres_sql_hash_of(text, parameters);
+	uint32_t index = 0;
+	while (index < STATEMENTS &&
+		!postgres_sql_is(&postgres->statements[index], hash, text, parameters)) {
+		index++;
+	}
+	snprintf(name, 16, "s%u", index < STATEMENTS ? index : postgres->next % STATEMENTS);
+	if (index < STATEMENTS) {
+		return RT_OK;
+	}
+	struct statement *place = &postgres->statements[postgres->next % STATEMENTS];
 	if (place->hash != 0) {
 		RT_TRY(ps_sql_printf(&postgres->sql, info, "DEALLOCATE %s", name));
 	}
 	free(place->text);
 	*place = (struct statement){0};
-	PGresult *result =
-		PQprepare(postgres->conn, name, text, parameters->count, parameters->types);
-	rt_err err = PQresultStatus(result) == PGRES_COMMAND_OK
-			     ? RT_OK
-			     : postgres_sql_failed(postgres, result, info);
-	PQclear(result);
-	return err;
-}
-
-static rt_err postgres_sql_statement_of(struct postgres *postgres, const char *text,
-	const struct ps_postgres_parameters *parameters, char name[16], struct rt_errinfo *info)
-{
-	uint64_t hash = postgres_sql_hash_of(text, parameters);
-	for (uint32_t i = 0; i < STATEMENTS; i++) {
-		if (postgres_sql_is(&postgres->statements[i], hash, text, parameters)) {
-			postgres_sql_name_of(i, name);
-			return RT_OK;
-		}
-	}
-	uint32_t index = postgres->next % STATEMENTS;
-	RT_TRY(postgres_sql_prepare(postgres, index, text, parameters, info));
+	RT_TRY(postgres_sql_expect(postgres,
+		PQprepare(postgres->conn, name, text, parameters->count, parameters->types),
+		PGRES_COMMAND_OK, info));
 	postgres->next++;
-	struct statement *place = &postgres->statements[index];
 	*place = (struct statement){
 		.hash = hash, .text = RT_MUST(strdup(text)), .count = parameters->count};
 	memcpy(place->types, parameters->types, (size_t)parameters->count * sizeof(Oid));
-	postgres_sql_name_of(index, name);
 	return RT_OK;
 }
 
 /* ---- rows ---- */
-static uint8_t postgres_sql_digit(char c)
-{
-	return (uint8_t)(c <= '9' ? c - '0' : (c | 32) - 'a' + 10);
-}
-
 /* Decodes hex such as "\x00ff" into the scratch buffer, at position *used. */
 static struct troupe_value postgres_sql_blob(
 	struct postgres *postgres, const char *text, size_t *used)
@@ -229,7 +219,7 @@ static struct troupe_value postgres_sql_blob(
 	uint8_t *at = postgres->scratch + *used;
 	size_t size = 0;
 	for (const char *c = text + 2; c[0] != '\0' && c[1] != '\0'; c += 2) {
-		at[size++] = (uint8_t)(postgres_sql_digit(c[0]) << 4 | postgres_sql_digit(c[1]));
+		at[size++] = (uint8_t)(rt_hex_digit(c[0]) << 4 | rt_hex_digit(c[1]));
 	}
 	*used += size;
 	return troupe_bytes(TROUPE_BLOB, at, size);
@@ -368,12 +358,7 @@ rt_err ps_postgres_send(struct ps_sql *sql, const char *text,
 rt_err ps_postgres_copy(struct ps_sql *sql, const char *text, struct rt_errinfo *info)
 {
 	struct postgres *postgres = postgres_sql_from(sql);
-	PGresult *result = PQexec(postgres->conn, text);
-	rt_err err = PQresultStatus(result) == PGRES_COPY_IN
-			     ? RT_OK
-			     : postgres_sql_failed(postgres, result, info);
-	PQclear(result);
-	return err;
+	return postgres_sql_expect(postgres, PQexec(postgres->conn, text), PGRES_COPY_IN, info);
 }
 
 rt_err ps_postgres_copy_data(
@@ -498,8 +483,7 @@ static bool is_split_wrongly(const char *url, const PQconninfoOption *option)
 	return twice || late;
 }
 
-/* libpq's error for a malformed URL quotes the URL, including its password. So that error is passed
- * on only if it is about an unknown parameter, and no parameter holds a password. */
+/* libpq's error for a malformed URL quotes the URL, including its password. So that error is passed on only if it is about an unknown parameter, and the URL has no parameter `password`. */
 static rt_err check_url(const char *url, struct rt_errinfo *info)
 {
 	char *message = NULL;

@@ -1,11 +1,10 @@
 /* tx.c - implements the troupe_tx functions of <troupe/projection.h> on top of the write set. */
-#include "persistence/view/tx.h"
-
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "persistence/view/handle.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 
@@ -59,11 +58,11 @@ static const struct ps_view_table *tx_checked(
 	if (tx->failed) {
 		return NULL;
 	}
-	if (index >= tx->schema->table_count) {
+	if (index >= tx->view->schema.table_count) {
 		troupe_tx_fail(tx, "the projection has no table with index %u", index);
 		return NULL;
 	}
-	const struct ps_view_table *table = &tx->schema->tables[index];
+	const struct ps_view_table *table = &tx->view->schema.tables[index];
 	uint32_t count = key_only ? table->key_count : table->column_count;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct troupe_column *column = &table->declared->columns[i];
@@ -151,16 +150,48 @@ bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_
 	return true;
 }
 
+/* A row of the database, whose bytes are copied into the write set. */
+struct stored_row {
+	struct troupe_tx *tx;
+	struct troupe_value values[64];
+	bool found, lacks_memory;
+};
+
+static bool tx_take_row(void *arg, const struct ps_view_row *row)
+{
+	struct stored_row *stored = arg;
+	RT_ASSERT(row->count <= 64);
+	stored->found = true;
+	for (size_t i = 0; i < row->count && !stored->lacks_memory; i++) {
+		stored->values[i] = row->values[i];
+		stored->lacks_memory =
+			!ps_write_set_keep(&stored->tx->write_set, &stored->values[i]);
+	}
+	return true;
+}
+
+static rt_err tx_load(const struct ps_view_table *table, const struct troupe_value *key,
+	struct stored_row *stored, struct rt_errinfo *info)
+{
+	struct ps_view *view = stored->tx->view;
+	struct ps_sql_query query = {.text = table->select,
+		.parameters = key,
+		.count = table->key_count,
+		.each = tx_take_row,
+		.arg = stored};
+	RT_TRY(ps_view_enter(view, info));
+	RT_TRY(ps_sql_run(view->sql, &query, info));
+	return stored->lacks_memory ? rt_errinfo_set(info, RT_E_NOMEM, "out of memory") : RT_OK;
+}
+
 /* Loads the database's row into `row`, and merges the transaction's earlier puts into it. */
 static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set_row *row)
 {
-	const struct ps_view_table *table = &tx->schema->tables[index];
-	struct troupe_value stored[64] = {{0}};
+	const struct ps_view_table *table = &tx->view->schema.tables[index];
+	struct stored_row stored = {.tx = tx};
 	struct rt_errinfo info = {0};
-	bool found = false;
 	RT_ASSERT(table->column_count <= 64);
-	rt_err err =
-		row->fresh ? RT_OK : tx->load(tx->arg, index, row->values, stored, &found, &info);
+	rt_err err = row->fresh ? RT_OK : tx_load(table, row->values, &stored, &info);
 	if (err != RT_OK) {
 		troupe_tx_fail(
 			tx, "cannot read a row of table %s: %s", table->declared->name, info.text);
@@ -168,15 +199,15 @@ static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set
 		return false;
 	}
 	bool changed = row->state == PS_ROW_MERGE;
-	if (!found) {
+	if (!stored.found) {
 		row->state = changed ? PS_ROW_WHOLE : PS_ROW_GONE;
 		return true;
 	}
-	if (changed && !tx_merge(tx, table, stored, row->values)) {
+	if (changed && !tx_merge(tx, table, stored.values, row->values)) {
 		return false;
 	}
 	for (uint32_t i = table->key_count; i < table->column_count; i++) {
-		row->values[i] = stored[i];
+		row->values[i] = stored.values[i];
 	}
 	row->state = PS_ROW_WHOLE;
 	return true;

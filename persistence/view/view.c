@@ -41,9 +41,6 @@ uint64_t ps_view_free_bytes(const char *url)
 }
 
 /* ---- opening ---- */
-static rt_err view_load(void *arg, uint32_t table, const struct troupe_value *key,
-	struct troupe_value *values, bool *out_found, struct rt_errinfo *info);
-
 static struct ps_view *view_make(
 	const struct ps_view_options *options, const struct ps_view_backend *backend)
 {
@@ -61,7 +58,7 @@ static struct ps_view *view_make(
 	view->marks = RT_MUST(calloc(options->shard_count, sizeof(*view->marks)));
 	view->moved = RT_MUST(calloc(options->shard_count, sizeof(*view->moved)));
 	ps_schema_init(&view->schema, backend->dialect, options->projection);
-	view->tx = (struct troupe_tx){.schema = &view->schema, .load = view_load, .arg = view};
+	view->tx.view = view;
 	ps_write_set_init(&view->tx.write_set, &view->schema);
 	return view;
 }
@@ -240,47 +237,6 @@ rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info)
 	const rt_err err = ps_committed_check(view, info);
 	view->in_db = err == RT_OK;
 	return view->in_db ? RT_OK : ps_sql_end(view->sql, err, info);
-}
-
-/* Receives the row that view_load reads for a projection's troupe_tx_get. */
-struct wanted {
-	struct ps_view *view;
-	struct troupe_value *values;
-	uint32_t count;
-	bool found, kept;
-};
-
-static bool view_take_row(void *arg, const struct ps_view_row *row)
-{
-	struct wanted *wanted = arg;
-	RT_ASSERT(row->count == wanted->count);
-	wanted->found = wanted->kept = true;
-	for (uint32_t i = 0; i < wanted->count; i++) {
-		wanted->values[i] = row->values[i];
-		wanted->kept = wanted->kept &&
-			       ps_write_set_keep(&wanted->view->tx.write_set, &wanted->values[i]);
-	}
-	return true;
-}
-
-static rt_err view_load(void *arg, uint32_t index, const struct troupe_value *key,
-	struct troupe_value *values, bool *out_found, struct rt_errinfo *info)
-{
-	struct ps_view *view = arg;
-	const struct ps_view_table *table = &view->schema.tables[index];
-	struct wanted wanted = {view, values, table->column_count, false, true};
-	struct ps_sql_query query = {.text = table->select,
-		.parameters = key,
-		.count = table->key_count,
-		.each = view_take_row,
-		.arg = &wanted};
-	RT_TRY(ps_view_enter(view, info));
-	RT_TRY(ps_sql_run(view->sql, &query, info));
-	if (!wanted.kept) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
-	*out_found = wanted.found;
-	return RT_OK;
 }
 
 /* Adds the table's name to a write error. Values are validated, so only a sum can be out of
