@@ -62,6 +62,15 @@ void ac_consumers_keep_text(char **text, struct rt_bytes value)
 	*text = copy;
 }
 
+void ac_consumers_set_field(char **field, struct rt_bytes value)
+{
+	char *copy = RT_MUST(strndup(rt_bytes_chars(value), value.size));
+	if (*field != protobuf_c_empty_string) {
+		free(*field);
+	}
+	*field = copy;
+}
+
 bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 {
 	char text[2 * TEXT_MAX];
@@ -91,7 +100,6 @@ struct ac_consumer *ac_consumer_new(
 	}
 	TAILQ_INIT(&consumer->sessions);
 	TAILQ_INSERT_TAIL(&host->consumers, consumer, in_host);
-	host->consumer_count++;
 	if (!entry->projection) {
 		ac_front_init(consumer);
 	}
@@ -109,7 +117,6 @@ void ac_consumer_free(struct ac_consumer *consumer)
 	ac_start_free(&consumer->projection.end);
 	ac_front_done(consumer);
 	TAILQ_REMOVE(&consumer->host->consumers, consumer, in_host);
-	consumer->host->consumer_count--;
 	troupe__consumer__registration__free_unpacked(consumer->entry, NULL);
 	troupe__consumers__outlet__free_unpacked(consumer->subscription.outlet, NULL);
 	free(consumer->subscription.saved);
@@ -185,7 +192,6 @@ static void waiter_give_up(struct ac_consumer_waiter *waiter, const char *why)
 static void waiter_unlink(struct ac_consumer_waiter *waiter)
 {
 	TAILQ_REMOVE(&waiter->host->waiters, waiter, in_host);
-	waiter->host->waiter_count--;
 	waiter->host->options.load->waiters--;
 }
 
@@ -258,7 +264,6 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 		waiter_finish(waiter);
 	} else {
 		TAILQ_INSERT_TAIL(&host->waiters, waiter, in_host);
-		host->waiter_count++;
 		host->options.load->waiters++;
 		ac_consumers_wake(host);
 	}
@@ -303,7 +308,7 @@ static void consumers_loop(struct rt_thread *thread, struct rt_post *post)
 		}
 	}
 	ac_claims_run(host);
-	if (!host->ticking && host->consumer_count + host->waiter_count > 0) {
+	if (!host->ticking && !(TAILQ_EMPTY(&host->consumers) && TAILQ_EMPTY(&host->waiters))) {
 		host->ticking = true;
 		rt_timer_start(thread, &host->timer, TICK_MS);
 	}

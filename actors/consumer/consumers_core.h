@@ -17,7 +17,6 @@
  *   waiting_events.c  holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
- *   settle.c          the variants of List that sweeps and erasures use to wait for consumers
  *   list_all.c        merges the lists of all home shards
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
  *   front.h           lists the files for process managers
@@ -50,6 +49,8 @@ bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, 
 	RT_PRINTF(3, 4);
 /* Replaces *text by a malloc'd copy of `value`, cut to 1,000 bytes at a character boundary. */
 void ac_consumers_keep_text(char **text, struct rt_bytes value);
+/* Replaces a string field of an unpacked protobuf message by a copy of `value`. */
+void ac_consumers_set_field(char **field, struct rt_bytes value);
 
 /* ---- registry.c ---- */
 /* Starts a read of the registry if one was requested, or saves a changed entry. */
@@ -82,7 +83,7 @@ bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Regis
 void ac_handover_relay(struct ac_consumer_waiter *waiter);
 
 /* ---- claims.c ---- */
-/* Returns true if this consumer fits the registry's limits in addition to all others. */
+/* Returns true if the registry's limits leave space for this consumer beside all others. */
 bool ac_claims_fits(const struct ac_consumer *consumer);
 /* Returns the number of outlets in all home shards. */
 uint32_t ac_claims_count_outlets(const struct ac_consumers *host);
@@ -159,8 +160,8 @@ void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pend
  * position is malformed. */
 bool ac_stream_page_end(
 	const struct pr_page *page, uint32_t shard_count, uint64_t *offsets, uint32_t *marks);
-/* Makes the stream skip the shard's events up to `offset` from now on. */
-void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark);
+/* Stops the consumer, because its position does not fit the log. Takes ownership of `why`. */
+void ac_stream_set_gone(struct ac_consumer *consumer, char *why);
 
 /* ---- event_readers.c ---- */
 /* Returns true if the node knows the release that wrote each queued event. Otherwise reads the
@@ -174,6 +175,8 @@ struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
 /* Continues the search, and wakes the consumer after each read. Returns an offset for each shard,
  * or NULL until the search is complete. */
 const uint64_t *ac_start_run(struct ac_start *start);
+/* Continues consumer->start, if there is one. Returns true when that search has just ended; its result is then each shard's `origin`. */
+bool ac_start_find_origin(struct ac_consumer *consumer);
 void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
 /* ---- the files of front.h ---- */
@@ -193,8 +196,6 @@ bool ac_front_offsets(struct ac_consumer_waiter *waiter);
 bool ac_front_store_skip(struct ac_consumer_waiter *waiter);
 
 /* ---- projection.c ---- */
-/* Called when the stream has queued an event. */
-void ac_consumer_projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending);
 /* Prepares to read the feed again: drops references to queued events, which the stream frees next,
  * and sets each shard's `origin`, the offset at which reading resumes. */
 void ac_consumer_projection_rewind(struct ac_consumer *consumer);
@@ -252,11 +253,12 @@ uint64_t ac_position_rows_write(const struct ac_consumer *consumer, const char *
 bool ac_outlet_add(struct ac_consumer_waiter *waiter);
 /* Returns the outlet with the call's name, or NULL. */
 struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter);
-/* Replaces the event selection in a Join of KIND_OUTLET by the outlet's own selection. */
-void ac_outlet_fill_join(const Troupe__Consumers__Outlet *outlet, Troupe__Consumers__Join **join);
+/* Builds an outlet's Join, which the caller owns. `given` supplies the session's fields. */
+Troupe__Consumers__Join *ac_outlet_join_new(
+	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *given);
 
 /* ---- rebuild.c ---- */
-/* Advances a rebuild toward `caught_up`. Does nothing for live tables. */
+/* Advances a rebuild until it has caught up with the live tables, and may replace them. Does nothing unless the consumer is a rebuild. */
 void ac_rebuild_run(struct ac_consumer *consumer);
 /* Resets a rebuild's catch-up state, so that the live tables no longer wait for the rebuild. */
 void ac_rebuild_reset(struct ac_consumer *consumer);
@@ -280,10 +282,6 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter);
 const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
 
-/* ---- settle.c ---- */
-/* Performs the `verb` of a List call (consumers.proto). Returns false while the call must wait. */
-bool ac_consumers_are_settled(struct ac_consumer_waiter *waiter);
-
 /* Returns true if deliveries are suspended: the consumer is paused, or must reread its events. */
 static inline bool ac_consumer_is_held(const struct ac_consumer *consumer)
 {
@@ -292,6 +290,8 @@ static inline bool ac_consumer_is_held(const struct ac_consumer *consumer)
 
 /* ---- listing.c ---- */
 void ac_consumer_update_state(struct ac_consumer *consumer);
+/* Allocates a part of a Listing, and aborts the process if memory runs out. */
+void *ac_listing_alloc(struct rt_arena *arena, size_t size);
 /* Returns the oldest failing event or, if none fails, the oldest stalled event. Returns NULL if
  * there is neither. */
 struct ac_queued_event *ac_consumer_stopped_at(const struct ac_consumer *consumer);

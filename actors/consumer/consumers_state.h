@@ -83,8 +83,9 @@ struct ac_consumer_shard {
 	/* While a delivery is built: the first event that is not in it. */
 	struct ac_queued_event *cursor;
 	bool building;
-	uint64_t to, goal;
-	uint32_t stored_mark, to_mark;
+	uint64_t to;   /* the offset at which the delivery ends */
+	uint64_t goal; /* for rebuild.c: the feed's end when the current round began */
+	uint32_t stored_mark, to_mark; /* the history marks of `stored` and `to` */
 };
 
 struct ac_stream {
@@ -283,9 +284,7 @@ struct ac_consumers {
 	bool ticking;
 
 	TAILQ_HEAD(, ac_consumer) consumers;
-	uint32_t consumer_count;
 	TAILQ_HEAD(, ac_consumer_waiter) waiters;
-	uint32_t waiter_count;
 	uint64_t tickets, calls; /* numbers of tickets issued and calls received so far */
 
 	/* Used by registry.c. */

@@ -11,15 +11,15 @@
 
 /* A process manager's status, summed over the run engines of all shard threads. */
 struct totals {
-	Troupe__Consumers__Consumer sums;
-	char *error, *problem;         /* as reported by any one engine, or NULL */
-	uint32_t missed, first_missed; /* count of unreachable shards, and the first one */
-	uint64_t missed_ms;            /* the longest time for which one has been unreachable */
+	Troupe__Consumers__Consumer *sums; /* the counters, in the fields of a listing's entry */
+	char *error, *problem;             /* as reported by any one engine, or NULL */
+	uint32_t missed, first_missed;     /* count of unreachable shards, and the first one */
+	uint64_t missed_ms;                /* the longest time for which one has been unreachable */
 };
 
 static void totals_add(struct totals *totals, const Troupe__Runs__Status *status)
 {
-	Troupe__Consumers__Consumer *sums = &totals->sums;
+	Troupe__Consumers__Consumer *sums = totals->sums;
 	sums->done += status->done;
 	sums->commands += status->commands;
 	sums->lag_events += status->lag_events;
@@ -37,11 +37,13 @@ static void totals_add(struct totals *totals, const Troupe__Runs__Status *status
 	totals->problem = status->problem[0] != '\0' ? status->problem : totals->problem;
 }
 
-static struct totals totals_of(const struct ac_consumer *consumer)
+/* Adds the engines' counters to *sums, in which they must start at 0. */
+static struct totals totals_of(
+	const struct ac_consumer *consumer, Troupe__Consumers__Consumer *sums)
 {
 	const struct ac_survey *survey = consumer->front->survey;
 	uint64_t now = ac_consumers_now_ms(consumer->host);
-	struct totals totals = {0};
+	struct totals totals = {.sums = sums};
 	for (uint32_t i = 0; i < survey->shard_count; i++) {
 		const struct ac_survey_source *shard = &survey->shards[i];
 		if (shard->status != NULL) {
@@ -79,7 +81,8 @@ const Troupe__Runs__Run *ac_front_stopped_run(const struct ac_consumer *consumer
 const char *ac_front_state(const struct ac_consumer *consumer)
 {
 	const struct ac_front *front = consumer->front;
-	const struct totals totals = totals_of(consumer);
+	Troupe__Consumers__Consumer sums = TROUPE__CONSUMERS__CONSUMER__INIT;
+	const struct totals totals = totals_of(consumer, &sums);
 	if (consumer->entry->paused) {
 		return "paused";
 	}
@@ -95,13 +98,13 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 		bool elsewhere = front->foreign_ms > consumer->heard_ms &&
 				 (ac_consumers_now_ms(consumer->host) - front->foreign_ms <
 						 AC_CONSUMER_STALL_MS ||
-					 totals.sums.lag_ms < AC_CONSUMER_STALL_MS);
+					 sums.lag_ms < AC_CONSUMER_STALL_MS);
 		return elsewhere ? "running" : "no worker";
 	}
-	if (totals.sums.halted > 0) {
+	if (sums.halted > 0) {
 		return "stopped";
 	}
-	return totals.sums.retrying > 0 || totals.problem != NULL ||
+	return sums.retrying > 0 || totals.problem != NULL ||
 			       totals.missed_ms >= AC_CONSUMER_STALL_MS
 		       ? "stalled"
 		       : "running";
@@ -134,11 +137,6 @@ bool ac_front_are_surveyed(struct ac_consumer_waiter *waiter)
 				   (patience_ms < SURVEY_MS ? patience_ms : SURVEY_MS);
 }
 
-static void *front_alloc(struct rt_arena *arena, size_t size)
-{
-	return RT_MUST(rt_arena_alloc(arena, size));
-}
-
 /* Adds the engines' workers to out->owners. That list already has the workers of relayed sessions,
  * which the engines identify by their session ids. */
 static void front_add_workers(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
@@ -152,8 +150,8 @@ static void front_add_workers(const struct ac_consumer *consumer, Troupe__Consum
 		most++;
 	}
 	Troupe__Consumers__Owner **owners =
-		front_alloc(arena, most * sizeof(Troupe__Consumers__Owner *));
-	uint64_t *ids = front_alloc(arena, most * sizeof(*ids));
+		ac_listing_alloc(arena, most * sizeof(Troupe__Consumers__Owner *));
+	uint64_t *ids = ac_listing_alloc(arena, most * sizeof(*ids));
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
 		owners[count] = out->owners[count];
 		ids[count++] = session->id;
@@ -166,7 +164,7 @@ static void front_add_workers(const struct ac_consumer *consumer, Troupe__Consum
 		}
 		if (at == count) {
 			ids[count] = worker->worker;
-			owners[count++] = front_alloc(arena, sizeof(**owners));
+			owners[count++] = ac_listing_alloc(arena, sizeof(**owners));
 			troupe__consumers__owner__init(owners[at]);
 			owners[at]->worker = worker->name;
 			owners[at]->code = worker->code;
@@ -191,19 +189,15 @@ static void front_add_release(const struct ac_consumer *consumer, Troupe__Consum
 	for (size_t i = 0; worker != NULL && i < consumer->entry->n_releases; i++) {
 		const Troupe__Consumer__Release *release = consumer->entry->releases[i];
 		if (release->number == worker->release) {
-			out->n_types = release->n_types;
-			out->types = release->types;
-			out->tag = release->tag;
-			out->version = release->version;
-			out->source = release->source;
+			ac_registration_describe(consumer->entry, release, out);
 		}
 	}
 }
 
 static char *front_position(const struct ac_survey *survey, struct rt_arena *arena)
 {
-	uint64_t *offsets = front_alloc(arena, survey->shard_count * sizeof(*offsets));
-	char *text = front_alloc(arena, PR_POSITION_MAX(survey->shard_count));
+	uint64_t *offsets = ac_listing_alloc(arena, survey->shard_count * sizeof(*offsets));
+	char *text = ac_listing_alloc(arena, PR_POSITION_MAX(survey->shard_count));
 	for (uint32_t i = 0; i < survey->shard_count; i++) {
 		uint64_t stored = ac_survey_stored(survey, i);
 		offsets[i] =
@@ -220,20 +214,21 @@ static void front_add_error(const struct ac_consumer *consumer, const struct tot
 {
 	const Troupe__Runs__Run *run = ac_front_stopped_run(consumer);
 	if (consumer->entry->copy_of[0] != '\0') {
-		out->error = ac_front_explain_copy(consumer, front_alloc(arena, AC_FRONT_TEXT));
+		out->error =
+			ac_front_explain_copy(consumer, ac_listing_alloc(arena, AC_FRONT_TEXT));
 	} else if (ac_front_is_gated(consumer->host)) {
 		out->error = (char *)(uintptr_t)AC_GATE_WAITS;
 	} else if (run != NULL) {
-		out->stopped_at = front_alloc(arena, PLACE_TEXT);
+		out->stopped_at = ac_listing_alloc(arena, PLACE_TEXT);
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", run->shard,
 			(unsigned long long)run->offset);
-		out->stopped_event = front_alloc(arena, AC_EVENT_LABEL);
+		out->stopped_event = ac_listing_alloc(arena, AC_EVENT_LABEL);
 		(void)snprintf(out->stopped_event, AC_EVENT_LABEL, "%s/%s event %llu (%s)",
 			run->type, run->id, (unsigned long long)run->seq, run->event);
 		out->differs = run->differs;
 		out->error = run->reason;
 	} else if (totals->missed > 0) {
-		out->error = front_alloc(arena, ERROR_TEXT);
+		out->error = ac_listing_alloc(arena, ERROR_TEXT);
 		(void)snprintf(out->error, ERROR_TEXT,
 			"%u of %u shards cannot be asked, and are not counted; the first is shard "
 			"%u: "
@@ -248,18 +243,8 @@ static void front_add_error(const struct ac_consumer *consumer, const struct tot
 void ac_front_describe(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
 	struct rt_arena *arena)
 {
-	const struct totals totals = totals_of(consumer);
+	const struct totals totals = totals_of(consumer, out);
 	out->position = front_position(consumer->front->survey, arena);
-	out->done = totals.sums.done;
-	out->commands = totals.sums.commands;
-	out->lag_events = totals.sums.lag_events;
-	out->lag_ms = totals.sums.lag_ms;
-	out->in_flight = totals.sums.in_flight;
-	out->waiting = totals.sums.waiting;
-	out->halted = totals.sums.halted;
-	out->retrying = totals.sums.retrying;
-	out->busy = totals.sums.busy;
-	out->next_due_ms = totals.sums.next_due_ms;
 	out->copy_of = consumer->entry->copy_of;
 	front_add_workers(consumer, out, arena);
 	front_add_release(consumer, out);

@@ -28,10 +28,7 @@ static void start_set_copy_of(struct ac_consumer *consumer, const char *name)
 {
 	Troupe__Consumer__Registration *entry = consumer->entry;
 	if (strcmp(entry->copy_of, name) != 0) {
-		if (entry->copy_of != protobuf_c_empty_string) {
-			free(entry->copy_of);
-		}
-		entry->copy_of = RT_MUST(strdup(name));
+		ac_consumers_set_field(&entry->copy_of, rt_bytes_str(name));
 		consumer->dirty = ac_consumer_is_listed(consumer);
 	}
 	consumer->front->decided = true;
@@ -66,13 +63,7 @@ static void start_at(struct ac_consumer *consumer, bool now, uint64_t time_ms)
 static void start_place(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;
-	const uint64_t *offsets = consumer->start != NULL ? ac_start_run(consumer->start) : NULL;
-	if (offsets != NULL) {
-		for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
-			consumer->shards[i].origin = offsets[i];
-		}
-		ac_start_free(&consumer->start);
-	}
+	(void)ac_start_find_origin(consumer);
 	if (consumer->start == NULL && front->request == NULL &&
 		ac_consumers_now_ms(consumer->host) >= front->retry_ms) {
 		ac_front_save_origin(consumer, &front->request, start_saved, consumer);
@@ -160,6 +151,7 @@ static bool start_has_handled(const struct ac_consumer *consumer, const struct a
 	return handled;
 }
 
+/* Returns true if the worker with this name, label and code also runs the original. */
 static bool start_is_beside(
 	const struct ac_survey *original, const char *name, const char *label, const char *code)
 {
@@ -206,8 +198,7 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 	}
 }
 
-/* Starts a process manager that was suspected of being a rename, if its worker runs the old name
- * too. The worker may have joined that one later. */
+/* Starts a process manager that was suspected of being a rename, if its worker runs the old name too. The worker may have joined under the old name after the first check. */
 static void start_review_copy(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;

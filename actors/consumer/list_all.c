@@ -66,9 +66,8 @@ static void list_job_end(struct ac_list_job *job)
 
 void ac_list_jobs_end(struct ac_consumers *host)
 {
-	for (struct ac_list_job *job = LIST_FIRST(&host->list_jobs), *next; job != NULL;
-		job = next) {
-		next = LIST_NEXT(job, in_host);
+	struct ac_list_job *job, *next;
+	LIST_FOREACH_SAFE (job, &host->list_jobs, in_host, next) {
 		(void)ac_consumers_fail(job->call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the node is shutting down, or the coordinator is changing");
 		list_job_end(job);

@@ -75,18 +75,7 @@ static void projection_position_free(struct projection_position position)
 	free(position.marks);
 }
 
-static void projection_reject_position(struct ac_consumer *consumer, const char *text)
-{
-	char *why = rt_text_format("the stored position does not belong to this cluster's feed, so "
-				   "the tables need a rebuild: %s",
-		text);
-	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_str(why));
-	ac_consumers_keep_text(&consumer->error, rt_bytes_str(why));
-	free(why);
-}
-
-/* Empty tables start afresh, so earlier sweeps do not affect them. Tables that are already filled
- * when first registered may be of any age, so they get the earliest creation time. */
+/* Empty tables start afresh, so earlier sweeps do not affect them. Tables that are already filled when first registered may have missed any sweep, so they get the earliest creation time. */
 static void projection_note_beginning(struct ac_consumer *consumer, const char *position)
 {
 	if (position[0] == '\0' && ac_consumer_is_listed(consumer)) {
@@ -127,7 +116,10 @@ void ac_consumer_projection_set_position(
 		ac_consumer_wake(consumer);
 	}
 	if (!found.valid) {
-		projection_reject_position(consumer, position);
+		ac_stream_set_gone(
+			consumer, rt_text_format("the stored position does not belong to this "
+						 "cluster's feed, so the tables need a rebuild: %s",
+					  position));
 	}
 	projection_position_free(found);
 }
@@ -150,23 +142,21 @@ static void projection_store(
 	}
 	shard->stored = offset;
 	shard->stored_mark = mark;
-	ac_stream_pass(consumer, index, offset, mark);
+	if (offset > shard->read) { /* The stream need not read these events. */
+		shard->read = offset;
+		shard->mark = mark;
+	}
 }
 
 static void projection_run(struct ac_consumer *consumer)
 {
 	uint32_t count = ac_consumer_shard_count(consumer);
-	const uint64_t *start = consumer->start != NULL ? ac_start_run(consumer->start) : NULL;
-	if (start != NULL) {
-		for (uint32_t i = 0; i < count; i++) {
-			consumer->shards[i].origin = start[i];
-		}
-		ac_start_free(&consumer->start);
+	if (ac_start_find_origin(consumer)) {
 		consumer->positioned = true;
 		ac_consumer_wake(consumer);
-	}
-	if (start != NULL && consumer->entry->subscription != NULL) {
-		ac_subscription_set_origin(consumer);
+		if (consumer->entry->subscription != NULL) {
+			ac_subscription_set_origin(consumer);
+		}
 	}
 	ac_subscription_run(consumer, false);
 	for (uint32_t i = 0; consumer->joined && i < count; i++) {
@@ -179,15 +169,6 @@ static void projection_run(struct ac_consumer *consumer)
 	consumer->joined = false;
 	ac_rebuild_run(consumer);
 	ac_waiting_break_cycles(consumer);
-}
-
-void ac_consumer_projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending)
-{
-	(void)consumer;
-	if (pending->event.depends_on.size > 0) {
-		const struct pr_shard_offset place = {pending->event.shard, pending->event.offset};
-		pending->wait = ac_cause_wait_begin(place, pending->event.time_ms);
-	}
 }
 
 /* ---- building a delivery ---- */

@@ -106,7 +106,7 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 		/* The registry's quota check did not count the permissions' text. Store only its
 		 * hash if the text would take capacity from other tokens. */
 		permissions = ac_claims_fits(consumer) ? permissions : rt_bytes_str(hash);
-		entry->scope = RT_MUST(strndup(rt_bytes_chars(permissions), permissions.size));
+		ac_consumers_set_field(&entry->scope, permissions);
 		consumer->dirty = true;
 	} else if (known.data[0] == '#' ? !rt_bytes_is(known, hash)
 					: !scope_includes(permissions, known, join) ||
@@ -120,10 +120,7 @@ void ac_scope_note(struct ac_consumer *consumer, const Troupe__Consumers__Join *
 void ac_scope_reset(struct ac_consumer *consumer)
 {
 	const struct ac_consumer_session *session;
-	if (consumer->entry->scope != protobuf_c_empty_string) {
-		free(consumer->entry->scope);
-	}
-	consumer->entry->scope = (char *)(uintptr_t)protobuf_c_empty_string;
+	ac_consumers_set_field(&consumer->entry->scope, rt_bytes_str(""));
 	consumer->entry->scope_has_changed = false;
 	consumer->dirty = true;
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {

@@ -318,7 +318,8 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 			return ac_consumers_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 				"there is no outlet \"%s\"", waiter->name);
 		}
-		ac_outlet_fill_join(outlet->subscription.outlet, &join);
+		join = ac_outlet_join_new(outlet->subscription.outlet, join);
+		troupe__consumers__join__free_unpacked(waiter->message, NULL);
 		waiter->message = join;
 	}
 	if ((waiter->stage == 0 || join->kind == TROUPE__CONSUMERS__KIND__KIND_OUTLET) &&

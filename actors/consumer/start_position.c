@@ -52,3 +52,16 @@ const uint64_t *ac_start_run(struct ac_start *start)
 	}
 	return offsets;
 }
+
+bool ac_start_find_origin(struct ac_consumer *consumer)
+{
+	const uint64_t *offsets = consumer->start != NULL ? ac_start_run(consumer->start) : NULL;
+	if (offsets == NULL) {
+		return false;
+	}
+	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
+		consumer->shards[i].origin = offsets[i];
+	}
+	ac_start_free(&consumer->start);
+	return true;
+}

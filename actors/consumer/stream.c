@@ -79,14 +79,6 @@ void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pend
 	free(pending);
 }
 
-void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark)
-{
-	if (offset > consumer->shards[shard].read) {
-		consumer->shards[shard].read = offset;
-		consumer->shards[shard].mark = mark;
-	}
-}
-
 static bool stream_wants(const struct ac_consumer *consumer, const struct pr_event *event)
 {
 	return event->shard < ac_consumer_shard_count(consumer) &&
@@ -120,7 +112,10 @@ static void stream_add(
 	consumer->host->options.load->queued_bytes += sizeof(*pending) + item.size;
 	consumer->stream.meta_offset = ac_consumers_meta_offset(consumer->host);
 	consumer->stream.catalog_need = ac_catalog_needs_so_far(consumer->host->options.registry);
-	ac_consumer_projection_added(consumer, pending);
+	if (pending->event.depends_on.size > 0) {
+		const struct pr_shard_offset place = {pending->event.shard, pending->event.offset};
+		pending->wait = ac_cause_wait_begin(place, pending->event.time_ms);
+	}
 }
 
 /* ---- reads ---- */
@@ -175,6 +170,13 @@ static void stream_note_missed(struct ac_consumer *consumer, struct rt_bytes err
 		rt_log(RT_LOG_ERROR, "consumer", "%s %s stops: %s", kind, name, why);
 	}
 	consumer->stream.has_missed = true;
+	free(why);
+}
+
+void ac_stream_set_gone(struct ac_consumer *consumer, char *why)
+{
+	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_str(why));
+	ac_consumers_keep_text(&consumer->error, rt_bytes_str(why));
 	free(why);
 }
 

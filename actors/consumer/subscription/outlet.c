@@ -20,8 +20,7 @@ struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter)
 	return consumer;
 }
 
-/* Builds an outlet's Join, which the caller owns. `given` supplies the session's fields. */
-static Troupe__Consumers__Join *outlet_join_new(
+Troupe__Consumers__Join *ac_outlet_join_new(
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *given)
 {
 	Troupe__Consumers__Join join = TROUPE__CONSUMERS__JOIN__INIT;
@@ -36,13 +35,6 @@ static Troupe__Consumers__Join *outlet_join_new(
 										    : WEBHOOK_BATCH;
 	join.subscription = join.json = join.forgets = true;
 	return pr_copy(&join.base, NULL);
-}
-
-void ac_outlet_fill_join(const Troupe__Consumers__Outlet *outlet, Troupe__Consumers__Join **join)
-{
-	Troupe__Consumers__Join *given = *join;
-	*join = outlet_join_new(outlet, given);
-	troupe__consumers__join__free_unpacked(given, NULL);
 }
 
 /* ---- Add ---- */
@@ -163,7 +155,7 @@ bool ac_outlet_add(struct ac_consumer_waiter *waiter)
 		return ac_consumers_fail(
 			waiter->call, TROUPE__CODE__CODE_BAD_REQUEST, "field outlet: is missing");
 	}
-	Troupe__Consumers__Join *join = outlet_join_new(ask->outlet, &empty);
+	Troupe__Consumers__Join *join = ac_outlet_join_new(ask->outlet, &empty);
 	bool finished = !outlet_check(waiter, ask->outlet, join) ||
 			!ac_consumer_check_join(join, waiter->call) ||
 			!ac_subscription_check(waiter->host, join, waiter->call) ||

@@ -21,15 +21,6 @@
 #define FEW_RECORDS 1000u
 #define FEW_MS      3600000u
 
-static void subscription_set_text(char **field, const char *text)
-{
-	char *copy = RT_MUST(strdup(text));
-	if (*field != protobuf_c_empty_string) {
-		free(*field);
-	}
-	*field = copy;
-}
-
 bool ac_subscription_check(
 	const struct ac_consumers *host, Troupe__Consumers__Join *join, struct ac_call *call)
 {
@@ -50,8 +41,8 @@ bool ac_subscription_check(
 			"then "
 			"run troupe cluster upgrade");
 	}
-	subscription_set_text(
-		&join->database, is_outlet ? AC_OUTLET_DATABASE : AC_SUBSCRIPTION_DATABASE);
+	ac_consumers_set_field(&join->database,
+		rt_bytes_str(is_outlet ? AC_OUTLET_DATABASE : AC_SUBSCRIPTION_DATABASE));
 	join->generation = join->version;
 	join->rebuilding = join->parks = false;
 	return true;
@@ -99,8 +90,8 @@ void ac_subscription_set_origin(struct ac_consumer *consumer)
 	}
 	consumer->projection.starting = false;
 	ac_subscription_note_position(consumer, false);
-	subscription_set_text(
-		&consumer->entry->subscription->origin, consumer->entry->subscription->position);
+	ac_consumers_set_field(&consumer->entry->subscription->origin,
+		rt_bytes_str(consumer->entry->subscription->position));
 }
 
 static bool subscription_is_of_cluster(const struct ac_consumer *consumer)
@@ -129,9 +120,7 @@ void ac_subscription_resume(struct ac_consumer *consumer)
 			: rt_text_format("its events so far came from the cluster %s, and this "
 					 "cluster is %s, which was restored or recovered from it",
 				  kept->cluster, consumer->host->options.cluster);
-	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_str(why));
-	ac_consumers_keep_text(&consumer->error, rt_bytes_str(why));
-	free(why);
+	ac_stream_set_gone(consumer, why);
 }
 
 void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered)
@@ -142,7 +131,7 @@ void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered)
 	}
 	char *position = ac_consumer_projection_print(consumer, false);
 	if (strcmp(position, kept->position) != 0) {
-		subscription_set_text(&kept->position, position);
+		ac_consumers_set_field(&kept->position, rt_bytes_str(position));
 		consumer->subscription.unsaved = true;
 		consumer->subscription.delivered = consumer->subscription.delivered || delivered;
 	}
@@ -246,11 +235,11 @@ void ac_subscription_load(struct ac_consumer *consumer)
 	const bool is_home = ac_consumers_is_home(consumer->host);
 	const char *position = is_home ? ac_position_rows_take(consumer) : NULL;
 	if (position != NULL) {
-		subscription_set_text(&kept->position, position);
+		ac_consumers_set_field(&kept->position, rt_bytes_str(position));
 	}
 	if (kept->adopted_ms < consumer->host->options.copied_ms &&
 		subscription_is_of_cluster(consumer)) {
-		subscription_set_text(&kept->cluster, COPIED);
+		ac_consumers_set_field(&kept->cluster, rt_bytes_str(COPIED));
 		consumer->dirty = true;
 	}
 	ac_subscription_resume(consumer);
@@ -287,7 +276,7 @@ bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struc
 	}
 	if (rebuilds) {
 		ac_stream_close(consumer);
-		subscription_set_text(&kept->position, kept->origin);
+		ac_consumers_set_field(&kept->position, rt_bytes_str(kept->origin));
 		/* After a rebuild, the subscriber counts as new: it is assumed to hold no data that
 		 * was erased or deleted earlier. */
 		consumer->entry->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
@@ -296,7 +285,7 @@ bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struc
 		ac_scope_reset(consumer);
 	}
 	kept->adopted_ms = subscription_adoption_ms(consumer);
-	subscription_set_text(&kept->cluster, consumer->host->options.cluster);
+	ac_consumers_set_field(&kept->cluster, rt_bytes_str(consumer->host->options.cluster));
 	free(consumer->error);
 	consumer->error = NULL;
 	ac_subscription_resume(consumer);

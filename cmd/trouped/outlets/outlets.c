@@ -18,6 +18,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
+#include "runtime/base/queue.h"
 #include "runtime/base/search.h"
 
 #define LIST_MS 1000u
@@ -365,9 +366,8 @@ static void outlet_run(struct td_outlet *outlet)
 
 static void outlets_run(struct td_outlets *outlets)
 {
-	for (struct td_outlet *outlet = LIST_FIRST(&outlets->all), *next; outlet != NULL;
-		outlet = next) {
-		next = LIST_NEXT(outlet, in_outlets);
+	struct td_outlet *outlet, *next;
+	LIST_FOREACH_SAFE (outlet, &outlets->all, in_outlets, next) {
 		outlet_run(outlet);
 	}
 }
@@ -454,9 +454,8 @@ void td_outlets_close(struct td_outlets *outlets)
 
 void td_outlets_done(struct td_outlets *outlets)
 {
-	for (struct td_outlet *outlet = LIST_FIRST(&outlets->all), *next; outlet != NULL;
-		outlet = next) {
-		next = LIST_NEXT(outlet, in_outlets);
+	struct td_outlet *outlet, *next;
+	LIST_FOREACH_SAFE (outlet, &outlets->all, in_outlets, next) {
 		outlet_free(outlet);
 	}
 }
