@@ -16,10 +16,10 @@
 #include "actors/consumer/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
 #include "persistence/repair/scrub.h"
-#include "proto/client/monotonic.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/background.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
@@ -33,16 +33,13 @@
 struct td_views {
 	struct td_views_options options;
 	struct td_call_pool *queries, *actions;
-	/* td_views_start sets this field before it wakes the pools. Only pool threads read it. */
+	/* td_views_start sets this field before it wakes the pools. The poller and the pools' threads read it; td_views_stop joins them before it closes the projections. */
 	_Atomic(struct ac_projections *) serving;
 
 	pthread_mutex_t scrubbing; /* keeps `projections` open during a scrub; take before `lock` */
 	pthread_mutex_t lock;
-	pthread_cond_t ends;
 	struct ac_projections *projections; /* guarded by `lock`; NULL unless started */
-	bool ending;
-	pthread_t poller;
-	bool polls;
+	struct rt_background poller;
 };
 
 /* ---- responses ---- */
@@ -198,29 +195,20 @@ void td_views_submit(struct td_views *views, struct ac_call *call)
 }
 
 /* ---- status ---- */
-static void *views_poll_head(void *arg)
+static void views_poll_head(void *arg)
 {
 	struct td_views *views = arg;
-	pthread_mutex_lock(&views->lock);
-	while (!views->ending) {
-		struct ac_projections *projections = views->projections;
-		pthread_mutex_unlock(&views->lock);
-		/* td_views_stop joins this thread before it closes the projections. */
+	struct ac_projections *projections = atomic_load(&views->serving);
+	for (uint64_t pause_ms = 0;
+		rt_background_sleep(&views->poller, (int64_t)(pause_ms * RT_NS_PER_MS));) {
 		ac_projections_refresh_head(projections);
 		if (views->options.client.remote != NULL &&
 			ac_registry_published_count(views->options.registry) > 0) {
 			(void)ac_catalog_fetch(
 				views->options.registry, views->options.client.remote);
 		}
-		bool caught_up = ac_projections_caught_up(projections);
-		pthread_mutex_lock(&views->lock);
-		if (!views->ending) {
-			pr_wait_ms(
-				&views->ends, &views->lock, caught_up ? POLL_MS : POLL_BEHIND_MS);
-		}
+		pause_ms = ac_projections_caught_up(projections) ? POLL_MS : POLL_BEHIND_MS;
 	}
-	pthread_mutex_unlock(&views->lock);
-	return NULL;
 }
 
 void td_views_status(struct td_views *views, struct pr_buffer *out)
@@ -298,7 +286,8 @@ rt_err td_views_new(
 {
 	struct td_views *views = RT_MUST(calloc(1, sizeof(*views)));
 	views->options = *options;
-	pr_wait_init(&views->lock, &views->ends);
+	rt_background_init(&views->poller);
+	pthread_mutex_init(&views->lock, NULL);
 	pthread_mutex_init(&views->scrubbing, NULL);
 	const struct td_call_pool_options queries = {
 		.threads = VIEW_THREADS, .serve = views_serve_query, .arg = views};
@@ -365,22 +354,14 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 	atomic_store(&views->serving, projections);
 	td_call_pool_retry_waiting(views->queries);
 	td_call_pool_retry_waiting(views->actions);
-	views->polls = pthread_create(&views->poller, NULL, views_poll_head, views) == 0;
-	return views->polls ? RT_OK
-			    : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for views");
+	return rt_background_start(&views->poller, views_poll_head, views)
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for views");
 }
 
 void td_views_stop(struct td_views *views)
 {
-	pthread_mutex_lock(&views->lock);
-	struct ac_projections *projections = views->projections;
-	views->ending = true;
-	pthread_cond_broadcast(&views->ends);
-	pthread_mutex_unlock(&views->lock);
-	if (views->polls) {
-		pthread_join(views->poller, NULL);
-		views->polls = false;
-	}
+	rt_background_stop(&views->poller);
 	if (views->queries != NULL) {
 		td_call_pool_stop(views->queries);
 	}
@@ -389,6 +370,7 @@ void td_views_stop(struct td_views *views)
 	}
 	pthread_mutex_lock(&views->scrubbing);
 	pthread_mutex_lock(&views->lock);
+	struct ac_projections *projections = views->projections;
 	views->projections = NULL;
 	pthread_mutex_unlock(&views->lock);
 	pthread_mutex_unlock(&views->scrubbing);
@@ -404,7 +386,7 @@ void td_views_free(struct td_views *views)
 	td_call_pool_close(views->queries);
 	td_call_pool_close(views->actions);
 	td_client_close(&views->options.client);
-	pthread_cond_destroy(&views->ends);
+	rt_background_done(&views->poller);
 	pthread_mutex_destroy(&views->lock);
 	pthread_mutex_destroy(&views->scrubbing);
 	free(views);
