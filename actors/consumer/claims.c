@@ -70,8 +70,9 @@ static bool claims_have_same_code(
 		       rt_bytes_of(b->ignored, b->n_ignored * sizeof(*b->ignored)));
 }
 
-/* Returns true if two releases cannot be the same consumer. Equal code in another source location
- * has only moved. A projection must follow the same events, or its tables would match no replay. */
+/* Returns true if two releases cannot be the same consumer: they have different code in different
+ * source locations, or no type in common. Releases of a projection must follow the same events, or
+ * its tables would match no replay. */
 static bool claims_clash(
 	const Troupe__Consumer__Release *a, const Troupe__Consumer__Release *b, bool projection)
 {
@@ -166,7 +167,7 @@ static void claims_inherit(struct ac_consumer *consumer)
 	}
 	if (last != NULL) {
 		consumer->entry->paused = last->entry->paused;
-		consumer->created = last->created; /* Only the generation is new. */
+		consumer->created = last->created; /* The consumer keeps its age. */
 	}
 	consumer->dirty = true;
 }

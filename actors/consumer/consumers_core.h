@@ -175,7 +175,8 @@ struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
 /* Continues the search, and wakes the consumer after each read. Returns an offset for each shard,
  * or NULL until the search is complete. */
 const uint64_t *ac_start_run(struct ac_start *start);
-/* Continues consumer->start, if there is one. Returns true when that search has just ended; its result is then each shard's `origin`. */
+/* Continues consumer->start, if there is one. Returns true when that search has just ended; its
+ * result is then each shard's `origin`. */
 bool ac_start_find_origin(struct ac_consumer *consumer);
 void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
@@ -258,7 +259,8 @@ Troupe__Consumers__Join *ac_outlet_join_new(
 	const Troupe__Consumers__Outlet *outlet, const Troupe__Consumers__Join *given);
 
 /* ---- rebuild.c ---- */
-/* Advances a rebuild until it has caught up with the live tables, and may replace them. Does nothing unless the consumer is a rebuild. */
+/* Advances a rebuild until it has caught up with the live tables, and may replace them. Does
+ * nothing unless the consumer is a rebuild. */
 void ac_rebuild_run(struct ac_consumer *consumer);
 /* Resets a rebuild's catch-up state, so that the live tables no longer wait for the rebuild. */
 void ac_rebuild_reset(struct ac_consumer *consumer);

@@ -263,8 +263,8 @@ struct ac_consumer_waiter {
 	/* The session that carries out the operator's instruction. */
 	struct ac_consumer_session *session;
 	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
-	/* For Start: the shards that have yet to start, each with its first offset. These may be all
-	 * shards, which is more than `places` holds. */
+	/* For Start: the shards that have yet to start, each with its first offset. These may be
+	 * all shards, which is more than `places` holds. */
 	struct pr_shard_offset *starts;
 	uint32_t start_count;
 };

@@ -176,8 +176,8 @@ bool ac_front_prepare_removal(struct ac_consumer_waiter *waiter, struct ac_consu
 
 /* ---- calls to process/NAME ---- */
 
-/* Returns true unless the call sets `stored`, or its payload is malformed (the entity reports
- * that). */
+/* Returns true if the Skip or Offsets call needs the shards' checkpoints. It does not if it sets
+ * `stored`, or if its payload is malformed, which the entity process/NAME reports. */
 static bool progress_needs_checkpoints(const struct pr_call *in, bool is_skip)
 {
 	struct ac_call copy = {.in = *in};

@@ -198,7 +198,8 @@ static void start_check_copy(struct ac_consumer *consumer, const struct ac_consu
 	}
 }
 
-/* Starts a process manager that was suspected of being a rename, if its worker runs the old name too. The worker may have joined under the old name after the first check. */
+/* Starts a process manager that was suspected of being a rename, if its worker runs the old name
+ * too. The worker may have joined under the old name after the first check. */
 static void start_review_copy(struct ac_consumer *consumer)
 {
 	struct ac_front *front = consumer->front;

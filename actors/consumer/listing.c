@@ -150,7 +150,9 @@ static bool settle_is_behind(struct ac_consumer *consumer, uint64_t wall_ms)
 	return is_behind;
 }
 
-/* Performs the `verb` of a List call, which sweeps and erasures use (consumers.proto). "current" waits for subscriptions to catch up, and "reread" drops the events that were read ahead. Returns false while the call must wait. */
+/* Performs the `verb` of a List call, which sweeps and erasures use (consumers.proto). "current"
+ * waits for subscriptions to catch up, and "reread" drops the events that were read ahead. Returns
+ * false while the call must wait. */
 static bool listing_is_settled(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;

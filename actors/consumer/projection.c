@@ -75,7 +75,8 @@ static void projection_position_free(struct projection_position position)
 	free(position.marks);
 }
 
-/* Empty tables start afresh, so earlier sweeps do not affect them. Tables that are already filled when first registered may have missed any sweep, so they get the earliest creation time. */
+/* Empty tables start afresh, so earlier sweeps do not affect them. Tables that are already filled
+ * when first registered may have missed any sweep, so they get the earliest creation time. */
 static void projection_note_beginning(struct ac_consumer *consumer, const char *position)
 {
 	if (position[0] == '\0' && ac_consumer_is_listed(consumer)) {

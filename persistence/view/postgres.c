@@ -61,7 +61,8 @@ static rt_err catalog_find(struct ps_sql *sql, const char *projection, const cha
 		values, 2, out, info);
 }
 
-/* Sets the search_path to a generation's schema: for the current transaction if `local` is true, and otherwise for the session. */
+/* Sets the search_path to a generation's schema: for the current transaction if `local` is true,
+ * and otherwise for the session. */
 static rt_err catalog_enter(struct ps_sql *sql, const char *projection, uint64_t generation,
 	bool local, struct rt_errinfo *info)
 {

@@ -181,7 +181,8 @@ static bool postgres_sql_is(const struct statement *statement, uint64_t hash, co
 	       strcmp(statement->text, text) == 0;
 }
 
-/* Writes the name of the prepared statement for this text and these parameter types. If the cache lacks the statement, prepares it in place of the oldest one. */
+/* Writes the name of the prepared statement for this text and these parameter types. If the cache
+ * lacks the statement, prepares it in place of the oldest one. */
 static rt_err postgres_sql_statement_of(struct postgres *postgres, const char *text,
 	const struct ps_postgres_parameters *parameters, char name[16], struct rt_errinfo *info)
 {
@@ -483,7 +484,8 @@ static bool is_split_wrongly(const char *url, const PQconninfoOption *option)
 	return twice || late;
 }
 
-/* libpq's error for a malformed URL quotes the URL, including its password. So that error is passed on only if it is about an unknown parameter, and the URL has no parameter `password`. */
+/* libpq's error for a malformed URL quotes the URL, including its password. So that error is passed
+ * on only if it is about an unknown parameter, and the URL has no parameter `password`. */
 static rt_err check_url(const char *url, struct rt_errinfo *info)
 {
 	char *message = NULL;

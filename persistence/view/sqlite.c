@@ -122,7 +122,8 @@ static rt_err open_live(struct ps_view *view, struct ps_current *current, struct
 		       : err;
 }
 
-/* Runs `step` under the lock that guards the view's file CURRENT. `step` reads that file into `current`. */
+/* Runs `step` under the lock that guards the view's file CURRENT. `step` reads that file into
+ * `current`. */
 static rt_err in_directory(struct ps_view *view,
 	rt_err (*step)(struct ps_view *view, struct ps_current *current, struct rt_errinfo *info),
 	struct rt_errinfo *info)

@@ -147,7 +147,8 @@ static void sqlite_sql_forget(struct statement *statement)
 	*statement = (struct statement){0};
 }
 
-/* Returns a prepared statement from a cache of the last STATEMENTS texts. A text is cached separately for use under ps_sqlite_restrict, because preparing checks that it is read-only. */
+/* Returns a prepared statement from a cache of the last STATEMENTS texts. A text is cached
+ * separately for use under ps_sqlite_restrict, because preparing checks that it is read-only. */
 static rt_err sqlite_sql_statement_of(
 	struct sqlite *sqlite, const char *text, sqlite3_stmt **out, struct rt_errinfo *info)
 {

@@ -7,6 +7,16 @@
 #include "actors/call/sweep_calls.h"
 #include "runtime/base/search.h"
 
+static bool event_has_tag(const struct ac_projection_event *event, const char *tag)
+{
+	for (size_t i = 0; i < event->tag_count; i++) {
+		if (strcmp(event->tags[i], tag) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
 bool ac_projection_types_have(const char *const *types, const char *notice)
 {
 	return types != NULL && rt_search_list(types, notice);
@@ -31,8 +41,7 @@ bool ac_projection_event_is(
 	if (ac_event_is_notice(rt_bytes_str(event->manifest))) {
 		return wanted && ac_projection_types_have(types, event->manifest);
 	}
-	return wanted && (tag == NULL || rt_search_strings((char *const *)(uintptr_t)event->tags,
-						 event->tag_count, rt_bytes_str(tag)));
+	return wanted && (tag == NULL || event_has_tag(event, tag));
 }
 
 rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projection_event *event,

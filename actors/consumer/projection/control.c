@@ -15,7 +15,8 @@
 #define EXCLUDE_MS 30000u
 #define AGAIN_MS   100u
 
-/* Returns RT_OK if the runner's view is open, RT_E_AGAIN if it is still being opened, or RT_E_UNAVAILABLE, with the reason in `info`, if it cannot be opened. */
+/* Returns RT_OK if the runner's view is open, RT_E_AGAIN if it is still being opened, or
+ * RT_E_UNAVAILABLE, with the reason in `info`, if it cannot be opened. */
 static rt_err control_need_view(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	const struct ac_projection_status *status = &runner->status;
@@ -290,7 +291,7 @@ static rt_err control_rebuild(const struct ac_projection_action *action, struct 
 {
 	struct ac_projection_runner *runner = action->runner;
 	if (runner->slot_state.stored == NULL) {
-		/* The runner has not chosen its place in the database yet. */
+		/* The runner has not opened its view yet, so report why. */
 		return control_need_view(runner, info);
 	}
 	RT_TRY(ac_projection_runner_build(runner, runner->slot_state.slot, info));

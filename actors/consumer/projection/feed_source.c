@@ -216,9 +216,10 @@ int ac_projection_source_take_code(
 	return source->lanes[lane].code;
 }
 
-/* Fetches the catalog if the page has an event under an example's name that may be a worker's (example_names.h). Returns a client code. A node that stores events of an example's type learns from their logs whether its catalog is
- * behind. For other nodes one fetch is enough, because no worker can take a name that has
- * events. */
+/* Fetches the catalog if the page has an event under an example's name that may be a worker's
+ * (example_names.h). Returns a client code. A node that stores events of an example's type learns
+ * from their logs whether its catalog is behind. For other nodes one fetch is enough, because no
+ * worker can take a name that has events. */
 static int source_check_examples(struct ac_projection_source *source,
 	const struct ac_registry *registry, const struct ac_projection_page *page, char error[320])
 {

@@ -63,9 +63,10 @@ enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_so
 int ac_projection_source_take_code(
 	struct ac_projection_source *source, enum ac_projection_lane lane);
 
-/* Moves the lane's response into *page, including page->upto and page->marks. The lane must have
- * a response, and the caller must not hold the lock. Returns a client code: TROUPE_OK,
- * TROUPE_GONE if the requested position is not in the feed's history, or another error, which `error` describes. May block to bring the registry's catalog up to date. */
+/* Moves the lane's response into *page, including page->upto and page->marks. The lane must have a
+ * response, and the caller must not hold the lock. Returns a client code: TROUPE_OK, TROUPE_GONE if
+ * the requested position is not in the feed's history, or another error, which `error` describes.
+ * May block to bring the registry's catalog up to date. */
 int ac_projection_source_take_page(struct ac_projection_source *source,
 	const struct ac_registry *registry, enum ac_projection_lane lane, uint32_t shard_count,
 	struct ac_projection_page *page, char error[320]);

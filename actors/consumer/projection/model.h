@@ -27,8 +27,9 @@
 
 struct ac_model;
 
-/* Creates the model's state and starts its thread. `options` must outlive the model. Returns RT_E_INVAL if `declared` lacks a
- * required field, or RT_E_NOTFOUND if an aggregate type that it follows is not loaded. */
+/* Creates the model's state and starts its thread. `options` must outlive the model. Returns
+ * RT_E_INVAL if `declared` lacks a required field, or RT_E_NOTFOUND if an aggregate type that it
+ * follows is not loaded. */
 RT_NODISCARD rt_err ac_model_open(const struct ac_projections_options *options,
 	const struct troupe_model *declared, struct ac_model **out, struct rt_errinfo *info);
 /* Asks the model's thread to end, without waiting for it. */

@@ -53,7 +53,8 @@ struct ac_model {
  * the other two must hold it. */
 void ac_model_add_position(struct ac_model *model, struct pr_buffer *out);
 uint64_t ac_model_lag_ms(const struct ac_model_status *status);
-/* Returns RT_OK if the model has reached the offsets `wants`, which may be NULL. If not, wakes the model's thread and returns RT_E_AGAIN, or RT_E_UNAVAILABLE if the model has stopped. */
+/* Returns RT_OK if the model has reached the offsets `wants`, which may be NULL. If not, wakes the
+ * model's thread and returns RT_E_AGAIN, or RT_E_UNAVAILABLE if the model has stopped. */
 rt_err ac_model_check_reached(
 	struct ac_model *model, const uint64_t *wants, struct rt_errinfo *info);
 

@@ -57,9 +57,9 @@ RT_NODISCARD rt_err ac_projections_call(struct ac_projections *projections, cons
  * ac_projection_queries_run in query.h. */
 RT_NODISCARD rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
-/* Checks, without waiting, whether a view or read model has reached question->position. Returns RT_OK if
- * so, RT_E_AGAIN if not yet, RT_E_INVAL for a malformed position, or RT_E_NOTFOUND for an unknown
- * projection. */
+/* Checks, without waiting, whether a view or read model has reached question->position. Returns
+ * RT_OK if so, RT_E_AGAIN if not yet, RT_E_INVAL for a malformed position, or RT_E_NOTFOUND for an
+ * unknown projection. */
 RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
 	const char *projection, const struct ac_projection_query *question,
 	struct rt_errinfo *info);

@@ -1,4 +1,5 @@
-/* query.c - runs the queries of a view on a pool of database readers. It checks whether the view has reached a position, and verifies that the rows come from this cluster's history. */
+/* query.c - runs the queries of a view on a pool of database readers. It checks whether the view
+ * has reached a position, and verifies that the rows come from this cluster's history. */
 #include "actors/consumer/projection/query.h"
 
 #include <inttypes.h>
@@ -116,7 +117,8 @@ static uint32_t left_ms(uint64_t until_ns)
 }
 
 /* ---- checking a position ---- */
-/* Returns the live generation as the runner knows it. A read that starts now sees no older one. */
+/* Returns the number of the view's live generation, as far as the runner knows. A query that starts
+ * afterwards reads that generation or a newer one. */
 static uint64_t query_generation(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -175,7 +177,7 @@ struct wait {
 /* Returns true if the view has reached all wanted offsets. The caller holds the runner's lock. */
 static bool is_there(const struct ac_projection_runner *runner, struct wait *wait)
 {
-	bool there = !runner->status.gone; /* A view from another history never qualifies. */
+	bool there = !runner->status.gone; /* A view that predates a restore is useless. */
 	wait->others = false;
 	if (runner->status.is_damaged) {
 		return false;

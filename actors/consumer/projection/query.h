@@ -1,5 +1,7 @@
 /*
- * query.h - runs the named SQL queries of one view, from many threads at once. For read-your-writes, the caller first repeats ac_projection_queries_reached until the view has reached the position of its write.
+ * query.h - runs the named SQL queries of one view, from many threads at once. For
+ * read-your-writes, the caller first repeats ac_projection_queries_reached until the view has
+ * reached the position of its write.
  *
  * Threads: any; the caller blocks, at most until its timeout.
  * Limits:  AC_PROJECTION_READERS queries run at once and the others queue. A result has at most
@@ -35,13 +37,15 @@ struct ac_projection_query {
 	const char *query;
 	/* The query's parameters as a JSON object; empty if there are none. */
 	struct rt_bytes parameters;
-	/* The position that ac_projections_reached checks: a feed's token, the "shard:offset" of a command's response, or "" for none. */
+	/* The position that ac_projections_reached checks: a feed's token, the "shard:offset" of a
+	 * command's response, or "" for none. */
 	const char *position;
 	uint32_t timeout_ms;
 };
-/* Runs the query at the view's current position, and writes {"rows":[...],"position":"..."} to `out`. Returns RT_E_NOTFOUND for an
- * unknown query, RT_E_INVAL for bad parameters, RT_E_TIMEOUT if the query took too long, RT_E_TOOLARGE if
- * the result is too large, or RT_E_UNAVAILABLE if the database cannot be used. */
+/* Runs the query at the view's current position, and writes {"rows":[...],"position":"..."} to
+ * `out`. Returns RT_E_NOTFOUND for an unknown query, RT_E_INVAL for bad parameters, RT_E_TIMEOUT if
+ * the query took too long, RT_E_TOOLARGE if the result is too large, or RT_E_UNAVAILABLE if the
+ * database cannot be used. */
 RT_NODISCARD rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 

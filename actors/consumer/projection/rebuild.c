@@ -17,6 +17,8 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
+/* Pauses the live runner, on its thread, and stores its offsets as the target of the builder
+ * `arg`. */
 static rt_err rebuild_hold(struct ac_projection_runner *live, void *arg, struct rt_errinfo *info)
 {
 	const struct ac_projection_runner *builder = arg;
@@ -41,10 +43,11 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, void *arg, struct 
 	return RT_OK;
 }
 
-/* Makes the live runner continue, on the generation that is live now. */
+/* Resumes the live runner, which reopens the view on whichever generation is live. */
 static void rebuild_let_go(struct ac_projection_runner *live)
 {
-	/* Other instances read this setting from the old generation. */
+	/* Let other instances resume first, because they read that setting from the old
+	 * generation. */
 	ac_projection_runner_include(live);
 	ac_projection_runner_reopen(live);
 	live->outdated = false;

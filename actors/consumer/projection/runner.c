@@ -434,7 +434,8 @@ static void runner_run(void *arg)
 			runner, AC_PROJECTION_ENDED, runner->live != NULL ? "aborted" : "");
 	}
 	if (runner->live != NULL) {
-		/* This must be the thread's last action: the live runner may then free the builder. */
+		/* This must be the thread's last action: the live runner may then free the
+		 * builder. */
 		uv_mutex_lock(&runner->live->lock);
 		runner->live->rebuild.ended = true;
 		uv_cond_signal(&runner->live->wakeup);

@@ -143,7 +143,7 @@ struct ac_projection_status {
 };
 
 struct ac_projection_runner;
-/* A function that another thread has run on the runner's thread. */
+/* A function that runs on the runner's thread, at the request of another thread. */
 typedef rt_err ac_projection_task_fn(
 	struct ac_projection_runner *runner, void *arg, struct rt_errinfo *info);
 
@@ -168,10 +168,10 @@ struct ac_projection_rebuild {
 	/* The builder will send no more tasks to the live runner, and its thread can be joined. */
 	bool ended;
 	/* Only the runner's thread uses the next two fields, without the lock. */
-	/* The view was swapped back, or an automatic rebuild has been started once. An outdated
-	 * view is then not rebuilt automatically. */
+	/* True if a view of an older version is not to be rebuilt automatically: an operator
+	 * has swapped back to it, or one automatic rebuild has been started. */
 	bool swapped_back;
-	/* The earliest time for the next automatic rebuild of a view of another history. */
+	/* The earliest time for the next automatic rebuild; UINT64_MAX turns those off. */
 	uint64_t after_ns;
 };
 
@@ -233,14 +233,15 @@ struct ac_projection_takeover {
 	uint64_t instead_of; /* the generation to replace; 0 for any */
 	bool takes_over;     /* the view to replace belongs to another cluster */
 	bool repairs;        /* the view to replace is damaged */
-	bool sealed, live_held;
+	bool sealed;         /* the new tables are crash-safe */
+	bool live_held;      /* the builder has paused the live runner */
 	/* The live view's offsets, which the builder must reach. NULL until the builder first tries
 	 * to pause the live runner. */
 	uint64_t *target;
 	uint32_t *marks; /* the history marks of `target` */
 	/* The feed has confirmed `target` or, if `gone` is set, the builder's own position. */
 	bool known;
-	/* `target` is not in the feed's history, so the builder need not reach it. */
+	/* True if `target` is not in the feed's history, so the builder need not reach it. */
 	bool gone;
 };
 
@@ -270,8 +271,8 @@ struct ac_projection_runner {
 	uv_cond_t changed;
 	bool closing, nudged;
 	TAILQ_HEAD(, ac_projection_task) tasks;
-	/* True if a task is queued or the runner is closing. The runner reads the flag between records
- * without the lock. */
+	/* True if a task is queued or the runner is closing. The runner reads the flag between
+	 * records, without the lock. */
 	_Atomic bool attention;
 	struct ac_projection_status status;
 	struct ac_projection_published published;
@@ -300,7 +301,8 @@ struct ac_projection_runner {
 	uint64_t watch_ns;
 };
 
-/* Starts a live runner. Returns RT_E_NOTFOUND if a type that the projection follows is not loaded. */
+/* Starts a live runner. Returns RT_E_NOTFOUND if a type that the projection follows is not
+ * loaded. */
 RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projections_options *options,
 	const struct troupe_projection *projection, struct ac_projection_source *control,
 	struct ac_projection_runner **out, struct rt_errinfo *info);
@@ -309,8 +311,9 @@ void ac_projection_runner_stop(struct ac_projection_runner *runner);
 /* Stops the runner, joins its thread and frees it. NULL is a no-op. */
 void ac_projection_runner_close(struct ac_projection_runner *runner);
 
-/* Runs `run` on the runner's thread between transactions, waits for it, and returns its result. Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if
- * the task did not start in time; the task has not run then. */
+/* Runs `run` on the runner's thread between transactions, waits for it, and returns its result.
+ * Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if the task did not start in time;
+ * the task has not run then. */
 RT_NODISCARD rt_err ac_projection_runner_run_task(struct ac_projection_runner *runner,
 	ac_projection_task_fn *run, void *arg, struct rt_errinfo *info);
 /* Waits, at most until until_ns, for the runner to learn the cluster's number of shards, and stores
@@ -326,7 +329,8 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner);
  * failure has been handled then. */
 bool ac_projection_runner_commit(struct ac_projection_runner *runner);
 void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
-/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from another cluster. Returns RT_E_EXISTS if a builder is already running. */
+/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from
+ * another cluster. Returns RT_E_EXISTS if a builder is already running. */
 RT_NODISCARD rt_err ac_projection_runner_build(
 	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
 /* Reads the view's offsets and settings, and this instance's share of the shards, from the database

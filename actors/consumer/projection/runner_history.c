@@ -84,7 +84,8 @@ void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gon
 		ac_projection_apply_clear_failures(&runner->apply);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_GONE, gone_text);
 	} else if (!gone && state == AC_PROJECTION_GONE) {
-		/* Another instance has rebuilt the view. A local builder detects that itself. */
+		/* Another instance has rebuilt the view. A builder in this process notices that,
+		 * and ends by itself. */
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (!gone && runner->status.gone) {

@@ -208,7 +208,8 @@ static bool slot_choose(struct ac_projection_runner *runner, struct survey *surv
 		runner->retry_ns = rt_clock_now_ns() + AGAIN_MS * RT_NS_PER_MS;
 		return false;
 	}
-	/* Open an unreadable slot 0 anyway: opening it either reports the problem or repairs it. */
+	/* If slot 0 is unreadable and no other slot is this cluster's, choose slot 0 anyway:
+	 * opening it either reports the problem or starts a repair. */
 	const bool has_slot =
 		err == RT_E_CORRUPT && survey_find(survey, AC_SLOT_OURS) < PS_VIEW_SLOTS;
 	uint32_t slot = err == RT_OK || has_slot ? survey_best(survey) : 0;

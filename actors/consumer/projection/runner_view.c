@@ -180,7 +180,8 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 		ac_projection_runner_set_state(runner, AC_PROJECTION_RUNNING, "");
 	}
 	if (runner->live == NULL) {
-		/* Force the build before `placed` lets the first query run. */
+		/* Flag a view that must be rebuilt before status.placed lets the first query
+		 * run. */
 		if (state != PS_VIEW_NEWER && runner->slot_state.must_build) {
 			ac_projection_runner_set_gone(runner, true);
 		}

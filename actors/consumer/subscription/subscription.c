@@ -49,7 +49,7 @@ bool ac_subscription_check(
 }
 
 /* Returns the feed position at which an earlier version of the subscription started, or "". A later
- * version that starts "now" begins there too, so that it misses no event. */
+ * version that starts "now" begins at that position too, so that it misses no event. */
 static const char *subscription_earlier_origin(const struct ac_consumer *consumer)
 {
 	const struct ac_consumer *other;

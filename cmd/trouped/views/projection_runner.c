@@ -33,7 +33,8 @@
 struct td_views {
 	struct td_views_options options;
 	struct td_call_pool *queries, *actions;
-	/* td_views_start sets this field before it wakes the pools. The poller and the pools' threads read it; td_views_stop joins them before it closes the projections. */
+	/* td_views_start sets this field before it wakes the pools. The poller and the pools'
+	 * threads read it; td_views_stop joins them before it closes the projections. */
 	_Atomic(struct ac_projections *) serving;
 
 	pthread_mutex_t scrubbing; /* keeps `projections` open during a scrub; take before `lock` */
