@@ -17,6 +17,7 @@
  *   waiting_events.c  holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
+ *   settle.c          the variants of List that sweeps and erasures use to wait for consumers
  *   list_all.c        merges the lists of all home shards
  *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
  *   front.h           lists the files for process managers
@@ -283,6 +284,10 @@ bool ac_consumer_wait(struct ac_consumer_waiter *waiter);
 /* Returns the process manager with this name that runs in the nodes themselves, or NULL. */
 const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
+
+/* ---- settle.c ---- */
+/* Performs the `verb` of a List call (consumers.proto). Returns false while the call must wait. */
+bool ac_consumers_are_settled(struct ac_consumer_waiter *waiter);
 
 /* Returns true if deliveries are suspended: the consumer is paused, or must reread its events. */
 static inline bool ac_consumer_is_held(const struct ac_consumer *consumer)
