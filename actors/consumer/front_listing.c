@@ -11,15 +11,15 @@
 
 /* A process manager's status, summed over the run engines of all shard threads. */
 struct totals {
-	Troupe__Consumers__Consumer *sums; /* the counters, in the fields of a listing's entry */
-	char *error, *problem;             /* as reported by any one engine, or NULL */
-	uint32_t missed, first_missed;     /* count of unreachable shards, and the first one */
-	uint64_t missed_ms;                /* the longest time for which one has been unreachable */
+	Troupe__Consumers__Consumer sums;
+	char *error, *problem;         /* as reported by any one engine, or NULL */
+	uint32_t missed, first_missed; /* count of unreachable shards, and the first one */
+	uint64_t missed_ms;            /* the longest time for which one has been unreachable */
 };
 
 static void totals_add(struct totals *totals, const Troupe__Runs__Status *status)
 {
-	Troupe__Consumers__Consumer *sums = totals->sums;
+	Troupe__Consumers__Consumer *sums = &totals->sums;
 	sums->done += status->done;
 	sums->commands += status->commands;
 	sums->lag_events += status->lag_events;
@@ -37,13 +37,11 @@ static void totals_add(struct totals *totals, const Troupe__Runs__Status *status
 	totals->problem = status->problem[0] != '\0' ? status->problem : totals->problem;
 }
 
-/* Adds the engines' counters to *sums, in which they must start at 0. */
-static struct totals totals_of(
-	const struct ac_consumer *consumer, Troupe__Consumers__Consumer *sums)
+static struct totals totals_of(const struct ac_consumer *consumer)
 {
 	const struct ac_survey *survey = consumer->front->survey;
 	uint64_t now = ac_consumers_now_ms(consumer->host);
-	struct totals totals = {.sums = sums};
+	struct totals totals = {0};
 	for (uint32_t i = 0; i < survey->shard_count; i++) {
 		const struct ac_survey_source *shard = &survey->shards[i];
 		if (shard->status != NULL) {
@@ -81,8 +79,7 @@ const Troupe__Runs__Run *ac_front_stopped_run(const struct ac_consumer *consumer
 const char *ac_front_state(const struct ac_consumer *consumer)
 {
 	const struct ac_front *front = consumer->front;
-	Troupe__Consumers__Consumer sums = TROUPE__CONSUMERS__CONSUMER__INIT;
-	const struct totals totals = totals_of(consumer, &sums);
+	const struct totals totals = totals_of(consumer);
 	if (consumer->entry->paused) {
 		return "paused";
 	}
@@ -98,13 +95,13 @@ const char *ac_front_state(const struct ac_consumer *consumer)
 		bool elsewhere = front->foreign_ms > consumer->heard_ms &&
 				 (ac_consumers_now_ms(consumer->host) - front->foreign_ms <
 						 AC_CONSUMER_STALL_MS ||
-					 sums.lag_ms < AC_CONSUMER_STALL_MS);
+					 totals.sums.lag_ms < AC_CONSUMER_STALL_MS);
 		return elsewhere ? "running" : "no worker";
 	}
-	if (sums.halted > 0) {
+	if (totals.sums.halted > 0) {
 		return "stopped";
 	}
-	return sums.retrying > 0 || totals.problem != NULL ||
+	return totals.sums.retrying > 0 || totals.problem != NULL ||
 			       totals.missed_ms >= AC_CONSUMER_STALL_MS
 		       ? "stalled"
 		       : "running";
@@ -243,8 +240,18 @@ static void front_add_error(const struct ac_consumer *consumer, const struct tot
 void ac_front_describe(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
 	struct rt_arena *arena)
 {
-	const struct totals totals = totals_of(consumer, out);
+	const struct totals totals = totals_of(consumer);
 	out->position = front_position(consumer->front->survey, arena);
+	out->done = totals.sums.done;
+	out->commands = totals.sums.commands;
+	out->lag_events = totals.sums.lag_events;
+	out->lag_ms = totals.sums.lag_ms;
+	out->in_flight = totals.sums.in_flight;
+	out->waiting = totals.sums.waiting;
+	out->halted = totals.sums.halted;
+	out->retrying = totals.sums.retrying;
+	out->busy = totals.sums.busy;
+	out->next_due_ms = totals.sums.next_due_ms;
 	out->copy_of = consumer->entry->copy_of;
 	front_add_workers(consumer, out, arena);
 	front_add_release(consumer, out);
