@@ -153,6 +153,7 @@ bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_
 /* A row of the database, whose bytes are copied into the write set. */
 struct stored_row {
 	struct troupe_tx *tx;
+	uint32_t column_count;
 	struct troupe_value values[64];
 	bool found, lacks_memory;
 };
@@ -160,7 +161,7 @@ struct stored_row {
 static bool tx_take_row(void *arg, const struct ps_view_row *row)
 {
 	struct stored_row *stored = arg;
-	RT_ASSERT(row->count <= 64);
+	RT_ASSERT(row->count == stored->column_count);
 	stored->found = true;
 	for (size_t i = 0; i < row->count && !stored->lacks_memory; i++) {
 		stored->values[i] = row->values[i];
@@ -188,7 +189,7 @@ static rt_err tx_load(const struct ps_view_table *table, const struct troupe_val
 static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set_row *row)
 {
 	const struct ps_view_table *table = &tx->view->schema.tables[index];
-	struct stored_row stored = {.tx = tx};
+	struct stored_row stored = {.tx = tx, .column_count = table->column_count};
 	struct rt_errinfo info = {0};
 	RT_ASSERT(table->column_count <= 64);
 	rt_err err = row->fresh ? RT_OK : tx_load(table, row->values, &stored, &info);
