@@ -485,7 +485,7 @@ static bool is_split_wrongly(const char *url, const PQconninfoOption *option)
 }
 
 /* libpq's error for a malformed URL quotes the URL, including its password. So that error is passed
- * on only if it is about an unknown parameter, and the URL has no parameter `password`. */
+ * on only if it is about an unknown parameter, and the URL does not contain "password". */
 static rt_err check_url(const char *url, struct rt_errinfo *info)
 {
 	char *message = NULL;

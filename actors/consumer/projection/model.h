@@ -20,6 +20,7 @@
 #ifndef ACTORS_CONSUMER_PROJECTION_MODEL_H
 #define ACTORS_CONSUMER_PROJECTION_MODEL_H
 
+#include "actors/consumer/projection/options.h"
 #include "actors/consumer/projection/query.h"
 
 #define AC_MODEL_BATCH_EVENTS 256u

@@ -13,6 +13,7 @@
 #ifndef ACTORS_CONSUMER_PROJECTION_PROJECTIONS_H
 #define ACTORS_CONSUMER_PROJECTION_PROJECTIONS_H
 
+#include "actors/consumer/projection/options.h"
 #include "actors/consumer/projection/query.h"
 
 struct ac_projections;

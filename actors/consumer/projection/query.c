@@ -177,7 +177,7 @@ struct wait {
 /* Returns true if the view has reached all wanted offsets. The caller holds the runner's lock. */
 static bool is_there(const struct ac_projection_runner *runner, struct wait *wait)
 {
-	bool there = !runner->status.gone; /* A view that predates a restore is useless. */
+	bool there = !runner->status.gone; /* A view from another history never qualifies. */
 	wait->others = false;
 	if (runner->status.is_damaged) {
 		return false;

@@ -38,6 +38,7 @@
 
 #include "actors/consumer/projection/apply.h"
 #include "actors/consumer/projection/feed_source.h"
+#include "actors/consumer/projection/options.h"
 #include "actors/consumer/projection/owner.h"
 #include "runtime/base/backoff.h"
 
@@ -64,35 +65,6 @@ enum ac_projection_state {
 	AC_PROJECTION_DAMAGED,
 	/* The thread has ended: a builder has finished or failed, or the runner was stopped. */
 	AC_PROJECTION_ENDED
-};
-
-/* The options that all projections and read models of a process share. */
-struct ac_projections_options {
-	const struct ac_registry *registry; /* must outlive the projections */
-	const char *view_url;
-	/* The URLs of the nodes to read the feed from, separated by commas. */
-	const char *feed_url;
-	/* This process's name, which must be unique among the processes that share a view. */
-	const char *instance;
-	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
-	uint32_t shard_count;
-	/* The projections and read models to run, as a NULL-terminated list of names. NULL runs
-	 * all. */
-	const char *const *names;
-	/* A hash of the host name and the data directory, by which a node recognizes the views that
-	 * it wrote itself. */
-	uint64_t home;
-	/* True if the views are stored inside the node's data directory. */
-	bool is_private;
-	/* A view created before this Unix time may have applied a log record that this node had
-	 * stored wrongly (as the scrub found). */
-	uint64_t outvoted_ms;
-	/* The reserve of free space on the views' disk. A rebuild pauses while less than half of it
-	 * is free. */
-	uint64_t reserve_bytes;
-	/* Called on a runner's thread whenever a view has advanced. May be NULL. */
-	void (*moved)(void *arg);
-	void *arg;
 };
 
 /* The part of a runner's state that other threads read. The runner writes it with its lock held. */
@@ -171,7 +143,8 @@ struct ac_projection_rebuild {
 	/* True if a view of an older version is not to be rebuilt automatically: an operator
 	 * has swapped back to it, or one automatic rebuild has been started. */
 	bool swapped_back;
-	/* The earliest time for the next automatic rebuild; UINT64_MAX turns those off. */
+	/* The earliest time for the next automatic rebuild of a view that is damaged or of another
+	 * history; UINT64_MAX turns those off. */
 	uint64_t after_ns;
 };
 
