@@ -48,10 +48,9 @@ static void consumer_add_row(struct tr_table *table, const json_t *one, bool det
 		tr_table_cell(table, "%zu %s%s", owners, outlet ? "node" : "worker",
 			owners == 1 ? "" : "s");
 	}
-	if (!details && !cmd_text_is(one, PR_FIELD(state), "running") &&
-		!cmd_text_is(one, PR_FIELD(error), "")) {
-		tr_escape_printf(tr_table_below(table), "  %s", cmd_text_of(one, PR_FIELD(error)));
-		pr_buffer_str(tr_table_below(table), "\n");
+	if (!details && !cmd_text_is(one, PR_FIELD(state), "running")) {
+		tr_escape_between(
+			tr_table_below(table), "  ", cmd_text_of(one, PR_FIELD(error)), "\n");
 	}
 }
 

@@ -108,14 +108,6 @@ static void cli_process_add_member(struct tr_table *table, const json_t *object,
 	}
 }
 
-static void cli_process_add_line(const char *label, const char *text, struct pr_buffer *out)
-{
-	if (text[0] != '\0') {
-		tr_escape_printf(out, "%s%s", label, text);
-		pr_buffer_str(out, "\n");
-	}
-}
-
 static bool cli_process_is_in_workers(const json_t *consumer)
 {
 	return cmd_text_is(consumer, PR_FIELD(kind), "process") &&
@@ -160,8 +152,8 @@ static void cli_process_add_workers(const json_t *consumers, struct tr_table *ta
 		cli_process_add_runs(one, out);
 		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0 &&
 			strcmp(state, "needs start") != 0) {
-			cli_process_add_line(
-				"  last error: ", cmd_text_of(one, PR_FIELD(error)), out);
+			tr_escape_between(
+				out, "  last error: ", cmd_text_of(one, PR_FIELD(error)), "\n");
 		}
 	}
 }
@@ -187,7 +179,7 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 		for (size_t k = 0; k < sizeof(counts) / sizeof(counts[0]); k++) {
 			cli_process_add_count(&table, counts[k]);
 		}
-		cli_process_add_line("  keeps retrying: ", row->again, tr_table_below(&table));
+		tr_escape_between(tr_table_below(&table), "  keeps retrying: ", row->again, "\n");
 	}
 	tr_table_end(&table, out);
 	if (json_object_get(rows.status, PR_FIELD(consumers)) == NULL &&

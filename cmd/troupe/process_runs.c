@@ -30,14 +30,6 @@ static void runs_add_time(struct pr_buffer *out, const char *label, uint64_t ms)
 	}
 }
 
-static void runs_add_text(struct pr_buffer *out, const char *label, const char *text)
-{
-	if (text[0] != '\0') {
-		pr_buffer_str(out, label);
-		tr_escape_add(out, rt_bytes_str(text));
-	}
-}
-
 static void runs_add_operation(struct pr_buffer *out, const json_t *op)
 {
 	const uint64_t attempts = cmd_count_of(op, "attempts");
@@ -45,7 +37,7 @@ static void runs_add_operation(struct pr_buffer *out, const json_t *op)
 	const char *error = cmd_text_of(op, "error");
 	pr_buffer_printf(
 		out, "\n    %-9s %-7s ", cmd_text_of(op, "state"), cmd_text_of(op, "kind"));
-	runs_add_text(out, "", cmd_text_of(op, "name"));
+	tr_escape_between(out, "", cmd_text_of(op, "name"), "");
 	if (!cmd_text_is(op, "type", "")) {
 		tr_escape_printf(out, " %s %s/%s", waits ? "of" : "to", cmd_text_of(op, "type"),
 			cmd_text_of(op, "id"));
@@ -54,14 +46,14 @@ static void runs_add_operation(struct pr_buffer *out, const json_t *op)
 		pr_buffer_printf(
 			out, ", %" PRIu64 " attempt%s", attempts, attempts == 1 ? "" : "s");
 	}
-	runs_add_text(out, ", limit ", cmd_text_of(op, "limit"));
-	runs_add_text(out, ", at ", cmd_text_of(op, "position"));
+	tr_escape_between(out, ", limit ", cmd_text_of(op, "limit"), "");
+	tr_escape_between(out, ", at ", cmd_text_of(op, "position"), "");
 	if (cmd_text_is(op, "state", "pending")) {
 		runs_add_time(out,
 			waits || cmd_text_is(op, "kind", "sleep") ? ", until " : ", due ",
 			cmd_count_of(op, "dueMs"));
 	}
-	runs_add_text(out, "\n                      ", error);
+	tr_escape_between(out, "\n                      ", error, "");
 }
 
 static void runs_add_run(struct pr_buffer *out, const json_t *run)
@@ -73,10 +65,10 @@ static void runs_add_run(struct pr_buffer *out, const json_t *run)
 		cmd_text_of(run, "state"),
 		cmd_flag_of(run, "stuck") && !cmd_text_is(run, "state", "halted") ? ", stuck" : "",
 		cmd_flag_of(run, "cancelling") ? ", being cancelled" : "");
-	runs_add_text(out, "\n  reason: ", cmd_text_of(run, "reason"));
+	tr_escape_between(out, "\n  reason: ", cmd_text_of(run, "reason"), "");
 	runs_add_time(out, "\n  event:  ", cmd_count_of(run, "timeMs"));
 	runs_add_time(out, "\n  ended:  ", cmd_count_of(run, "endedMs"));
-	runs_add_text(out, "\n  worker: ", cmd_text_of(run, "worker"));
+	tr_escape_between(out, "\n  worker: ", cmd_text_of(run, "worker"), "");
 	for (size_t i = 0; i < json_array_size(ops); i++) {
 		runs_add_operation(out, json_array_get(ops, i));
 	}
@@ -98,7 +90,7 @@ static void runs_add_row(struct tr_table *table, const json_t *run)
 							    : cmd_text_of(run, "state"));
 	tr_table_text(
 		table, tr_format_distance(cmd_count_of(run, "timeMs"), rt_clock_wall_ms()).text);
-	runs_add_text(tr_table_below(table), "  ", cmd_text_of(run, "reason"));
+	tr_escape_between(tr_table_below(table), "  ", cmd_text_of(run, "reason"), "");
 }
 
 /* Returns false if standard output can no longer be written. */
@@ -112,8 +104,8 @@ static bool runs_print(const struct tr_options *options, const json_t *run, bool
 		pr_buffer_str(&text, first ? "" : "\n");
 		runs_add_run(&text, run);
 	}
-	runs_add_text(&text, people ? "\n  result: " : "",
-		json != NULL ? json : cmd_text_of(run, "resultText"));
+	tr_escape_between(&text, people ? "\n  result: " : "",
+		json != NULL ? json : cmd_text_of(run, "resultText"), "");
 	free(json);
 	pr_buffer_str(&text, "\n");
 	struct pr_buffer lines = {0};

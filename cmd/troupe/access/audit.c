@@ -12,15 +12,6 @@
 #include "proto/field.h"
 #include "runtime/base/clock.h"
 
-static void audit_add_field(
-	const json_t *entry, const char *name, const char *before, struct pr_buffer *line)
-{
-	const char *text = cmd_text_of(entry, name);
-	if (text[0] != '\0') {
-		tr_escape_printf(line, "%s%s", before, text);
-	}
-}
-
 /* The outcome is printed before any text that an unauthenticated caller can choose. */
 static void audit_add_line(
 	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line)
@@ -40,15 +31,15 @@ static void audit_add_line(
 		tr_date_format(at_ms > 0 ? at_ms : event->time_ms, time),
 		rt_bytes_is(event->manifest, "Refused") ? "refused" : "done",
 		cmd_text_of(entry, "token")[0] == '\0' ? "(no token)" : "");
-	audit_add_field(entry, "token", "", line);
-	audit_add_field(entry, "from", " from ", line);
-	audit_add_field(entry, "node", " at ", line);
+	tr_escape_between(line, "", cmd_text_of(entry, "token"), "");
+	tr_escape_between(line, " from ", cmd_text_of(entry, "from"), "");
+	tr_escape_between(line, " at ", cmd_text_of(entry, "node"), "");
 	if (times > 1) {
 		pr_buffer_printf(line, ", %" PRIu64 " times", times);
 	}
-	audit_add_field(entry, "what", ": ", line);
-	audit_add_field(entry, "detail", " ", line);
-	audit_add_field(entry, "outcome", " -> ", line);
+	tr_escape_between(line, ": ", cmd_text_of(entry, "what"), "");
+	tr_escape_between(line, " ", cmd_text_of(entry, "detail"), "");
+	tr_escape_between(line, " -> ", cmd_text_of(entry, "outcome"), "");
 	json_decref(entry);
 }
 
@@ -62,10 +53,10 @@ static void audit_add_row(struct tr_table *table, const struct pr_event *event)
 	tr_table_text(table, rt_bytes_is(event->manifest, "Refused") ? "refused" : "done");
 	tr_table_text(table, cmd_text_is(entry, "token", "") ? "-" : cmd_text_of(entry, "token"));
 	struct pr_buffer *call = tr_table_text(table, cmd_text_of(entry, "what"));
-	audit_add_field(entry, "detail", " ", call);
-	audit_add_field(entry, "outcome", " -> ", call);
-	audit_add_field(entry, "from", ", from ", call);
-	audit_add_field(entry, "node", " at ", call);
+	tr_escape_between(call, " ", cmd_text_of(entry, "detail"), "");
+	tr_escape_between(call, " -> ", cmd_text_of(entry, "outcome"), "");
+	tr_escape_between(call, ", from ", cmd_text_of(entry, "from"), "");
+	tr_escape_between(call, " at ", cmd_text_of(entry, "node"), "");
 	if (times > 1) {
 		pr_buffer_printf(call, ", %" PRIu64 " times", times);
 	}

@@ -50,3 +50,13 @@ void tr_escape_printf(struct pr_buffer *out, const char *format, ...)
 	tr_escape_vprintf(out, format, args);
 	va_end(args);
 }
+
+void tr_escape_between(
+	struct pr_buffer *out, const char *before, const char *text, const char *after)
+{
+	if (text[0] != '\0') {
+		pr_buffer_str(out, before);
+		tr_escape_add(out, rt_bytes_str(text));
+		pr_buffer_str(out, after);
+	}
+}

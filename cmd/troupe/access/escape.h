@@ -16,5 +16,8 @@ void tr_escape_add(struct pr_buffer *out, struct rt_bytes text);
 /* Formats a text and appends it as tr_escape_add does. A newline in `format` is escaped too. */
 void tr_escape_printf(struct pr_buffer *out, const char *format, ...) RT_PRINTF(2, 3);
 void tr_escape_vprintf(struct pr_buffer *out, const char *format, va_list args) RT_PRINTF(2, 0);
+/* Appends `before`, the escaped `text` and `after`, or nothing if `text` is empty. */
+void tr_escape_between(
+	struct pr_buffer *out, const char *before, const char *text, const char *after);
 
 #endif

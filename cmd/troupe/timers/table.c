@@ -85,10 +85,7 @@ static void timetable_add_row(struct tr_table *table, enum cmd_timer_kind kind,
 		tr_table_text(table, item->entity);
 		tr_table_cell(table, "%s %s", item->method, item->url);
 	}
-	if (item->error[0] != '\0') {
-		tr_escape_printf(tr_table_below(table), "  %s", item->error);
-		pr_buffer_str(tr_table_below(table), "\n");
-	}
+	tr_escape_between(tr_table_below(table), "  ", item->error, "\n");
 }
 
 bool tr_timetable_print(struct tr_timetable *timetable, const Troupe__Timers__Listing *listing)
