@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cmd/suggest.h"
+#include "cmd/text.h"
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/terminal.h"
@@ -257,6 +258,20 @@ enum tr_exit tr_client_call_once(
 	}
 	enum tr_exit code = tr_client_call(options, client, call, out);
 	troupe_client_close(client);
+	return code;
+}
+
+enum tr_exit tr_client_fetch(const struct tr_options *options, struct troupe_client *client,
+	const struct troupe_call *call, json_t **out)
+{
+	struct troupe_answer answer;
+	const enum tr_exit code = client != NULL ? tr_client_call(options, client, call, &answer)
+						 : tr_client_call_once(options, call, &answer);
+	*out = code == TR_DONE ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
+	if (code == TR_REFUSED) {
+		tr_terminal_error("refused: %s", answer.error);
+	}
+	troupe_answer_free(&answer);
 	return code;
 }
 

@@ -86,9 +86,8 @@ static bool consumer_is(const json_t *one, const char *word)
 static enum tr_exit consumers_show(const struct tr_options *options, const char *word)
 {
 	struct tr_table table = {.columns = consumer_columns, .noun = "consumers"};
-	struct troupe_answer answer;
-	enum tr_exit code = tr_client_call_once(options, &tr_status_call, &answer);
-	json_t *status = cmd_json_parse(answer.payload, answer.payload_size), *one;
+	json_t *status, *one;
+	enum tr_exit code = tr_client_fetch(options, NULL, &tr_status_call, &status);
 	size_t i, shown = 0;
 	json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
 	{
@@ -114,7 +113,6 @@ static enum tr_exit consumers_show(const struct tr_options *options, const char 
 		tr_table_print(&table);
 	}
 	json_decref(status);
-	troupe_answer_free(&answer);
 	return code;
 }
 
@@ -135,10 +133,8 @@ enum tr_exit tr_process_status(const struct tr_options *options)
 static enum tr_exit consumer_add_kinds(
 	const struct tr_options *options, const struct troupe_call *call, json_t *kinds)
 {
-	struct troupe_answer answer;
-	const enum tr_exit code = tr_client_call_once(options, call, &answer);
-	json_t *list = code == TR_DONE ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
-	json_t *one;
+	json_t *list, *one;
+	const enum tr_exit code = tr_client_fetch(options, NULL, call, &list);
 	size_t i;
 	json_array_foreach(json_object_get(list, PR_FIELD(consumers)), i, one)
 	{
@@ -148,7 +144,6 @@ static enum tr_exit consumer_add_kinds(
 		}
 	}
 	json_decref(list);
-	troupe_answer_free(&answer);
 	return code;
 }
 

@@ -378,21 +378,33 @@ enum tr_exit tr_process_cancel(const struct tr_options *options)
 	return code;
 }
 
-bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code)
+/* Returns the runs at NAME SHARD:OFFSET as an array, which the caller releases. Returns NULL, and
+ * prints no error, if the call fails. */
+static json_t *runs_try_at_event(const struct tr_options *options)
 {
 	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
-	json_t *listing = NULL;
+	json_t *listing = NULL, *runs = NULL;
 	call.quiet = true;
-	const bool is_listed = runs_call_select(&call, options->words[1]) &&
-			       runs_call_make(&call, &listing) == TR_DONE;
-	const json_t *run = json_array_get(json_object_get(listing, "runs"), 0);
-	const bool has =
-		is_listed && run != NULL &&
-		(cmd_count_of(run, "endedMs") > 0 || !runs_is_in_nodes(options, options->words[0]));
+	if (runs_call_select(&call, options->words[1]) &&
+		runs_call_make(&call, &listing) == TR_DONE) {
+		runs = RT_MUST(json_array());
+		(void)json_array_extend(runs, json_object_get(listing, "runs"));
+	}
 	json_decref(listing);
 	json_decref(call.ask);
+	return runs;
+}
+
+bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_code)
+{
+	json_t *runs = runs_try_at_event(options), *listing;
+	const json_t *run = json_array_get(runs, 0);
+	const bool has = run != NULL && (cmd_count_of(run, "endedMs") > 0 ||
+						!runs_is_in_nodes(options, options->words[0]));
+	json_decref(runs);
 	if (has) {
-		call = runs_call_new(options, TROUPE_COMMAND, "Skip", options->words[0]);
+		struct runs_call call =
+			runs_call_new(options, TROUPE_COMMAND, "Skip", options->words[0]);
 		*out_code = runs_call_at_event(&call, &listing);
 		json_decref(listing);
 	}
@@ -402,20 +414,15 @@ bool tr_runs_skip_removed(const struct tr_options *options, enum tr_exit *out_co
 bool tr_runs_have_none_at(const struct tr_options *options, bool unfinished)
 {
 	static const char *const open[] = {"queued", "running", "waiting", "halted"};
-	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
-	json_t *listing = NULL;
-	call.quiet = true;
-	bool none = runs_call_select(&call, options->words[1]) &&
-		    runs_call_make(&call, &listing) == TR_DONE;
-	const json_t *runs = json_object_get(listing, "runs");
+	json_t *runs = runs_try_at_event(options);
+	bool none = runs != NULL;
 	for (size_t i = 0; i < json_array_size(runs); i++) {
 		for (size_t k = 0; k < sizeof(open) / sizeof(open[0]); k++) {
 			none = none && unfinished &&
 			       !cmd_text_is(json_array_get(runs, i), "state", open[k]);
 		}
 	}
-	json_decref(listing);
-	json_decref(call.ask);
+	json_decref(runs);
 	return none;
 }
 
@@ -430,8 +437,8 @@ void tr_runs_say_left(const struct tr_options *options)
 		json_array_size(json_object_get(listing, "runs")) > 0) {
 		tr_terminal_error(
 			"%s has unfinished runs, which stay, and hold back erasures of their "
-			"entities; list them "
-			"with `troupe process runs %s`, and skip them or start a worker again",
+			"entities; list them with `troupe process runs %s`, and skip them or "
+			"start a worker again",
 			options->words[0], options->words[0]);
 	}
 	json_decref(listing);
@@ -440,20 +447,14 @@ void tr_runs_say_left(const struct tr_options *options)
 
 static void runs_say_unfinished(const struct tr_options *options)
 {
-	struct runs_call call = runs_call_new(options, TROUPE_QUERY, "Runs", options->words[0]);
-	json_t *listing = NULL, *run;
+	json_t *runs = runs_try_at_event(options), *run;
 	size_t i;
-	call.quiet = true;
-	if (runs_call_select(&call, options->words[1])) {
-		(void)runs_call_make(&call, &listing);
-	}
-	json_array_foreach(json_object_get(listing, "runs"), i, run)
+	json_array_foreach(runs, i, run)
 	{
 		tr_terminal_error(
 			"the run is %s: %s", cmd_text_of(run, "state"), cmd_text_of(run, "reason"));
 	}
-	json_decref(listing);
-	json_decref(call.ask);
+	json_decref(runs);
 }
 
 enum tr_exit tr_process_result(const struct tr_options *options)

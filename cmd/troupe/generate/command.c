@@ -22,12 +22,7 @@ static enum tr_exit generate_fetch(struct generating *all, const char *type, jso
 {
 	const struct troupe_call call = tr_json_call(TROUPE_TYPES, type, NULL,
 		type != NULL ? "declaration" : NULL, (struct rt_bytes){0});
-	struct troupe_answer answer;
-	enum tr_exit code = tr_client_call(all->options, all->client, &call, &answer);
-	*out = code == TR_DONE
-		       ? json_loadb(answer.payload, answer.payload_size, JSON_ALLOW_NUL, NULL)
-		       : NULL;
-	troupe_answer_free(&answer);
+	const enum tr_exit code = tr_client_fetch(all->options, all->client, &call, out);
 	return code == TR_DONE && !json_is_object(*out) ? tr_client_malformed() : code;
 }
 
