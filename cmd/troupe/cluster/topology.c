@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
 /* ---- reading ---- */
@@ -235,12 +236,7 @@ bool tr_member_is(const struct tr_member *member, const char *state)
 
 bool tr_group_targets(const struct tr_group *group, uint64_t node)
 {
-	for (size_t i = 0; i < group->target_count; i++) {
-		if (group->target[i] == node) {
-			return true;
-		}
-	}
-	return false;
+	return rt_array_has_u64(group->target, group->target_count, node);
 }
 
 const struct tr_replica *tr_group_replica(const struct tr_group *group, uint64_t node)

@@ -23,7 +23,7 @@
 
 struct import_run {
 	struct ps_pid_table deleted; /* see deleted.h */
-	uint64_t deleted_events;
+	struct tr_transfer_counts counts;
 	const struct tr_options *options;
 	struct tr_diagnostics report;
 	struct troupe_client *client;
@@ -211,7 +211,7 @@ static enum tr_exit import_pass(struct import_run *run, struct tr_transfer *tran
 		}
 		err = tr_history_next(run->history, &event, &run->info);
 		if (err == RT_OK && transfer != NULL && tr_deleted_has(&run->deleted, &event)) {
-			run->deleted_events++;
+			run->counts.removed++;
 		} else if (err == RT_OK && transfer != NULL) {
 			code = tr_transfer_add(transfer, &event);
 		}
@@ -229,8 +229,7 @@ static void import_print(const struct import_run *run, const struct tr_transfer_
 		const char *name, *words;
 		uint64_t count;
 	} rest[] = {{"present", "already there", counts->present},
-		{"removed", "left out as deleted or expired",
-			counts->removed + run->deleted_events},
+		{"removed", "left out as deleted or expired", counts->removed},
 		{"refused", "refused", counts->refused}};
 	struct pr_buffer line = {0};
 	if (run->options->json) {
@@ -261,8 +260,7 @@ static void import_print(const struct import_run *run, const struct tr_transfer_
 static enum tr_exit import_write_all(struct import_run *run)
 {
 	struct tr_transfer *transfer =
-		tr_transfer_new(run->options, run->client, run->types, &run->report);
-	const struct tr_transfer_counts *counts = tr_transfer_counts(transfer);
+		tr_transfer_new(run->options, run->client, run->types, &run->report, &run->counts);
 	enum tr_exit code = run->options->import.revive
 				    ? TR_DONE
 				    : tr_deleted_fetch(run->options, run->client, &run->deleted);
@@ -270,16 +268,16 @@ static enum tr_exit import_write_all(struct import_run *run)
 	ps_pid_table_clear(&run->deleted);
 	tr_diagnostics_clear_progress(&run->report);
 	if (code == TR_DONE) {
-		import_print(run, counts);
+		import_print(run, &run->counts);
 	} else if (!run->options->dry_run) {
 		tr_terminal_error("stopped after %s events; run the same import again to go on",
-			tr_format_integer(counts->written).text);
+			tr_format_integer(run->counts.written).text);
 	}
 	if (run->report.problems > TR_PROBLEMS_SHOWN) {
 		tr_terminal_error("%s entities were refused; the first ones are above",
 			tr_format_integer(run->report.problems).text);
 	}
-	tr_transfer_free(transfer);
+	free(transfer);
 	return code == TR_DONE && run->report.problems > 0 ? TR_REFUSED : code;
 }
 

@@ -10,6 +10,7 @@
 #include "cmd/suggest.h"
 #include "cmd/troupe/import/split.h"
 #include "proto/utf8.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
@@ -58,9 +59,7 @@ struct tr_rows *tr_rows_new(struct tr_lines *lines, struct tr_diagnostics *repor
 
 void tr_rows_free(struct tr_rows *rows)
 {
-	if (rows != NULL) {
-		json_decref(rows->deletions);
-	}
+	json_decref(rows->deletions);
 	free(rows);
 }
 
@@ -82,12 +81,8 @@ static bool rows_is_name(struct rt_bytes given, const char *name)
 static void rows_notice_column(struct tr_rows *rows, struct rt_bytes name)
 {
 	const uint64_t hash = rt_hash(name.data, name.size);
-	for (uint32_t i = 0; i < rows->notice_count; i++) {
-		if (rows->noticed[i] == hash) {
-			return;
-		}
-	}
-	if (name.size > 0 && rows->notice_count < NOTICES_MAX) {
+	if (name.size > 0 && rows->notice_count < NOTICES_MAX &&
+		!rt_array_has_u64(rows->noticed, rows->notice_count, hash)) {
 		char word[64];
 		snprintf(word, sizeof(word), "%.*s", RT_BYTES_ARG(name));
 		rows->noticed[rows->notice_count++] = hash;

@@ -39,7 +39,7 @@ struct tr_transfer {
 	struct troupe_client *client;
 	const struct tr_types *types;
 	struct tr_diagnostics *report;
-	struct tr_transfer_counts counts;
+	struct tr_transfer_counts *counts;
 	struct transfer_piece pieces[ROUND_PIECES];
 	uint32_t piece_count;
 	struct transfer_piece last; /* the last piece of the previous round */
@@ -54,24 +54,16 @@ struct tr_transfer {
 };
 
 struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_types *types, struct tr_diagnostics *report)
+	const struct tr_types *types, struct tr_diagnostics *report,
+	struct tr_transfer_counts *counts)
 {
 	struct tr_transfer *transfer = RT_MUST(calloc(1, sizeof(*transfer)));
 	transfer->options = options;
 	transfer->client = client;
 	transfer->types = types;
 	transfer->report = report;
+	transfer->counts = counts;
 	return transfer;
-}
-
-void tr_transfer_free(struct tr_transfer *transfer)
-{
-	free(transfer);
-}
-
-const struct tr_transfer_counts *tr_transfer_counts(const struct tr_transfer *transfer)
-{
-	return &transfer->counts;
 }
 
 /* ---- pieces ---- */
@@ -108,7 +100,7 @@ static void transfer_refuse(
 	tr_diagnostics_problem(transfer->report, transfer_event_at(piece, seq).offset, "%s/%s: %s",
 		piece->type, piece->id, why);
 	piece->refused = true;
-	transfer_pass(piece, piece->count, &transfer->counts.refused);
+	transfer_pass(piece, piece->count, &transfer->counts->refused);
 }
 
 static bool transfer_is_reading(const struct transfer_piece *piece)
@@ -127,14 +119,14 @@ static bool transfer_compare(
 	char why[RT_ERRINFO_TEXT];
 	while (piece->count > 0 && pr_page_next(&page, &stored) == 1 &&
 		stored.seq >= piece->next_seq) {
-		transfer_pass(piece, stored.seq - piece->next_seq, &transfer->counts.removed);
+		transfer_pass(piece, stored.seq - piece->next_seq, &transfer->counts->removed);
 		if (piece->count == 0) {
 			break;
 		}
 		const struct pr_event given = transfer_event_at(piece, piece->next_seq);
 		const char *column = tr_types_compare(transfer->types, &given, &stored);
 		if (column == NULL) {
-			transfer_pass(piece, 1, &transfer->counts.present);
+			transfer_pass(piece, 1, &transfer->counts->present);
 			continue;
 		}
 		snprintf(why, sizeof(why),
@@ -162,7 +154,7 @@ static void transfer_take_conflict(
 	if (stored_seq == 0 && rt_bytes_is(transfer_event_at(piece, 0).by, AC_RETENTION_BY)) {
 		piece->skips = true;
 	} else if (stored_seq == 0 && piece->ends_deleted) {
-		transfer_pass(piece, piece->count - 1, &transfer->counts.removed);
+		transfer_pass(piece, piece->count - 1, &transfer->counts->removed);
 		piece->skips = true;
 	} else {
 		snprintf(why, sizeof(why),
@@ -181,9 +173,9 @@ static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_
 	const struct troupe_answer *answer)
 {
 	if (piece->ends_deleted) {
-		transfer_pass(piece, piece->count, &transfer->counts.present);
+		transfer_pass(piece, piece->count, &transfer->counts->present);
 	} else if (piece->next_seq + piece->count <= answer->seq) {
-		transfer_pass(piece, piece->count, &transfer->counts.removed);
+		transfer_pass(piece, piece->count, &transfer->counts->removed);
 	} else {
 		transfer_refuse(transfer, piece, answer->seq, answer->error);
 	}
@@ -198,7 +190,7 @@ static bool transfer_take(struct tr_transfer *transfer, struct transfer_piece *p
 	}
 	if (answer->code == TROUPE_OK) {
 		piece->is_new = transfer->options->dry_run;
-		transfer_pass(piece, piece->count, &transfer->counts.written);
+		transfer_pass(piece, piece->count, &transfer->counts->written);
 	} else if (answer->code == TROUPE_CONFLICT) {
 		transfer_take_conflict(transfer, piece, answer->seq);
 	} else if (answer->code == TROUPE_NOT_FOUND && answer->seq > 0) {
@@ -318,7 +310,7 @@ static void transfer_begin_piece(
 		.stored_seq = goes_on ? transfer->last.stored_seq : 0};
 	rt_bytes_put(piece->type, event->type);
 	rt_bytes_put(piece->id, event->id);
-	transfer->counts.entities += !goes_on;
+	transfer->counts->entities += !goes_on;
 }
 
 enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event *event)
@@ -343,7 +335,8 @@ enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event
 	}
 	if (goes_on && transfer->piece_count == 0 &&
 		(transfer->last.refused || transfer->last.is_new)) {
-		++*(transfer->last.refused ? &transfer->counts.refused : &transfer->counts.written);
+		++*(transfer->last.refused ? &transfer->counts->refused
+					   : &transfer->counts->written);
 		return TR_DONE;
 	}
 	if (!goes_on || transfer->piece_count == 0) {

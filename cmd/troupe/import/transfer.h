@@ -22,16 +22,15 @@ struct tr_transfer_counts {
 
 struct tr_transfer;
 
-/* The arguments must outlive the result. */
+/* The arguments must outlive the result, which adds to *counts. free() releases it. */
 struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_types *types, struct tr_diagnostics *report);
-void tr_transfer_free(struct tr_transfer *transfer);
+	const struct tr_types *types, struct tr_diagnostics *report,
+	struct tr_transfer_counts *counts);
 
 /* Buffers the next event from tr_history_next. An entity that cannot be imported is reported as a
  * problem. If the cluster fails, these functions print the reason and return the exit code. */
 enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event *event);
 /* Sends the events that are still buffered. */
 enum tr_exit tr_transfer_flush(struct tr_transfer *transfer);
-const struct tr_transfer_counts *tr_transfer_counts(const struct tr_transfer *transfer);
 
 #endif

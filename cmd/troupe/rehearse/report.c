@@ -9,6 +9,7 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/terminal.h"
+#include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
@@ -187,10 +188,8 @@ static bool report_is_news(struct tr_report *report, const char *type, const cha
 {
 	const uint64_t hash =
 		rt_hash_mix(rt_hash(type, strlen(type))) ^ rt_hash(text, strlen(text));
-	for (uint32_t i = 0; i < report->note_count; i++) {
-		if (report->notes[i] == hash) {
-			return false;
-		}
+	if (rt_array_has_u64(report->notes, report->note_count, hash)) {
+		return false;
 	}
 	report->notes[report->note_count < TR_NOTES_MAX ? report->note_count++ : 0] = hash;
 	return true;
