@@ -360,6 +360,17 @@ class Verbs(Shell):
             until(self, lambda: self.send("account/a", "Deposit", amount=1) and "Deposited" in output())
             self.assertNotIn("Opened", output())
 
+    def test_a_closed_pipe_is_no_error_and_a_full_disk_is(self) -> None:
+        reader, writer = os.pipe()
+        os.close(reader)
+        self.addCleanup(os.close, writer)
+        for line in ("help all", "completion bash", "status", "types", "entities account", "events account/a --follow",
+                     "state account/a", "usage", "consumer list", "cluster status --watch", "projection list --watch"):
+            done = subprocess.run(["troupe", *line.split()], env=self.env, stdout=writer, stderr=subprocess.PIPE,
+                                  timeout=120)
+            self.assertEqual((done.returncode, done.stderr), (DONE, b""), line)
+        self.sh("troupe completion bash > /dev/full", UNAVAILABLE, "output could not be written")
+
     def test_consumer_finds_the_kind_and_does_not_guess(self) -> None:
         held = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         self.sh("troupe outlet add account_list --to http://127.0.0.1:%d/" % held.getsockname()[1])

@@ -40,7 +40,9 @@ enum tr_exit tr_completion(const struct tr_options *options)
 		return TR_FAIL(
 			TR_USAGE, "completion: expected bash, zsh or fish, found \"%s\"", shell);
 	}
-	return tr_terminal_control(stdout, rt_bytes_str(script)) ? TR_DONE : TR_UNAVAILABLE;
+	/* main reports a failed write, unless the reader of a pipe has left. */
+	(void)tr_terminal_control(stdout, rt_bytes_str(script));
+	return TR_DONE;
 }
 
 /* How to complete each placeholder, such as TYPE, in tr_command.words and tr_flag.value; the first
