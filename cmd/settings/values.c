@@ -148,8 +148,6 @@ bool cmd_value_exists(const char *value)
 	return access(without_sqlite(value), F_OK) == 0;
 }
 
-/* Whitespace, quotes and comments are not part of a value, but a directory may have them in its
- * name. The user must then say which of the two is meant. */
 rt_err cmd_value_check_ambiguous(const char *raw, const char *value, struct rt_errinfo *info)
 {
 	if (strcmp(raw, value) == 0 || !cmd_value_exists(raw)) {

@@ -1,5 +1,5 @@
-/* consumer.c - troupe consumer: shows the consumers of all kinds, from a node's status. To change
- * one, it finds the consumer's kind and runs the command of that kind. */
+/* consumer.c - troupe consumer: shows the consumers of all kinds, from a node's status. A verb such
+ * as pause finds the consumer's kind, and runs that kind's command: `outlet pause`. */
 #include "actors/system/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
@@ -128,8 +128,9 @@ enum tr_exit tr_process_status(const struct tr_options *options)
 	return consumers_show(options, name);
 }
 
-/* Adds the consumers that NAME or KIND/NAME means to `kinds`, by their kind. Skips those that run
- * in workers, because a node's status lists them only from a cache. */
+/* Makes a call that lists consumers, and stores those that match NAME or KIND/NAME in `kinds`,
+ * keyed by kind. Skips the status's entries for consumers in workers, which come from a cache and
+ * may be stale; the consumer service lists those. */
 static enum tr_exit consumer_add_kinds(
 	const struct tr_options *options, const struct troupe_call *call, json_t *kinds)
 {
@@ -147,8 +148,9 @@ static enum tr_exit consumer_add_kinds(
 	return code;
 }
 
-/* Returns the kind whose consumer accepts the most verbs. One inside a node cannot be removed, and
- * a process manager there cannot be paused either. */
+/* Returns the kind to suggest for an ambiguous name: that of the consumer which accepts the most
+ * verbs. A consumer inside a node cannot be removed, and a process manager there cannot be paused
+ * either. */
 static const char *consumer_likely_kind(json_t *kinds)
 {
 	const char *likely = NULL, *kind;

@@ -196,9 +196,9 @@ static int take_noun(struct tr_options *options, int count, const char *const *w
 		options->command = both;
 		return 2;
 	}
-	/* Options are checked only once the command is known. So a word that is a command itself
-	 * waits for a second word only if it also begins other commands' names exactly: "backup"
-	 * does, but "timers" does not. */
+	/* Options are checked only once the command is known. So a word that is a whole command
+	 * waits for a second word only if other commands begin with exactly that word: "backup"
+	 * does, for "backup list", but "timers" does not, although there is "timer remove". */
 	const size_t size = strlen(words[0]);
 	if (is_noun &&
 		(alone == NULL || (strncmp(first, words[0], size) == 0 && first[size] == ' '))) {

@@ -198,7 +198,7 @@ struct tr_command {
 #define TR_FLAG_AT        0x20u
 #define TR_FLAG_FILTER    0x40u /* --type --tag */
 #define TR_FLAG_BENCH     0x80u
-#define TR_FLAG_READ      0x100u /* --stale --after */
+#define TR_FLAG_READ      0x100u /* --stale --position */
 #define TR_FLAG_STATUS    0x200u /* --shards */
 #define TR_FLAG_JSON      0x400u
 #define TR_FLAG_DRAIN     0x800u  /* --cancel */
@@ -209,8 +209,8 @@ struct tr_command {
 #define TR_FLAG_RESET     0x10000u /* --to --clear --keep */
 #define TR_FLAG_ALL       0x20000u
 #define TR_FLAG_POSITION  0x40000u
-#define TR_FLAG_QUEUE     0x80000u    /* --push --listen --name --state --heads */
-#define TR_FLAG_NARROW    0x100000u   /* --id --shard --part */
+#define TR_FLAG_QUEUE     0x80000u    /* --push --listen --name and others */
+#define TR_FLAG_NARROW    0x100000u   /* --id --shard --part --deletions */
 #define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
 #define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
 #define TR_FLAG_WORK      0x800000u   /* --url --module --memory --turn-timeout --name */
@@ -219,7 +219,7 @@ struct tr_command {
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */
 #define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved --keep --full --keys --dry-run */
 #define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as and others */
-#define TR_FLAG_TIMERS    UINT64_C(0x20000000)   /* --due --clear --limit */
+#define TR_FLAG_TIMERS    UINT64_C(0x20000000)   /* --due --clear and others */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)   /* --missed */
 #define TR_FLAG_TIMES     UINT64_C(0x80000000)   /* --limit */
 #define TR_FLAG_EFFECTS   UINT64_C(0x100000000)  /* --parked --to --limit */
@@ -238,7 +238,7 @@ struct tr_command {
 #define TR_FLAG_DECRYPT   UINT64_C(0x40000000000)      /* --keys */
 #define TR_FLAG_DELETE    UINT64_C(0x80000000000)      /* --why --now --dry-run */
 #define TR_FLAG_KEEP      UINT64_C(0x100000000000)     /* --carry --idle --dry-run */
-#define TR_FLAG_SWEEP     UINT64_C(0x200000000000)     /* --now --dry-run */
+#define TR_FLAG_SWEEP     UINT64_C(0x200000000000)     /* --now --free --dry-run */
 #define TR_FLAG_ERASE     UINT64_C(0x400000000000)     /* --why --dry-run */
 #define TR_FLAG_REDACT    UINT64_C(0x800000000000)     /* --set */
 #define TR_FLAG_FIND      UINT64_C(0x4000000000000)    /* --find */

@@ -466,16 +466,14 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 				tr_runs_have_none_at(options, continues);
 	if (code == TR_DONE && (found.in_workers || strcmp(verb, "skip") != 0 ||
 				       !tr_runs_skip_removed(options, &code))) {
-		/* `continue` always goes to the consumer service, even for a process manager that
-		 * gets no events from that service: the cluster checks the replays of its runs
-		 * too. */
+		/* `continue` always goes to the consumer service, even for a process manager in the
+		 * nodes, because the cluster checks the replays of its runs too. */
 		code = found.in_workers || continues
 			       ? cli_process_order_workers(options, verb, event)
 			       : cli_process_order_nodes(options, verb, event);
 	}
 	if (code == TR_DONE && has_no_run) {
-		/* The node has stored the request although there is no such run, so warn of
-		 * that. */
+		/* The node has stored the request although it has no such run; warn the user. */
 		tr_terminal_error(
 			"%s has no %srun at %s, so nothing is %s now%s; troupe process runs %s "
 			"lists the runs",

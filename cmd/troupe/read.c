@@ -32,7 +32,7 @@ struct reading {
 	bool feed, stop;
 	/* Scripts may depend on which events a feed prints, so an entity's deletion gets its own
 	 * line only with --deletions. Otherwise it is buffered in `deletions` as JSON, and added to
-	 * another event's line. Without it, an import of the feed would bring the deleted entity
+	 * another event's line, so that an import of the feed does not bring the deleted entity
 	 * back. */
 	bool hides_deletions;
 	struct pr_buffer deletions;

@@ -46,8 +46,8 @@ void tr_status_add_alert(struct pr_buffer *out, const char *kind, const char *se
 	}
 }
 
-/* Appends the alerts in the node's order, which is the gravest first. Reads the fields that nodes
- * of all versions send; the oldest send no kinds. */
+/* Appends the alerts in the node's order, which is the gravest first. The status has their texts in
+ * `attention`, and their kinds in `troubles`, which the oldest nodes do not send. */
 static void status_add_alerts(struct pr_buffer *out, const json_t *status)
 {
 	const json_t *texts = json_object_get(status, PR_FIELD(attention));

@@ -10,7 +10,7 @@
 #include "runtime/base/array.h"
 
 #define GAP            2u
-/* a column gets narrower only after all TR_COLUMN_SPARE columns are left out */
+/* Long text is cut below this width only after all TR_COLUMN_SPARE columns are left out. */
 #define READABLE_WIDTH 24u
 #define LEAST_WIDTH    8u
 #define KEY_WIDTH      40u /* a key is narrowed below this only after all other columns have gone */
@@ -81,7 +81,7 @@ static struct rt_bytes cell_text(const struct tr_cell *cell)
 	return rt_bytes_of(cell->text.data, cell->text.size);
 }
 
-/* Escapes a cell. In a terminal, also gives a state its colour and its usual name. */
+/* Escapes a cell. In a terminal, also colours a state, and rewords the node's "another history". */
 static void cell_prepare(struct tr_cell *cell, unsigned flags)
 {
 	struct pr_buffer text = {0};
@@ -197,7 +197,8 @@ static enum rank column_rank(const struct tr_column *columns, size_t i)
 									  : RANK_PLAIN;
 }
 
-/* Narrows the widest text columns up to `rank`, until the table fits or they have the width `least`. */
+/* Narrows the widest text columns of this rank or a lower one, until the table fits or they have
+ * the width `least`. */
 static void layout_narrow(
 	struct layout *layout, const struct tr_column *columns, enum rank rank, size_t least)
 {
@@ -221,7 +222,8 @@ static void layout_narrow(
 	}
 }
 
-/* Makes the layout fit the terminal, with the least harmful means first. */
+/* Makes the layout fit the terminal, with the least harmful means first. A trial copy, `tried`,
+ * finds the columns to leave out; the remaining columns then share the width. */
 static void layout_fit(struct layout *layout, struct tr_table *table)
 {
 	struct layout tried = *layout;

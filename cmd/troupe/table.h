@@ -62,7 +62,8 @@ void tr_table_style(struct tr_table *table, enum tr_style style);
 struct pr_buffer *tr_table_below(struct tr_table *table);
 
 /* Prints the rows that were added since the last call, for a list that arrives in pages. Columns
- * may widen on a later page; a terminal then gets the heads again. Returns false if standard output can no longer be written. */
+ * may widen on a later page; a terminal then gets the headings again. Returns false if standard
+ * output can no longer be written. */
 bool tr_table_flush(struct tr_table *table);
 /* Appends the remaining rows, and frees them. An empty list has only its heads in a pipe. */
 void tr_table_end(struct tr_table *table, struct pr_buffer *out);

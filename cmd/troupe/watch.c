@@ -37,8 +37,8 @@ enum tr_exit tr_show(
 
 /* ---- --watch ---- */
 
-/* These enclose each frame, so the terminal is in its usual state if the process is suspended or
- * killed between frames. */
+/* Each frame hides the cursor and shows it again, so the terminal is in its usual state if the
+ * process is suspended or killed between frames. */
 #define SHOW_CURSOR "\033[?25h\033[?7h"
 #define HIDE_CURSOR "\033[?25l\033[?7l" /* also turns off line wrapping */
 
@@ -113,8 +113,8 @@ static enum tr_exit watch_draw(const struct tr_options *options, struct pr_buffe
 	return code;
 }
 
-/* Returns true for the commands that had --watch in 0.18.0. Scripts may start them before the node
- * knows what they ask for. */
+/* Returns true if the command keeps watching after the node has rejected its first call, as these
+ * did in 0.18.0. A script may start one before the projection that it names exists. */
 static bool watch_outlasts_rejection(const char *name)
 {
 	return strcmp(name, "cluster status") == 0 || strcmp(name, "process list") == 0 ||
@@ -138,7 +138,8 @@ enum tr_exit tr_watch(const struct tr_options *options)
 		if (!draws && !options->json && code == TR_DONE) {
 			putchar('\n');
 		}
-		/* Wrong arguments show in the first run. Later errors may pass, such as a CA file that is being replaced. */
+		/* Only the first run can reveal wrong arguments. A later usage error may be
+		 * temporary, as while a CA file is being replaced. */
 		const bool waits = tr_client_failures() > 0 &&
 				   watch_outlasts_rejection(options->command->name);
 		ends = code == TR_DENIED || (code == TR_USAGE && first && !waits);

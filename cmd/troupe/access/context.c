@@ -144,7 +144,8 @@ static rt_err context_read_selection(struct tr_context *out, struct rt_errinfo *
 	return err == RT_E_NOTFOUND ? RT_OK : err;
 }
 
-/* Reads the selected context, and leaves *out alone if there is none. */
+/* Reads the context that `troupe context select` has chosen. Leaves *out unchanged if there is
+ * none. */
 static rt_err context_load_selected(struct tr_context *out, struct rt_errinfo *info)
 {
 	struct tr_context chosen;

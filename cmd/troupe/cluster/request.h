@@ -28,9 +28,9 @@ json_t *tr_cluster_try(const struct tr_options *options, const char *name, const
 /* Returns the number of the node whose local socket is called, and learns from that node which CA
  * to trust for the other nodes. Returns 0 if options->url is not a local socket. */
 uint64_t tr_cluster_own_node(const struct tr_options *options);
-/* Calls one member as tr_client_call_once does. Pass NULL for the node of tr_cluster_own_node.
- * A member without an address, such as a node that has just founded its cluster, is called at
- * options->url. */
+/* Calls one member as tr_client_call_once does. Pass NULL for the node whose local socket is
+ * options->url. A member without an address, such as a node that has just founded its cluster, is
+ * called at options->url too. */
 enum tr_exit tr_cluster_ask_member(const struct tr_options *options, const struct tr_member *member,
 	const struct troupe_call *call, struct troupe_answer *out);
 

@@ -216,8 +216,8 @@ static void add_ranges(
 		if (end == i) {
 			continue;
 		}
-		/* The meta group comes after the last shard. In a terminal it is listed apart; only
-		 * piped output has a range such as "0-meta". */
+		/* The meta group comes after the last shard. A terminal lists it apart: "0-7,
+		 * meta". A pipe gets "0-meta", which scripts know. */
 		const bool meta_apart =
 			tr_terminal_columns() > 0 && end == topology->group_count && end - i > 1;
 		end -= meta_apart;

@@ -25,9 +25,9 @@ static void upgrade_explain_node(const struct tr_topology *topology, json_int_t 
 	}
 }
 
-/* Returns the members that keep the cluster from upgrading, as a new array of node numbers. A
- * coordinator knows only its own version's features, so it does not list those that hold back a
- * newer member. */
+/* Returns the members that keep the cluster from upgrading, as a new array of node numbers. The
+ * coordinator's own list covers only the features of its version. So if a member is newer than the
+ * coordinator, all members below the newest feature level are returned instead. */
 static json_t *upgrade_find_holders(const struct tr_topology *topology)
 {
 	const json_t *features = json_object_get(topology->root, "features");
@@ -56,8 +56,8 @@ static json_t *upgrade_find_holders(const struct tr_topology *topology)
 	return older;
 }
 
-/* Returns true if the members that hold the upgrade back may just not have reported their new
- * version yet. That is certain for a coordinator that lists itself. */
+/* Returns true if the status should be fetched again, because the members that it lists as too old
+ * may not have reported their new version yet. A coordinator that lists itself has not. */
 static bool upgrade_may_be_early(
 	const struct tr_options *options, const struct tr_topology *topology, uint64_t waited_ms)
 {
@@ -71,8 +71,8 @@ static bool upgrade_may_be_early(
 	return may_be && waited_ms < options->timeout_ms;
 }
 
-/* Waits until the node has the new level. It gets it with the coordinator's next table, like all
- * members, and only then does its store refuse older versions. */
+/* Waits until the called node has adopted the new feature level, which the coordinator sends to all
+ * members. Only then does the node's store refuse older versions. */
 static void upgrade_await_level(const struct tr_options *options, uint64_t level)
 {
 	const uint64_t deadline_ms = rt_clock_now_ms() + options->timeout_ms;

@@ -129,8 +129,8 @@ static void completion_offer_name(
 	}
 }
 
-/* Offers aliases as first words only if no command fits, since most aliases differ from a command
- * in only one letter. */
+/* Offers the first words of the commands, or the verbs of `noun`. Aliases are offered as first
+ * words only if no command fits, since most differ from a command in only one letter. */
 static void completion_offer_commands(struct completion *c, const char *noun, bool aliases)
 {
 	for (const struct tr_command *at = tr_commands; at->name != NULL; at++) {
@@ -143,8 +143,8 @@ static void completion_offer_commands(struct completion *c, const char *noun, bo
 }
 
 /* Runs the row's command, such as `types`, against the node that the typed options select, and
- * offers the names that it prints. A list that the limit has cut is not offered: the shell would
- * insert its common prefix. */
+ * offers the names that it prints. Offers nothing if there are NAMES_MAX or more, because the shell
+ * would insert the common prefix of an incomplete list. */
 static void completion_offer_listed(
 	struct completion *c, const struct placeholder *row, const char *type)
 {
@@ -259,8 +259,8 @@ static void completion_offer_argument(struct completion *c)
 /* Completes argv[last], which it overwrites. */
 static void completion_for_troupe(struct completion *c, const char **argv, int last)
 {
-	/* Replace the last word by --help, so that the parser accepts missing arguments. It still
-	 * rejects an option without its value, so drop a preceding option too. */
+	/* Replace the last word by --help, so that the parser accepts missing arguments. An option
+	 * just before that word is dropped too, because it would take --help as its value. */
 	last -= completion_begins(argv[last - 1], "--") && strchr(argv[last - 1], '=') == NULL &&
 		argv[last - 1][2] != '\0';
 	argv[last] = "--help";

@@ -12,10 +12,10 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define ROUND_PIECES 4096u
-#define BATCHED_READ_BYTES \
-	(16u * 1024u) /* a read is batched if the input's events that it checks fit into this */
-#define ROUND_BYTES (4u * 1024u * 1024u)
+#define ROUND_PIECES       4096u
+#define ROUND_BYTES        (4u * 1024u * 1024u)
+/* A read of stored events is batched if the input's events to compare them with fit this size. */
+#define BATCHED_READ_BYTES (16u * 1024u)
 
 /* A piece: consecutive events of one entity that fit into one call. Pieces are sent in concurrent
  * rounds, with at most one piece of an entity in each. Otherwise the second piece's expected

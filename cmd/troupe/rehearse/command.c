@@ -206,8 +206,9 @@ static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type,
 	return count;
 }
 
-/* Returns true if an earlier release of this program served the type. Otherwise the type probably
- * belongs to another program. */
+/* Returns true if the old program serves the type, or if the type was declared in a source file of
+ * this program that no longer defines it. Otherwise the type probably belongs to another
+ * program. */
 static bool rehearse_has_lost(const struct tr_rehearsal *rehearsal, const char *type)
 {
 	const Troupe__Work__Hello *hello = rehearsal->programs[TR_NEW].hello;

@@ -19,7 +19,8 @@
 #define PAGE_ITEMS   1000u /* the limit in timers.proto */
 #define TIMES_MAX    100u
 #define TIMES_SHOWN  5u
-/* pause before repeating a command whose due timers have had no attempt yet */
+/* The pause before a command is repeated that has changed nothing yet, because the due timers have
+ * had no attempt. */
 #define POLL_US      500000u
 #define MOMENT_CHARS 33u /* width of a column such as "TIME  in 3 d" */
 

@@ -293,8 +293,8 @@ static enum tr_exit work_supervise(struct tr_work *work)
 	for (int number = 0; number != SIGTERM && number != SIGINT;
 		number = sigwaitinfo(&awaited, NULL)) {
 		if (number == SIGUSR1) {
-			work_stop_child(
-				&reactions); /* Restart it: a client never updates its addresses. */
+			/* Restart this child, so that its clients get the new addresses. */
+			work_stop_child(&reactions);
 		}
 		code = work_keep_child(work, &sessions);
 		code = code == TR_DONE ? work_keep_child(work, &reactions) : code;

@@ -265,8 +265,8 @@ static void session_take_turns(
 		 * another worker. */
 		return;
 	}
-	(void)tr_buffer_reserve(
-		&poll->results, PIECE_BYTES); /* Allocate now: malloc may fail after a fault. */
+	/* Allocate the results now, because malloc may fail after a module has crashed. */
+	(void)tr_buffer_reserve(&poll->results, PIECE_BYTES);
 	all->turns.drops_timers = !session->keeps_timers;
 	bool good = tr_turns_take(&all->turns, session->index, turns, &poll->results, &batch);
 	poll->batch = batch.number;
