@@ -277,7 +277,7 @@ static enum tr_exit import_write_all(struct import_run *run)
 		tr_terminal_error("%s entities were refused; the first ones are above",
 			tr_format_integer(run->report.problems).text);
 	}
-	free(transfer);
+	tr_transfer_free(transfer);
 	return code == TR_DONE && run->report.problems > 0 ? TR_REFUSED : code;
 }
 

@@ -59,7 +59,9 @@ struct tr_rows *tr_rows_new(struct tr_lines *lines, struct tr_diagnostics *repor
 
 void tr_rows_free(struct tr_rows *rows)
 {
-	json_decref(rows->deletions);
+	if (rows != NULL) {
+		json_decref(rows->deletions);
+	}
 	free(rows);
 }
 

@@ -66,6 +66,11 @@ struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct tro
 	return transfer;
 }
 
+void tr_transfer_free(struct tr_transfer *transfer)
+{
+	free(transfer);
+}
+
 /* ---- pieces ---- */
 
 /* Returns the piece's event with this sequence number, or else its first unhandled event. */

@@ -22,10 +22,11 @@ struct tr_transfer_counts {
 
 struct tr_transfer;
 
-/* The arguments must outlive the result, which adds to *counts. free() releases it. */
+/* The arguments must outlive the result, which adds to *counts. */
 struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_types *types, struct tr_diagnostics *report,
 	struct tr_transfer_counts *counts);
+void tr_transfer_free(struct tr_transfer *transfer);
 
 /* Buffers the next event from tr_history_next. An entity that cannot be imported is reported as a
  * problem. If the cluster fails, these functions print the reason and return the exit code. */

@@ -7,7 +7,6 @@
 #include "runtime/base/crash.h"
 #include "runtime/base/hash.h"
 
-#define EVERY_SESSION  UINT32_MAX
 #define BUCKETS_MIN    1024u
 #define LINE_BYTES     64u
 #define FETCHED_BYTES  256u
@@ -62,7 +61,13 @@ void tr_states_init(struct tr_states *states, size_t budget_bytes)
 
 void tr_states_done(struct tr_states *states)
 {
-	tr_states_drop_session(states, EVERY_SESSION);
+	for (size_t i = 0; i <= states->mask; i++) {
+		for (struct tr_state *state = states->buckets[i], *next; state != NULL;
+			state = next) {
+			next = state->next;
+			tr_states_drop(states, state);
+		}
+	}
 	free(states->buckets);
 }
 
@@ -141,7 +146,7 @@ void tr_states_drop_session(struct tr_states *states, uint32_t session)
 		for (struct tr_state *state = states->buckets[i], *next; state != NULL;
 			state = next) {
 			next = state->next;
-			if (state->key.session == session || session == EVERY_SESSION) {
+			if (state->key.session == session) {
 				tr_states_drop(states, state);
 			}
 		}
