@@ -198,7 +198,7 @@ struct tr_command {
 #define TR_FLAG_AT        0x20u
 #define TR_FLAG_FILTER    0x40u /* --type --tag */
 #define TR_FLAG_BENCH     0x80u
-#define TR_FLAG_READ      0x100u /* --stale --position */
+#define TR_FLAG_READ      0x100u /* --stale --position --after */
 #define TR_FLAG_STATUS    0x200u /* --shards */
 #define TR_FLAG_JSON      0x400u
 #define TR_FLAG_DRAIN     0x800u  /* --cancel */

@@ -57,7 +57,7 @@ static json_t *upgrade_find_holders(const struct tr_topology *topology)
 }
 
 /* Returns true if the status should be fetched again, because the members that it lists as too old
- * may not have reported their new version yet. A coordinator that lists itself has not. */
+ * may not have reported their new version yet. That is certain if the coordinator lists itself. */
 static bool upgrade_may_be_early(
 	const struct tr_options *options, const struct tr_topology *topology, uint64_t waited_ms)
 {
