@@ -268,9 +268,6 @@ enum tr_exit tr_client_fetch(const struct tr_options *options, struct troupe_cli
 	const enum tr_exit code = client != NULL ? tr_client_call(options, client, call, &answer)
 						 : tr_client_call_once(options, call, &answer);
 	*out = code == TR_DONE ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
-	if (code == TR_REFUSED) {
-		tr_terminal_error("refused: %s", answer.error);
-	}
 	troupe_answer_free(&answer);
 	return code;
 }

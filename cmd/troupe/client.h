@@ -47,9 +47,9 @@ enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_clie
 /* Like tr_client_call, but opens and closes a client for this one call. */
 enum tr_exit tr_client_call_once(const struct tr_options *options, const struct troupe_call *call,
 	struct troupe_answer *out);
-/* Like tr_client_call, but also prints a refusal, and parses the response as JSON. `client` may be
- * NULL, to open one for this call. The caller releases *out, which is NULL if the call has failed
- * or the response is not JSON. */
+/* Like tr_client_call, but parses the response with cmd_json_parse. `client` may be NULL, to open
+ * one for this call. The caller releases *out, which is NULL if the call has failed or the response
+ * is not JSON. */
 enum tr_exit tr_client_fetch(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, json_t **out);
 /* Makes one call whose failure is acceptable. Returns the parsed JSON response, which the caller

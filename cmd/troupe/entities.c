@@ -50,7 +50,7 @@ static enum tr_exit cli_entities_page(struct listing *listing)
 {
 	const struct tr_options *options = listing->options;
 	struct pr_buffer request = {0};
-	json_t *page;
+	struct troupe_answer answer;
 	pr_buffer_str(&request, "{");
 	pr_json_text(&request, "after", listing->after);
 	pr_json_text(&request, "prefix", cmd_text_field(options->entities.prefix));
@@ -59,9 +59,13 @@ static enum tr_exit cli_entities_page(struct listing *listing)
 	pr_buffer_str(&request, "}");
 	const struct troupe_call call = tr_json_call(TROUPE_ENTITIES, options->words[0], NULL, NULL,
 		rt_bytes_of(request.data, request.size));
-	enum tr_exit code = tr_client_fetch(options, listing->client, &call, &page);
-	code = code == TR_DONE ? cli_entities_print(listing, page) : code;
-	json_decref(page);
+	enum tr_exit code = tr_client_call(options, listing->client, &call, &answer);
+	if (code == TR_DONE) {
+		json_t *page = json_loadb(answer.payload, answer.payload_size, 0, NULL);
+		code = cli_entities_print(listing, page);
+		json_decref(page);
+	}
+	troupe_answer_free(&answer);
 	pr_buffer_clear(&request);
 	return code;
 }

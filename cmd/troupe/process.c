@@ -345,16 +345,18 @@ static enum tr_exit cli_process_command(
 	snprintf(command, sizeof(command), "%c%s", toupper((unsigned char)verb[0]), verb + 1);
 	const struct troupe_call call = tr_json_call(
 		TROUPE_COMMAND, AC_CONSUMERS_TYPE, options->words[0], command, rt_bytes_str(json));
+	struct troupe_answer answer;
 	struct pr_buffer text = {0};
-	json_t *reply;
-	const enum tr_exit code = tr_client_fetch(options, NULL, &call, &reply);
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		/* Print a line of JSON, as for a process manager that runs in the nodes. */
 		tr_add_json_string(&text, "{\"process\":", options->words[0]);
 		pr_buffer_printf(&text, ",\"done\":\"%s\"}", verb);
 		tr_print_line(&text);
+	} else if (code == TR_REFUSED) {
+		tr_terminal_error("refused: %s", answer.error);
 	}
-	json_decref(reply);
+	troupe_answer_free(&answer);
 	return code;
 }
 

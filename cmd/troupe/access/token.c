@@ -51,6 +51,15 @@ static enum tr_exit token_call(const struct tr_options *options, enum troupe_kin
 	return code;
 }
 
+static void token_add_permissions(const json_t *permissions, struct pr_buffer *out)
+{
+	for (size_t i = 0; i < json_array_size(permissions); i++) {
+		const char *permission = json_string_value(json_array_get(permissions, i));
+		tr_escape_printf(
+			out, "%s%s", i > 0 ? ", " : "", permission != NULL ? permission : "?");
+	}
+}
+
 /* ---- add ---- */
 enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, const char *fields,
 	char out[PR_TOKEN_CHARS + 1], json_t **out_reply)
@@ -213,7 +222,7 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 	bool named = tr_token_add_urls(
 		status, fingerprint[0] != '\0' ? TR_URLS_TLS : TR_URLS_ALL, &urls);
 	tr_escape_printf(&text, "troupe: token %s (", cmd_text_of(token, "name"));
-	tr_add_json_value(&text, json_object_get(token, "rights"));
+	token_add_permissions(json_object_get(token, "rights"), &text);
 	pr_buffer_printf(&text,
 		"), expires %s. The token is shown only once. To use it:\n"
 		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
@@ -294,7 +303,7 @@ static void token_add_row(struct tr_table *table, const json_t *token)
 	token_add_time(table, cmd_count_of(token, "expires_ms"));
 	token_add_time(table, cmd_count_of(token, "used_ms"));
 	struct pr_buffer *out = tr_table_text(table, "");
-	tr_add_json_value(out, json_object_get(token, "rights"));
+	token_add_permissions(json_object_get(token, "rights"), out);
 	if (cmd_count_of(token, "nodes") > 0) {
 		pr_buffer_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
 			json_array_size(json_object_get(token, "keys")),
@@ -375,10 +384,10 @@ static void token_add_caller(const json_t *caller, struct pr_buffer *out)
 	}
 	tr_escape_add(out, rt_bytes_str(name));
 	pr_buffer_str(out, "\npermissions: ");
-	tr_add_json_value(out, permissions);
+	token_add_permissions(permissions, out);
 	if (!json_equal(permissions, may)) {
 		pr_buffer_str(out, "\nexpanded to: ");
-		tr_add_json_value(out, may);
+		token_add_permissions(may, out);
 	}
 	pr_buffer_printf(
 		out, "\nexpires:     %s", tr_date_format(cmd_count_of(caller, "expiresMs"), time));

@@ -278,7 +278,8 @@ void tr_compare_table(const json_t *comparison, struct pr_buffer *out)
 	for (size_t i = 0; i < json_array_size(rows); i++) {
 		const char *of = cmd_text_of(json_array_get(rows, i), "of");
 		if (strcmp(of, last) != 0) {
-			tr_escape_between(out, "", of, "\n");
+			tr_escape_add(out, rt_bytes_str(of));
+			pr_buffer_str(out, "\n");
 			last = of;
 		}
 		compare_row(json_array_get(rows, i), out);

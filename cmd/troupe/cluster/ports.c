@@ -14,7 +14,7 @@
 #define FIRST_PORT 7470u
 #define LAST_PORT  32000u
 
-bool tr_port_is_free(uint16_t port)
+static bool ports_is_free(uint16_t port)
 {
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	int yes = 1;
@@ -82,8 +82,8 @@ static rt_err ports_find_pair(struct tr_ports *all, size_t index, struct rt_erri
 	all[index] = (struct tr_ports){0};
 	for (uint16_t port = FIRST_PORT; port < LAST_PORT; port = (uint16_t)(port + 2)) {
 		uint16_t next = (uint16_t)(port + 1);
-		if (!is_taken(all, port) && !is_taken(all, next) && tr_port_is_free(port) &&
-			tr_port_is_free(next)) {
+		if (!is_taken(all, port) && !is_taken(all, next) && ports_is_free(port) &&
+			ports_is_free(next)) {
 			all[index] = (struct tr_ports){.rpc = port, .peer = next};
 			return RT_OK;
 		}
@@ -101,9 +101,9 @@ static rt_err take_from(uint64_t base, size_t count, struct tr_ports *all, struc
 	for (size_t i = 0; i < count; i++) {
 		uint16_t port = (uint16_t)(base + 2 * i);
 		all[i] = (struct tr_ports){.rpc = port, .peer = (uint16_t)(port + 1)};
-		if (!tr_port_is_free(all[i].rpc) || !tr_port_is_free(all[i].peer)) {
+		if (!ports_is_free(all[i].rpc) || !ports_is_free(all[i].peer)) {
 			return rt_errinfo_set(info, RT_E_FULL, "port %u is in use",
-				tr_port_is_free(all[i].rpc) ? all[i].peer : all[i].rpc);
+				ports_is_free(all[i].rpc) ? all[i].peer : all[i].rpc);
 		}
 	}
 	return RT_OK;
@@ -118,8 +118,7 @@ rt_err tr_ports_assign(const char *file, size_t count, uint64_t base, struct tr_
 		RT_TRY(take_from(base, count, all, info));
 	}
 	for (size_t i = 0; base == 0 && i < count; i++) {
-		if (all[i].rpc == 0 || !tr_port_is_free(all[i].rpc) ||
-			!tr_port_is_free(all[i].peer)) {
+		if (all[i].rpc == 0 || !ports_is_free(all[i].rpc) || !ports_is_free(all[i].peer)) {
 			RT_TRY(ports_find_pair(all, i, info));
 		}
 	}

@@ -22,8 +22,6 @@ struct tr_ports {
 	uint16_t rpc, peer;
 };
 
-/* Returns true if a node could listen at this TCP port of 127.0.0.1. */
-bool tr_port_is_free(uint16_t port);
 /* Fills out[0..count). If `base` is 0, uses the ports saved in the file, or free ports; otherwise
  * uses base, base + 1, and so on. Returns RT_E_IO if the file cannot be read or written, and
  * RT_E_FULL if a requested port is in use or no port is free. */

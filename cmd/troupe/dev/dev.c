@@ -6,6 +6,7 @@
  * keyboard. Neither child outlives this process: the node stops when its input ends, and the kernel
  * signals the worker.
  */
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <jansson.h>
 #include <limits.h>
@@ -19,7 +20,6 @@
 
 #include "cmd/troupe/access/context.h"
 #include "cmd/troupe/cluster/child.h"
-#include "cmd/troupe/cluster/ports.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/dev/sources.h"
 #include "cmd/troupe/terminal.h"
@@ -74,6 +74,21 @@ static pid_t dev_spawn(const char *const *argv, const int *input, const int *out
 
 /* ---- the node ---- */
 
+static bool dev_default_port_is_free(void)
+{
+	const struct sockaddr_in address = {.sin_family = AF_INET,
+		.sin_port = htons(DEFAULT_PORT),
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (fd < 0) {
+		return false;
+	}
+	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
+	const bool is_free = bind(fd, (const struct sockaddr *)&address, sizeof(address)) == 0;
+	(void)close(fd);
+	return is_free;
+}
+
 static bool dev_has_node_option(const struct dev *dev, const char *name)
 {
 	for (uint64_t i = 0; i < dev->options->up.rest_count; i++) {
@@ -123,7 +138,7 @@ static bool dev_start_node(struct dev *dev)
 	}
 	/* A restarted node keeps the address of the previous node. */
 	if (!dev_has_node_option(dev, "--rpc") &&
-		(dev->url[0] != '\0' || tr_port_is_free(DEFAULT_PORT))) {
+		(dev->url[0] != '\0' || dev_default_port_is_free())) {
 		argv[count++] = "--rpc";
 		argv[count++] = dev->url[0] != '\0' ? dev->url : DEFAULT_URL;
 	}

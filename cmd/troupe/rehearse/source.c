@@ -116,11 +116,12 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 {
 	const struct troupe_call status_call = {.kind = TROUPE_STATUS, .expected = -1};
 	const struct troupe_call types_call = {.kind = TROUPE_TYPES, .expected = -1};
-	struct troupe_answer types = {0};
-	enum tr_exit code = tr_client_fetch(options, source->client, &status_call, &source->status);
+	struct troupe_answer status = {0}, types = {0};
+	enum tr_exit code = tr_client_call(options, source->client, &status_call, &status);
 	code = code == TR_DONE ? tr_client_call(options, source->client, &types_call, &types)
 			       : code;
 	if (code == TR_DONE) {
+		source->status = json_loadb(status.payload, status.payload_size, 0, NULL);
 		source->shard_count = (uint32_t)json_array_size(
 			json_object_get(source->status, PR_FIELD(shards)));
 		source->commands = status_commands(source->status);
@@ -128,6 +129,7 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 		source->types = pr_validate_unpack(
 			&troupe__type_list__descriptor, NULL, tr_payload(&types));
 	}
+	troupe_answer_free(&status);
 	troupe_answer_free(&types);
 	if (code == TR_DONE && (source->shard_count == 0 || source->types == NULL)) {
 		return TR_FAIL(TR_USAGE, "%s holds no shards; call a node that has the role write",
