@@ -11,7 +11,7 @@ from . import _hints as hints
 from . import _metadata
 from . import _wire as wire
 from ._aggregate import Aggregate
-from ._delete import DELETED
+from ._delete import DELETED, Changed
 from ._errors import Unreadable
 from ._model import Model, model_of
 from ._results import Page, Position, Stored
@@ -54,6 +54,14 @@ def _with_data(event: Stored[bytes], data: Any) -> Stored[Any]:
     return Stored(data, event.type, event.id, event.seq, event.name, event.version, event.time_ms, event.position,
                   event.index, event.command_id, event.tags, event.depends_on, event.resume, event.by,
                   event.traceparent, event.metadata, event.together, event.together_events)
+
+
+def decode_notice(notice: Stored[bytes]) -> Stored[Any]:
+    """Returns the argument of `forget` for a "$Deleted" event, or that of `changed` for a "$Changed" event."""
+    if notice.name == DELETED:
+        return _with_data(notice, None)
+    said = json.loads(notice.data)
+    return _with_data(notice, Changed(said["seqs"], said["fields"], said["subjects"]))
 
 
 class Interest:

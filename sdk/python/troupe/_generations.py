@@ -41,10 +41,9 @@ class Definition:
     function: Callable[[Stored[Any], Any], object]
     schema: Schema
     source: str
-    version: int = 1
-    parallel: bool = False
-    forget: Callable[[Stored[None], Any], object] | None = None
-    changed: Callable[[Stored[Any], Any], object] | None = None
+    version: int
+    parallel: bool
+    notices: dict[str, Callable[[Stored[Any], Any], object]]  # `forget` and `changed`, by the name of their event
     has_warned: bool = False
 
     @functools.cached_property

@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from ._consumer import Delivery, Start, check_cause_wait, check_version, consumer_name, start_fields
 from ._database import borrow, check_connect, open_connection
-from ._delete import Changed
+from ._delete import CHANGED, DELETED, Changed
 from ._errors import Gone, Timeout
 from ._feed import Interest, Source
 from ._generations import TORN, Definition
@@ -153,13 +153,14 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     if on_error not in ("stop", "park"):
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
     wait_seconds = check_cause_wait(cause_wait, patience)
-    for handler in forget, changed:
-        if handler is not None:
-            _check_function(handler)
+    given: dict[str, Any] = {DELETED: forget, CHANGED: changed}
+    notices = {event: handler for event, handler in given.items() if handler is not None}
+    for handler in notices.values():
+        _check_function(handler)
 
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
         _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
-                                schema, source_of(function), version, parallel, forget, changed)
+                                schema, source_of(function), version, parallel, notices)
         return Projection(definition, connect, wait_seconds, on_error == "park", start)
     return make

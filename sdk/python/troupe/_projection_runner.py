@@ -14,6 +14,7 @@ from . import _wire as wire
 from ._client import _checked
 from ._consumer import DONE, FAILED, STALE, Consumer, Delivery, Member, Order, consumer_name, start_fields
 from ._database import is_contention, is_violation, open_connection
+from ._delete import CHANGED, DELETED
 from ._digest import digest
 from ._errors import BadRequest, Error, NotFound, Refused, Unreadable
 from ._generations import Json, Stale
@@ -155,8 +156,8 @@ class _Session(Consumer):
                 + wire.number(15, self._rebuilding) + wire.text(16, position)
                 + wire.number(17, max(1, round(projection._cause_wait * 1000))) + wire.number(18, projection._parks)
                 + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated)
-                + wire.number(24, bool(foreign)) + wire.number(25, projection._definition.forget is not None)
-                + wire.number(26, projection._definition.changed is not None))
+                + wire.number(24, bool(foreign)) + wire.number(25, DELETED in projection._definition.notices)
+                + wire.number(26, CHANGED in projection._definition.notices))
 
     async def polled(self, caught_up: bool, gone: str) -> None:
         if caught_up or gone != (self.gone or ""):
@@ -260,8 +261,7 @@ class _Session(Consumer):
 class _Runner:
     def __init__(self, projection: Projection, member: Member) -> None:
         self.projection, self.member = projection, member
-        notices = filter(None, [projection._definition.forget, projection._definition.changed])
-        self.code = digest(projection._function, *notices).hex()[:32]
+        self.code = digest(projection._function, *projection._definition.notices.values()).hex()[:32]
         self.live = _Thread(projection)
         self.wake = asyncio.Event()
         self._sessions: list[_Session] = []

@@ -4,16 +4,15 @@ from __future__ import annotations
 import asyncio
 import inspect
 import itertools
-import json
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from . import _unawaited as unawaited
 from ._consumer import Start, check_cause_wait, check_version, start_fields
 from ._delete import CHANGED, DELETED, Changed
-from ._feed import Interest, Source
+from ._feed import Interest, Source, decode_notice
 from ._results import Stored
 
 BATCH_MAX = 2000
@@ -50,15 +49,8 @@ class Subscription:
 
         Each call decodes the events anew, so a retry does not see what an earlier call has changed in them.
         """
-        first: Stored[Any] = batch[0]
-        argument: object
-        if first.name == DELETED:
-            argument = replace(first, data=None)
-        elif first.name == CHANGED:
-            said = json.loads(first.data)
-            argument = replace(first, data=Changed(said["seqs"], said["fields"], said["subjects"]))
-        else:
-            argument = [self._interest.decode(one) for one in batch]
+        is_notice = batch[0].name in self._notices
+        argument = decode_notice(batch[0]) if is_notice else [self._interest.decode(one) for one in batch]
         try:
             with unawaited.forbidden():
                 result = self._function_for(batch)(argument)

@@ -7,14 +7,13 @@ import logging
 import os
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Any
 
 from ._consumer import Delivery
 from ._database import Connection, is_contention, is_outage
-from ._delete import CHANGED, DELETED, Changed
+from ._delete import CHANGED, DELETED
 from ._errors import Refused
-from ._feed import label
+from ._feed import decode_notice, label
 from ._generations import TORN, Definition, Generations, Json, Stale, parts_of
 from ._results import Cursor, Position, Stored
 from ._shadow import CannotShadow, Shadow
@@ -142,9 +141,10 @@ class Tables(Generations):
         interest, self._cannot_shadow = self.definition.interest, ""
         for index, event in events:
             try:
-                if event.name in (DELETED, CHANGED):
-                    self._notify(db, handle, event)
-                elif interest.wants(event):
+                if notify := self.definition.notices.get(event.name):
+                    notify(decode_notice(event), handle)
+                    db.end_event()
+                elif event.name not in (DELETED, CHANGED) and interest.wants(event):
                     self.definition.function(interest.decode(event), handle)
                     db.end_event()
             except Exception as error:
@@ -154,16 +154,6 @@ class Tables(Generations):
                 raise EventFailed(index, f"{label(event)}: {error!r}") from error
             if self._cannot_shadow:
                 raise CannotShadow(self._cannot_shadow)
-
-    def _notify(self, db: Connection, handle: Any, notice: Stored[Any]) -> None:
-        if notice.name == DELETED and self.definition.forget:
-            self.definition.forget(replace(notice, data=None), handle)
-            db.end_event()
-        elif notice.name == CHANGED and self.definition.changed:
-            said = json.loads(notice.data)
-            changed = Changed(said["seqs"], said["fields"], said["subjects"])
-            self.definition.changed(replace(notice, data=changed), handle)
-            db.end_event()
 
     def _drop_parked_of(self, db: Connection, prefix: str | None, notices: Sequence[Stored[bytes]]) -> None:
         """Drops the parked events that were deleted or changed, because they hold their old payloads."""
