@@ -20,6 +20,8 @@ from ._shadow import CannotShadow, Shadow
 
 log = logging.getLogger("troupe")
 _ONE = "name = ? AND shard = ? AND event_offset = ? AND event_index = ?"
+_ALL = "name = ? AND shard >= 0"  # Rows with a negative shard are the markers of `_guarded`.
+_COLUMNS = "(name, shard, event_offset, event_index, event)"
 
 
 class Replaced(Exception):
@@ -69,7 +71,7 @@ class Tables(Generations):
         super().__init__(definition, db)
         self._strict = strict
         self._shadow: Shadow | None = None
-        self._writer = db
+        self._writer, self._parked = db, "troupe_parked"  # `_open` replaces both with those of the shadow.
         self._cannot_shadow = ""  # why, even if the function has caught the error
         self._turns = 0  # deliveries that are still to take turns, after a deadlock
 
@@ -78,50 +80,45 @@ class Tables(Generations):
             self._writer.close()
         self.db.close()
 
-    def _target(self, generation: Json) -> tuple[Connection, str | None]:
-        """The connection that writes a generation, and its prefix as for `_row`."""
+    def _open(self, generation: Json) -> None:
+        """Connects to the shadow tables if the generation is a rebuild."""
         if len(self._existing) < 3:
             self.read()
-        if "place" not in generation:
-            return self.db, None
-        if not self._shadow:
+        if "place" in generation and not self._shadow:
             shadow = self._shadow_at(generation["place"])
-            self._writer, self._shadow = shadow.connect(), shadow
-        return self._writer, self._shadow.prefix
+            self._writer, self._shadow, self._parked = shadow.connect(), shadow, shadow.prefix + "troupe_parked"
 
     def progress(self, generation: Json) -> tuple[str, int]:
         """The position, and the number of parked events."""
-        db, prefix = self._target(generation)
-        with db.transaction():
-            if not db.sqlite:
-                self._lock(db, generation.get("place", self.name))
-            return self._position(db, prefix, generation), self._count_parked(db, prefix)
+        self._open(generation)
+        with self._writer.transaction():
+            if not self._writer.sqlite:
+                self._lock(self._writer, generation.get("place", self.name))
+            return self._position(generation), self._count_parked()
 
-    def _count_parked(self, db: Connection, prefix: str | None) -> int:
-        return int(db.column(f"SELECT count(*) FROM {prefix or ''}troupe_parked WHERE name = ? AND shard >= 0",
-                             self.name)[0])
+    def _count_parked(self) -> int:
+        return int(self._writer.column(f"SELECT count(*) FROM {self._parked} WHERE {_ALL}", self.name)[0])
 
-    def _position(self, db: Connection, prefix: str | None, generation: Json, last: bool = False) -> str:
-        row = self._row(db, prefix, lock=last)
-        if not row or prefix is None and (
+    def _position(self, generation: Json, last: bool = False) -> str:
+        row = self._row(self._writer, self._shadow.prefix if self._shadow else None, lock=last)
+        if not row or not self._shadow and (
                 row[1] not in (0, generation["version"])
                 or self._stored_state().get("live", {}).get("generation") != generation["generation"]):
             raise Replaced("the projection's tables were replaced by a rebuild")
-        if row[0] == TORN or not last and db.column(
-                f"SELECT 1 FROM {prefix or ''}troupe_parked WHERE name = ? AND shard < 0", self.name):
+        if row[0] == TORN or not last and self._writer.column(
+                f"SELECT 1 FROM {self._parked} WHERE name = ? AND shard < 0", self.name):
             raise RuntimeError("the function committed the transaction, which it must not do, so events may be half "
                                f"applied; fix the function and run: troupe projection rebuild {self.name}")
         return row[0]
 
     @contextlib.contextmanager
-    def _guarded(self, db: Connection, prefix: str | None) -> Iterator[None]:
-        """Surrounds the function. A marker row lasts if it commits and then fails, and is gone if it rolls back."""
-        marker = (self.name, -1, int.from_bytes(os.urandom(6), "big"), 0)
-        db.execute(f"INSERT INTO {prefix or ''}troupe_parked (name, shard, event_offset, event_index, event) "
-                   "VALUES (?, ?, ?, ?, '')", *marker)
+    def _guarded(self) -> Iterator[None]:
+        """Detects a function that ends the transaction: a marker row survives its commit, and not its rollback."""
+        db, marker = self._writer, (self.name, -1, int.from_bytes(os.urandom(6), "big"), 0)
+        db.execute(f"INSERT INTO {self._parked} {_COLUMNS} VALUES (?, ?, ?, ?, '')", *marker)
         with db.watching(self._found_other_connection):
             yield
-        db.execute(f"DELETE FROM {prefix or ''}troupe_parked WHERE {_ONE}", *marker)
+        db.execute(f"DELETE FROM {self._parked} WHERE {_ONE}", *marker)
         if db.changed != 1:
             raise RuntimeError("the function rolled the transaction back, which it must not do")
 
@@ -137,16 +134,16 @@ class Tables(Generations):
             self.definition.has_warned = True
             log.warning("projection %s: %s", self.name, text)
 
-    def _run(self, db: Connection, handle: Any, events: Sequence[tuple[int, Stored[bytes]]]) -> None:
+    def _run(self, handle: Any, events: Sequence[tuple[int, Stored[bytes]]]) -> None:
         interest, self._cannot_shadow = self.definition.interest, ""
         for index, event in events:
             try:
                 if notify := self.definition.notices.get(event.name):
                     notify(decode_notice(event), handle)
-                    db.end_event()
+                    self._writer.end_event()
                 elif event.name not in (DELETED, CHANGED) and interest.wants(event):
                     self.definition.function(interest.decode(event), handle)
-                    db.end_event()
+                    self._writer.end_event()
             except Exception as error:
                 why = self._cannot_shadow or self._shadow and self._shadow.explain(error)
                 if why:
@@ -155,16 +152,15 @@ class Tables(Generations):
             if self._cannot_shadow:
                 raise CannotShadow(self._cannot_shadow)
 
-    def _drop_parked_of(self, db: Connection, prefix: str | None, notices: Sequence[Stored[bytes]]) -> None:
+    def _drop_parked_of(self, notices: Sequence[Stored[bytes]]) -> None:
         """Drops the parked events that were deleted or changed, because they hold their old payloads."""
         ends = {(one.type, one.id): one.position.offset for one in notices if one.name == DELETED}
         changed = {(one.type, one.id, seq) for one in notices for seq in json.loads(one.data).get("seqs", ())}
-        for one in map(json.loads, db.column(f"SELECT event FROM {prefix or ''}troupe_parked WHERE name = ? AND "
-                                             "shard >= 0", self.name)):
+        for one in map(json.loads, self._writer.column(f"SELECT event FROM {self._parked} WHERE {_ALL}", self.name)):
             if one["event"] not in (DELETED, CHANGED) and (one["offset"] <= ends.get((one["type"], one["id"]), 0) or
                                                            (one["type"], one["id"], one["seq"]) in changed):
-                db.execute(f"DELETE FROM {prefix or ''}troupe_parked WHERE {_ONE}", self.name, one["shard"],
-                           one["offset"], one["index"])
+                self._writer.execute(f"DELETE FROM {self._parked} WHERE {_ONE}", self.name, one["shard"],
+                                     one["offset"], one["index"])
 
     def apply(self, generation: Json, delivery: Delivery) -> int:
         """Applies a delivery, and returns the number of parked events."""
@@ -179,34 +175,35 @@ class Tables(Generations):
         raise AssertionError
 
     def _apply(self, generation: Json, delivery: Delivery) -> int:
-        db, prefix = self._target(generation)
+        self._open(generation)
+        db = self._writer
         parks, self._turns = {index for index, _, _ in delivery.park}, max(0, self._turns - 1)
         with db.transaction() as handle:
             self._lock(db, generation.get("place", self.name), self.definition.parallel and not self._turns)
-            position = self._position(db, prefix, generation)
+            position = self._position(generation)
             _moved(position, delivery)
             if events := [one for one in enumerate(delivery.events) if one[0] not in parks]:
                 if self._shadow:
                     self._shadow.enter()
-                with self._guarded(db, prefix):
-                    self._run(db, handle, events)
+                with self._guarded():
+                    self._run(handle, events)
                 if self._shadow:
                     self._shadow.leave()
             if not position:  # Another program may have emptied the tables.
-                db.execute(f"DELETE FROM {prefix or ''}troupe_parked WHERE name = ?", self.name)
+                db.execute(f"DELETE FROM {self._parked} WHERE name = ?", self.name)
             for index, error, attempts in delivery.park:
                 event = delivery.events[index]
-                db.execute(f"INSERT INTO {prefix or ''}troupe_parked (name, shard, event_offset, event_index, event) "
-                           "VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", self.name, *event.position, event.index,
-                           _parked_text(event, error, attempts))
+                db.execute(f"INSERT INTO {self._parked} {_COLUMNS} VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING",
+                           self.name, *event.position, event.index, _parked_text(event, error, attempts))
             if notices := [event for event in delivery.events if event.name in (DELETED, CHANGED)]:
-                self._drop_parked_of(db, prefix, notices)
-            position = _moved(self._position(db, prefix, generation, last=True), delivery)
-            if prefix is None:
-                self._store_position(position, generation["version"])
+                self._drop_parked_of(notices)
+            position = _moved(self._position(generation, last=True), delivery)
+            if self._shadow:
+                db.execute(f"UPDATE {self._shadow.prefix}troupe_positions SET position = ? WHERE name = ?",
+                           position, self.name)
             else:
-                db.execute(f"UPDATE {prefix}troupe_positions SET position = ? WHERE name = ?", position, self.name)
-            return self._count_parked(db, prefix)
+                self._store_position(position, generation["version"])
+            return self._count_parked()
 
     def blames_event(self, error: EventFailed) -> bool:
         """False: the database has failed, so the event must not be parked."""
@@ -219,9 +216,9 @@ class Tables(Generations):
 
     def parked(self, limit: int) -> Json:
         with self.db.transaction():
-            rows = self.db.column("SELECT event FROM troupe_parked WHERE name = ? AND shard >= 0 ORDER BY shard, "
+            rows = self.db.column(f"SELECT event FROM troupe_parked WHERE {_ALL} ORDER BY shard, "
                                   "event_offset, event_index LIMIT ?", self.name, limit)
-            count = self._count_parked(self.db, None)
+            count = self._count_parked()
         shown, budget = [], 200_000  # An answer must fit one message.
         for one in map(json.loads, rows):
             del one["envelope"]
@@ -234,8 +231,7 @@ class Tables(Generations):
 
     def _chosen(self, which: Sequence[int] | None) -> list[tuple[Any, ...]]:
         keys = self.db.execute("SELECT name, shard, event_offset, event_index FROM troupe_parked WHERE "
-                               + (_ONE if which else "name = ? AND shard >= 0") + " ORDER BY 2, 3, 4",
-                               self.name, *which or ())
+                               + (_ONE if which else _ALL) + " ORDER BY 2, 3, 4", self.name, *which or ())
         if which and not keys:
             raise Refused(f"{self.name} has no parked event at {which[0]}:{which[1]} with the index {which[2]}")
         return keys
@@ -259,13 +255,13 @@ class Tables(Generations):
             try:
                 with self.db.transaction() as handle:
                     self._lock(self.db, self.name)
-                    at = Cursor(self._position(self.db, None, live))
+                    at = Cursor(self._position(live))
                     for text in self.db.column("SELECT event FROM troupe_parked WHERE " + _ONE, *key):
                         self.db.execute("DELETE FROM troupe_parked WHERE " + _ONE, *key)
                         one = json.loads(text)
                         if key[2] <= at[key[1]]:  # Otherwise the feed brings it again.
-                            with self._guarded(self.db, None):
-                                self._run(self.db, handle, [(0, _parked_event(one))])
+                            with self._guarded():
+                                self._run(handle, [(0, _parked_event(one))])
                         counts["applied"] += 1
             except EventFailed as error:
                 if not self.blames_event(error):
