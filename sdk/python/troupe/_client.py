@@ -217,10 +217,13 @@ class AsyncClient:
         """
         used_id, options = _sending(command_id, depends_on, settled, traceparent, metadata)
         transaction = Transaction(parts)
+        id, command, expected = transaction.first
         if len(parts) == 1:
-            id, command, expected = transaction.first
             return await transaction.alone(self._send(id, command, used_id, _expecting(expected) + options, timeout))
-        return await self._together(transaction, used_id, options, timeout)
+        body = _call(command.type, id, TOGETHER, transaction.payload) + wire.blob(6, used_id) + options
+        answer = await self._calls.call(wire.COMMAND, body, self._timeout_of(timeout), json=False,
+                                        entity=_entity(command.type, id))
+        return sent_together(transaction, answer, used_id)
 
     async def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
                     timeout: float | None = None, traceparent: str | None = None) -> T:
@@ -229,7 +232,11 @@ class AsyncClient:
         With `stale`, a node may answer from its own replica, which can lag. To read your own write, pass the position
         of a command to this entity as `after`: the node then waits until its replica has that command.
         """
-        reply: T = reply_to(query, (await self._query(id, query, stale, after, timeout, traceparent)).payload)
+        if not isinstance(query, Query):
+            raise TypeError(f"expected a query such as Account.balance(), found {query!r:.80}")
+        body = _call(query.type, id, query.name, query.payload) + _reading(stale, after) + _traced(traceparent)
+        answer = await self._ask(wire.QUERY, body, timeout, bool(after), _entity(query.type, id, stale))
+        reply: T = reply_to(query, _checked(answer, query).payload)
         return reply
 
     @overload
@@ -346,7 +353,7 @@ class AsyncClient:
         Raises `Timeout`, whose message says what is still pending, if that takes more than `timeout` seconds.
         """
         name, now = process if isinstance(process, str) else process.name, asyncio.get_running_loop().time
-        deadline = now() + (self._timeout if timeout is None else _seconds(timeout))
+        deadline = now() + self._timeout_of(timeout)
         text = str(position) if isinstance(position, (Position, str)) else ",".join(map(str, position))
         # One by one: a later event of a shard may be finished before an earlier one.
         for place in filter(None, map(text_of, text.split(","))):
@@ -409,9 +416,12 @@ class AsyncClient:
         """Returns the status and counters of the node that answers, as `troupe status` shows them."""
         return dict(json.loads(_checked(await self._ask(wire.STATUS, b"")).payload))
 
+    def _timeout_of(self, timeout: float | None) -> float:
+        return self._timeout if timeout is None else _seconds(timeout)
+
     async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False,
                    entity: bytes = b"") -> wire.Answer:
-        seconds = self._timeout if timeout is None else _seconds(timeout)
+        seconds = self._timeout_of(timeout)
         return await self._calls.call(kind, body, seconds, apart=apart, entity=b"" if apart else entity)
 
     async def _ask_timers(self, kind: int, name: str, ask: dict[str, Any],
@@ -430,21 +440,6 @@ class AsyncClient:
         body = _call(command.type, id, command.name, command.payload) + wire.blob(6, command_id) + options
         answer = await self._ask(wire.COMMAND, body, timeout, entity=_entity(command.type, id))
         return _sent(command, _checked(answer, command, command_id), command_id)
-
-    async def _together(self, transaction: Transaction, command_id: bytes, options: bytes,
-                        timeout: float | None = None) -> list[Sent[Any]]:
-        type, id = transaction.first.command.type, transaction.first.id
-        body = _call(type, id, TOGETHER, transaction.payload) + wire.blob(6, command_id) + options
-        answer = await self._calls.call(wire.COMMAND, body, self._timeout if timeout is None else _seconds(timeout),
-                                        json=False, entity=_entity(type, id))
-        return sent_together(transaction, answer, command_id)
-
-    async def _query(self, id: Id, query: Query[Any], stale: bool = False, after: Position | str = "",
-                     timeout: float | None = None, traceparent: str | None = None) -> wire.Answer:
-        if not isinstance(query, Query):
-            raise TypeError(f"expected a query such as Account.balance(), found {query!r:.80}")
-        body = _call(query.type, id, query.name, query.payload) + _reading(stale, after) + _traced(traceparent)
-        return _checked(await self._ask(wire.QUERY, body, timeout, bool(after), _entity(query.type, id, stale)), query)
 
     async def _read(self, kind: int, body: bytes, wait: float, insist: bool) -> Page:
         while True:

@@ -94,7 +94,7 @@ def _which(arguments: Json) -> list[int] | None:
 
 
 class _Session(Consumer):
-    def __init__(self, runner: _Runner, plan: _Plan) -> None:
+    def __init__(self, runner: ProjectionRunner, plan: _Plan) -> None:
         super().__init__(consumer_name(runner.projection.name), runner.member)
         self._runner, self.plan, self._rebuilding = runner, plan, "place" in plan.generation
         self._thread = _Thread(runner.projection) if self._rebuilding else runner.live
@@ -258,7 +258,7 @@ class _Session(Consumer):
         self._runner.wake.set()
 
 
-class _Runner:
+class ProjectionRunner:
     def __init__(self, projection: Projection, member: Member) -> None:
         self.projection, self.member = projection, member
         self.code = digest(projection._function, *projection._definition.notices.values()).hex()[:32]
@@ -442,7 +442,3 @@ class _Runner:
         finally:
             await cancel(*(session.task for session in self._sessions))
             await self.live.close()
-
-
-async def run_projection(projection: Projection, member: Member) -> None:
-    await _Runner(projection, member).run()

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Union
 from . import _run_wire as runs
 from . import _wire as wire
 from ._aggregate import EPOCH
-from ._client import AsyncClient, _call, _checked, _seconds
+from ._client import AsyncClient, _call, _checked
 from ._errors import NotFound, Timeout
 from ._operations import RunCancelled
 from ._results import Position, Sent, Stored, offsets_of
@@ -90,7 +90,7 @@ class AsyncRunHandle:
         client), and `NotFound` if the run is so old that its result may have expired.
         """
         now = asyncio.get_running_loop().time
-        deadline = now() + (self._client._timeout if timeout is None else _seconds(timeout))
+        deadline = now() + self._client._timeout_of(timeout)
         while True:
             answer = await self._call(wire.QUERY, "Result", min(max(deadline - now(), .001), _POLL_SECONDS))
             if answer.code != Timeout.code or now() >= deadline:

@@ -47,8 +47,11 @@ class Host:
 
     def log_attempt(self, attempt: Attempt) -> None:
         if attempt.error and not attempt.defect and not attempt.current._aborted:
-            is_last = attempt.number == attempt.step.options.tries
-            self.log_retry(attempt.event, f"{attempt.step}: {error_text(attempt.error)}", attempt.error, is_last)
+            event, why = attempt.event, f"{attempt.step}: {error_text(attempt.error)}"
+            if self._is_news(event, why):
+                log.warning("%s %s a command or step for the event at %s, %s: %s", self.name,
+                            "gives up" if attempt.number == attempt.step.options.tries else "retries",
+                            event.position, label(event), why, exc_info=attempt.error)
         if not attempt.step.strict and attempt.step.captured and (name := attempt.step.captured.changed):
             self.process._warn_once(f"bound {name}", f"{attempt.step} uses {name}, which has changed since the step "
                                     "was started. It gets the earlier value, where packages before 0.15.0 gave it the "
@@ -56,11 +59,6 @@ class Host:
         for name in attempt.step.result_classes[:1]:
             self.process._warn_once(name, f"the result of {attempt.step} is stored with the name of the class {name}, "
                                     "so that class cannot be renamed or moved; pass a function with a return hint")
-
-    def log_retry(self, event: Stored[Any], why: str, error: BaseException | None, is_last: bool = False) -> None:
-        if self._is_news(event, why):
-            log.warning("%s %s a command or step for the event at %s, %s: %s", self.name,
-                        "gives up" if is_last else "retries", event.position, label(event), why, exc_info=error)
 
     def log_halt(self, event: Stored[Any], why: str, defect: Exception | None) -> None:
         """Without `defect`, `why` comes from the node, and has its advice."""

@@ -7,7 +7,6 @@ import enum
 import functools
 import hashlib
 import sys
-from collections.abc import Callable
 from pathlib import Path, PurePath
 from typing import Any
 
@@ -23,11 +22,9 @@ _SCALARS: dict[str, Any] = {cls.__name__: cls for cls in (*FORMATS, bytes)}
 _COLLECTIONS: dict[str, Any] = {"set": set, "frozenset": frozenset, "tuple": tuple}
 
 
-def make_codec(hint: Any) -> Codec:
+@functools.lru_cache(256)
+def codec_of(hint: Any) -> Codec:
     return Schema(strict=False).codec(hint, "the result")
-
-
-codec_of: Callable[[Any], Codec] = functools.lru_cache(256)(make_codec)
 
 
 def describe(value: Any, outer: tuple[int, ...] = ()) -> str:

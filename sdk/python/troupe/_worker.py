@@ -26,7 +26,7 @@ from ._link import Nodes, addresses, cancel
 from ._model import model_of
 from ._process import Process
 from ._projection import Projection
-from ._projection_runner import run_projection
+from ._projection_runner import ProjectionRunner
 from ._run_worker import RunWorker
 from ._sessions import Sessions
 from ._subscription import Subscription
@@ -204,7 +204,7 @@ class Worker:
                 elif isinstance(part, Subscription):
                     await SubscriptionConsumer(part, member).run()
                 else:
-                    await run_projection(part, member)
+                    await ProjectionRunner(part, member).run()
             finally:
                 await cancel(finding)
 
