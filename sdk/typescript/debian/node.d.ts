@@ -10,7 +10,6 @@ interface Buffer extends Uint8Array {
   toString(encoding?: "hex" | "base64" | "base64url" | "utf16le", start?: number, end?: number): string;
   write(text: string, at: number): number;
   writeUInt32BE(value: number, at: number): number;
-  writeUIntBE(value: number, at: number, size: number): number;
 }
 declare const Buffer: {
   alloc(size: number): Buffer;

@@ -27,7 +27,7 @@ import { type Schema, t } from "./schema.js";
 import { answersOf, callOf, transactionOf } from "./together.js";
 import { activeTraceparent } from "./tracing.js";
 import { atMost, pause } from "./wait.js";
-import { type Answer, type Call, Code, Kind, RUNS } from "./wire.js";
+import { type Answer, type Call, type Caller, Code, Kind, RUNS } from "./wire.js";
 
 /** The options of `new Client`. */
 export interface ClientOptions extends CredentialOptions {
@@ -122,11 +122,12 @@ function readOf(kind: number, target: Target, id: string, { stale, after }: Read
  * retries them with the same command id, failing over to other nodes. An idle client does not keep the process alive.
  */
 export class Client {
+  readonly #caller: Caller = async (call, options, waitMs) => {
+    const commandId = call.kind === Kind.command ? this.#newId() : "";
+    return (await this.call({ ...call, commandId }, options, waitMs)).payload;
+  };
   /** Adds, lists and operates the cluster's recurring commands. */
-  readonly schedules = new Schedules(async (call, options) => {
-    const [kind, commandId] = call.name === "Schedules" ? [Kind.query] : [Kind.command, this.#newId()];
-    return (await this.call({ ...call, kind, type: "$timers", id: "all", commandId }, options)).payload.toString();
-  });
+  readonly schedules = new Schedules(this.#caller);
   /** The lanes share it. */
   readonly #addresses: Address[];
   readonly #credentials: Credentials;
@@ -387,11 +388,7 @@ export class Client {
    * @example const result = await client.runOf(checkout, await client.send(order, "o1", "Place", data)).result()
    */
   runOf<Result = unknown>(manager: string | { readonly name: string }, trigger: Position): RunHandle<Result> {
-    const call = async (given: Call, options: CallOptions, waitMs: number): Promise<Buffer> => {
-      const commandId = given.kind === Kind.command ? this.#newId() : "";
-      return (await this.call({ ...given, commandId }, options, waitMs)).payload;
-    };
-    return new RunHandle(typeof manager === "string" ? manager : manager.name, trigger, call, this.#timeoutMs);
+    return new RunHandle(typeof manager === "string" ? manager : manager.name, trigger, this.#caller, this.#timeoutMs);
   }
 
   /** Lists the aggregates that the cluster knows. Given an `aggregate`, describes it with its message fields. */

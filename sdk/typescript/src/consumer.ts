@@ -13,7 +13,7 @@ import { EMPTY, Kind, isDenial, shortened } from "./wire.js";
 export type Start = "beginning" | "now" | Date;
 
 /** @internal */
-export const Status = { done: 0, failed: 1, retrying: 2, stale: 3 };
+export const Status = { done: 0, failed: 1, stale: 3 };
 
 /** @internal */
 export interface Delivery {

@@ -7,7 +7,7 @@ import { type Position, offsetsOf } from "./position.js";
 import { Reader, Writer } from "./protobuf.js";
 import { Cancelled, RunFailed } from "./run-errors.js";
 import { t } from "./schema.js";
-import { type Call, Kind, RUNS } from "./wire.js";
+import { type Caller, Kind, RUNS } from "./wire.js";
 
 /** "queued" is behind an earlier run of its entity, and "waiting" has only sleeps and waits. The last four are final. */
 export type RunState = "queued" | "running" | "waiting" | "halted" | "done" | "failed" | "cancelled" | "skipped";
@@ -43,8 +43,6 @@ interface Listed extends RunStatus {
   index: number;
   result: string;
 }
-
-type Caller = (call: Call, options: CallOptions, waitMs: number) => Promise<Buffer>;
 
 const POLL_MS = 10_000;
 const FINAL: RunState[] = ["done", "failed", "cancelled", "skipped"];

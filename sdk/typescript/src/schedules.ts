@@ -5,6 +5,7 @@ import { BadRequest, Unavailable } from "./errors.js";
 import { unlessThrows } from "./log.js";
 import { type Metadata, printMetadata } from "./metadata.js";
 import { show, t } from "./schema.js";
+import { type Caller, Kind } from "./wire.js";
 
 /** A recurring command. */
 export interface Schedule {
@@ -38,12 +39,6 @@ export interface ScheduleOptions extends CallOptions {
   metadata?: Metadata | undefined;
 }
 
-/** @internal Sends an Ask as JSON, and resolves with the JSON text of the Listing. */
-export type AskTimers = (
-  call: { name: string; payload: string; metadata: string },
-  options: CallOptions,
-) => Promise<string>;
-
 const text = t.string.default("");
 const LISTING = t.object({
   items: t
@@ -72,10 +67,10 @@ const dateOf = (ms: number | undefined): Date | undefined => (ms ? new Date(ms) 
 
 /** The schedules of a cluster. A call that names a schedule which does not exist rejects with `NotFound`. */
 export class Schedules {
-  readonly #send: AskTimers;
+  readonly #send: Caller;
 
   /** @internal */
-  constructor(send: AskTimers) {
+  constructor(send: Caller) {
     this.#send = send;
   }
 
@@ -156,7 +151,9 @@ export class Schedules {
   }
 
   async #ask(name: string, ask: object, options: CallOptions, metadata = "") {
-    const response = await this.#send({ name, payload: JSON.stringify(ask), metadata }, options);
+    const kind = name === "Schedules" ? Kind.query : Kind.command;
+    const call = { kind, type: "$timers", id: "all", name, payload: JSON.stringify(ask), metadata };
+    const response = (await this.#send(call, options)).toString();
     const { items, more, next, missed } = LISTING.read(t.json.parse(response || "{}"), "lenient");
     if (missed.length > 0) throw new Unavailable(`shard ${missed[0].shard} did not respond: ${missed[0].why}`);
     const schedules = items.map(({ entity, payload, next_ms: nextMs, last_ms: lastMs, ...rest }) => {

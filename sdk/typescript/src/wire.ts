@@ -1,4 +1,5 @@
 // Encodes the calls and decodes the responses of troupe.proto.
+import type { CallOptions } from "./calls.js";
 import { Forbidden, TroupeError, Unauthenticated } from "./errors.js";
 import type { EncodedPart } from "./parts.js";
 import { Reader, Writer } from "./protobuf.js";
@@ -55,7 +56,6 @@ export interface Call {
   dependsOn?: string;
   position?: string;
   settled?: boolean;
-  content?: number;
   made?: boolean;
   traceparent?: string | undefined;
   /** JSON text; empty for none. */
@@ -64,13 +64,16 @@ export interface Call {
   parts?: readonly EncodedPart[];
 }
 
+/** @internal Makes a call, with a new command id if it is a command, and resolves with the response's payload. */
+export type Caller = (call: Call, options: CallOptions, waitMs?: number) => Promise<Buffer>;
+
 export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs = 0): Writer {
   const start = batch.begin(1);
   batch.number(1, callId).bytes(2, call.type).bytes(3, call.id).bytes(4, call.name);
   batch.bytes(5, call.payload).bytes(6, call.commandId).number(7, call.expected);
   batch.number(8, call.kind).number(9, !call.binary).number(10, timeoutMs);
   batch.number(11, call.stale).number(12, call.after).bytes(13, call.dependsOn).bytes(14, call.position);
-  batch.number(15, call.settled).number(16, call.content).number(17, call.made).bytes(19, call.traceparent);
+  batch.number(15, call.settled).number(17, call.made).bytes(19, call.traceparent);
   return batch.bytes(22, call.metadata).end(start);
 }
 
