@@ -4,7 +4,7 @@
 import type { Aggregate, Types } from "./aggregate.js";
 import { type Json, Numeral, parseJson } from "./json.js";
 import { type Rules, Table } from "./rules.js";
-import { Mismatch, type Mode, Schema, expected, integerOf, show, t } from "./schema.js";
+import { Mismatch, type Mode, Schema, expected, integerOf, show, t, tagOf } from "./schema.js";
 import { within } from "./standard.js";
 import { tupleOf } from "./union.js";
 
@@ -118,7 +118,7 @@ class Schemas {
     let made: Schema[] | undefined;
     const schemas = (): Schema[] => (made ??= fields.map((field) => this.#field(field)));
     const read = (given: unknown, mode?: Mode): Values => {
-      if (Object.prototype.toString.call(given) !== "[object Object]" || given instanceof Numeral)
+      if (tagOf(given) !== "Object" || given instanceof Numeral)
         return expected("an object", given);
       const entries: [string, unknown][] = [];
       for (const name of mode === "lenient" ? [] : Object.keys(given as Values)) {

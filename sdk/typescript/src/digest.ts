@@ -11,6 +11,7 @@ import { dirname, join, resolve } from "node:path";
 import { DIGESTED } from "./brand.js";
 import { Closures, type Hidden } from "./closures.js";
 import { unlessThrows } from "./log.js";
+import { tagOf } from "./schema.js";
 import { type Use, tokensOf, usesOf } from "./source.js";
 
 const MUTATORS = new Set(["push", "pop", "shift", "unshift", "splice", "set", "add", "delete", "clear"]);
@@ -23,7 +24,6 @@ const FILES_MAX = 5000;
 const OBJECTS_MAX = 100_000;
 
 const isObject = (value: unknown): value is object => Object(value) === value;
-const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 const isData = (value: unknown): value is object =>
   /^(?:Array|Date|Map|Set)$/.test(tagOf(value)) ||
   (tagOf(value) === "Object" &&

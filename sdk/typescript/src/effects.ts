@@ -3,7 +3,7 @@
 import { about, textOf } from "./log.js";
 import { Writer } from "./protobuf.js";
 import type { Rules } from "./rules.js";
-import { Mismatch, Schema, objectOf, show, t } from "./schema.js";
+import { Mismatch, Schema, objectOf, show, t, tagOf } from "./schema.js";
 import { type Duration, millisecondsOf } from "./timers.js";
 
 /**
@@ -131,7 +131,7 @@ function readHeaders(given: Record<string, string>, isJson: boolean): string[] {
 }
 
 function readBody(body: unknown): Buffer {
-  if (Object.prototype.toString.call(body) === "[object Uint8Array]") return Buffer.from(body as Uint8Array);
+  if (tagOf(body) === "Uint8Array") return Buffer.from(body as Uint8Array);
   if (typeof body === "string" && !/\p{Cs}/u.test(body)) return Buffer.from(body);
   return wrong(`expected bytes, or text without lone surrogates, found ${show(body)}`);
 }

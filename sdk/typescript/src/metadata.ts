@@ -1,6 +1,6 @@
 // The user's own metadata on commands and events, such as the acting user, a tenant or a correlation id.
 import { BadRequest, TooLarge } from "./errors.js";
-import { show } from "./schema.js";
+import { show, tagOf } from "./schema.js";
 
 /**
  * Strings that travel with a command and are stored with its events. At most 16 keys, which match
@@ -23,7 +23,7 @@ export function printMetadata(metadata: Metadata | undefined): string {
   const wrong = (problem: string): never => {
     throw new BadRequest(`metadata: ${problem}`);
   };
-  if (Object.prototype.toString.call(metadata) !== "[object Object]")
+  if (tagOf(metadata) !== "Object")
     wrong(`expected an object of strings, found ${show(metadata)}`);
   const entries = Object.entries(metadata).filter(([, value]) => value !== undefined);
   if (entries.length > KEYS_MAX) wrong(`has ${entries.length} keys; the limit is ${KEYS_MAX}`);

@@ -173,7 +173,8 @@ export type Upcast<S> = S extends StandardSchema
     : Struct<{ [K in keyof S]: Side<S[K], S[K] extends StandardSchema ? "value" : "input"> }>;
 
 const cut = (text: string): string => (text.length > 60 ? `${text.slice(0, 60)}...` : text);
-const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
+/** @internal Returns the built-in class of a value, such as "Date". Unlike `instanceof`, it works across realms. */
+export const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 
 /** @internal */
 export function show(value: unknown): string {

@@ -6,7 +6,7 @@ import type { WithMetadata } from "./metadata.js";
 import { INT32_MAX, checkName, whole } from "./options.js";
 import { type ProjectionOptions, callingModule } from "./projection.js";
 import { Writer } from "./protobuf.js";
-import { show } from "./schema.js";
+import { show, tagOf } from "./schema.js";
 import { checkOptions } from "./slips.js";
 import { Subscriber, TYPES_MAX } from "./subscriber.js";
 
@@ -40,7 +40,6 @@ export interface SubscriptionOptions extends Pick<ProjectionOptions, "tag" | "ca
 const OPTIONS = ["tag", "version", "start", "batch", "causeWaitMs", "forget", "changed"];
 const BATCH_MAX = 2000;
 
-const kindOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 const padded = (value: number, digits: number): string => String(value).padStart(digits, "0");
 
 const identified = ({ envelope }: RawEvent): Identified => ({
@@ -51,10 +50,10 @@ const identified = ({ envelope }: RawEvent): Identified => ({
 /** Replaces a batch's `forEach`, which would drop the promises of an async callback and so lose their failures. */
 function forEach(this: unknown[], callback: (...all: unknown[]) => unknown, self?: unknown): void {
   const wrong = (): TypeError => new TypeError("forEach does not wait for promises; write for (const event of events)");
-  if (kindOf(callback) === "AsyncFunction") throw wrong();
+  if (tagOf(callback) === "AsyncFunction") throw wrong();
   for (const [index, event] of this.entries()) {
     const result = callback.call(self, event, index, this);
-    if (kindOf(result) !== "Promise") continue;
+    if (tagOf(result) !== "Promise") continue;
     (result as Promise<unknown>).catch(() => undefined);
     throw wrong();
   }
@@ -106,7 +105,7 @@ export class Subscription {
       : first.envelope.name === DELETED
         ? this.options.forget?.(identified(first))
         : this.options.changed?.(JSON.parse(first.payload) as Changed, identified(first)));
-    if (kindOf(result).endsWith("Generator"))
+    if (tagOf(result).endsWith("Generator"))
       throw new TypeError("the function returned a generator, which has not run");
     // As after `events.map(async ...)` without Promise.all.
     if (Array.isArray(result)) await Promise.all(result);
@@ -125,11 +124,11 @@ export class Subscription {
 
 function checkFunction(place: string, value: unknown, parameters: string[]): void {
   if (typeof value !== "function") throw new TypeError(`${place} must be a function, found ${show(value)}`);
-  if (kindOf(value).endsWith("GeneratorFunction")) throw new TypeError(`${place} must not be a generator`);
+  if (tagOf(value).endsWith("GeneratorFunction")) throw new TypeError(`${place} must not be a generator`);
   if (value.length > parameters.length) throw new TypeError(`${place} gets only (${parameters.join(", ")})`);
   const text = Function.prototype.toString.call(value);
   // An arrow function without braces returns its promise, and a bound function hides its text.
-  if (kindOf(value) === "AsyncFunction" && text.endsWith("}") && !/\b(?:await|return|native code)\b/.test(text))
+  if (tagOf(value) === "AsyncFunction" && text.endsWith("}") && !/\b(?:await|return|native code)\b/.test(text))
     throw new TypeError(`${place} is async but awaits nothing; await its writes, or remove "async" if none is needed`);
 }
 

@@ -1,6 +1,6 @@
 // Validates and encodes durations and the timers that `decide` sets (docs/timers.md).
 import type { Writer } from "./protobuf.js";
-import { show } from "./schema.js";
+import { show, tagOf } from "./schema.js";
 
 /** A length of time, which is the sum of its fields: `{ days: 1, hours: 12 }`. */
 export interface Duration {
@@ -49,7 +49,7 @@ export function millisecondsOf(duration: unknown): number {
 }
 
 /** @internal */
-export const isDate = (when: unknown): when is Date => Object.prototype.toString.call(when) === "[object Date]";
+export const isDate = (when: unknown): when is Date => tagOf(when) === "Date";
 
 /** @internal On the wire 0 is no time at all, and any time in the past is as good as another. */
 export function dueMsOf(when: Date, prefix = ""): number {
