@@ -136,7 +136,7 @@ class Aggregate:
     _troupe_name: ClassVar[str]
     _troupe_named: ClassVar[bool]
     _troupe_snapshots: ClassVar[int] = 1
-    _troupe_marks: ClassVar[list[Mark]] = []  # those that no event class has
+    _troupe_marks: ClassVar[list[Mark]] = []  # the personal data markers that belong to no event class
 
     def __init_subclass__(cls, name: str = "", snapshot_version: int | None = None,
                           personal_metadata: Mapping[str, Personal] | None = None) -> None:
@@ -243,7 +243,7 @@ class _Marked:
         def message(*args: Any, **kwargs: Any) -> _Message:
             return self._message(owner, Signature.bind, args, kwargs)
 
-        # For the outcome of an effect, of which the node gives the rest.
+        # The outcome command of an effect may omit arguments, because the node fills them in.
         setattr(message, "troupe_incomplete",
                 lambda *args, **kwargs: self._message(owner, Signature.bind_partial, args, kwargs))
         return message

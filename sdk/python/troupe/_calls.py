@@ -50,7 +50,7 @@ class _Group:
         self.most_prompt, self.most_flights, self.most_calls = (_FLIGHTS_MAX,) * 2 + (1,) if apart else (2, 32, 128)
         self.queue: deque[_Try] = deque()
         self.flights: set[asyncio.Task[Any]] = set()
-        self.late: set[asyncio.Task[Any]] = set()  # those that have waited so long that others do not wait for them
+        self.late: set[asyncio.Task[Any]] = set()  # the flights that are too slow to hold up further messages
 
 
 class _Lane:
@@ -203,7 +203,7 @@ class _DirectLane(_Lane):
         raise ConnectionError("the connection to the shard's leader broke")
 
     def _failed(self) -> None:
-        """The node in use is not to blame."""
+        """Keeps the client on its current node, because only the connection to a leader has failed."""
 
 
 class _Lanes:
@@ -261,7 +261,7 @@ class Calls:
 
     async def call(self, kind: int, body: bytes, timeout: float, *, apart: bool = False, wait: float = 0,
                    json: bool = True, entity: bytes = b"", shard: int | None = None) -> Answer:
-        """The last answer. Calls that may wait at the node go `apart`; a long poll has `wait` seconds more.
+        """Retries a call, and returns the last response. `apart` avoids batching; a long poll adds `wait` seconds.
 
         With `entity` or `shard`, the first attempt goes to the shard's leader if that is known.
         """

@@ -83,7 +83,7 @@ def _entity(type: str, id: Id, stale: bool = False) -> bytes:
 
 
 def _traced(traceparent: str | None) -> bytes:
-    """The node ignores one that is not valid; what could fail a whole message is not sent."""
+    """Returns the traceparent field. It is left out if it is long or not ASCII, which could fail the whole batch."""
     if traceparent is None:
         traceparent = tracing.current_traceparent()
     return wire.text(19, traceparent) if traceparent and traceparent.isascii() and len(traceparent) <= 512 else b""
@@ -131,7 +131,7 @@ def _reading(stale: bool, after: Position | str) -> bytes:
 
 
 def _narrowed(id: Id | None, part: int, parts: int, shards: Iterable[int]) -> bytes:
-    """A filter that cannot be used must not be taken for none."""
+    """Returns a feed's filter fields, and reports arguments that would silently select all events."""
     if id is None:
         slips.report("a feed was asked for with id=None, which gives the events of all entities: leave id out if that "
                      "is meant")

@@ -116,7 +116,7 @@ def _constant_default(field: dataclasses.Field[Any] | pydantic.Field) -> Any:
 
 
 def members_of(cls: Any) -> list[Member]:
-    """Of a data class or a Pydantic model."""
+    """Returns the fields of a data class or a Pydantic model."""
     members = []
     is_model = pydantic.is_model(cls)
     fields: Any = pydantic.fields_of(cls) if is_model else dataclasses.fields(cls)
@@ -155,7 +155,7 @@ def _nullable(inner: Codec) -> Codec:
 
 
 def _converted(inner: Codec, cls: Any, decode: Read, encode: Read, accepted: Any = object) -> Codec:
-    """Of a type whose values are written as those of another type."""
+    """Returns the codec of `cls`, whose values `encode` and `decode` convert to and from those of `inner`."""
     def convert(function: Read, value: Any) -> Any:
         try:
             return function(value)
@@ -176,7 +176,7 @@ def _formatted(codec: Codec, format: str) -> Codec:
 
 
 def _validated(cls: type, inner: Codec) -> Codec:
-    """Of a model in a command. Its validators run in the caller and again in the worker, so they must agree."""
+    """Adds Pydantic's validation to a command's codec. The caller and the worker both validate, and must agree."""
     validate = pydantic.validator(cls)
 
     def read(value: Any) -> Any:
@@ -373,7 +373,7 @@ class Schema:
         return Schema(self.strict, Use.UNVALIDATED)
 
     def _tagged(self, classes: list[Any], what: str) -> Codec:
-        """Of a union of classes that all have one Literal field, with different values."""
+        """Returns the codec of a union of classes that a common Literal field tells apart."""
         if not all(hints.is_record(cls) and cls not in REGISTERED for cls in classes):
             raise TypeError(f"{what} is a union, and the only unions that a field can have are X | None, Literals, and "
                             "data classes or models with a Literal field as their tag; use an optional field for each")
@@ -504,7 +504,7 @@ class Schema:
         return Codec(by(spelt, values), by(values, list(map(dumps, spelt))), field, what)
 
     def record(self, title: str, members: list[Member], cls: Any = None, make: Any = dict) -> Codec:
-        """Of a class whose instances `make` builds or, without one, of the arguments of a call, which are a dict."""
+        """Returns the codec of `cls`, whose instances `make` builds. Without `cls`, a value is a dict of arguments."""
         reads: dict[str, Read] = {}
         writes: list[tuple[str, str, Write]] = []
         names = {member.key: member.name for member in members}
@@ -554,7 +554,7 @@ class Schema:
 
         shape = self._name(title)
         self.shapes[shape] = []
-        # It is known before its members are, which may refer to it.
+        # The codec is registered before those of the members are made, because a member may refer to this class.
         codec = self._made[cls] = Codec(read, write, {"type": shape}, f"#{len(self.shapes)}")
         for member in members:
             inner = self.codec(member.hint, f"{title}.{member.name}")

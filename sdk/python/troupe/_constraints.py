@@ -33,7 +33,7 @@ _HARMLESS = frozenset("title description examples documentation unit strict allo
 
 
 def _settings(note: Any) -> dict[str, Any]:
-    """What an object of those libraries was given."""
+    """Returns the arguments of a constraint object, such as {"gt": 0} for Field(gt=0)."""
     if hasattr(note, "_attributes_set"):  # Pydantic's Field
         return dict([pair for one in note.metadata for pair in _settings(one).items()], **note._attributes_set)
     names = [name for name in dir(note) if name[0] != "_" and not inspect.isfunction(getattr(type(note), name, None))]
@@ -120,7 +120,7 @@ def _limit(words: str, holds: Callable[[Any, Any], object], limit: Any) -> Check
 
 
 def _only_for(classes: list[Any], check: Check) -> Check:
-    """For one member of a union."""
+    """Limits a check to the values of one member of a union."""
     return lambda value: check(value) if type(value) in classes else None
 
 

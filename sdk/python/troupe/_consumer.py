@@ -53,13 +53,13 @@ class Member(NamedTuple):
     client: AsyncClient
     worker: str  # its name
     lease: float  # seconds
-    reads: bytes  # that field of Join
+    reads: bytes  # the encoded field `reads` of Join
     joined: Callable[[], None]  # is called after each Join
     grace: float | None = None  # seconds for the work in flight at a stop; None means the defaults
 
 
 def consumer_name(name: str) -> str:
-    """A projection's name may be any text, a consumer's may not."""
+    """Maps a projection's name, which may be any text, to a name that the cluster accepts for a consumer."""
     if re.fullmatch(r"[A-Za-z0-9_.-]{1,64}", name) and name != "all":
         return name
     return re.sub(r"[^A-Za-z0-9]+", "_", name)[:23] + "_" + hashlib.sha256(name.encode()).hexdigest()[:8]
@@ -124,7 +124,7 @@ class Consumer:
         raise NotImplementedError
 
     async def order(self, order: Order) -> None:
-        """Like `deliver`."""
+        """Carries out an operator's command, such as a rebuild. It runs and reports as `deliver` does."""
         raise NotImplementedError
 
     async def polled(self, caught_up: bool, gone: str) -> None:

@@ -83,7 +83,7 @@ def _checked_token(text: str, source: str) -> str:
 
 
 def _fingerprint(text: str, source: str) -> str:
-    """Its digits; none if the text is not meant as one."""
+    """Returns the hexadecimal digits of a SHA-256 fingerprint, or "" if the text is not meant as a fingerprint."""
     rest, named = re.subn(r"(?i)^sha-?256(:| fingerprint=)", "", text)
     digits = re.sub("[: ]", "", rest).lower()
     if re.fullmatch("[0-9a-f]{64}", digits):
@@ -94,7 +94,7 @@ def _fingerprint(text: str, source: str) -> str:
 
 
 def _context(authorities: str | bytes | None) -> ssl.SSLContext:
-    """It checks the chain and the host. None: the system's CAs."""
+    """Returns a TLS context that verifies the chain and the host name. None selects the system's CAs."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if authorities is None:
@@ -106,7 +106,7 @@ def _context(authorities: str | bytes | None) -> ssl.SSLContext:
 
 
 class Credentials:
-    """None stands for the environment, "" for none. Neither its repr nor an error shows the token."""
+    """The token and the CA. An argument of None is read from the environment. No repr or error shows the token."""
 
     def __init__(self, nodes: Iterable[Address], token: str | None, ca: Authority) -> None:
         token, self._token_file = _token(token)
@@ -117,7 +117,7 @@ class Credentials:
         self._in_the_clear = text.lower() == "none"
         self._authority = "" if self._in_the_clear else text, source  # read when a node with TLS is met
         self._fingerprint = ""
-        self._tls = False  # a node that was given has it
+        self._tls = False  # True if a configured node uses TLS
         self.context: ssl.SSLContext | None = None  # of a fingerprint: once a node has presented that CA
         for node in nodes:
             self._check(node)
@@ -162,7 +162,7 @@ class Credentials:
                              "TROUPE_CA=none to allow that")
 
     def follow(self, node: Address) -> Address:
-        """A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs."""
+        """Checks a discovered address. A client with TLS adds it, since nodes accept TLS on their old ports too."""
         if self._tls and node.port and not node.tls:
             node = node._replace(url="tls+" + node.url)
         self._check(node)

@@ -42,12 +42,12 @@ def is_contention(error: BaseException) -> bool:
 
 
 def is_outage(error: BaseException) -> bool:
-    """The database would fail any event like this."""
+    """True if the database is unreachable, full or read-only, so that the event is not to blame."""
     return _said(error, _OUTAGE)
 
 
 def is_violation(error: BaseException) -> bool:
-    """Of a constraint."""
+    """True if the error is the violation of an SQL constraint."""
     return _said(error, _VIOLATION)
 
 
@@ -127,7 +127,7 @@ class Connection:
         self.execute("RELEASE troupe")
 
     def end_event(self) -> None:
-        """Raises what the function has caused without seeing it."""
+        """Raises if the projection's function has left the transaction aborted without raising an exception itself."""
         info = getattr(self.driver, "info", None)
         if getattr(info, "transaction_status", 0) == 3:
             raise RuntimeError("the function caught the error of a statement, which aborts the transaction in "

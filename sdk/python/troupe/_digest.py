@@ -71,7 +71,7 @@ class Reach:
 
 
 def reach_of(*roots: object, attributes: Iterable[str] = ()) -> Reach:
-    """Of these functions, and of the methods of these classes that are named by them or in `attributes`."""
+    """Returns what the given functions can reach. A class's method counts if the code or `attributes` names it."""
     walk = _Walk(roots, set())
     walk.reach.attributes.update(attributes)
     walk.run()

@@ -36,7 +36,7 @@ class Answer(NamedTuple):
 
 
 def _checked_url(url: str) -> str:
-    """No message quotes it, or the value of a header: a mistake may have put a secret there."""
+    """No error quotes the URL or a header's value, because they may contain a secret by mistake."""
     if not isinstance(url, str):
         raise TypeError(f"effect: url: expected text, found {type(url).__name__}")
     if re.match(r"[^/?#]*//[^/?#]*@", url):
@@ -230,7 +230,7 @@ class Effect:
         return Command(model.name, handler.name, payload, handler)
 
     def _packed(self, model: Model) -> bytes:
-        """As a field of an Outcome of work.proto."""
+        """Returns the effect as a field of an Outcome of work.proto."""
         self._answered(model, Answer())
         return wire.blob(6, self._request)
 

@@ -25,7 +25,7 @@ def name_of(source: Source) -> str:
 
 
 def read_page(payload: bytes) -> Page:
-    """The data of its events are still bytes."""
+    """Decodes a page of events, and leaves each event's `data` as bytes."""
     packed, position, next_seq, more = wire.parse(payload, [wire.MANY, b"", 0, 0])
     events = []
     for one in packed:
@@ -41,7 +41,7 @@ def read_page(payload: bytes) -> Page:
 
 
 def only_shards(shards: Iterable[int]) -> bytes:
-    """That field of ReadFeed."""
+    """Returns the shard filter of ReadFeed. Shard 0 is written by hand, because `number` omits a zero."""
     return b"".join(wire.number(6, shard) or b"\x30\0" for shard in shards)
 
 
@@ -125,7 +125,7 @@ class Interest:
         self._wanted
 
     def reads(self, served: Container[str]) -> bytes:
-        """That field of Join in consumers.proto."""
+        """Returns the field `reads` of Join in consumers.proto, which declares how this program decodes events."""
         fields = b""
         for name, model in self.models.items():
             if model and (events := model.describe_events()):

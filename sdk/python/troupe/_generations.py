@@ -152,7 +152,7 @@ class Generations:
                 self._inspect()
 
     def _lock(self, db: Connection, key: str, shared: bool = False) -> None:
-        """Comes first in a transaction that writes."""
+        """Takes the write lock `key` until the transaction ends. Call it before any other statement."""
         if db.sqlite:
             db.execute("UPDATE main.troupe_positions SET name = name WHERE 0")
         else:
@@ -401,7 +401,7 @@ class Generations:
         self.sweep(state)
 
     def restart(self, next: Json) -> None:
-        """Begins a rebuild again whose shadow is of another history."""
+        """Starts a rebuild over, because the cluster no longer has the event history that filled its shadow."""
         self._rebuild(lambda state: bool(state["next"] == next), next["awaited"])
 
     def belong_to(self, cluster: str, take: bool = False) -> None:
@@ -411,6 +411,6 @@ class Generations:
                 state["cluster"] = cluster or None
 
     def note_gone(self, why: str) -> None:
-        """Tells `wait`, in any process."""
+        """Records why the cluster no longer has the tables' history, so that `wait` in any process raises Gone."""
         with self._changing() as state:
             state["gone"] = {"position": (self._row(self.db) or ("", 0))[0], "why": why} if why else None

@@ -64,7 +64,7 @@ def _inner(cls: type) -> dict[str, Any]:
 
 
 def of_field(cls: Any, name: str, extras: bool = False) -> Any:
-    """Of a data class, as the module which declares the field means it."""
+    """Returns the hint of a data class's field, resolved in the module that declares the field."""
     field = cls.__dataclass_fields__[name]
     home = next(base for base in reversed(cls.__mro__) if vars(base).get("__dataclass_fields__", {}).get(name) is field)
     names = {**getattr(sys.modules.get(home.__module__), "__dict__", {}), **_inner(home)}
@@ -81,7 +81,7 @@ def of_model_field(cls: type, field: pydantic.Field) -> Any:
 
 
 def of_function(function: Any, name: str, owner: type = object, extras: bool = False) -> Any:
-    """Of a parameter, or of "return"."""
+    """Returns the resolved hint of a parameter, or the return hint if `name` is "return"."""
     function = inspect.unwrap(function)
     if name not in (found := written(function)):
         raise TypeError(f"{function.__qualname__}: {name} needs a type hint")

@@ -29,7 +29,7 @@ def _clusters() -> Iterator[tuple[object, Client]]:
 
 
 def why_gone(interest: Interest, position: str) -> str | None:
-    """The reason; "" if a cluster knows the position, and None if none answers."""
+    """Returns why the position is not in the event history; "" if a cluster has it, and None if no cluster answers."""
     why: str | None = None
     for key, client in _clusters():
         try:

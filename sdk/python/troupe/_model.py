@@ -80,12 +80,12 @@ def _undeclared(owner: object, name: str) -> Invalid:
 
 
 def _short(digest: bytes) -> int:
-    """On the wire 0 stands for "not known"."""
+    """Cuts a digest to 32 bits. The result is never 0, which stands for "not known" on the wire."""
     return int.from_bytes(digest[:4], "big") or 1
 
 
 def _shape(codec: Codec | None) -> Any:
-    """The name of its Shape; empty: it is no data class."""
+    """Returns the name of the codec's Shape in work.proto, or "" if the codec is not that of a data class."""
     return codec.field["type"] if codec and len(codec.field) == 1 and codec.layout[0] == "#" else ""
 
 
@@ -366,7 +366,7 @@ MODELS: dict[type, Model] = {}
 
 
 def model_of(cls: type) -> Model:
-    """Made at the first use, when the names in hints are defined."""
+    """Returns an aggregate's model. It is built at the first use, when the names in its hints are defined."""
     if not isinstance(cls, type) or not hasattr(cls, "_troupe_name"):
         raise TypeError(f"expected a subclass of Aggregate, found {cls!r:.200}"
                         + "; leave out the parentheses" * hasattr(cls, "_troupe_name"))

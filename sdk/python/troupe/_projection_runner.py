@@ -29,10 +29,10 @@ log = logging.getLogger("troupe")
 _LOOK_SECONDS = .5  # between looks at the database's state, which other programs change
 _SUSPEND_SECONDS = 5  # after a swap that has failed
 _NOTE_SECONDS = 30  # between notes that the tables are of another history, which workers of that history remove
-_CHALLENGE_SECONDS = 3  # in which such a worker has removed the note
+_CHALLENGE_SECONDS = 3  # how long a live worker of another cluster may take to remove that note
 _CHALLENGE_LOOK_SECONDS = .1
-_QUIET_POLLS = 3  # after which the cluster has accepted the position, although it has delivered nothing
-_PATIENT_SWAPS = 2  # tries of a swap that give way to live tables which are further
+_QUIET_POLLS = 3  # After so many polls without an objection, the cluster has accepted the position.
+_PATIENT_SWAPS = 2  # So many attempts to swap are put off if the live tables are ahead of the new ones.
 
 
 class _Thread:
@@ -295,7 +295,7 @@ class ProjectionRunner:
                 f"`troupe projection rebuild {name}`, or if no event was lost, `troupe projection take-over {name}`")
 
     async def claim(self) -> None:
-        """The cluster has accepted the position of tables that belong to none yet."""
+        """Records this cluster as the owner of tables without one. Call it once it has accepted their position."""
         cluster = self.cluster or ""
         if not self._owner and cluster:
             with contextlib.suppress(Exception):  # It is tried again.

@@ -44,7 +44,7 @@ W = TypeVar("W", bound=Way)
 
 
 class Routes(Generic[W]):
-    """The ways of one event loop. An entity is named by its persistence id, "type|id"."""
+    """One event loop's connections to leaders (ways). An entity is named by its persistence id, "type|id"."""
 
     def __init__(self, credentials: Credentials, make: Callable[[Address, bytes], W]) -> None:
         self.ways: dict[bytes, W] = {}  # by their Route message

@@ -39,7 +39,7 @@ def _message(head: bytes, payload: bytes) -> bytes:
 
 
 def _call(message: bytes, hopeless: tuple[int, ...] = ()) -> Talk:
-    """The payload of the answer."""
+    """Sends a message, retries while the node is busy, and returns the payload. A `hopeless` code ends the worker."""
     while (answer := wire.answers((yield message), 1)[0]).code == Busy.code:
         yield max(answer.retry_after_ms, 10) / 1000
     if answer.code in (Unauthenticated.code, Forbidden.code):
@@ -55,7 +55,7 @@ class Sessions:
     def __init__(self, seeds: list[Address], credentials: Credentials, hello: dict[str, Any], states: States,
                  ready: Callable[[], None]) -> None:
         self._seeds, self._credentials = seeds, credentials
-        self._shut: set[Address] = set()  # that have refused the token since their last welcome
+        self._shut: set[Address] = set()  # the nodes that have rejected the token since their last session
         self._welcomed = False
         self._hello, self._old_hello = (
             _message(_HELLO + wire.number(9, 1), json.dumps(one, separators=(",", ":")).encode())
@@ -72,7 +72,7 @@ class Sessions:
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def run(self) -> None:
-        """Until it is cancelled, a node rejects the types, or all that were given the token."""
+        """Serves until it is cancelled, a node rejects the types, or all configured nodes reject the token."""
         SERVING.append(loop := asyncio.get_running_loop())
         try:
             self._spread()

@@ -62,7 +62,7 @@ class Shadow:
         """Begins a transaction that writes the shadow."""
 
     def leave(self) -> None:
-        """Ends one; raises CannotShadow if it has touched the live tables."""
+        """Ends the transaction of `enter`, and raises CannotShadow if it has touched the live tables."""
 
     def explain(self, error: BaseException) -> str:
         """Why the function has failed, if that is because it ran in the shadow."""
@@ -100,7 +100,7 @@ class Shadow:
             raise CannotShadow(f"`reset` leaves rows in the table {table}")
 
     def _check_filled(self, live_had_rows: bool, tables: list[str]) -> None:
-        """The function may have written through a connection that could not be seen."""
+        """Rejects an empty shadow: the projection may have written to the live tables through another connection."""
         if live_had_rows and not any(self._has_rows(f"{self.place}.{table}") for table in tables):
             raise CannotShadow("the function has written no row into the new tables")
 

@@ -73,7 +73,7 @@ class Tables(Generations):
         self._shadow: Shadow | None = None
         self._writer, self._parked = db, "troupe_parked"  # `_open` replaces both with those of the shadow.
         self._cannot_shadow = ""  # why, even if the function has caught the error
-        self._turns = 0  # deliveries that are still to take turns, after a deadlock
+        self._turns = 0  # After a deadlock, so many more deliveries take the exclusive lock.
 
     def close(self) -> None:
         if self._writer is not self.db:
@@ -206,7 +206,7 @@ class Tables(Generations):
             return self._count_parked()
 
     def blames_event(self, error: EventFailed) -> bool:
-        """False: the database has failed, so the event must not be parked."""
+        """Returns False if the database has failed, in which case the event must not be parked."""
         return not is_contention(error) and not is_outage(error) and self.is_alive()
 
     def is_alive(self) -> bool:

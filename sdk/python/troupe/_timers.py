@@ -39,7 +39,7 @@ def milliseconds(what: str, span: timedelta | None = None, **units: float | None
 
 
 def unix_ms(what: str, time: datetime) -> int:
-    """Rounded up, so that nothing is early."""
+    """Returns the time in Unix milliseconds, rounded up so that nothing fires early."""
     if not isinstance(time, datetime):
         raise TypeError(f"{what}: expected a datetime, found {time!r:.80}")
     if time.utcoffset() is None:
@@ -48,7 +48,7 @@ def unix_ms(what: str, time: datetime) -> int:
 
 
 def handler_in(model: Model, command: Command[Any], what: str) -> Handler:
-    """The command may have been made by a base class, which has another name."""
+    """Finds the handler of a timer's or effect's command, which may come from a base class with another name."""
     if all(vars(base).get("_troupe_name") != command.type for base in model.cls.__mro__):
         raise TypeError(f"{what}: expected a command of {model.name}, found {command!r:.80}")
     commands = model.handlers[wire.COMMAND]
@@ -62,7 +62,7 @@ def handler_in(model: Model, command: Command[Any], what: str) -> Handler:
 
 
 def meaning(command: Command[Any]) -> tuple[str, object]:
-    """To compare by: a default is the same whether it is given or not."""
+    """Returns a command's name and arguments with defaults filled in, for comparing commands."""
     if not command._handler:
         return command.name, loads(command.payload)
     bound = command._handler.signature.bind(**command._handler.arguments.decode(command.payload))
@@ -136,7 +136,7 @@ class Timer:
         return self.name, self.command and meaning(self.command), self.at, self.after
 
     def _packed(self, model: Model) -> bytes:
-        """As a field of an Outcome of work.proto."""
+        """Returns the timer as a field of an Outcome of work.proto."""
         packed, what = wire.text(1, self.name), f"timer {self.name}"
         if self.command:
             handler = handler_in(model, self.command, what)

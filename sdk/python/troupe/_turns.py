@@ -40,7 +40,7 @@ _PLANS_MAX = 1000
 
 
 def read_arguments(handler: Handler, payload: bytes) -> dict[str, Any]:
-    """Raises Invalid."""
+    """Decodes and checks the arguments of a command or query. Raises Invalid if they do not fit."""
     arguments: dict[str, Any] = handler.arguments.decode(payload)
     if handler.check:
         handler.check(arguments)
@@ -93,7 +93,7 @@ def _drained(model: Model, handler: Handler, generator: Any) -> Any:
 
 
 def _events_in(handler: Handler, result: Any) -> Sequence[object]:
-    """Of what a command returned, which is no Reply."""
+    """Returns the events in a command's result, which is not a Reply."""
     if result is None:
         if handler.forgotten:
             slips.report(handler.forgotten, TypeError)
@@ -112,7 +112,7 @@ def _events_in(handler: Handler, result: Any) -> Sequence[object]:
 
 
 def check_evolved(state: Aggregate, returned: object) -> None:
-    """`evolve` has returned something other than None."""
+    """Raises or warns, because `evolve` has returned a value, which would be ignored."""
     name = type(state).__name__
     if isinstance(returned, GeneratorType):
         raise TypeError(f"{name}.evolve has a yield, so it never runs")
@@ -124,7 +124,7 @@ def check_evolved(state: Aggregate, returned: object) -> None:
 
 
 def check_shared(model: Model) -> None:
-    """Undoes a change of what all entities share, and raises. One that may be meant stands, and is watched no more."""
+    """Undoes a change to a value that all entities share, and raises. A change that may be intended only warns."""
     review = model.review
     for why in [why for why, watch in review.shared.items() if watch.has_changed()]:
         if slips.is_strict or why not in review.maybe_meant:
@@ -135,7 +135,7 @@ def check_shared(model: Model) -> None:
 
 
 def _undo(handler: Handler, watch: Watch, stores_nothing: bool) -> None:
-    """After a command or query that might have changed the state in place. What it decided stands."""
+    """Undoes what a command or query has changed in the state in place. Its events and reply are kept."""
     if watch.has_changed():
         said = f"{handler.function.__qualname__} changed the state in place, which only evolve may do"
         if stores_nothing and watch.would_lose():
@@ -275,7 +275,7 @@ def _weigh(state: Aggregate) -> int:
 
 
 class States:
-    """Of all sessions, least recently used first."""
+    """The cached entity states of all sessions. Over the memory budget, the least recently used are evicted."""
 
     def __init__(self, models: Iterable[Model], budget: int, patience: float = 3) -> None:
         self._models = {model.name.encode(): model for model in models}
@@ -395,7 +395,7 @@ class States:
     def _account(self, state: Aggregate) -> None:
         """A state is weighed again after events of a quarter of its size, so that weighing costs a constant a byte.
 
-        One whose history is still coming evicts nobody: two large ones would keep each other from ever waking.
+        A state that is still being replayed is not counted, or two large states would keep evicting each other.
         """
         context, size = state.context, _weigh(state)
         self._free_bytes -= size - context._size

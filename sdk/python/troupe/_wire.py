@@ -161,7 +161,7 @@ def unpack_answers(body: bytes) -> list[Answer]:
 
 
 def answers(body: bytes, count: int) -> list[Answer]:
-    """One for each call; what the node says of the whole message holds for each."""
+    """Returns a response for each of `count` calls. An error of the whole batch is repeated for each call."""
     found = unpack_answers(body)
     if len(found) == 1 and found[0].code and not found[0].call_id:
         return found * count

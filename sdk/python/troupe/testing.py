@@ -77,7 +77,7 @@ def _same(found: object, expected: object, what: str) -> None:
 
 
 def _split(returned: Iterable[object]) -> tuple[list[object], list[Timer | Effect]]:
-    """Events, and what is stored with them."""
+    """Separates the events from the timers and effects."""
     items = list(returned)
     return ([one for one in items if not isinstance(one, (Timer, Effect))],
             [one for one in items if isinstance(one, (Timer, Effect))])
@@ -463,7 +463,7 @@ def together(*parts: tuple[Scenario[Any], Command[Any]], time: datetime | None =
 
 def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
             metadata: Mapping[str, str] | None) -> list[Stored[bytes]]:
-    """Those that the feed would bring."""
+    """Returns the stored form of the events that the consumer's feed would deliver."""
     interest.check()
     found = []
     seqs: Counter[tuple[str, str]] = Counter()

@@ -128,7 +128,7 @@ export class Client {
   };
   /** Adds, lists and operates the cluster's recurring commands. */
   readonly schedules = new Schedules(this.#caller);
-  /** The lanes share it. */
+  /** The lanes share this list, and `discover` changes it in place. */
   readonly #addresses: Address[];
   readonly #credentials: Credentials;
   readonly #batched: Lane;
@@ -301,7 +301,7 @@ export class Client {
     return this.#feed(aggregates, options, first);
   }
 
-  /** It does not wait for events: "end" becomes a position before a break could move it. */
+  /** Reads the first page without waiting, so that "end" becomes a fixed position before a retry could move it. */
   async #firstPage(aggregates: readonly Target[], options: FeedOptions): Promise<Page> {
     checkFilters(aggregates, options);
     check("feed", options);
@@ -441,7 +441,7 @@ export class Client {
     // A message of a session may hold a command of the largest size, and the node takes more for that.
     if (call.type !== RUNS) checkCall(call);
     if (!call.type?.startsWith("$")) traceparent ??= activeTraceparent();
-    // The node ignores one that is not valid; what could fail a whole batch is not sent.
+    // A traceparent that is too long or not ASCII could fail the whole batch, so it is left out.
     if (traceparent && /^[\t -~]{1,512}$/.test(traceparent)) call = { ...call, traceparent };
     const starts = call.parts?.flatMap(({ type }) => startOf(type) ?? []);
     const start = starts?.length ? Promise.all(starts) : call.type ? startOf(call.type) : undefined;

@@ -20,7 +20,7 @@ interface Request {
   reject: (error: Error) => void;
 }
 
-/** It never keeps the process alive: whoever waits for an answer does. */
+/** The socket never keeps the process alive; the timer of a call that waits for a response does. */
 export class Connection {
   /** True once the node has greeted; false if it closed before. */
   readonly opened: Promise<boolean>;
@@ -44,7 +44,7 @@ export class Connection {
   #quietMs = 0;
   #retired = false;
 
-  /** It closes when the node owes something and is silent for `silenceMs`; with `pings` it asks at half time. */
+  /** Closes if a response is due and the node is silent for `silenceMs`. With `pings`, pings it after half that. */
   constructor(
     readonly address: Address,
     credentials: Credentials,

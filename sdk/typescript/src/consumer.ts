@@ -169,7 +169,7 @@ export abstract class Consumer {
   /** Calls `session.report`; a rejection is reported as failed. */
   protected deliver?(delivery: Delivery, session: Session): Promise<void>;
 
-  /** Like `deliver`. */
+  /** Carries out an operator's command, such as a rebuild. It reports as `deliver` does. */
   protected order?(order: Order, session: Session): Promise<void>;
 
   /** Called with those fields of each Work, so about once a second. The lease is not renewed meanwhile. */

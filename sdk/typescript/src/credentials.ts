@@ -55,7 +55,7 @@ function tokenOf(text: string, place: string): string {
   throw new TypeError(`${place}: a token must be troupe_ and 48 hexadecimal digits; found ${found}`);
 }
 
-/** Its digits; none if the text is not meant as one. */
+/** Returns the hexadecimal digits of a SHA-256 fingerprint, or "" if the text is not meant as a fingerprint. */
 function fingerprintOf(text: string, place: string): string {
   const rest = text.replace(/^sha-?256(:| fingerprint=)/i, "");
   const digits = rest.replace(/[: ]/g, "").toLowerCase();
@@ -87,7 +87,7 @@ export class Credentials {
   #field: Buffer;
   readonly #tokenPath: string;
   readonly #inTheClear: boolean;
-  /** A node that was given has TLS. */
+  /** True if a configured node uses TLS. */
   readonly #tls: boolean;
   readonly #authority: { text: string; source: string } | undefined;
   /** The text of the CA; undefined until a node with TLS is met. */
@@ -133,7 +133,7 @@ export class Credentials {
     return frame;
   }
 
-  /** A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs. */
+  /** Checks a discovered address. A client with TLS adds it, since nodes accept TLS on their old ports too. */
   follow(url: string, place: string): Address {
     const node = addressOf(this.#tls ? url.replace(/^tcp:/, "tls+tcp:") : url, place);
     this.#check(node);

@@ -306,10 +306,10 @@ function said(error: unknown, pattern: RegExp, depth = 10): boolean {
 /** @internal A deadlock, a serialization failure or a lock that was not free in time. */
 export const isContention = (error: unknown): boolean => said(error, CONTENTION);
 
-/** @internal The database would fail any event like this. */
+/** @internal True if the database is unreachable, full or read-only, so that the event is not to blame. */
 export const isOutage = (error: unknown): boolean => said(error, OUTAGE) || said(error, LOST);
 
-/** @internal Of a constraint. */
+/** @internal True if the error is the violation of an SQL constraint. */
 export const isViolation = (error: unknown): boolean => said(error, /^(23\w{3}$|FOREIGN KEY constraint failed)/);
 
 /** @internal The package's own statements, with ? for each value. */

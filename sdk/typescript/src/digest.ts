@@ -46,7 +46,7 @@ interface Reference {
 
 let programDigest: string | undefined;
 
-/** Of the source files in the package of the main module, and of the label of the release. */
+/** Hashes the source files in the package of the main module, and the label of the release. */
 function digestProgram(): string {
   const hash = createHash("sha256").update(process.env.TROUPE_RELEASE ?? "");
   try {
@@ -167,7 +167,7 @@ export class Code {
     return this.#written.get(owner)?.has(key) ?? false;
   }
 
-  /** Whether a value looks as if from the clock, the host or chance, and is set so. `url` reads it as a variable. */
+  /** Guesses whether a value comes from the clock, the host or a random source. `url` is the file that reads it. */
   #isVolatile(key: string | symbol, value: unknown, url?: string): boolean {
     const time = tagOf(value) === "Date" ? (value as Date).getTime() : value;
     if (typeof time === "number" && time >= performance.timeOrigin - 1000 && time <= Date.now()) return true;

@@ -103,7 +103,7 @@ function field<T>(read: (value: unknown) => T): Schema<T | undefined> {
   }).optional();
 }
 
-/** No message quotes it, or the value of a header: a mistake may have put a secret there. */
+/** No error quotes the URL or a header's value, because they may contain a secret by mistake. */
 function readUrl(url: string): string {
   if (/^[^/?#]*\/\/[^/?#]*@/.test(url))
     wrong("url: must not have a user or password, which would be stored in the event log");

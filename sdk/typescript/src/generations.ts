@@ -12,7 +12,7 @@ import { CannotShadow, type Shadow } from "./shadow.js";
 import { PostgresShadow } from "./shadow-postgres.js";
 import { SqliteShadow } from "./shadow-sqlite.js";
 
-/** Ends a swap that is to wait. */
+/** Rolls back a swap whose new tables are still behind the live ones. */
 class Behind extends Error {}
 
 const both = ({ live, next }: State): Generation[] => (next ? [live, next] : [live]);
@@ -249,7 +249,7 @@ export class Generations {
     }
   }
 
-  /** Begins a rebuild again whose shadow is of another history. */
+  /** Starts a rebuild over, because the cluster no longer has the event history that filled its shadow. */
   async restart({ place, awaited }: Generation): Promise<void> {
     await this.#rebuild((state) => state.next?.place === place, awaited);
   }
@@ -261,7 +261,7 @@ export class Generations {
     });
   }
 
-  /** Tells `reached`, in any process. */
+  /** Records why the cluster no longer has the tables' history, so that `reached` in any process throws Gone. */
   async noteGone(why: string): Promise<void> {
     await this.#change(async (state, db) => {
       state.gone = why ? { position: (await this.layout.row(db))?.position ?? "", why } : null;

@@ -24,7 +24,7 @@ interface Listed {
 const clusters = new Map<string, Cluster>();
 let isOpening = false;
 
-/** @internal Each client says how to make one like it. */
+/** @internal Remembers a cluster for which a client was created. `open` creates another client for that cluster. */
 export function noteCluster(addresses: string, open: () => Client): void {
   if (isOpening) return;
   const cluster = { ...clusters.get(addresses), open };
@@ -45,7 +45,7 @@ function clientOf(cluster: Cluster): Client {
   }
 }
 
-/** @internal The reason; "" if a cluster knows the position, and undefined if none answers. */
+/** @internal Why the position is not in the event history; "" if a cluster has it, undefined if no cluster answers. */
 export async function whyGone(types: string[], position: string): Promise<string | undefined> {
   let why: string | undefined;
   for (const [key, cluster] of [...clusters].reverse()) {

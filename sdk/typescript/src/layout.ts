@@ -135,7 +135,7 @@ export class Layout {
     await this.inspect();
   }
 
-  /** Comes first in a transaction that writes. */
+  /** Takes the write lock `key` until the transaction ends. Call it before any other statement. */
   async lock(db: Statements, key = this.name, isShared = false): Promise<void> {
     const number = parseInt(hashOf(`${this.home}/${key}`), 16);
     if (this.isSqlite) await db.script("UPDATE main.troupe_positions SET name = name WHERE 0");

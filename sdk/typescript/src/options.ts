@@ -5,7 +5,7 @@ export interface Address {
   socket: { host: string; port: number } | { path: string };
 }
 
-/** Files of settings for containers keep the quotes. */
+/** Strips white space, and the quotes that the env files of containers leave around a value. */
 export const bare = (text: string): string =>
   text
     .trim()
@@ -55,7 +55,7 @@ export function timeoutOf(ms: number): number {
   return ms === Infinity ? ms : whole("timeoutMs", ms, 1, INT32_MAX);
 }
 
-/** Of a process manager or a projection. */
+/** Checks the name of a process manager, projection, subscription or limit. */
 export function checkName(kind: string, name: string): string {
   if (/^[a-z][a-z0-9_]{0,31}$/.test(name)) return name;
   throw new TypeError(`${kind} ${JSON.stringify(name)}: its name must match [a-z][a-z0-9_]{0,31}`);

@@ -22,12 +22,12 @@ const LOOK_MS = 500;
 const SUSPEND_MS = 5000;
 /** Between notes that the tables are of another history, which workers of that history remove. */
 const NOTE_MS = 30_000;
-/** In which such a worker has removed the note. */
+/** How long a live worker of another cluster may take to remove that note. */
 const CHALLENGE_MS = 3000;
 const CHALLENGE_LOOK_MS = 100;
-/** After which the cluster has accepted the position, although it has delivered nothing. */
+/** After so many polls without an objection, the cluster has accepted the position. */
 const QUIET_POLLS = 3;
-/** Tries of a swap that give way to live tables which are further. */
+/** So many attempts to swap are put off if the live tables are ahead of the new ones. */
 const PATIENT_SWAPS = 2;
 
 /** What a session is for. When that changes, another session replaces it. */
@@ -311,7 +311,7 @@ export class Runner {
     );
   }
 
-  /** The cluster has accepted the position of tables that belong to none yet. A failure is tried again. */
+  /** Records this cluster as the owner of tables without one. Call it once it has accepted their position. */
   async claim(): Promise<void> {
     const { cluster } = this;
     if (this.#owner || !cluster) return;

@@ -83,7 +83,7 @@ export class Session {
     }
   }
 
-  /** All but the last, which is returned. */
+  /** Sends large results in pieces, except for the last piece, which it returns. */
   async #sendPieces(batch: number, results: Buffer): Promise<Buffer> {
     for (; results.length > PIECE_BYTES; results = results.subarray(PIECE_BYTES)) {
       await this.#call("work", this.#work(batch, results.subarray(0, PIECE_BYTES), true));

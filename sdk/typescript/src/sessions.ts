@@ -29,7 +29,7 @@ interface Setup {
 
 interface Link {
   readonly address: Address;
-  /** Who is there, as far as we know. */
+  /** The number of the node at this address, if it is known. */
   node: number | undefined;
   failures: number;
   /** What the log said last. */
@@ -90,7 +90,7 @@ export class Sessions {
     }
   }
 
-  /** Not if its node is reached at another address, or has left. Another node may have taken the address. */
+  /** False if the link's node has a session at another address or has left, unless a new node has this address. */
   #isNeeded({ node, address }: Link): boolean {
     if (node === undefined || this.#live.size === 0) return true;
     return this.#members.some(

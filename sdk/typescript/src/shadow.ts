@@ -56,7 +56,7 @@ export abstract class Shadow {
   /** Begins a transaction that writes the shadow. */
   enter?(db: Statements): Promise<void>;
 
-  /** Ends one; throws CannotShadow if it has touched the live tables. */
+  /** Ends the transaction of `enter`, and throws CannotShadow if it has touched the live tables. */
   leave?(db: Statements): Promise<void>;
 
   /** The database that writes the shadow. */
@@ -94,7 +94,7 @@ export abstract class Shadow {
     if (await this.haveRows(db, [table])) throw new CannotShadow(`"drop" leaves rows in the table ${table}`);
   }
 
-  /** The function may have written through another connection. */
+  /** Rejects an empty shadow: the projection may have written to the live tables through another connection. */
   protected async checkFilled(db: Statements, liveHadRows: boolean, tables: string[]): Promise<void> {
     const names = tables.map((table) => `${this.place}.${table}`);
     if (liveHadRows && !(await this.haveRows(db, names)))

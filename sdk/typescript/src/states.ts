@@ -59,7 +59,7 @@ export class Kept extends Link implements Entity {
   }
 }
 
-/** One for all sessions, each of which has a Map as the home of its states. */
+/** The memory budget that all sessions share. Each session keeps its states in a Map, their `home`. */
 export class Budget {
   readonly #ring = new Link();
   #bytes = 0;
@@ -76,7 +76,7 @@ export class Budget {
     kept.bytes = kept.measured + kept.grown;
     if (kept.newer === kept) kept.moveBefore(this.#ring);
     else kept.used = true;
-    // Moving a state at every turn would touch its neighbours' memory: it moves when it is about to go.
+    // Second-chance eviction: moving a state at every turn would touch its neighbours' memory.
     while (this.#bytes > Math.max(this.mostBytes, kept.bytes)) {
       const oldest = this.#ring.newer as Kept;
       if (oldest.used || oldest === kept) oldest.moveBefore(this.#ring);
@@ -85,7 +85,7 @@ export class Budget {
     }
   }
 
-  /** Takes a state out of the budget until its next use. Dropped in the middle of its history, it might never wake. */
+  /** Exempts a state from eviction until its next use, because a replay that keeps being evicted would never end. */
   spare(kept: Kept): void {
     kept.leave();
     this.#bytes -= kept.bytes;

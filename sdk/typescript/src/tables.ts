@@ -129,7 +129,7 @@ export class Tables {
     return this.#write(async (db) => ({ position: await this.#position(db), parked: await this.#count(db) }));
   }
 
-  /** A marker row lasts if the function commits and then fails, and is gone if it rolls back. */
+  /** Runs the handlers. A marker row detects one that ends the transaction: it survives a commit, not a rollback. */
   async #run(db: Statements, events: [number, RawEvent][]): Promise<void> {
     if (events.length === 0) return;
     const marker = [this.#name, -1, Math.floor(Math.random() * 2 ** 48), 0];

@@ -29,7 +29,7 @@ const PAYLOAD_MAX = 64 << 10;
 const NAME = /^(?!\$)[^\s\p{Cc}\p{Cs}]+$/u;
 const NAME_NEEDS = "1 to 64 bytes, without whitespace, control characters or a leading $";
 
-/** @internal Rounded up. */
+/** @internal Validates a `Duration` and returns its milliseconds, rounded up. */
 export function millisecondsOf(duration: unknown): number {
   const parts = Object.entries(typeof duration === "object" ? (duration ?? {}) : {});
   let total = 0;

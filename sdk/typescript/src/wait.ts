@@ -14,7 +14,7 @@ export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   return () => all.delete(listener);
 }
 
-/** Ends early, and without an error, at the signal. */
+/** Sleeps for `ms`. If the signal is aborted, it resolves early and does not reject. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(end, ms);

@@ -109,7 +109,7 @@ export class Answer {
     }
   }
 
-  /** Of an answer that is not OK. */
+  /** Returns the error for a response that is not OK. */
   toError(): TroupeError {
     const error = this.code === Code.refused ? parseRefusal(this.error) : TroupeError.ofCode(this.code, this.error);
     error.seq = this.seq;
@@ -117,7 +117,7 @@ export class Answer {
   }
 }
 
-/** One answer for each of `count` calls. What is said of a whole message is said of each. */
+/** Returns a response for each of `count` calls. An error of the whole batch is repeated for each call. */
 export function readAnswers(from: Reader, count: number): Answer[] {
   const answers: Answer[] = [];
   while (from.next()) if (from.field === 1) answers.push(new Answer(from.message()));
