@@ -106,7 +106,10 @@ def _context(authorities: str | bytes | None) -> ssl.SSLContext:
 
 
 class Credentials:
-    """The token and the CA. An argument of None is read from the environment. No repr or error shows the token."""
+    """The token and the CA. An argument of None is read from the environment, and "" means none.
+
+    No repr or error shows the token.
+    """
 
     def __init__(self, nodes: Iterable[Address], token: str | None, ca: Authority) -> None:
         token, self._token_file = _token(token)

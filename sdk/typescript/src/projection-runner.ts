@@ -311,7 +311,10 @@ export class Runner {
     );
   }
 
-  /** Records this cluster as the owner of tables without one. Call it once it has accepted their position. */
+  /**
+   * Records this cluster as the owner of tables without one. Call it once it has accepted their position.
+   * A failure is ignored, and the next call retries.
+   */
   async claim(): Promise<void> {
     const { cluster } = this;
     if (this.#owner || !cluster) return;
