@@ -7,9 +7,7 @@
 #include "actors/system/progress.h"
 #include "cmd/suggest.h"
 #include "cmd/trouped/consumers/consumers.h"
-#include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/shutdown.h"
-#include "cmd/trouped/traces/traces.h"
 #include "persistence/store.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/budget.h"
@@ -82,7 +80,7 @@ static rt_err make_node(struct td_daemon *server, struct rt_errinfo *info)
 			.left = td_shutdown_on_left,
 			.refused = td_shutdown_on_refused},
 		.keys = td_certs_for_node(server->certs),
-		.hooks = td_node_hooks_table(&server->hooks),
+		.hooks = td_node_hooks_table(server),
 		.crash_log = true,
 		.failed = td_shutdown_on_storage_failure,
 		.restart = td_shutdown_on_restart,
@@ -106,7 +104,7 @@ static void dispatch_view_call(void *arg, struct ac_call *call)
 		   (server->node != NULL || server->views != NULL)) {
 		td_consumers_submit(server->consumers, call);
 	} else if (server->node == NULL) {
-		td_node_hooks_dispatch(&server->hooks, call);
+		td_node_hooks_dispatch(server, call);
 	} else if (server->views != NULL) {
 		td_views_submit(server->views, call);
 	} else {
@@ -247,7 +245,7 @@ static rt_err open_gateway(struct td_daemon *server, struct rt_errinfo *info)
 		.registry = server->registry,
 		.node = server->node,
 		.rpc_server = server->rpc_server,
-		.views = {.take = view_hooks(server).take,
+		.views = {.take = dispatch_view_call,
 			.status = server->views != NULL ? views_status : NULL,
 			.arg = server},
 		.auth = server->auth,
@@ -388,8 +386,6 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	if (config->views) {
 		RT_TRY(make_views(server, info));
 	}
-	server->hooks = (struct td_node_hooks){server->certs, server->traces, server->views,
-		&server->budget, server->effects, server->instance, server->feed, NULL};
 	if (config->writes) {
 		RT_TRY(make_node(server, info));
 	}
@@ -402,7 +398,6 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 		.busy = count_busy,
 		.arg = server});
 	RT_TRY(open_auth(server, info));
-	server->hooks.auth = server->auth;
 	RT_TRY(open_listener(server, info));
 	RT_TRY(open_gateway(server, info));
 	char url[TD_URLS_BYTES];

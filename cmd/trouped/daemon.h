@@ -11,10 +11,11 @@
 #include "cmd/trouped/config/config.h"
 #include "cmd/trouped/config/listen_addresses.h"
 #include "cmd/trouped/config/memory_budget.h"
+#include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/http/http_server.h"
 #include "cmd/trouped/local_socket.h"
-#include "cmd/trouped/node_status_hooks.h"
 #include "cmd/trouped/rpc/rpc_server.h"
+#include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/projection_runner.h"
 
 #define TD_URLS_BYTES    2048u
@@ -24,7 +25,6 @@
 struct td_daemon {
 	struct td_config config;
 	struct td_memory_budget budget;
-	struct td_node_hooks hooks;
 	struct ac_registry *registry;
 	struct sh_node *node;       /* NULL without the write role */
 	struct td_views *views;     /* NULL without the view role */
@@ -52,5 +52,14 @@ RT_NODISCARD rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo 
 void td_daemon_stop(struct td_daemon *server);
 /* Writes the URL at which other parts of this process call this node. */
 void td_daemon_own_url(const struct td_daemon *server, char out[TD_URLS_BYTES]);
+
+/* ---- node_status_hooks.c; on any thread ---- */
+
+/* Returns the callbacks through which the daemon adds certificates, tracing, effects and memory
+ * usage to the node's calls and status. */
+struct sh_node_hooks td_node_hooks_table(struct td_daemon *server);
+/* Handles any call in a process that has no write role, and therefore no sh_node: serves the
+ * status, usage, views and certificate calls, and fails the rest as UNAVAILABLE. */
+void td_node_hooks_dispatch(struct td_daemon *server, struct ac_call *call);
 
 #endif

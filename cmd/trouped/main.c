@@ -70,18 +70,8 @@ static void wait_until_caught_up(struct td_daemon *server)
 
 static int daemon_serve(struct td_daemon *server)
 {
-	struct td_banner banner = {.config = &server->config,
-		.registry = server->registry,
-		.rpc_server = server->rpc_server,
-		.http = server->gateway != NULL ? td_http_server_url(server->gateway) : NULL,
-		.budget_bytes = td_memory_budget_sum(&server->budget),
-		.feed = server->feed,
-		.projections = server->projections,
-		.certs = server->certs,
-		.node = server->node};
 	td_memory_budget_check(&server->budget);
 	if (server->node != NULL) {
-		sh_node_identity(server->node, &banner.cluster, &banner.number, &banner.peer);
 		wait_until_led(server);
 		wait_until_certs_ready(server);
 	} else if (server->views != NULL) {
@@ -93,10 +83,11 @@ static int daemon_serve(struct td_daemon *server)
 	if (server->config.ephemeral) {
 		char url[TD_URLS_BYTES];
 		td_daemon_own_url(server, url);
-		td_ephemeral_serve(&server->config, url, banner.http);
+		td_ephemeral_serve(&server->config, url,
+			server->gateway != NULL ? td_http_server_url(server->gateway) : NULL);
 		return td_shutdown_requested(NULL) ? td_shutdown_await() : EXIT_SUCCESS;
 	}
-	td_banner_print(&banner, stdout);
+	td_banner_print(server, stdout);
 	/* The other nodes may have new addresses, so keep looking for them until this node has
 	 * found its cluster. */
 	while (server->node != NULL && !sh_node_find_peers(server->node) &&

@@ -10,7 +10,6 @@
 #include "actors/catalog/example_names.h"
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
-#include "cmd/trouped/config/listen_addresses.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/version.h"
 
@@ -35,25 +34,25 @@ static void names_add(struct names *names, const char *word)
 	names->column += size;
 }
 
-static void banner_print_types(const struct td_banner *banner, FILE *to)
+static void banner_print_types(const struct td_daemon *server, FILE *to)
 {
 	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  aggregates   ");
-	for (uint32_t i = 0; i < ac_registry_count(banner->registry); i++) {
-		names_add(&names, ac_type_aggregate(ac_registry_at(banner->registry, i))->name);
+	for (uint32_t i = 0; i < ac_registry_count(server->registry); i++) {
+		names_add(&names, ac_type_aggregate(ac_registry_at(server->registry, i))->name);
 	}
 	fputc('\n', to);
 }
 
-static void print_store(const struct td_banner *banner, FILE *to)
+static void print_store(const struct td_daemon *server, FILE *to)
 {
 	struct pr_buffer text = {0};
-	sh_node_status(banner->node, &text);
+	sh_node_status(server->node, &text);
 	json_t *status = cmd_json_take(&text);
 	const json_t *store = json_object_get(status, PR_FIELD(store));
 	const char *id = json_string_value(json_object_get(store, PR_FIELD(id)));
-	char *path = realpath(banner->config->data, NULL);
-	fprintf(to, "  data          %s\n", path != NULL ? path : banner->config->data);
+	char *path = realpath(server->config.data, NULL);
+	fprintf(to, "  data          %s\n", path != NULL ? path : server->config.data);
 	fprintf(to, "  store         %s\n", id != NULL ? id : "?");
 	fprintf(to, "  shards        %zu\n",
 		json_array_size(json_object_get(status, PR_FIELD(shards))));
@@ -61,68 +60,70 @@ static void print_store(const struct td_banner *banner, FILE *to)
 	json_decref(status);
 }
 
-static void print_memory(const struct td_banner *banner, FILE *to)
+static void print_memory(const struct td_daemon *server, FILE *to)
 {
 	fprintf(to, "  memory        budgets of %" PRIu64 " MiB in all, of %" PRIu64 " MiB",
-		banner->budget_bytes >> 20, rt_memory_limit() >> 20);
-	if (banner->node != NULL) {
-		uint32_t workers = rt_system_thread_count(sh_node_threads(banner->node));
+		td_memory_budget_sum(&server->budget) >> 20, rt_memory_limit() >> 20);
+	if (server->node != NULL) {
+		uint32_t workers = rt_system_thread_count(sh_node_threads(server->node));
 		fprintf(to, "; %u shard thread%s", workers, workers == 1 ? "" : "s");
 	}
 	fputc('\n', to);
 }
 
-static void print_projections(const struct td_banner *banner, FILE *to)
+static void print_projections(const struct td_daemon *server, FILE *to)
 {
-	uint32_t count = ac_registry_projection_count(banner->registry);
+	uint32_t count = ac_registry_projection_count(server->registry);
 	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  projections  ");
-	for (uint32_t i = 0; banner->projections[i] != NULL; i++) {
-		names_add(&names, banner->projections[i]);
+	for (uint32_t i = 0; server->projections[i] != NULL; i++) {
+		names_add(&names, server->projections[i]);
 	}
-	bool all = banner->config->projections.count == 0;
+	bool all = server->config.projections.count == 0;
 	for (uint32_t i = 0; all && i < count; i++) {
-		names_add(&names, ac_registry_projection_at(banner->registry, i)->name);
+		names_add(&names, ac_registry_projection_at(server->registry, i)->name);
 	}
 	fprintf(to, "%s\n", names.column == LABEL ? " none" : "");
 }
 
 /* Prints the views' database URL, without its password, and the projections. */
-static void print_view(const struct td_banner *banner, FILE *to)
+static void print_view(const struct td_daemon *server, FILE *to)
 {
 	char view[500];
-	cmd_value_redact_view_url(banner->config->view, view, sizeof(view));
+	cmd_value_redact_view_url(server->config.view, view, sizeof(view));
 	fprintf(to, "  views         %s\n", view);
-	if (banner->node == NULL) {
-		fprintf(to, "  events from   %s\n", banner->feed);
+	if (server->node == NULL) {
+		fprintf(to, "  events from   %s\n", server->feed);
 	}
-	print_projections(banner, to);
+	print_projections(server, to);
 }
 
-static void print_effects(const struct td_banner *banner, FILE *to)
+static void print_effects(const struct td_daemon *server, FILE *to)
 {
-	const struct td_config_effects *effects = &banner->config->effects;
+	const struct td_config_effects *effects = &server->config.effects;
 	struct names names = {.to = to, .column = LABEL};
 	fprintf(to, "  effects to   ");
 	for (size_t i = 0; i < effects->allow.count; i++) {
 		names_add(&names, effects->allow.items[i]);
 	}
 	fputc('\n', to);
-	if (banner->node == NULL) {
-		fprintf(to, "  effects from  %s\n", banner->feed);
+	if (server->node == NULL) {
+		fprintf(to, "  effects from  %s\n", server->feed);
 	}
 }
 
-static void print_cluster(const struct td_banner *banner, FILE *to)
+static void print_cluster(const struct td_daemon *server, FILE *to)
 {
-	if (banner->number == 0) {
+	const char *name = server->config.name, *cluster, *peer;
+	uint64_t number;
+	sh_node_identity(server->node, &cluster, &number, &peer);
+	if (number == 0) {
 		return;
 	}
-	const char *name = banner->config->name;
-	fprintf(to, "  node          %" PRIu64 "%s%s%s of cluster %s\n", banner->number,
+	fprintf(to, "  node          %" PRIu64 "%s%s%s of cluster %s\n", number,
 		name != NULL ? " (" : "", name != NULL ? name : "", name != NULL ? ")" : "",
-		banner->cluster);
-	fprintf(to, "  nodes call    %s\n", banner->peer);
+		cluster);
+	fprintf(to, "  nodes call    %s\n", peer);
 }
 
 /* Returns the first aggregate that belongs to an application, or NULL. */
@@ -166,13 +167,13 @@ static void print_local(const struct td_config *config, const char *words, FILE 
 	fputc('\n', to);
 }
 
-static void print_security(const struct td_banner *banner, FILE *to)
+static void print_security(const struct td_daemon *server, FILE *to)
 {
-	const struct td_config_security *security = &banner->config->security;
+	const struct td_config_security *security = &server->config.security;
 	char fingerprint[RT_TLS_FINGERPRINT];
-	if (banner->certs != NULL) {
+	if (server->certs != NULL) {
 		fprintf(to, "  authority     %s\n",
-			td_certs_fingerprint(banner->certs, fingerprint)
+			td_certs_fingerprint(server->certs, fingerprint)
 				? fingerprint
 				: "none yet; the log will show its fingerprint");
 	}
@@ -182,15 +183,15 @@ static void print_security(const struct td_banner *banner, FILE *to)
 	}
 }
 
-static void print_next(const struct td_banner *banner, FILE *to)
+static void print_next(const struct td_daemon *server, FILE *to)
 {
-	const struct td_config *config = banner->config;
-	if (banner->http != NULL && config->general_routes) {
+	const struct td_config *config = &server->config;
+	if (server->gateway != NULL && config->general_routes) {
 		char http[300];
-		td_address_local(banner->http, http, sizeof(http));
+		td_address_local(td_http_server_url(server->gateway), http, sizeof(http));
 		fprintf(to, "Open %s/ in a browser; it asks for a token.\n", http);
 	}
-	if (banner->node == NULL) {
+	if (server->node == NULL) {
 		return;
 	}
 	fprintf(to, "In another terminal on this machine, no token is needed:\n");
@@ -201,27 +202,27 @@ static void print_next(const struct td_banner *banner, FILE *to)
 	}
 }
 
-static void print_try(const struct td_banner *banner, FILE *to)
+static void print_try(const struct td_daemon *server, FILE *to)
 {
-	const char *url = td_rpc_server_url(banner->rpc_server, 0);
-	url += banner->config->security.lenient && strncmp(url, "tls+", 4) == 0 ? 4 : 0;
-	const struct troupe_aggregate *first = first_type(banner->registry);
+	const char *url = td_rpc_server_url(server->rpc_server, 0);
+	url += server->config.security.lenient && strncmp(url, "tls+", 4) == 0 ? 4 : 0;
+	const struct troupe_aggregate *first = first_type(server->registry);
 	char option[600] = "";
 	if (strcmp(url, DEFAULT_URL) != 0) {
 		char local[500];
 		td_address_local(url, local, sizeof(local));
 		snprintf(option, sizeof(option), "--url %s ", local);
 	}
-	if (banner->http != NULL && banner->config->general_routes) {
+	if (server->gateway != NULL && server->config.general_routes) {
 		char http[300];
-		td_address_local(banner->http, http, sizeof(http));
+		td_address_local(td_http_server_url(server->gateway), http, sizeof(http));
 		fprintf(to, "Open %s/ in a browser, or try it in another terminal:\n", http);
 	} else {
 		fprintf(to, "Try it in another terminal:\n");
 	}
-	if (banner->node == NULL) {
+	if (server->node == NULL) {
 		fprintf(to, "  troupe %s%s\n", option,
-			banner->config->views ? "projection list" : "status");
+			server->config.views ? "projection list" : "status");
 		return;
 	}
 	if (first != NULL) {
@@ -233,43 +234,46 @@ static void print_try(const struct td_banner *banner, FILE *to)
 			first->commands->name != NULL ? first->commands->name : "COMMAND", option,
 			first->name);
 	}
-	if (banner->number != 0) {
+	const char *cluster, *peer;
+	uint64_t number;
+	sh_node_identity(server->node, &cluster, &number, &peer);
+	if (number != 0) {
 		fprintf(to, "  troupe %scluster status\n", option);
 	}
 }
 
-void td_banner_print(const struct td_banner *banner, FILE *to)
+void td_banner_print(const struct td_daemon *server, FILE *to)
 {
 	fprintf(to, "Troupe %s\n", rt_version());
-	if (banner->node != NULL) {
-		print_store(banner, to);
+	if (server->node != NULL) {
+		print_store(server, to);
 	}
-	print_memory(banner, to);
-	if (banner->config->views) {
-		print_view(banner, to);
+	print_memory(server, to);
+	if (server->config.views) {
+		print_view(server, to);
 	}
-	if (banner->config->effects.on) {
-		print_effects(banner, to);
+	if (server->config.effects.on) {
+		print_effects(server, to);
 	}
-	for (size_t i = 0; i < banner->config->rpc.count; i++) {
+	for (size_t i = 0; i < server->config.rpc.count; i++) {
 		fprintf(to, "  %-12s  %s\n", i == 0 ? "serves" : "",
-			td_rpc_server_url(banner->rpc_server, i));
+			td_rpc_server_url(server->rpc_server, i));
 	}
-	if (banner->http != NULL) {
-		fprintf(to, "  %-12s  %s\n", "", banner->http);
+	if (server->gateway != NULL) {
+		fprintf(to, "  %-12s  %s\n", "", td_http_server_url(server->gateway));
 	}
-	print_security(banner, to);
-	if (banner->node != NULL) {
-		print_cluster(banner, to);
-		banner_print_types(banner, to);
+	print_security(server, to);
+	if (server->node != NULL) {
+		print_cluster(server, to);
+		banner_print_types(server, to);
 	}
-	if (banner->config->security.required) {
-		print_next(banner, to);
+	if (server->config.security.required) {
+		print_next(server, to);
 	} else {
-		print_try(banner, to);
+		print_try(server, to);
 	}
 	fprintf(to, "Stop it with Ctrl-C or SIGTERM.\n");
-	fprintf(to, "ready %s\n", td_rpc_server_url(banner->rpc_server, 0));
+	fprintf(to, "ready %s\n", td_rpc_server_url(server->rpc_server, 0));
 	fflush(to);
 }
 
