@@ -1,19 +1,26 @@
 /* daemon.c - creates, wires, starts and stops the parts of one node. */
 #include "cmd/trouped/daemon.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "actors/system/progress.h"
 #include "cmd/suggest.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/shutdown.h"
+#include "persistence/files.h"
 #include "persistence/store.h"
+#include "proto/token.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/random.h"
 #include "sharding/cluster/cluster.h"
+
+#define LOCAL_CONNECTIONS 1024u
 
 static rt_err fill_registry(struct td_daemon *server, struct rt_errinfo *info)
 {
@@ -184,8 +191,8 @@ static rt_err open_auth(struct td_daemon *server, struct rt_errinfo *info)
 
 void td_daemon_own_url(const struct td_daemon *server, char out[TD_URLS_BYTES])
 {
-	td_address_local(server->local != NULL ? td_local_socket_url(server->local)
-					       : td_rpc_server_url(server->rpc_server, 0),
+	td_address_local(
+		td_rpc_server_url(server->local != NULL ? server->local : server->rpc_server, 0),
 		out, TD_URLS_BYTES);
 }
 
@@ -197,6 +204,46 @@ static struct td_origins origins_of(const struct td_daemon *server)
 		.origins = config->allowed_origins.items,
 		.origin_count = config->allowed_origins.count,
 		.own = &server->own_names};
+}
+
+/* Opens the Unix socket in the data directory, on which no token is needed: only a user who can
+ * read the node's data anyway can connect. Operators create the first token there, or replace a lost
+ * one, and the node's own projections read events there. The socket has its own RPC server, so that
+ * it stays usable when the other listeners are full. */
+static rt_err open_local_socket(struct td_daemon *server, struct rt_errinfo *info)
+{
+	const char *data = server->config.data;
+	if (server->config.create) {
+		RT_TRY(ps_dir_make(data, info));
+	}
+	int dir_fd = open(data, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (dir_fd < 0) {
+		return rt_errinfo_set(info, RT_E_IO, "data: %s: %s", data, strerrordesc_np(errno));
+	}
+	/* A socket address can hold only a short path, so the URL goes through dir_fd. It is
+	 * therefore valid only within this process. */
+	char url[64];
+	(void)snprintf(url, sizeof(url), "ipc:///proc/self/fd/%d/" PR_LOCAL_SOCKET, dir_fd);
+	const struct td_rpc_server_options options = {.urls = (const char *const[]){url},
+		.url_count = 1,
+		.node = server->node,
+		.views = view_hooks(server),
+		.auth = server->auth,
+		.beside = server->rpc_server,
+		.connections_max = LOCAL_CONNECTIONS};
+	rt_err err = td_rpc_server_open(&options, &server->local, info);
+	if (err != RT_OK) {
+		close(dir_fd);
+		return rt_errinfo_wrap(info, err,
+			"%s/" PR_LOCAL_SOCKET
+			": cannot listen; does another node use this data directory?",
+			data);
+	}
+	server->local_dir_fd = dir_fd;
+	return fchmodat(dir_fd, PR_LOCAL_SOCKET, S_IRUSR | S_IWUSR, 0) == 0
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_IO, "%s/" PR_LOCAL_SOCKET ": %s", data,
+				 strerrordesc_np(errno));
 }
 
 static rt_err open_listener(struct td_daemon *server, struct rt_errinfo *info)
@@ -221,8 +268,9 @@ static rt_err open_listener(struct td_daemon *server, struct rt_errinfo *info)
 	RT_TRY(td_rpc_server_open(&options, &server->rpc_server, info));
 	td_rpc_server_stats(server->rpc_server, &stats);
 	atomic_store(&server->budget.connections, stats.connections_max);
-	return td_local_socket_open(
-		&server->config, &options, server->rpc_server, &server->local, info);
+	return server->config.security.encrypts || server->config.security.required
+		       ? open_local_socket(server, info)
+		       : RT_OK;
 }
 
 static rt_err open_gateway(struct td_daemon *server, struct rt_errinfo *info)
@@ -419,6 +467,17 @@ rt_err td_daemon_start(struct td_daemon *server, struct rt_errinfo *info)
 	return td_alerts_start(server->alerts, url, info);
 }
 
+/* The local socket's server shares the main RPC server's counters, so it closes before that one. */
+static void close_servers(struct td_daemon *server)
+{
+	td_http_server_close(server->gateway);
+	if (server->local != NULL) {
+		td_rpc_server_close(server->local);
+		close(server->local_dir_fd);
+	}
+	td_rpc_server_close(server->rpc_server);
+}
+
 void td_daemon_stop(struct td_daemon *server)
 {
 	td_loads_stop(server->loads);
@@ -441,21 +500,19 @@ void td_daemon_stop(struct td_daemon *server)
 	if (server->gateway != NULL) {
 		td_http_server_stop(server->gateway);
 	}
-	td_local_socket_stop(server->local);
+	if (server->local != NULL) {
+		td_rpc_server_stop(server->local);
+	}
 	td_auth_stop(server->auth);
 	/* Close the servers before the store if no call is in flight. Clients fail over to other
 	 * nodes when their connections end, and the store takes longer to close. */
 	bool answered = server->node == NULL || sh_node_drain(server->node);
 	if (answered) {
-		td_http_server_close(server->gateway);
-		td_local_socket_close(server->local);
-		td_rpc_server_close(server->rpc_server);
+		close_servers(server);
 	}
 	sh_node_close(server->node);
 	if (!answered) {
-		td_http_server_close(server->gateway);
-		td_local_socket_close(server->local);
-		td_rpc_server_close(server->rpc_server);
+		close_servers(server);
 	}
 	td_loads_close(server->loads);
 	td_alerts_free(server->alerts);

@@ -13,7 +13,6 @@
 #include "cmd/trouped/config/memory_budget.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/http/http_server.h"
-#include "cmd/trouped/local_socket.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "cmd/trouped/traces/traces.h"
 #include "cmd/trouped/views/projection_runner.h"
@@ -36,9 +35,12 @@ struct td_daemon {
 	struct td_alerts *alerts;
 	struct rt_hostnames own_names; /* the host names in the node's addresses */
 	struct td_rpc_server *rpc_server;
-	struct td_local_socket *local;  /* NULL if the node has neither TLS nor tokens */
-	struct td_http_server *gateway; /* NULL if HTTP is off */
-	struct td_loads *loads;         /* NULL if HTTP or the examples are off */
+	/* The server of the local socket, and its directory; NULL if the node has neither TLS nor
+	 * tokens. */
+	struct td_rpc_server *local;
+	int local_dir_fd;
+	struct td_http_server *gateway;                /* NULL if HTTP is off */
+	struct td_loads *loads;                        /* NULL if HTTP or the examples are off */
 	char join[TD_URLS_BYTES], feed[TD_URLS_BYTES]; /* comma-separated URLs */
 	char instance[160];
 	const char *projections[CMD_LIST_MAX + 1], *routes[CMD_LIST_MAX + 1];
