@@ -11,7 +11,6 @@
 #include "cmd/trouped/config/security_config.h"
 #include "cmd/trouped/daemon.h"
 #include "cmd/trouped/ephemeral.h"
-#include "cmd/trouped/restart.h"
 #include "cmd/trouped/shutdown.h"
 #include "cmd/trouped/startup_banner.h"
 #include "runtime/base/crash.h"
@@ -169,7 +168,7 @@ int main(int argc, char **argv)
 	struct td_daemon server = {0};
 	struct rt_errinfo info = {0};
 	int code = EXIT_SUCCESS;
-	td_restart_remember(argv);
+	td_shutdown_remember_start(argv);
 	rt_err err = td_config_read(argc, (const char *const *)argv, &server.config, &info);
 	td_security_hide_secrets(&server.config, argc, argv);
 	if (server.config.help) {

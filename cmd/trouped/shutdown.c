@@ -1,22 +1,25 @@
-/* shutdown.c - signal handlers, the recorded cause of a shutdown, and the timer that bounds its
- * duration. */
+/* shutdown.c - signal handlers, the recorded cause of a shutdown, the timer that bounds its
+ * duration, and the restart that may follow it. */
 #include "cmd/trouped/shutdown.h"
 
+#include <limits.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/time.h>
 #include <unistd.h>
 
 #include "cmd/trouped/assert_handler.h"
-#include "cmd/trouped/restart.h"
 #include "proto/client/monotonic.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
 #define STOP_WITHIN_USEC 4700000 /* just under the 5 s that a shutdown may take */
 #define STOP_WITHIN_S    4u      /* the same limit during startup */
+#define OWN_PROGRAM      "/proc/self/exe"
 
 struct reason {
 	_Atomic int state; /* 0: unset; 1: `text` is being written; 2: `text` is ready */
@@ -28,7 +31,8 @@ static volatile sig_atomic_t stop_signal;
 static volatile sig_atomic_t late_exit_code;
 static volatile sig_atomic_t starting;
 static struct reason failure, refusal, restart;
-static _Atomic bool has_left; /* true if the node has left its cluster on purpose */
+static _Atomic bool has_left;           /* true if the node has left its cluster on purpose */
+static char **arguments, **environment; /* copies, for a restart */
 
 static void on_stop_signal(int number)
 {
@@ -106,13 +110,6 @@ void td_shutdown_on_restart(void *arg, const char *why)
 	reason_set(&restart, why);
 }
 
-void td_shutdown_restart_if_asked(void)
-{
-	if (reason_is_set(&restart) && stop_signal == 0 && !has_left) {
-		td_restart_now(&stop_signal);
-	}
-}
-
 void td_shutdown_on_left(void *arg)
 {
 	(void)arg;
@@ -143,12 +140,17 @@ bool td_shutdown_sleep(uint32_t ms)
 	return !td_shutdown_requested(NULL);
 }
 
+static bool restart_is_wanted(void)
+{
+	return reason_is_set(&restart) && stop_signal == 0 && !has_left;
+}
+
 int td_shutdown_await(void)
 {
 	while (!td_shutdown_requested(NULL)) {
 		(void)sem_wait(&something_happened);
 	}
-	if (reason_is_set(&restart) && stop_signal == 0 && !has_left) {
+	if (restart_is_wanted()) {
 		rt_log(RT_LOG_WARN, "trouped", "restarting for a repair: %s", restart.text);
 		return TD_EXIT_STORAGE;
 	}
@@ -186,4 +188,57 @@ int td_shutdown_exit_code(int code)
 		rt_log(RT_LOG_INFO, "trouped", "stopped");
 	}
 	return code;
+}
+
+/* ---- restarting ---- */
+
+static char **restart_copy_list(char *const *list)
+{
+	size_t count = 0;
+	while (list != NULL && list[count] != NULL) {
+		count++;
+	}
+	char **copy = RT_MUST(calloc(count + 1, sizeof(*copy)));
+	for (size_t i = 0; i < count; i++) {
+		copy[i] = RT_MUST(strdup(list[i]));
+	}
+	return copy;
+}
+
+void td_shutdown_remember_start(char *const *argv)
+{
+	arguments = restart_copy_list(argv);
+	environment = restart_copy_list(environ);
+}
+
+/* Returns the program's real path, which preserves the process name. Returns /proc/self/exe instead
+ * if an upgrade has replaced the file at that path. */
+static const char *restart_find_program(char path[PATH_MAX])
+{
+	struct stat running, named;
+	const ssize_t size = readlink(OWN_PROGRAM, path, PATH_MAX - 1);
+	path[size > 0 ? size : 0] = '\0';
+	return stat(OWN_PROGRAM, &running) == 0 && stat(path, &named) == 0 &&
+			       running.st_ino == named.st_ino && running.st_dev == named.st_dev
+		       ? path
+		       : OWN_PROGRAM;
+}
+
+void td_shutdown_restart_if_asked(void)
+{
+	char path[PATH_MAX];
+	sigset_t none;
+	if (!restart_is_wanted()) {
+		return;
+	}
+	/* Timers and the signal mask would survive execve, and a stop signal that a handler caught
+	 * would be lost, so all three are reset first. */
+	(void)setitimer(ITIMER_REAL, &(struct itimerval){0}, NULL);
+	sigemptyset(&none);
+	(void)pthread_sigmask(SIG_SETMASK, &none, NULL);
+	(void)signal(SIGTERM, SIG_DFL);
+	(void)signal(SIGINT, SIG_DFL);
+	if (stop_signal == 0) {
+		(void)execve(restart_find_program(path), arguments, environment);
+	}
 }

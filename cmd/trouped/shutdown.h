@@ -33,8 +33,11 @@ int td_shutdown_await(void);
 /* Starts the shutdown deadline: if stopping the node takes longer than 4.7 s, the process exits
  * with `code` anyway. */
 void td_shutdown_begin(int code);
-/* Executes the program again if the node has requested a restart, and no stop signal has arrived.
- * This also happens when the shutdown deadline expires. */
+/* Copies the arguments and the environment for a restart, before secrets are removed from them. */
+void td_shutdown_remember_start(char *const *argv);
+/* Executes the program again in the same process, so that a repair needs no supervisor, if the node
+ * has requested a restart and no stop signal has arrived. This also happens when the shutdown
+ * deadline expires, so the function is async-signal-safe. */
 void td_shutdown_restart_if_asked(void);
 /* Returns the final exit code after the node has stopped: `code`, or TD_EXIT_STORAGE if storage
  * failed during an otherwise clean shutdown. */
