@@ -1,18 +1,23 @@
-/* body.c - buffers and decompresses request bodies within their size and memory limits. */
+/* body.c - buffers and decompresses request bodies within their size and memory limits, and parses
+ * JSON bodies. */
 #include "cmd/trouped/http/body.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 #include <zlib.h>
 
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/token_limits.h"
 #include "cmd/trouped/http/upload.h"
+#include "proto/json_errors.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
 
 #define GZIP_WINDOW  (15 + 16)
 #define UNPACK_BYTES 16384u
+#define INVALID_MAX  16u /* the most invalid fields that a response names */
 
 uint64_t td_body_limit(const struct td_request *request)
 {
@@ -176,4 +181,40 @@ void td_body_free(struct td_request *request)
 	td_share_release(request->body.owner, TD_SHARE_BODY_BYTES, request->body.held);
 	request->body.held = 0;
 	td_files_free(request);
+}
+
+/* ---- JSON ---- */
+
+static bool json_body_report(void *arg, const char *text)
+{
+	struct td_request *request = arg;
+	td_answer_invalid(request, text);
+	return request->http.invalid < INVALID_MAX;
+}
+
+bool td_json_body_read(struct td_request *request)
+{
+	const ProtobufCMessageDescriptor *descriptor = request->match.route->route->body;
+	struct rt_bytes text = rt_bytes_of(request->body.text.data, request->body.text.size);
+	struct rt_bytes packed = {0};
+	if (pr_json_parse_reporting(descriptor, text, &packed, json_body_report, request) !=
+		RT_OK) {
+		return false;
+	}
+	request->content ^= rt_hash(packed.data, packed.size);
+	request->in.body = td_request_unpack(request, descriptor, packed);
+	rt_bytes_free(packed);
+	if (request->in.body == NULL) {
+		troupe_http_fail(&request->http, 500,
+			"internal error: cannot decode the message that was built from the valid "
+			"JSON body");
+	}
+	return request->in.body != NULL;
+}
+
+bool td_content_type_is_json(const char *type)
+{
+	size_t size = type == NULL ? 0 : strcspn(type, "; \t");
+	return type == NULL || (size == 16 && strncasecmp(type, "application/json", size) == 0) ||
+	       (size > 5 && strncasecmp(type + size - 5, "+json", 5) == 0);
 }

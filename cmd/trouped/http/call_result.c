@@ -6,13 +6,14 @@
 
 #include "actors/call/operations.h"
 #include "actors/call/timer_calls.h"
+#include "actors/module/parts.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
-#include "cmd/trouped/http/route_parts.h"
 #include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
 
 static void answer_again(struct td_request *request, uint32_t retry_after_ms)
 {
@@ -57,8 +58,7 @@ static void answer_fail(struct td_request *request, int status, const struct pr_
 	} else if (status == 401 || status == 403) {
 		td_http_auth_challenge(request, status);
 	}
-	troupe_http_fail(&request->http, status, "%.*s", (int)out->error.size,
-		out->error.size > 0 ? (const char *)out->error.data : "");
+	troupe_http_fail(&request->http, status, "%.*s", RT_BYTES_ARG(out->error));
 }
 
 void td_answer_refuse(struct td_request *request, const struct pr_answer *refusal)
@@ -67,20 +67,20 @@ void td_answer_refuse(struct td_request *request, const struct pr_answer *refusa
 	answer_fail(request, guesses ? 429 : answer_status_of(refusal->code), refusal);
 }
 
-void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room)
+void td_answer_invalid(struct td_request *request, const char *text)
 {
-	out_field[0] = '\0';
+	char field[256] = "";
 	if (strncmp(text, PR_METADATA_ERROR, strlen(PR_METADATA_ERROR)) == 0) {
-		snprintf(out_field, room, "Troupe-Metadata");
+		snprintf(field, sizeof(field), "Troupe-Metadata");
 		text += strlen(PR_METADATA_ERROR);
 	} else if (strncmp(text, "field ", 6) == 0) {
 		size_t size = strcspn(text + 6, ":");
-		snprintf(out_field, room, "%.*s", (int)size, text + 6);
+		snprintf(field, sizeof(field), "%.*s", (int)size, text + 6);
 		text += 6 + size;
 		text += strspn(text, ": ");
 	}
-	bool of_header = strcmp(out_field, "depends_on") == 0;
-	ac_exchange_invalid(&request->http, of_header ? "X-Depends-On" : out_field, text);
+	bool of_header = strcmp(field, "depends_on") == 0;
+	ac_exchange_invalid(&request->http, of_header ? "X-Depends-On" : field, text);
 }
 
 /* Responds with 409, as documented for If-Match, or with 412 for If-None-Match: *. */
@@ -118,13 +118,12 @@ bool td_answer_failed(struct td_request *request)
 		return false;
 	}
 	int status = request->call.auth.limited ? 429 : answer_status_of(out->code);
-	char error[512], field[256];
-	snprintf(error, sizeof(error), "%.*s", (int)out->error.size,
-		out->error.size > 0 ? (const char *)out->error.data : "");
+	char error[512];
+	snprintf(error, sizeof(error), "%.*s", RT_BYTES_ARG(out->error));
 	if (status == 400 && is_reused(request, error)) {
 		td_answer_reused(request);
 	} else if (status == 400) {
-		td_answer_invalid(request, error, field, sizeof(field));
+		td_answer_invalid(request, error);
 	} else if (status == 409) {
 		respond_conflict(request);
 	} else {
@@ -150,15 +149,53 @@ static const ProtobufCMessageDescriptor *answer_reply_of(const struct td_request
 			 : aggregate->queries[index].reply;
 }
 
-static void answer_take_message(struct td_request *request, struct troupe_http_answer *answer)
+const ProtobufCMessage *td_request_unpack(struct td_request *request,
+	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes packed)
 {
-	const struct rt_bytes payload = request->call.out.payload;
-	const ProtobufCMessageDescriptor *descriptor = answer_reply_of(request);
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &request->arena};
-	if (descriptor != NULL) {
-		answer->message = protobuf_c_message_unpack(
-			descriptor, &allocator, payload.size, payload.data);
+	return descriptor == NULL ? NULL
+				  : protobuf_c_message_unpack(
+					    descriptor, &allocator, packed.size, packed.data);
+}
+
+/* If the handler has sent a transaction, fills request->in with the result of each command, and adds
+ * the commands' entities to the X-Position header. */
+static void answer_decode_parts(struct td_request *request)
+{
+	struct troupe_http_request *in = &request->in;
+	struct rt_bytes rest = request->call.out.payload;
+	struct pr_call calls[PR_PARTS_MAX];
+	struct pr_answer out;
+	in->parts = NULL;
+	in->refused_part = 0;
+	if (!request->http.has_parts) {
+		return;
 	}
+	const size_t count = ac_parts_unpack(request->http.payload, calls);
+	struct troupe_http_answer *parts =
+		RT_MUST(rt_arena_alloc(&request->arena, count * sizeof(*parts)));
+	for (size_t i = 0; i < count; i++) {
+		parts[i] = (struct troupe_http_answer){.found = true, .error = ""};
+	}
+	while (pr_answers_next(&rest, &out) == 1 && out.call_id < count) {
+		const struct pr_call *call = &calls[out.call_id];
+		struct troupe_http_answer *part = &parts[out.call_id];
+		part->message = td_request_unpack(request,
+			ac_parts_reply_of(request->server->options.registry, call), out.payload);
+		part->seq = out.seq;
+		part->events = out.events;
+		part->repeated = out.repeated;
+		if (in->answer.refused) {
+			in->refused_part = out.call_id;
+		} else if (!rt_bytes_equal(call->type, request->call.in.type) ||
+			   !rt_bytes_equal(call->id, request->call.in.id)) {
+			/* Skips the call's own entity, which td_answer_decode has added. */
+			td_position_write(&request->written, call->type, call->id, out.seq);
+		}
+	}
+	in->answer.message = parts[in->refused_part].message;
+	in->answer.seq = parts[in->refused_part].seq;
+	in->parts = in->answer.refused ? NULL : parts;
 }
 
 /* Returns the field "parked" of a view's JSON result: how many events the projection has set aside,
@@ -201,7 +238,8 @@ void td_answer_decode(struct td_request *request)
 		answer->json = rt_arena_copy(&request->arena, out->payload.data, out->payload.size);
 		answer->json_size = out->payload.size;
 	} else if (answer->found) {
-		answer_take_message(request, answer);
+		answer->message =
+			td_request_unpack(request, answer_reply_of(request), out->payload);
 	}
 	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
 		out->code == TROUPE__CODE__CODE_OK && !lists) {
@@ -210,6 +248,6 @@ void td_answer_decode(struct td_request *request)
 		td_position_write(
 			&request->written, request->call.in.type, request->call.in.id, out->seq);
 	}
-	td_route_parts_decode(request);
+	answer_decode_parts(request);
 	ac_call_clear(&request->call);
 }

@@ -8,6 +8,7 @@
 #include "actors/call/sweep_calls.h"
 #include "actors/call/timer_calls.h"
 #include "actors/catalog/features.h"
+#include "actors/module/parts.h"
 #include "actors/system/consumer_table.h"
 #include "actors/system/run_rows.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
@@ -15,7 +16,6 @@
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/preconditions.h"
 #include "cmd/trouped/http/route_groups.h"
-#include "cmd/trouped/http/route_parts.h"
 #include "cmd/trouped/http/sse.h"
 #include "proto/together.h"
 #include "proto/troupe.pb-c.h"
@@ -112,6 +112,24 @@ static enum ac_example_state request_example_state(const struct td_request *requ
 	return td_route_example_state(request->server->options.registry, request->match.route);
 }
 
+/* If the handler sends a transaction, moves the expected sequence number (from If-Match) from the
+ * transaction's call to its first command. */
+static void request_expect_in_parts(struct td_request *request)
+{
+	struct pr_call *in = &request->call.in;
+	struct pr_call calls[PR_PARTS_MAX];
+	if (!request->http.has_parts || in->expected == 0) {
+		return;
+	}
+	const size_t count = ac_parts_unpack(request->http.payload, calls);
+	calls[0].expected = in->expected;
+	const struct rt_bytes packed = ac_parts_join(calls, count);
+	in->payload = rt_bytes_of(
+		RT_MUST(rt_arena_copy(&request->arena, packed.data, packed.size)), packed.size);
+	in->expected = 0;
+	rt_bytes_free(packed);
+}
+
 static void request_call(struct td_request *request, uint32_t kind)
 {
 	const struct troupe_http *http = &request->http;
@@ -134,7 +152,7 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->made = !request->preconditions.keyed;
 		in->depends_on = request->positions.depends_on;
 		in->metadata = request_metadata(request);
-		td_route_parts_expect(request);
+		request_expect_in_parts(request);
 	} else if (kind == TROUPE__KIND__KIND_QUERY && request->match.route->builtin != NULL) {
 		/* A query takes no metadata. Pass it on anyway, so that the node rejects it. An
 		 * application's route is exempt, since it may query before it sends a command. */
@@ -268,7 +286,7 @@ static bool request_retry_if_match(struct td_request *request)
 	}
 	ac_call_clear(made);
 	made->in.expected = expected;
-	td_route_parts_expect(request);
+	request_expect_in_parts(request);
 	td_request_call(request, TD_DEADLINE_MS);
 	return true;
 }

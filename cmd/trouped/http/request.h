@@ -209,13 +209,16 @@ void td_lookup_end_answered(struct td_request *request);
 bool td_answer_failed(struct td_request *request);
 /* Sets the response (such as 401, 403 or 429) for a rejection by the auth module. */
 void td_answer_refuse(struct td_request *request, const struct pr_answer *refusal);
-/* Responds with 400 from an error text like "field amount: expected ...", and copies the field's
- * name to out_field. */
-void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room);
+/* Responds with 400 from an error text like "field amount: expected ...". */
+void td_answer_invalid(struct td_request *request, const char *text);
 /* Responds with 422, because the Idempotency-Key was used before with different content. */
 void td_answer_reused(struct td_request *request);
 /* Converts the response of the completed call to request->in.answer, for the handler's next
  * step. */
 void td_answer_decode(struct td_request *request);
+/* Unpacks a message into the request's arena. Returns NULL if `descriptor` is NULL or the bytes are
+ * malformed. */
+const ProtobufCMessage *td_request_unpack(struct td_request *request,
+	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes packed);
 
 #endif
