@@ -9,7 +9,6 @@
 #include <zlib.h>
 
 #include "cmd/trouped/http/http_core.h"
-#include "cmd/trouped/http/token_limits.h"
 #include "cmd/trouped/http/upload.h"
 #include "proto/json_errors.h"
 #include "runtime/base/assert.h"

@@ -16,7 +16,6 @@
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/multipart.h"
-#include "cmd/trouped/http/token_limits.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
