@@ -99,12 +99,11 @@ static inline void td_http_loop_read_clock(struct td_http_loop *loop)
 void td_http_loop_init(struct td_net_loop *base);
 void td_http_loop_clear(struct td_net_loop *base);
 
-struct td_request *td_http_request_acquire(struct td_http_conn *conn);
-void td_http_request_release(struct td_request *request);
-/* Authorizes request->call and submits it; all calls to the node go through here. The result is
- * posted to the connection's thread later, which calls td_request_answered. If `own` is true, the
- * call runs with the server's own permissions, and its response must not be shown to the client. */
-void td_http_submit_call(struct td_request *request, bool own);
+/* Authorizes request->call, whose `in` the caller has filled, and submits it with a deadline of
+ * within_ms from now. All calls to the node go through here. The result is posted to the
+ * connection's thread later, which calls td_request_answered. If `own` is true, the call runs with
+ * the server's own permissions, and its response must not be shown to the client. */
+void td_http_submit_call(struct td_request *request, uint32_t within_ms, bool own);
 /* Puts the request into TD_CALLING, and prepares request->call as a handle for an asynchronous
  * result, without submitting it. The component that receives it must run its `done` exactly once,
  * from any thread. */

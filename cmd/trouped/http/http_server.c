@@ -18,8 +18,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
-#define IDLE_REQUESTS      2048u /* the most request structs that one loop keeps for reuse */
-#define ARENA_BYTES        2048u
 #define HANDSHAKE_QUEUE_NS (5 * RT_NS_PER_MS) /* time for the handshake queue per loop iteration */
 
 /* ---- calls ---- */
@@ -106,10 +104,12 @@ static void http_server_pass_on(struct td_http_server *server, struct ac_call *c
 	}
 }
 
-void td_http_submit_call(struct td_request *request, bool own)
+void td_http_submit_call(struct td_request *request, uint32_t within_ms, bool own)
 {
 	struct td_http_server *server = request->server;
 	struct ac_call *call = &request->call;
+	request->state = TD_CALLING;
+	call->deadline_ms = rt_clock_now_ms() + within_ms;
 	call->next = NULL;
 	call->done = http_server_finished;
 	call->owner = request;
@@ -140,42 +140,6 @@ void td_http_submit_call(struct td_request *request, bool own)
 			http_server_pass_on(server, call);
 		}
 	}
-}
-
-/* ---- requests ---- */
-struct td_request *td_http_request_acquire(struct td_http_conn *conn)
-{
-	struct td_http_loop *loop = td_http_loop_of(conn);
-	struct td_request *request = loop->idle;
-	if (request != NULL) {
-		loop->idle = request->next;
-		loop->idle_count--;
-	} else {
-		request = RT_MUST(aligned_alloc(_Alignof(struct td_request), sizeof(*request)));
-		memset(request, 0, sizeof(*request));
-		rt_arena_init(&request->arena, ARENA_BYTES, 0);
-		request->server = conn->server;
-	}
-	conn->server->in_flight++;
-	conn->request = request;
-	request->conn = conn;
-	request->began_ns = loop->now_ns;
-	return request;
-}
-
-void td_http_request_release(struct td_request *request)
-{
-	struct td_http_loop *loop = td_http_loop_of(request->conn);
-	request->conn->request = NULL;
-	request->server->in_flight--;
-	if (loop->idle_count == IDLE_REQUESTS) {
-		td_request_free(request);
-		return;
-	}
-	td_request_reset(request);
-	request->next = loop->idle;
-	loop->idle = request;
-	loop->idle_count++;
 }
 
 /* ---- loops ---- */
@@ -367,7 +331,7 @@ void td_http_server_stop(struct td_http_server *server)
 {
 	if (!server->net.stopping) {
 		td_net_stop(&server->net);
-		td_http_metrics_stop(server);
+		td_metrics_stop(server->metrics.metrics);
 	}
 }
 
@@ -392,7 +356,8 @@ void td_http_server_close(struct td_http_server *server)
 		uv_sleep(1);
 	}
 	td_net_done(&server->net);
-	td_http_metrics_close(server);
+	td_metrics_free(server->metrics.metrics);
+	td_counters_free(server->metrics.counters);
 	td_idempotency_free(server->idempotency);
 	free(server->sse_cursor);
 	td_router_free(server->router);

@@ -89,17 +89,6 @@ rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *i
 		       : td_metrics_open(&options, &metrics->metrics, info);
 }
 
-void td_http_metrics_stop(struct td_http_server *server)
-{
-	td_metrics_stop(server->metrics.metrics);
-}
-
-void td_http_metrics_close(struct td_http_server *server)
-{
-	td_metrics_free(server->metrics.metrics);
-	td_counters_free(server->metrics.counters);
-}
-
 /* ---- counting ---- */
 void td_http_metrics_count_call(struct td_request *request)
 {

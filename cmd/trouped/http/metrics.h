@@ -1,8 +1,8 @@
 /*
  * metrics.h - the HTTP server's counters, and the handlers of /metrics and /v1/history.
  *
- * Threads: init, start, stop and close run on the thread that opens the server, and the rest on the
- *          thread of the request's connection.
+ * Threads: init and start run on the thread that opens the server, and the rest on the thread of
+ *          the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_METRICS_H
 #define CMD_TROUPED_HTTP_METRICS_H
@@ -26,9 +26,6 @@ struct td_http_metrics {
 void td_http_metrics_init(struct td_http_server *server);
 /* Starts the metrics, if /metrics is served. Call it after the connection limits are set. */
 RT_NODISCARD rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *info);
-/* Stops reading metrics from the node. */
-void td_http_metrics_stop(struct td_http_server *server);
-void td_http_metrics_close(struct td_http_server *server);
 
 void td_http_metrics_count_call(struct td_request *request);
 /* Counts the request's response and its latency. Further calls for the same request do nothing. */

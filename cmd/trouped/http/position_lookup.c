@@ -41,8 +41,7 @@ static void lookup_ask(struct td_request *request, bool rests)
 	if (request->positions.blind && rests) {
 		char permission[PR_TYPE_MAX + PR_ID_MAX + 16];
 		snprintf(permission, sizeof(permission), "events %.*s/%.*s",
-			(int)position->type.size, (const char *)position->type.data,
-			(int)position->id.size, (const char *)position->id.data);
+			RT_BYTES_ARG(position->type), RT_BYTES_ARG(position->id));
 		td_http_auth_forbid(request, permission);
 		return;
 	}
@@ -60,7 +59,7 @@ static void lookup_ask(struct td_request *request, bool rests)
 		.type = position->type,
 		.id = position->id,
 		.payload = rt_bytes_of(payload, size)};
-	td_request_call_internal(request, TD_POSITION_WAIT_MS + 1000);
+	td_http_submit_call(request, TD_POSITION_WAIT_MS + 1000, true);
 }
 
 /* Prints all positions that the header has named as one feed position. */
@@ -135,9 +134,8 @@ void td_lookup_answered(struct td_request *request)
 		td_position_add(position, (struct pr_shard_offset){event.shard, event.offset});
 	} else if (!request->positions.blind) {
 		troupe_http_fail(&request->http, 504, "there is no event %llu of %.*s|%.*s yet",
-			(unsigned long long)position->seq, (int)position->type.size,
-			(const char *)position->type.data, (int)position->id.size,
-			(const char *)position->id.data);
+			(unsigned long long)position->seq, RT_BYTES_ARG(position->type),
+			RT_BYTES_ARG(position->id));
 	}
 	ac_call_clear(&request->call);
 }
@@ -153,7 +151,7 @@ void td_lookup_end(struct td_request *request)
 	request->positions.seeks_end = true;
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
 		.payload = rt_bytes_of(rt_arena_copy(&request->arena, payload, size), size)};
-	td_request_call_internal(request, TD_POSITION_WAIT_MS);
+	td_http_submit_call(request, TD_POSITION_WAIT_MS, true);
 }
 
 void td_lookup_end_answered(struct td_request *request)

@@ -21,8 +21,12 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
+#define IDLE_REQUESTS 2048u /* the most request structs that one loop keeps for reuse */
+#define ARENA_BYTES   2048u
+
 /* ---- life cycle ---- */
-void td_request_reset(struct td_request *request)
+/* Clears the request, but keeps its small buffers for reuse. */
+static void request_reset(struct td_request *request)
 {
 	struct pr_buffer *const texts[] = {
 		&request->body.text, &request->http.text, &request->written};
@@ -52,6 +56,7 @@ void td_request_free(struct td_request *request)
 void td_request_end(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;
+	struct td_http_loop *loop = td_http_loop_of(conn);
 	td_tracing_end(request);
 	td_share_release(request->stream_owner, TD_SHARE_STREAMS, 1);
 	if (request->waits) {
@@ -62,7 +67,16 @@ void td_request_end(struct td_request *request)
 		td_share_add(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
 		td_net_set_slot(&conn->base, TD_SLOT_ADMITTED);
 	}
-	td_http_request_release(request);
+	conn->request = NULL;
+	request->server->in_flight--;
+	if (loop->idle_count == IDLE_REQUESTS) {
+		td_request_free(request);
+		return;
+	}
+	request_reset(request);
+	request->next = loop->idle;
+	loop->idle = request;
+	loop->idle_count++;
 }
 
 void td_request_fail(struct td_request *request, int status, const char *text)
@@ -70,21 +84,6 @@ void td_request_fail(struct td_request *request, int status, const char *text)
 	if (request->http.want == AC_EXCHANGE_NOTHING) {
 		troupe_http_fail(&request->http, status, "%s", text);
 	}
-}
-
-/* ---- steps ---- */
-void td_request_call(struct td_request *request, uint32_t within_ms)
-{
-	request->call.deadline_ms = rt_clock_now_ms() + within_ms;
-	request->state = TD_CALLING;
-	td_http_submit_call(request, false);
-}
-
-void td_request_call_internal(struct td_request *request, uint32_t within_ms)
-{
-	request->call.deadline_ms = rt_clock_now_ms() + within_ms;
-	request->state = TD_CALLING;
-	td_http_submit_call(request, true);
 }
 
 /* Returns the hash that the entity stores with a command, to tell a retry from another use of the
@@ -166,14 +165,14 @@ static void request_call(struct td_request *request, uint32_t kind)
 	}
 	const struct td_builtin_route *builtin = request->match.route->builtin;
 	if (builtin != NULL && builtin->handle == td_health_ready) {
-		td_request_call_internal(request, TD_DEADLINE_MS);
+		td_http_submit_call(request, TD_DEADLINE_MS, true);
 	} else if (request->preconditions.differs &&
 		   td_auth_may(request->server->options.auth, &request->identity.caller, in)) {
 		ac_exchange_begin(&request->http);
 		td_answer_reused(request);
 	} else {
-		td_request_call(
-			request, in->position.size > 0 ? TD_POSITION_WAIT_MS : TD_DEADLINE_MS);
+		td_http_submit_call(request,
+			in->position.size > 0 ? TD_POSITION_WAIT_MS : TD_DEADLINE_MS, false);
 	}
 }
 
@@ -287,7 +286,7 @@ static bool request_retry_if_match(struct td_request *request)
 	ac_call_clear(made);
 	made->in.expected = expected;
 	request_expect_in_parts(request);
-	td_request_call(request, TD_DEADLINE_MS);
+	td_http_submit_call(request, TD_DEADLINE_MS, false);
 	return true;
 }
 
@@ -402,7 +401,22 @@ static const char *request_get_header(void *arg, const char *name)
 
 struct td_request *td_request_new(struct td_http_conn *conn)
 {
-	struct td_request *request = td_http_request_acquire(conn);
+	struct td_http_loop *loop = td_http_loop_of(conn);
+	struct td_request *request = loop->idle;
+	if (request != NULL) {
+		loop->idle = request->next;
+		loop->idle_count--;
+	} else {
+		request = RT_MUST(aligned_alloc(_Alignof(struct td_request), sizeof(*request)));
+		memset(request, 0, sizeof(*request));
+		rt_arena_init(&request->arena, ARENA_BYTES, 0);
+		request->server = conn->server;
+	}
+	conn->server->in_flight++;
+	conn->request = request;
+	request->conn = conn;
+	request->began_ns = loop->now_ns;
+
 	request->state = TD_READING;
 	request->waits = request->head_sent = request->limited = false;
 	request->match.route = NULL;

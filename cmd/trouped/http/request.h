@@ -164,17 +164,8 @@ void td_limits_reject_share(struct td_request *request, const char *what);
 /* Runs the request's next step after its call has completed. The request may have ended when this
  * returns. */
 void td_request_answered(struct td_request *request);
-/* td_request_reset clears the request but keeps its small buffers for reuse; td_request_free frees
- * everything. */
-void td_request_reset(struct td_request *request);
 void td_request_free(struct td_request *request);
 
-/* Submits request->call, whose `in` the caller has filled, with a deadline of within_ms from
- * now. */
-void td_request_call(struct td_request *request, uint32_t within_ms);
-/* Like td_request_call, but with the server's own permissions. The response must not be shown to
- * the client. */
-void td_request_call_internal(struct td_request *request, uint32_t within_ms);
 /* Sets an error response, unless the request already has a response. */
 void td_request_fail(struct td_request *request, int status, const char *text);
 /* Returns true if the client asks for server-sent events. */

@@ -30,12 +30,10 @@ rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo
 	for (; words != NULL && *words != NULL; words++) {
 		uint32_t group = groups_find(*words);
 		if (group == 0) {
-			const char *near = cmd_suggest(*words, names);
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"routes: there is no group \"%.60s\"; there are application, v1, "
-				"operations, pages and examples%s%s%s",
-				*words, near != NULL ? "; did you mean " : "",
-				near != NULL ? near : "", near != NULL ? "?" : "");
+				"operations, pages and examples%s",
+				*words, cmd_suggest_hint(*words, names, "").text);
 		}
 		*out |= group;
 	}
@@ -44,12 +42,10 @@ rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo
 
 void td_groups_print(uint32_t groups, struct pr_buffer *out)
 {
-	const char *before = "";
 	pr_buffer_str(out, "[");
 	for (uint32_t i = 0; names[i] != NULL; i++) {
 		if ((groups >> i & 1) != 0) {
-			pr_buffer_printf(out, "%s\"%s\"", before, names[i]);
-			before = ",";
+			pr_json_item(out, rt_bytes_str(names[i]));
 		}
 	}
 	pr_buffer_str(out, "]");

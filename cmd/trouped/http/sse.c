@@ -10,6 +10,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/route_groups.h"
+#include "proto/pack.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -21,9 +22,8 @@
 #define TAGS_MAX       16u
 
 struct td_sse {
-	char *position; /* the feed position where the next page begins */
-	uint8_t *payload;
-	size_t payload_cap;
+	char *position;          /* the feed position where the next page begins */
+	struct rt_bytes payload; /* the packed ReadFeed of the last call; owned */
 	bool begun, ended;
 	bool caught_up; /* The client has been told that it has caught up. */
 	bool owes_id;   /* Events were sent since the last "id:" line. */
@@ -59,21 +59,16 @@ void td_sse_fetch(struct td_request *request)
 	read.notices = request->deletions;
 	read.limit = stream->begun ? 0 : 1;
 	read.wait_ms = stream->begun ? STREAM_WAIT_MS : 0;
-	size_t size = troupe__read_feed__get_packed_size(&read);
-	if (size > stream->payload_cap) {
-		free(stream->payload);
-		stream->payload = RT_MUST(malloc(size));
-		stream->payload_cap = size;
-	}
-	troupe__read_feed__pack(&read, stream->payload);
+	rt_bytes_free(stream->payload);
+	stream->payload = pr_pack(&read.base);
 	request->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
 		.json = feed->show == NULL,
-		.payload = rt_bytes_of(stream->payload, size)};
+		.payload = stream->payload};
 	if (td_route_example_state(request->server->options.registry, request->match.route) !=
 		AC_EXAMPLE_NONE) {
 		request->call.in.after = AC_EXAMPLE_ONLY;
 	}
-	td_request_call(request, STREAM_WAIT_MS + TD_DEADLINE_MS);
+	td_http_submit_call(request, STREAM_WAIT_MS + TD_DEADLINE_MS, false);
 }
 
 void td_sse_respond_retry(struct td_request *request, const char *why)
@@ -109,7 +104,7 @@ void td_sse_free(struct td_request *request)
 {
 	if (request->stream != NULL) {
 		free(request->stream->position);
-		free(request->stream->payload);
+		rt_bytes_free(request->stream->payload);
 		free(request->stream);
 		request->stream = NULL;
 	}
@@ -236,8 +231,7 @@ static bool sse_same_record(const struct pr_event *a, const struct pr_event *b)
 static bool sse_begin_page(
 	const struct td_sse *stream, struct td_sse_cursor *sse_cursor, struct rt_bytes end)
 {
-	snprintf(sse_cursor->token, sizeof(sse_cursor->token), "%.*s", (int)end.size,
-		end.size > 0 ? (const char *)end.data : "");
+	snprintf(sse_cursor->token, sizeof(sse_cursor->token), "%.*s", RT_BYTES_ARG(end));
 	return pr_position_parse_marked(sse_cursor->token, sse_cursor->end_offsets,
 		       sse_cursor->end_marks, SH_SHARDS_MAX) &&
 	       pr_position_parse_marked(
@@ -291,8 +285,7 @@ static void sse_refuse(struct td_request *request)
 	if (code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE ||
 		code == TROUPE__CODE__CODE_TIMEOUT) {
 		char why[200];
-		snprintf(why, sizeof(why), "%.*s", (int)request->call.out.error.size,
-			(const char *)request->call.out.error.data);
+		snprintf(why, sizeof(why), "%.*s", RT_BYTES_ARG(request->call.out.error));
 		td_sse_respond_retry(request, why);
 		request->limited = request->call.auth.limited;
 		ac_call_clear(&request->call);

@@ -63,25 +63,26 @@ void td_files_sweep(const char *dir)
 	}
 }
 
-static struct td_upload_part *begin_part(
-	struct td_files *files, const char *name, const char *filename)
+/* Opens the file of the next part. Returns false, and sets the response, if that fails. */
+static bool upload_begin_part(void *arg, const char *name, const char *filename)
 {
+	struct td_files *files = arg;
 	struct td_request *request = files->request;
 	if (files->count == TD_UPLOAD_PARTS) {
 		td_request_fail(request, 400, "the form has more than 8 parts");
-		return NULL;
+		return false;
 	}
 	for (uint32_t i = 0; i < files->count; i++) {
 		if (strcmp(files->parts[i].name, name) == 0) {
 			ac_exchange_invalid(&request->http, name, "is given twice in the form");
-			return NULL;
+			return false;
 		}
 	}
 	if (files->count > 0 && request->match.route->upload->parts == NULL &&
 		filename[0] != '\0') {
 		ac_exchange_invalid(
 			&request->http, name, "this path takes one file, as the first part");
-		return NULL;
+		return false;
 	}
 	const char *dir = request->server->options.spool_dir;
 	dir = dir == NULL ? "/tmp" : dir;
@@ -91,19 +92,22 @@ static struct td_upload_part *begin_part(
 			"cannot create a temporary file for an upload in %s: %m", dir);
 		td_request_fail(
 			request, 503, "the node cannot store the upload now; its disk may be full");
-		return NULL;
+		return false;
 	}
 	struct td_upload_part *part = &files->parts[files->count++];
 	*part = (struct td_upload_part){.name = upload_word(request, name),
 		.filename = upload_word(request, filename),
 		.fd = fd};
 	request->content = crc32_z(request->content, (const Bytef *)part->name, strlen(part->name));
-	return part;
+	return true;
 }
 
-static bool write_part(
-	struct td_request *request, struct td_upload_part *part, const char *data, size_t size)
+/* Appends to the file of the last part. Returns false, and sets the response, if that fails. */
+static bool upload_write_part(void *arg, const char *data, size_t size)
 {
+	struct td_files *files = arg;
+	struct td_request *request = files->request;
+	struct td_upload_part *part = &files->parts[files->count - 1];
 	while (size > 0) {
 		ssize_t written = write(part->fd, data, size);
 		if (written < 0 && errno != EINTR) {
@@ -118,17 +122,6 @@ static bool write_part(
 		size -= done;
 	}
 	return true;
-}
-
-static bool upload_on_part(void *arg, const char *name, const char *filename)
-{
-	return begin_part(arg, name, filename) != NULL;
-}
-
-static bool upload_on_content(void *arg, const char *data, size_t size)
-{
-	struct td_files *files = arg;
-	return write_part(files->request, &files->parts[files->count - 1], data, size);
 }
 
 bool td_files_allowed(struct td_request *request)
@@ -166,14 +159,14 @@ void td_files_begin(struct td_request *request)
 	files->request = request;
 	if (type != NULL && strncasecmp(type, "multipart/", 10) == 0) {
 		const struct td_multipart_callbacks callbacks = {
-			upload_on_part, upload_on_content, files};
+			upload_begin_part, upload_write_part, files};
 		files->form = RT_MUST(malloc(sizeof(*files->form)));
 		if (!td_multipart_init(files->form, type, &callbacks)) {
 			td_request_fail(
 				request, 415, "expected multipart/form-data with a boundary");
 		}
 	} else {
-		(void)begin_part(files, "", "");
+		(void)upload_begin_part(files, "", "");
 	}
 }
 
@@ -181,7 +174,7 @@ void td_files_feed(struct td_request *request, const char *data, size_t size)
 {
 	struct td_files *files = request->body.files;
 	if (files->form == NULL) {
-		(void)write_part(request, &files->parts[0], data, size);
+		(void)upload_write_part(files, data, size);
 	} else if (!td_multipart_feed(files->form, data, size)) {
 		td_request_fail(request, 400, "the multipart form is malformed");
 	}
