@@ -18,7 +18,6 @@
 #include "actors/entity/shard.h"
 #include "cmd/trouped/http/connection.h"
 #include "cmd/trouped/http/http_server.h"
-#include "cmd/trouped/http/idempotency_key_reuse.h"
 #include "cmd/trouped/http/metrics.h"
 #include "cmd/trouped/http/request.h"
 #include "runtime/base/budget.h"

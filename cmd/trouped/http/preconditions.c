@@ -2,6 +2,7 @@
  * sequence number from If-Match and If-None-Match. */
 #include "cmd/trouped/http/preconditions.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +13,9 @@
 
 /* No entity reaches this sequence number, so a command that expects it gets a conflict that reports
  * the actual number. */
-#define NEVER (UINT64_C(1) << 62)
+#define NEVER    (UINT64_C(1) << 62)
+/* The most Idempotency-Keys that are remembered: 1 MiB, of which only used pages are touched. */
+#define KEYS_MAX 65536u
 
 /* ---- the command id ---- */
 
@@ -55,14 +58,12 @@ static void preconditions_identify(struct td_request *request, const char *metho
 	memcpy(id, words, sizeof(words));
 	id[6] = (uint8_t)((id[6] & 0x0f) | version);
 	id[8] = (uint8_t)((id[8] & 0x3f) | 0x80);
-	static const char digits[] = "0123456789abcdef";
 	char *at = request->uuid;
 	for (unsigned i = 0; i < 16; i++) {
 		if (i == 4 || i == 6 || i == 8 || i == 10) {
 			*at++ = '-';
 		}
-		*at++ = digits[id[i] >> 4];
-		*at++ = digits[id[i] & 15];
+		at = rt_put_hex(at, rt_bytes_of(id + i, 1));
 	}
 	*at = '\0';
 }
@@ -170,4 +171,55 @@ void td_preconditions_read(struct td_request *request, const char *method, const
 		.writes = strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0};
 	preconditions_identify(request, method, path);
 	read_match(request);
+}
+
+/* ---- reused Idempotency-Keys ---- */
+
+/* A direct-mapped hash table: a newer key may evict an older one. */
+struct td_idempotency_cache {
+	pthread_mutex_t mutex;
+	struct idempotency_entry {
+		uint64_t id, content;
+	} at[KEYS_MAX];
+};
+
+struct td_idempotency_cache *td_idempotency_new(void)
+{
+	struct td_idempotency_cache *keys = RT_MUST(calloc(1, sizeof(*keys)));
+	pthread_mutex_init(&keys->mutex, NULL);
+	return keys;
+}
+
+void td_idempotency_free(struct td_idempotency_cache *keys)
+{
+	pthread_mutex_destroy(&keys->mutex);
+	free(keys);
+}
+
+/* Hashes the name of the request's token with the command id that its Idempotency-Key gave. */
+static uint64_t idempotency_id(const struct td_request *request)
+{
+	const char *token = td_caller_name(&request->identity.caller);
+	const uint64_t key[2] = {
+		rt_hash_word(request->command_id), rt_hash_word(request->command_id + 8)};
+	return rt_hash_keyed(key, token, token != NULL ? strlen(token) : 0);
+}
+
+void td_idempotency_put(const struct td_request *request)
+{
+	struct td_idempotency_cache *keys = request->server->idempotency;
+	const uint64_t id = idempotency_id(request);
+	pthread_mutex_lock(&keys->mutex);
+	keys->at[id % KEYS_MAX] = (struct idempotency_entry){id, request->content};
+	pthread_mutex_unlock(&keys->mutex);
+}
+
+bool td_idempotency_differs(const struct td_request *request)
+{
+	struct td_idempotency_cache *keys = request->server->idempotency;
+	const uint64_t id = idempotency_id(request);
+	pthread_mutex_lock(&keys->mutex);
+	struct idempotency_entry entry = keys->at[id % KEYS_MAX];
+	pthread_mutex_unlock(&keys->mutex);
+	return entry.id == id && entry.content != request->content;
 }

@@ -44,4 +44,15 @@ uint64_t td_preconditions_expected(const struct td_preconditions *preconditions)
 bool td_preconditions_allow(
 	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected);
 
+/* An entity rejects a known command id that comes with different content. But different content may
+ * address a different entity (such as the source account of a transfer), or be a file. So the node
+ * that accepted a write remembers a hash of what each token sent with each recent Idempotency-Key,
+ * until it restarts. All threads share this cache, under a mutex. */
+struct td_idempotency_cache *td_idempotency_new(void);
+void td_idempotency_free(struct td_idempotency_cache *keys);
+/* Remembers the request's content under its token and key. */
+void td_idempotency_put(const struct td_request *request);
+/* Returns true if the request's token and key are remembered with other content. */
+bool td_idempotency_differs(const struct td_request *request);
+
 #endif

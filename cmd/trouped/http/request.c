@@ -357,10 +357,7 @@ void td_request_answered(struct td_request *request)
 static bool request_key_reused(struct td_request *request)
 {
 	if (!request->preconditions.keyed || request->match.route->builtin != NULL ||
-		!td_idempotency_differs(request->server->idempotency,
-			td_idempotency_id(
-				td_caller_name(&request->identity.caller), request->command_id),
-			request->content)) {
+		!td_idempotency_differs(request)) {
 		return false;
 	}
 	if (request->identity.caller.principal != NULL && request->match.route->upload == NULL) {

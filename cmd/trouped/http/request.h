@@ -24,7 +24,7 @@
 #include "cmd/trouped/http/position_header.h"
 #include "cmd/trouped/http/preconditions.h"
 #include "cmd/trouped/http/router.h"
-#include "cmd/trouped/http/tracing.h"
+#include "cmd/trouped/traces/traces.h"
 #include "runtime/sched/thread.h"
 
 #define TD_BODY_MAX         (512u * 1024u) /* the largest JSON body */
@@ -78,6 +78,13 @@ struct td_request_positions {
 	/* The call in flight asks where the feed ends now. The view must catch up to that position
 	 * before it is queried. */
 	bool seeks_end;
+};
+
+struct td_request_trace {
+	struct pr_trace trace; /* passed on with the request's calls */
+	struct td_span span;
+	bool spans; /* the request is sampled, so `span` has begun */
+	bool tls;
 };
 
 struct td_request {
@@ -178,6 +185,13 @@ const struct td_field *td_parameters_field(struct td_request *request, const cha
 const char *td_parameters_find(void *arg, const char *name);
 /* Responds with 400 if a parameter is malformed, unknown, or given twice with different values. */
 void td_parameters_check(struct td_request *request);
+
+/* ---- tracing.c ---- */
+
+/* Reads the traceparent header, and starts the request's span if it is traced. Call it once the
+ * header is parsed. */
+void td_tracing_begin(struct td_request *request);
+void td_tracing_end(struct td_request *request);
 
 /* ---- response.c ---- */
 /* Sends the response, or the next page of an event stream. The request may have ended when this

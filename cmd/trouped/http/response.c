@@ -136,10 +136,7 @@ static void response_note_key(struct td_request *request)
 	if (preconditions->keyed &&
 		(preconditions->done > 0 ||
 			(request->http.status < 300 && request->match.route->upload != NULL))) {
-		td_idempotency_put(request->server->idempotency,
-			td_idempotency_id(
-				td_caller_name(&request->identity.caller), request->command_id),
-			request->content);
+		td_idempotency_put(request);
 	}
 }
 
