@@ -25,6 +25,8 @@ bool td_v1_is_type(struct td_request *request, const char *type);
 /* Returns the last segment of the matched route's path, which names an operation. */
 const char *td_v1_operation(const struct td_request *request);
 
+/* Returns the query parameter `name`, or "" if it is absent. */
+char *td_v1_text(struct td_request *request, const char *name);
 /* Parse the query parameter `name` as a number up to `most`, a time, a duration, or "true" or
  * "false". The result is 0 if the parameter is absent. All return false, and respond with 400, if
  * it is malformed. */
@@ -37,6 +39,8 @@ bool td_v1_boolean(struct td_request *request, const char *name, bool *out);
 /* Makes a call of the given Troupe__Kind, with `message`, which may be NULL, as its payload. */
 void td_v1_call(struct td_request *request, uint32_t kind, const char *type, const char *id,
 	const char *name, const ProtobufCMessage *message);
+/* Makes `json` the payload of the call that the handler has just made, and frees the buffer. */
+void td_v1_set_payload(struct td_request *request, struct pr_buffer *json);
 /* Returns true if the last call found nothing or was refused. In that case it also responds with
  * the call's error, and the status 404 or `refused_status` respectively. */
 bool td_v1_failed(struct td_request *request, int refused_status);
@@ -44,6 +48,12 @@ bool td_v1_failed(struct td_request *request, int refused_status);
 void td_v1_relay(struct td_request *request, int refused_status);
 /* Responds with the JSON in `text`, and frees the buffer. */
 void td_v1_respond(struct td_request *request, int status, struct pr_buffer *text);
+/* Responds to a refused call with 422 and {"error":...,"reply":{...}}. */
+void td_v1_respond_refused(
+	struct td_request *request, struct rt_bytes error, struct rt_bytes reply);
+/* Appends the result of an accepted command: {"sequenceNr":...,"events":...,"reply":{...}}. */
+void td_v1_add_accepted(
+	struct pr_buffer *text, uint64_t seq, uint32_t events, struct rt_bytes reply);
 
 /* ---- v1_routes.c ---- */
 void td_v1_command(struct td_request *request);

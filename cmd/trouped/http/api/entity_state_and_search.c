@@ -39,7 +39,6 @@ void td_v1_state(struct td_request *request)
 /* ---- the list ---- */
 void td_v1_entities(struct td_request *request)
 {
-	struct troupe_http *http = &request->http;
 	struct pr_buffer json = {0};
 	uint64_t limit;
 	if (request->in.step > 0) {
@@ -50,16 +49,14 @@ void td_v1_entities(struct td_request *request)
 		return;
 	}
 	pr_buffer_str(&json, "{");
-	pr_json_text(&json, "after", cmd_text_field(troupe_http_parameter(http, "after")));
-	pr_json_text(&json, "prefix", cmd_text_field(troupe_http_parameter(http, "prefix")));
+	pr_json_text(&json, "after", td_v1_text(request, "after"));
+	pr_json_text(&json, "prefix", td_v1_text(request, "prefix"));
 	if (limit > 0) {
 		pr_json_uint(&json, "limit", limit);
 	}
 	pr_buffer_str(&json, "}");
 	td_v1_call(request, TROUPE__KIND__KIND_ENTITIES, request->in.path[0], "", "", NULL);
-	http->payload = rt_bytes_of(
-		RT_MUST(rt_arena_copy(&request->arena, json.data, json.size)), json.size);
-	pr_buffer_clear(&json);
+	td_v1_set_payload(request, &json);
 }
 
 /* ---- the search ---- */
@@ -108,7 +105,7 @@ static void entities_add_scopes(
 /* Returns a query parameter without surrounding whitespace, or "" if it is absent. */
 static char *entities_parameter(struct td_request *request, const char *name)
 {
-	const char *text = cmd_text_field(troupe_http_parameter(&request->http, name));
+	const char *text = td_v1_text(request, name);
 	text += strspn(text, " \t\r\n");
 	size_t size = strlen(text);
 	while (size > 0 && strchr(" \t\r\n", text[size - 1]) != NULL) {

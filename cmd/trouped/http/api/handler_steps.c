@@ -40,6 +40,11 @@ const char *td_v1_operation(const struct td_request *request)
 
 /* ---- query parameters ---- */
 
+char *td_v1_text(struct td_request *request, const char *name)
+{
+	return cmd_text_field(troupe_http_parameter(&request->http, name));
+}
+
 bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out)
 {
 	const char *text = troupe_http_parameter(&request->http, name);
@@ -105,6 +110,13 @@ void td_v1_call(struct td_request *request, uint32_t kind, const char *type, con
 	request->kind = kind;
 }
 
+void td_v1_set_payload(struct td_request *request, struct pr_buffer *json)
+{
+	request->http.payload = rt_bytes_of(
+		RT_MUST(rt_arena_copy(&request->arena, json->data, json->size)), json->size);
+	pr_buffer_clear(json);
+}
+
 bool td_v1_failed(struct td_request *request, int refused_status)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
@@ -129,4 +141,29 @@ void td_v1_respond(struct td_request *request, int status, struct pr_buffer *tex
 {
 	troupe_http_respond_text(&request->http, status, NULL, text->data, text->size);
 	pr_buffer_clear(text);
+}
+
+/* Appends the member "reply", which is {} if the reply is empty, and closes the object. */
+static void v1_end_with_reply(struct pr_buffer *text, struct rt_bytes reply)
+{
+	pr_json_key(text, "reply");
+	reply = reply.size > 0 ? reply : rt_bytes_str("{}");
+	pr_buffer_add(text, (const char *)reply.data, reply.size);
+	pr_buffer_str(text, "}");
+}
+
+void td_v1_respond_refused(struct td_request *request, struct rt_bytes error, struct rt_bytes reply)
+{
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "{");
+	pr_json_bytes(&text, "error", error);
+	v1_end_with_reply(&text, reply);
+	td_v1_respond(request, 422, &text);
+}
+
+void td_v1_add_accepted(
+	struct pr_buffer *text, uint64_t seq, uint32_t events, struct rt_bytes reply)
+{
+	pr_buffer_printf(text, "{\"sequenceNr\":%" PRIu64 ",\"events\":%u", seq, events);
+	v1_end_with_reply(text, reply);
 }

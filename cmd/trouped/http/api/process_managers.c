@@ -26,23 +26,23 @@ bool td_processes_check_event(struct td_request *request, const char *text)
 static void processes_command(struct td_request *request, const char *verb)
 {
 	bool at_event = strcmp(verb, "skip") == 0 || strcmp(verb, "continue") == 0;
-	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
+	const char *event = td_v1_text(request, "event");
 	if (at_event && !td_processes_check_event(request, event)) {
 		return;
 	}
-	char json[80], *name = RT_MUST(rt_arena_copy(&request->arena, verb, strlen(verb)));
-	int size = snprintf(json, sizeof(json), "{\"kind\":\"process\",\"position\":\"%s\"}",
-		at_event ? event : "");
+	struct pr_buffer json = {0};
+	char *name = RT_MUST(rt_arena_copy(&request->arena, verb, strlen(verb)));
+	pr_buffer_printf(
+		&json, "{\"kind\":\"process\",\"position\":\"%s\"}", at_event ? event : "");
 	name[0] = (char)toupper((unsigned char)name[0]);
 	troupe_http_command(&request->http, AC_CONSUMERS_TYPE, request->in.path[0], name, NULL);
-	request->http.payload = rt_bytes_of(
-		RT_MUST(rt_arena_copy(&request->arena, json, (size_t)size)), (size_t)size);
+	td_v1_set_payload(request, &json);
 }
 
 void td_processes_start(struct td_request *request)
 {
-	const char *from = cmd_text_field(troupe_http_parameter(&request->http, "from"));
-	const char *after = cmd_text_field(troupe_http_parameter(&request->http, "after"));
+	const char *from = td_v1_text(request, "from");
+	const char *after = td_v1_text(request, "after");
 	const bool named = strcmp(from, "now") == 0 || strcmp(from, "beginning") == 0;
 	if (request->in.step > 0) {
 		if (!td_v1_failed(request, 409)) {
@@ -59,9 +59,7 @@ void td_processes_start(struct td_request *request)
 		pr_buffer_str(&json, "}");
 		troupe_http_command(
 			&request->http, AC_CONSUMERS_TYPE, request->in.path[0], "Start", NULL);
-		request->http.payload = rt_bytes_of(
-			RT_MUST(rt_arena_copy(&request->arena, json.data, json.size)), json.size);
-		pr_buffer_clear(&json);
+		td_v1_set_payload(request, &json);
 	}
 }
 

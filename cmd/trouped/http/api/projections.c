@@ -252,7 +252,7 @@ void td_projections_parked_action(struct td_request *request)
 	if (projections_api_pass_answer(request)) {
 		return;
 	}
-	const char *event = cmd_text_field(troupe_http_parameter(&request->http, "event"));
+	const char *event = td_v1_text(request, "event");
 	json_t *fields = projections_api_read_event(event);
 	if (fields == NULL) {
 		troupe_http_invalid(&request->http, "event",

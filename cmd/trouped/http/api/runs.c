@@ -12,15 +12,10 @@
 #define RUNS_MAX    1000u /* the largest `limit` that runs.proto allows */
 #define WAIT_MAX_MS 25000u
 
-static char *runs_parameter(struct td_request *request, const char *name)
-{
-	return cmd_text_field(troupe_http_parameter(&request->http, name));
-}
-
 /* Parses the parameter `event` (SHARD:OFFSET). Returns false, and responds 400, if malformed. */
 static bool runs_read_event(struct td_request *request, const char **shard, uint64_t *offset)
 {
-	const char *event = runs_parameter(request, "event");
+	const char *event = td_v1_text(request, "event");
 	if (!td_processes_check_event(request, event)) {
 		return false;
 	}
@@ -39,9 +34,7 @@ static void runs_call(struct td_request *request, uint32_t kind, const char *sha
 	} else {
 		td_v1_call(request, kind, AC_RUNS_TYPE, shard, name, NULL);
 	}
-	request->http.payload = rt_bytes_of(
-		RT_MUST(rt_arena_copy(&request->arena, json.data, json.size)), json.size);
-	pr_buffer_clear(&json);
+	td_v1_set_payload(request, &json);
 }
 
 static void runs_respond(struct td_request *request)
@@ -58,7 +51,7 @@ static void runs_respond(struct td_request *request)
 	} else if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND &&
 		   json_array_size(json_object_get(listing, "runs")) == 0) {
 		troupe_http_fail(&request->http, 404, "%s has no unfinished run at %s",
-			request->in.path[0], runs_parameter(request, "event"));
+			request->in.path[0], td_v1_text(request, "event"));
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, text, strlen(text));
 	}
@@ -93,9 +86,9 @@ void td_runs_list(struct td_request *request)
 		ask.type = RT_MUST(rt_arena_copy(&request->arena, entity, size));
 		ask.id = cmd_text_field(entity + size + 1);
 	}
-	ask.process = runs_parameter(request, "process");
-	ask.state = runs_parameter(request, "state");
-	ask.after = runs_parameter(request, "after");
+	ask.process = td_v1_text(request, "process");
+	ask.state = td_v1_text(request, "state");
+	ask.after = td_v1_text(request, "after");
 	ask.limit = (uint32_t)limit;
 	ask.operations = operations;
 	runs_call(request, TROUPE__KIND__KIND_QUERY, shard, "Runs", &ask);

@@ -176,14 +176,6 @@ void td_v1_together(struct td_request *request)
 
 /* ---- the response ---- */
 
-static void together_add_reply(struct pr_buffer *text, struct rt_bytes reply)
-{
-	pr_json_key(text, "reply");
-	reply = reply.size > 0 ? reply : rt_bytes_str("{}");
-	pr_buffer_add(text, (const char *)reply.data, reply.size);
-	pr_buffer_str(text, "}");
-}
-
 static void together_respond_all(struct td_request *request)
 {
 	struct rt_bytes answers = request->call.out.payload, batch = request->call.in.payload;
@@ -192,9 +184,8 @@ static void together_respond_all(struct td_request *request)
 	struct pr_call part;
 	pr_buffer_str(&text, "{\"parts\":[");
 	while (pr_answers_next(&answers, &answer) == 1 && pr_batch_next(&batch, &part) == 1) {
-		pr_buffer_printf(&text, "%s{\"sequenceNr\":%" PRIu64 ",\"events\":%u",
-			answer.call_id > 0 ? "," : "", answer.seq, answer.events);
-		together_add_reply(&text, answer.payload);
+		pr_buffer_str(&text, answer.call_id > 0 ? "," : "");
+		td_v1_add_accepted(&text, answer.seq, answer.events, answer.payload);
 		if (answer.seq > 0) {
 			td_position_write(&request->written, part.type, part.id, answer.seq);
 		}
@@ -215,11 +206,7 @@ void td_v1_together_answered(struct td_request *request)
 	if (code == TROUPE__CODE__CODE_OK) {
 		together_respond_all(request);
 	} else if (code == TROUPE__CODE__CODE_REFUSED) {
-		struct pr_buffer refusal = {0};
-		pr_buffer_str(&refusal, "{");
-		pr_json_bytes(&refusal, "error", request->call.out.error);
-		together_add_reply(&refusal, part.payload);
-		td_v1_respond(request, 422, &refusal);
+		td_v1_respond_refused(request, request->call.out.error, part.payload);
 	} else {
 		(void)td_answer_failed(request);
 	}

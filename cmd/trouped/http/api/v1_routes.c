@@ -15,32 +15,12 @@
 
 #define WAIT_MAX_MS 25000u
 
-static void v1_add_json(struct pr_buffer *text, const struct troupe_http_answer *answer)
-{
-	if (answer->json_size > 0) {
-		pr_buffer_add(text, answer->json, answer->json_size);
-	} else {
-		pr_buffer_str(text, "{}");
-	}
-}
-
-/* Responds to a refused call with 422 and {"error":...,"reply":{...}}. */
-static void v1_respond_refused(struct td_request *request)
-{
-	struct pr_buffer text = {0};
-	pr_buffer_str(&text, "{");
-	pr_json_text(&text, "error", request->in.answer.error);
-	pr_json_key(&text, "reply");
-	v1_add_json(&text, &request->in.answer);
-	pr_buffer_str(&text, "}");
-	td_v1_respond(request, 422, &text);
-}
-
 /* ---- entities ---- */
 void td_v1_command(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
 	const struct troupe_http_answer *answer = &request->in.answer;
+	const struct rt_bytes reply = rt_bytes_of(answer->json, answer->json_size);
 	const char *const *path = request->in.path;
 	if (request->in.step == 0) {
 		troupe_http_command(http, path[0], path[1], path[2], NULL);
@@ -48,14 +28,11 @@ void td_v1_command(struct td_request *request)
 		return;
 	}
 	if (answer->refused) {
-		v1_respond_refused(request);
+		td_v1_respond_refused(request, rt_bytes_str(answer->error), reply);
 		return;
 	}
 	struct pr_buffer text = {0};
-	pr_buffer_printf(&text, "{\"sequenceNr\":%" PRIu64 ",\"events\":%u,\"reply\":", answer->seq,
-		answer->events);
-	v1_add_json(&text, answer);
-	pr_buffer_str(&text, "}");
+	td_v1_add_accepted(&text, answer->seq, answer->events, reply);
 	td_v1_respond(request, 200, &text);
 }
 
@@ -173,6 +150,7 @@ void td_v1_query(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
 	const struct troupe_http_answer *answer = &request->in.answer;
+	const struct rt_bytes reply = rt_bytes_of(answer->json, answer->json_size);
 	const char *const *path = request->in.path;
 	int query = -1;
 	const struct ac_type *type = v1_type_of_query(request, &query);
@@ -188,7 +166,7 @@ void td_v1_query(struct td_request *request)
 	} else if (!answer->found) {
 		troupe_http_fail(http, 404, "%s", answer->error);
 	} else if (answer->refused) {
-		v1_respond_refused(request);
+		td_v1_respond_refused(request, rt_bytes_str(answer->error), reply);
 	} else if (answer->json_size == 0) {
 		troupe_http_respond_text(http, 200, NULL, "{}", 2);
 	} else {
