@@ -200,12 +200,12 @@ static void wrapper_reader_done(struct ac_call *call)
 {
 	struct td_call_wrapper *wrapper = (struct td_call_wrapper *)call;
 	struct td_principal *principal = wrapper->caller.principal;
-	uv_mutex_lock(&principal->auth->lock);
+	uv_mutex_lock(&principal->auth->thread.lock);
 	bool wanted = wrapper->outer != NULL;
 	if (wanted) {
 		LIST_REMOVE(wrapper, place);
 	}
-	uv_mutex_unlock(&principal->auth->lock);
+	uv_mutex_unlock(&principal->auth->thread.lock);
 	admit_leave(principal, call);
 	if (!wanted) {
 		ac_call_clear(call);
@@ -233,11 +233,11 @@ void td_readers_end(struct td_auth *auth)
 			LIST_REMOVE(wrapper, place);
 		}
 	}
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	for (struct ac_call *call; (call = ac_calls_take(&ended)) != NULL;) {
 		admit_answer(call);
 	}
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 }
 
 static struct td_call_wrapper *wrapper_new(
@@ -276,9 +276,9 @@ static struct ac_call *wrapper_reader(const struct td_caller *caller, struct ac_
 		own->payload.size += td_feed_filter_narrow(principal, in->payload, at);
 	}
 	wrapper->call.done = wrapper_reader_done;
-	uv_mutex_lock(&principal->auth->lock);
+	uv_mutex_lock(&principal->auth->thread.lock);
 	LIST_INSERT_HEAD(&principal->auth->readers, wrapper, place);
-	uv_mutex_unlock(&principal->auth->lock);
+	uv_mutex_unlock(&principal->auth->thread.lock);
 	return &wrapper->call;
 }
 

@@ -265,7 +265,7 @@ void td_auth_audit_denial(struct td_auth *auth, const struct td_caller *caller, 
 		caller->principal != NULL ? td_caller_name(caller) : "", from, said, "", outcome};
 	struct td_audit_queue *entries =
 		&auth->entries[caller->principal != NULL ? TD_AUDIT_DENIED : TD_AUDIT_ANONYMOUS];
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	bool repeats = audit_queue_repeat(entries, &note);
 	if (!repeats && entries->spent < BUDGET_MAX && entries->count < WAITING_MAX) {
 		entries->spent++;
@@ -275,9 +275,9 @@ void td_auth_audit_denial(struct td_auth *auth, const struct td_caller *caller, 
 	}
 	if (!auth->active) {
 		auth->active = true;
-		uv_cond_signal(&auth->wakeup);
+		uv_cond_signal(&auth->thread.wake);
 	}
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 }
 
 void td_auth_audit_denied_call(struct td_auth *auth, const struct td_caller *caller,
@@ -344,15 +344,15 @@ void td_audit_operation(
 	struct td_audit_queue *entries = &auth->entries[TD_AUDIT_OPERATIONS];
 	rt_log(RT_LOG_INFO, "audit", "%s from %s: %s %s: %s", note.token, from, what, detail,
 		outcome);
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	if (entries->count < DONE_MAX) {
 		audit_queue_add(auth, entries, &note, 1);
 	} else {
 		entries->left_out++;
 	}
 	auth->active = true;
-	uv_cond_signal(&auth->wakeup);
-	uv_mutex_unlock(&auth->lock);
+	uv_cond_signal(&auth->thread.wake);
+	uv_mutex_unlock(&auth->thread.lock);
 }
 
 /* ---- writing ---- */
@@ -387,7 +387,7 @@ static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 	Troupe__Access__Note note = TROUPE__ACCESS__NOTE__INIT;
 	struct td_audit_queue *done = &auth->entries[TD_AUDIT_OPERATIONS];
 	uint64_t seconds = (now_ms - auth->refusals_ms) / REFUSALS_MS;
-	if (seconds == 0 && done->count == 0 && !auth->stopping) {
+	if (seconds == 0 && done->count == 0 && !auth->thread.stopping) {
 		return;
 	}
 	auth->refusals_ms += seconds * REFUSALS_MS;

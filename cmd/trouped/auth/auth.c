@@ -111,17 +111,17 @@ static void auth_run(void *arg)
 	uint64_t tended_ms = 0;
 	uint64_t version = 0;
 	pthread_setname_np(pthread_self(), "auth");
-	uv_mutex_lock(&auth->lock);
-	while (!auth->active && !auth->stopping) {
-		uv_cond_wait(&auth->wakeup, &auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
+	while (!auth->active && !auth->thread.stopping) {
+		uv_cond_wait(&auth->thread.wake, &auth->thread.lock);
 	}
 	while (auth->active) {
 		uint64_t now_ms = rt_clock_now_ms();
 		uint64_t wanted = auth->tokens.wanted;
-		end_ms = auth->stopping ? auth_earlier(end_ms, now_ms + STOP_MS) : end_ms;
-		uint64_t next_ms = auth->stopping ? end_ms : auth_read(auth, now_ms);
+		end_ms = auth->thread.stopping ? auth_earlier(end_ms, now_ms + STOP_MS) : end_ms;
+		uint64_t next_ms = auth->thread.stopping ? end_ms : auth_read(auth, now_ms);
 		if (version != auth->version || now_ms >= tended_ms + READ_EVERY_MS ||
-			auth->stopping) {
+			auth->thread.stopping) {
 			version = auth->version;
 			tended_ms = now_ms;
 			td_principals_tick(auth, now_ms);
@@ -130,18 +130,19 @@ static void auth_run(void *arg)
 		next_ms = auth_earlier(next_ms, td_token_waiters_release(auth, now_ms));
 		next_ms = auth_earlier(next_ms, tended_ms + READ_EVERY_MS);
 		bool unwritten = td_audit_tick(auth, now_ms);
-		if (auth->stopping && ((!unwritten && auth->use_report.payload.data == NULL) ||
-					      now_ms >= end_ms)) {
+		if (auth->thread.stopping &&
+			((!unwritten && auth->use_report.payload.data == NULL) ||
+				now_ms >= end_ms)) {
 			break;
 		}
-		if (next_ms > now_ms && (auth->stopping || !auth_has_news(auth, wanted))) {
-			(void)uv_cond_timedwait(
-				&auth->wakeup, &auth->lock, (next_ms - now_ms) * RT_NS_PER_MS);
+		if (next_ms > now_ms && (auth->thread.stopping || !auth_has_news(auth, wanted))) {
+			(void)uv_cond_timedwait(&auth->thread.wake, &auth->thread.lock,
+				(next_ms - now_ms) * RT_NS_PER_MS);
 		}
 	}
 	auth->stopped = true;
 	(void)td_token_waiters_release(auth, 0);
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 }
 
 /* ---- life cycle ---- */
@@ -171,9 +172,9 @@ rt_err td_auth_open(
 	auth->active = options->required;
 	auth->version = 1;
 	auth->token_read.auth = auth->use_report.auth = auth->audit_write.auth = auth;
+	rt_background_init(&auth->thread);
 	bool made = uv_random(NULL, NULL, &auth->salt, sizeof(auth->salt), 0, NULL) == 0 &&
-		    uv_mutex_init(&auth->lock) == 0 && uv_cond_init(&auth->wakeup) == 0 &&
-		    uv_thread_create(&auth->thread, auth_run, auth) == 0;
+		    rt_background_start(&auth->thread, auth_run, auth);
 	RT_ASSERT(made);
 	*out = auth;
 	return RT_OK;
@@ -181,16 +182,8 @@ rt_err td_auth_open(
 
 void td_auth_stop(struct td_auth *auth)
 {
-	if (auth == NULL) {
-		return;
-	}
-	uv_mutex_lock(&auth->lock);
-	bool first = !auth->stopping;
-	auth->stopping = true;
-	uv_cond_signal(&auth->wakeup);
-	uv_mutex_unlock(&auth->lock);
-	if (first) {
-		uv_thread_join(&auth->thread);
+	if (auth != NULL) {
+		rt_background_stop(&auth->thread);
 	}
 }
 
@@ -206,8 +199,7 @@ void td_auth_free(struct td_auth *auth)
 	td_internal_call_drop(&auth->use_report);
 	td_internal_call_drop(&auth->audit_write);
 	td_principals_free(auth);
-	uv_cond_destroy(&auth->wakeup);
-	uv_mutex_destroy(&auth->lock);
+	rt_background_done(&auth->thread);
 	free((void *)(uintptr_t)auth->options.node);
 	free(auth);
 }
@@ -222,8 +214,8 @@ bool td_auth_ready(struct td_auth *auth)
 	if (!td_auth_required(auth)) {
 		return true;
 	}
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	bool loaded = auth->tokens.loaded;
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	return loaded;
 }

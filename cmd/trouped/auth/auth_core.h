@@ -31,6 +31,7 @@
 #include "cmd/trouped/auth/fair_share.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"
+#include "runtime/base/background.h"
 
 #define TD_GUESSERS  4096u
 #define TD_WHAT_TEXT 320u
@@ -121,13 +122,11 @@ struct td_auth {
 	struct td_auth_options options;
 	struct td_principal *local;
 	uint64_t salt;
-	uv_thread_t thread;
 	_Atomic uint64_t version; /* incremented whenever the token cache changes; starts at 1 */
 
-	uv_mutex_t lock; /* guards all fields below */
-	uv_cond_t wakeup;
-	bool active; /* set once tokens are needed; the thread is idle until then */
-	bool stopping, stopped;
+	struct rt_background thread; /* its lock guards all fields below */
+	bool active;                 /* set once tokens are needed; the thread is idle until then */
+	bool stopped;
 	struct {
 		struct td_principal **by_hash, *newest;
 		size_t count;

@@ -98,7 +98,7 @@ static uint32_t authenticate_count_guess(
 
 void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t due_ms)
 {
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	bool waits = !auth->stopped;
 	if (waits) {
 		struct td_token_waiter *waiter = RT_MUST(malloc(sizeof(*waiter)));
@@ -110,10 +110,10 @@ void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t d
 		if (auth->tokens.wanted != waiter->read) {
 			auth->tokens.wanted = waiter->read;
 			auth->active = true;
-			uv_cond_signal(&auth->wakeup);
+			uv_cond_signal(&auth->thread.wake);
 		}
 	}
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	if (!waits) {
 		call->done(call);
 	}
@@ -132,7 +132,7 @@ uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
 	struct td_token_waiter *waiter;
 	for (struct td_token_waiter **at = &SLIST_FIRST(&auth->waiters); (waiter = *at) != NULL;) {
 		bool read = auth->tokens.ended >= waiter->read;
-		if (auth->stopping ||
+		if (auth->thread.stopping ||
 			(read && (now_ms >= waiter->due_ms || waiter->version != auth->version))) {
 			*at = SLIST_NEXT(waiter, next);
 			SLIST_INSERT_HEAD(&over, waiter, next);
@@ -141,13 +141,13 @@ uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
 			at = &SLIST_NEXT(waiter, next);
 		}
 	}
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	while ((waiter = SLIST_FIRST(&over)) != NULL) {
 		SLIST_REMOVE_HEAD(&over, next);
 		waiter->call->done(waiter->call);
 		free(waiter);
 	}
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	return next_ms;
 }
 
@@ -212,9 +212,9 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 	}
 	pr_token_hash(token, hash);
 	memcpy(auth_state->token, token, PR_TOKEN_CHARS);
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	struct td_principal *principal = td_principals_find(auth, hash);
-	bool sure = auth->tokens.sure && !auth->stopping;
+	bool sure = auth->tokens.sure && !auth->thread.stopping;
 	auth_state->caller.principal = principal;
 	auth_state->version = principal == NULL && waited && sure ? auth->version : 0;
 	if (principal != NULL) {
@@ -224,7 +224,7 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 		auth_state->blocked_until_ms =
 			now_ms + authenticate_count_guess(auth, &auth_state->caller, now_ms);
 	}
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	return principal != NULL ? authenticate_accept(principal, out, refusal)
 	       : !waited         ? TD_AUTH_PENDING
 	       : sure            ? authenticate_refuse_unknown(refusal)
@@ -247,10 +247,10 @@ static enum td_auth_result authenticate_identify_local(struct td_auth *auth, str
 	if (token.size == word) {
 		return TD_AUTH_OK;
 	}
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	struct td_principal *principal =
 		td_principals_named(auth, rt_bytes_of(token.data + word, token.size - word));
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	return principal != NULL ? authenticate_accept(principal, out, refusal)
 	       : !waited         ? TD_AUTH_PENDING
 				 : authenticate_refuse_unknown(refusal);

@@ -14,10 +14,10 @@ static void internal_call_done(struct ac_call *call)
 {
 	struct td_internal_call *internal = (struct td_internal_call *)call;
 	struct td_auth *auth = internal->auth;
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	internal->state = TD_INTERNAL_DONE;
-	uv_cond_signal(&auth->wakeup);
-	uv_mutex_unlock(&auth->lock);
+	uv_cond_signal(&auth->thread.wake);
+	uv_mutex_unlock(&auth->thread.lock);
 }
 
 void td_internal_call_drop(struct td_internal_call *internal)
@@ -53,9 +53,9 @@ void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, con
 		.deadline_ms = rt_clock_now_ms() + within_ms,
 		.done = internal_call_done};
 	internal->state = TD_INTERNAL_IN_FLIGHT;
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	td_client_submit(&auth->options.client, &internal->call);
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 }
 
 bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms)

@@ -191,7 +191,7 @@ static bool principal_is_untold(
 	return atomic_load_explicit(&principal->used, memory_order_relaxed) &&
 	       (principal->use_reported_ms == 0 ||
 		       now_ms >= principal->use_reported_ms + since_ms ||
-		       principal->validity != TD_VALID || principal->auth->stopping);
+		       principal->validity != TD_VALID || principal->auth->thread.stopping);
 }
 
 /* Builds the report of used tokens. It includes the tokens whose report would soon be due, so that
@@ -271,9 +271,9 @@ void td_auth_status(struct td_auth *auth, struct pr_buffer *fields)
 	if (auth == NULL) {
 		return;
 	}
-	uv_mutex_lock(&auth->lock);
+	uv_mutex_lock(&auth->thread.lock);
 	if (!auth->tokens.loaded) {
-		uv_mutex_unlock(&auth->lock);
+		uv_mutex_unlock(&auth->thread.lock);
 		return;
 	}
 	pr_json_raw(fields, PR_FIELD(tokens), "{");
@@ -296,7 +296,7 @@ void td_auth_status(struct td_auth *auth, struct pr_buffer *fields)
 			pr_buffer_str(fields, "}");
 		}
 	}
-	uv_mutex_unlock(&auth->lock);
+	uv_mutex_unlock(&auth->thread.lock);
 	pr_buffer_str(fields, "]");
 	pr_json_uint(fields, PR_FIELD(expiresMs), next_ms);
 	pr_buffer_str(fields, "},");
