@@ -1,5 +1,5 @@
-/* host_pattern.c - parses and matches the host patterns of --effects-allow and of the secrets
- * file. */
+/* host_pattern.c - parses the host of a URL, and matches it against the patterns of --effects-allow
+ * and of the secrets file. */
 #include "cmd/trouped/effects/host_pattern.h"
 
 #include <ctype.h>
@@ -151,4 +151,34 @@ void td_target_print(const struct td_target *target, char out[TD_TARGET_TEXT])
 	td_ip_print(&target->ip, ip);
 	snprintf(out, TD_TARGET_TEXT, "%s:%u", target->name[0] != '\0' ? target->name : ip,
 		target->port);
+}
+
+static bool url_has_part(CURLU *url, CURLUPart which)
+{
+	char *part = NULL;
+	bool has = curl_url_get(url, which, &part, 0) == CURLUE_OK;
+	curl_free(part);
+	return has;
+}
+
+bool td_url_read(const char *text, CURLU *url, struct td_target *target, bool *tls)
+{
+	char *scheme = NULL, *host = NULL, *port = NULL, both[TD_TARGET_TEXT + 1];
+	bool good = curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK &&
+		    curl_url_get(url, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
+		    curl_url_get(url, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
+		    curl_url_get(url, CURLUPART_PORT, &port, CURLU_DEFAULT_PORT) == CURLUE_OK &&
+		    !url_has_part(url, CURLUPART_USER) && !url_has_part(url, CURLUPART_PASSWORD) &&
+		    !url_has_part(url, CURLUPART_ZONEID);
+	if (good) {
+		snprintf(both, sizeof(both), "%s:%s", host, port);
+		*tls = strcmp(scheme, "https") == 0;
+		good = (*tls || strcmp(scheme, "http") == 0) &&
+		       td_target_read(rt_bytes_str(both), target) == NULL &&
+		       td_target_is_one_host(target);
+	}
+	curl_free(scheme);
+	curl_free(host);
+	curl_free(port);
+	return good;
 }

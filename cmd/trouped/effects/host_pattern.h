@@ -11,6 +11,8 @@
 #ifndef CMD_TROUPED_EFFECTS_HOST_PATTERN_H
 #define CMD_TROUPED_EFFECTS_HOST_PATTERN_H
 
+#include <curl/curl.h>
+
 #include "cmd/trouped/effects/ip.h"
 #include "runtime/base/bytes.h"
 
@@ -34,5 +36,10 @@ bool td_target_is_one_host(const struct td_target *pattern);
 bool td_target_covers(const struct td_target *pattern, const struct td_target *target);
 bool td_target_equal(const struct td_target *one, const struct td_target *other);
 void td_target_print(const struct td_target *target, char out[TD_TARGET_TEXT]);
+
+/* Parses a request's URL with libcurl, so that the host that is checked is the host that is called.
+ * Fills in the caller's `url`, *target and *tls. Returns false if the text is not an http or https
+ * URL with one host, or if it has a user or password. */
+bool td_url_read(const char *text, CURLU *url, struct td_target *target, bool *tls);
 
 #endif

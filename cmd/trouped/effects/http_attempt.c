@@ -10,7 +10,6 @@
 #include "actors/module/plans.h"
 #include "cmd/trouped/effects/charset.h"
 #include "cmd/trouped/effects/request_headers.h"
-#include "cmd/trouped/effects/url.h"
 #include "proto/json.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"

@@ -17,9 +17,9 @@
 #include <sys/queue.h>
 
 #include "cmd/trouped/effects/allowlist.h"
-#include "cmd/trouped/effects/circuit_breaker.h"
 #include "cmd/trouped/effects/curl_transfers.h"
 #include "cmd/trouped/effects/secrets.h"
+#include "cmd/trouped/effects/url_circuit_breakers.h"
 #include "proto/timers.pb-c.h"
 
 #define TD_ATTEMPT_ERROR_BYTES 401u

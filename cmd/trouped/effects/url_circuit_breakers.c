@@ -2,10 +2,12 @@
  * failure counts against. */
 #include "cmd/trouped/effects/url_circuit_breakers.h"
 
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/hash.h"
 
 #define PREFIXES_MAX 5u
@@ -76,7 +78,7 @@ static void path_free(struct td_paths *paths, struct td_path *path)
 {
 	RT_ASSERT(path->parent != NULL && path->tasks == 0 && !path->stalled);
 	path_leave_idle(path);
-	td_breaker_close(&path->breaker);
+	path->breaker = (struct td_breaker){0};
 	path_update_lists(paths, path);
 	LIST_REMOVE(path, sibling);
 	LIST_REMOVE(path, bucket);
@@ -93,7 +95,7 @@ void td_path_root_done(struct td_paths *paths, struct td_path *root)
 		}
 		path_free(paths, leaf);
 	}
-	td_breaker_close(&root->breaker);
+	root->breaker = (struct td_breaker){0};
 	path_update_lists(paths, root);
 }
 
@@ -142,7 +144,7 @@ struct td_path *td_path_find(struct td_paths *paths, struct td_path *root, struc
 
 static void path_close_breaker(struct td_paths *paths, struct td_path *path)
 {
-	td_breaker_close(&path->breaker);
+	path->breaker = (struct td_breaker){0};
 	path->epoch++;
 	path->unreachable = false;
 	path_update_lists(paths, path);
@@ -202,9 +204,15 @@ bool td_path_is_stalled(const struct td_path *path)
 	return path != NULL;
 }
 
+static bool breaker_admits(const struct td_breaker *breaker, uint64_t now_ms)
+{
+	return !td_breaker_is_open(breaker) ||
+	       (breaker->probe == NULL && now_ms >= breaker->probe_ms);
+}
+
 bool td_path_admits(const struct td_path *path, uint64_t now_ms)
 {
-	while (path != NULL && !path->stalled && td_breaker_admits(&path->breaker, now_ms)) {
+	while (path != NULL && !path->stalled && breaker_admits(&path->breaker, now_ms)) {
 		path = path->parent;
 	}
 	return path == NULL;
@@ -214,8 +222,27 @@ void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms)
 {
 	for (; path != NULL; path = path->parent) {
 		path->progress_ms = path->in_flight++ == 0 ? now_ms : path->progress_ms;
-		td_breaker_begin(&path->breaker, request);
+		if (td_breaker_is_open(&path->breaker)) {
+			path->breaker.probe = request;
+		}
 	}
+}
+
+/* Records that a request has ended, and whether it counts as a failure. Requests that were
+ * in flight when the breaker opened do not lengthen the backoff. */
+static void breaker_end(
+	struct td_breaker *breaker, const void *request, bool failed, uint64_t now_ms)
+{
+	bool probe = breaker->probe == request;
+	breaker->probe = probe ? NULL : breaker->probe;
+	if (failed && !td_breaker_is_open(breaker) && ++breaker->failures >= TD_BREAKER_FAILURES) {
+		breaker->pause_ms = TD_BREAKER_PAUSE_MS;
+	} else if (failed && probe) {
+		breaker->pause_ms = rt_backoff_ms(1, breaker->pause_ms, TD_BREAKER_PAUSE_MAX_MS);
+	} else {
+		return;
+	}
+	breaker->probe_ms = now_ms + breaker->pause_ms;
 }
 
 /* Returns true if a request that failed after connecting counts against the circuit breaker of
@@ -248,7 +275,7 @@ void td_path_end(struct td_paths *paths, struct td_path *path, const void *reque
 			path->latency_ms = now_ms - began_ms;
 		}
 		path->unreachable = path->unreachable || unreachable;
-		td_breaker_end(&path->breaker, request,
+		breaker_end(&path->breaker, request,
 			unreachable || (outcome == TD_OUTCOME_UNHEALTHY &&
 					       path_takes_blame(path, child, now_ms)),
 			now_ms);

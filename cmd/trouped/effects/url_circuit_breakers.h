@@ -16,12 +16,43 @@
 #ifndef CMD_TROUPED_EFFECTS_URL_CIRCUIT_BREAKERS_H
 #define CMD_TROUPED_EFFECTS_URL_CIRCUIT_BREAKERS_H
 
+#include <stdbool.h>
+#include <stdint.h>
 #include <sys/queue.h>
 
-#include "cmd/trouped/effects/circuit_breaker.h"
 #include "runtime/base/bytes.h"
 
-#define TD_PATHS_BUCKETS 4096u
+#define TD_PATHS_BUCKETS        4096u
+#define TD_BREAKER_FAILURES     5u
+#define TD_BREAKER_PAUSE_MS     1000u
+#define TD_BREAKER_PAUSE_MAX_MS 30000u
+
+enum td_outcome {
+	TD_OUTCOME_NOT_SENT, /* no request was sent */
+	TD_OUTCOME_HEALTHY,
+	/* Connected, but got no response, or a status that signals overload. */
+	TD_OUTCOME_UNHEALTHY,
+	TD_OUTCOME_UNREACHABLE /* could not connect */
+};
+
+/* A circuit breaker decides whether a request may start, from how the last requests ended. A zeroed
+ * breaker is closed.
+ *
+ *   closed --TD_BREAKER_FAILURES in a row--> open --backoff--> one probe --fails--> longer backoff
+ *      ^                                                           |
+ *      +--------------------------- a response --------------------+
+ */
+struct td_breaker {
+	uint32_t failures;
+	uint32_t pause_ms; /* the current backoff; 0 if the breaker is closed */
+	uint64_t probe_ms; /* when the backoff ends and a probe may start */
+	const void *probe; /* the probe request; NULL if none is in flight */
+};
+
+static inline bool td_breaker_is_open(const struct td_breaker *breaker)
+{
+	return breaker->pause_ms != 0;
+}
 
 struct td_path {
 	struct td_path *parent; /* NULL for the root */
@@ -84,7 +115,8 @@ void td_path_release(struct td_paths *paths, struct td_path *path);
 bool td_path_is_open(const struct td_path *path);
 bool td_path_is_stalled(const struct td_path *path);
 bool td_path_admits(const struct td_path *path, uint64_t now_ms);
-/* Records that a request to the path starts. `request` serves only as an identity. */
+/* Records that a request to the path starts, which is the probe of each open breaker on its way.
+ * `request` serves only as an identity. Call td_path_end for every request that was started. */
 void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms);
 void td_path_end(struct td_paths *paths, struct td_path *path, const void *request,
 	enum td_outcome outcome, uint64_t began_ms, uint64_t now_ms);
