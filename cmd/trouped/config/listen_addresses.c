@@ -2,17 +2,98 @@
  * that are malformed, insecure or unreachable for others. */
 #include "cmd/trouped/config/listen_addresses.h"
 
+#include <ifaddrs.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "cmd/settings/values.h"
 #include "cmd/text.h"
-#include "cmd/trouped/config/host_addresses.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/client/url.h"
 #include "runtime/base/text.h"
+#include "runtime/tls/ca.h"
+
+#define HOST_BYTES 64u
+#define DIGITS     (HOST_BYTES - 2u) /* an address without its brackets */
+
+/* ---- the addresses of this machine ---- */
+
+/* Prints an IP address. Returns false for other families, and for link-local addresses (%zone). */
+static bool host_print_address(const struct sockaddr *address, char out[DIGITS])
+{
+	return address != NULL &&
+	       (address->sa_family == AF_INET || address->sa_family == AF_INET6) &&
+	       getnameinfo(address,
+		       address->sa_family == AF_INET ? sizeof(struct sockaddr_in)
+						     : sizeof(struct sockaddr_in6),
+		       out, DIGITS, NULL, 0, NI_NUMERICHOST) == 0 &&
+	       strchr(out, '%') == NULL;
+}
+
+/* Adds this machine's host name and the addresses of its interfaces to *out, as many as fit. */
+static void host_names(struct rt_hostnames *out)
+{
+	char name[RT_HOSTNAME_CHARS + 1] = "";
+	struct ifaddrs *all = NULL;
+	if (gethostname(name, sizeof(name) - 1) == 0) {
+		(void)rt_hostnames_add(out, rt_bytes_str(name));
+		(void)rt_hostnames_add(out, rt_bytes_of(name, strcspn(name, ".")));
+	}
+	if (getifaddrs(&all) != 0) {
+		return;
+	}
+	for (const struct ifaddrs *at = all; at != NULL; at = at->ifa_next) {
+		if (host_print_address(at->ifa_addr, name)) {
+			(void)rt_hostnames_add(out, rt_bytes_str(name));
+		}
+	}
+	freeifaddrs(all);
+}
+
+/* Finds the source address for `to`. Connecting a UDP socket picks a route and sends nothing. */
+static bool host_route_source(const struct addrinfo *to, char out[DIGITS])
+{
+	struct sockaddr_storage own = {0};
+	socklen_t size = sizeof(own);
+	int fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0) {
+		return false;
+	}
+	bool found = connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
+		     getsockname(fd, (struct sockaddr *)&own, &size) == 0 &&
+		     host_print_address((const struct sockaddr *)&own, out);
+	(void)close(fd);
+	return found;
+}
+
+/* Writes the local IP address from which this machine would connect to `host`, formatted for a URL.
+ * Writes an empty string if there is no route. Resolves the name, but sends nothing to the host. */
+static void host_source_address(struct rt_bytes host, char out[HOST_BYTES])
+{
+	const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV};
+	struct rt_hostnames clean = {0};
+	struct addrinfo *all = NULL;
+	char digits[DIGITS];
+	out[0] = '\0';
+	if (!rt_hostnames_add(&clean, host) ||
+		getaddrinfo(clean.at[0], "7470", &hints, &all) != 0) {
+		return;
+	}
+	for (const struct addrinfo *at = all; at != NULL && out[0] == '\0'; at = at->ai_next) {
+		if (host_route_source(at, digits)) {
+			snprintf(
+				out, HOST_BYTES, at->ai_family == AF_INET6 ? "[%s]" : "%s", digits);
+		}
+	}
+	freeaddrinfo(all);
+}
+
+/* ---- URLs ---- */
 
 /* The parts of a tcp or http URL; they point into the URL. An IPv6 host keeps its brackets. */
 struct address {
@@ -119,7 +200,7 @@ void td_address_names(const struct td_config *config, struct rt_hostnames *out)
 		(void)rt_hostnames_add(out, rt_bytes_str(always[i]));
 	}
 	if (all) {
-		td_host_names(out);
+		host_names(out);
 	}
 }
 
@@ -221,15 +302,15 @@ static rt_err clean_list(const char *name, struct cmd_list *list, struct rt_erri
  * the local address that has a route to the --join nodes. */
 static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
 {
-	char host[TD_HOST_ADDRESS_BYTES] = "";
-	char url[TD_HOST_ADDRESS_BYTES + 32];
+	char host[HOST_BYTES] = "";
+	char url[HOST_BYTES + 32];
 	if (config->security.token[0] == '\0') {
 		snprintf(host, sizeof(host), "%s", pr_url_loopback());
 	}
 	for (size_t i = 0; host[0] == '\0' && i < config->join.count; i++) {
 		struct address other;
 		if (address_of(config->join.items[i], &other)) {
-			td_host_source_address(rt_bytes_of(other.host, other.host_size), host);
+			host_source_address(rt_bytes_of(other.host, other.host_size), host);
 		}
 	}
 	if (host[0] == '\0') {
