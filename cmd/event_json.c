@@ -4,15 +4,12 @@
 #include <inttypes.h>
 
 #include "proto/metadata.h"
+#include "runtime/base/printable.h"
 
 void cmd_command_id_add(struct pr_buffer *line, const void *id, size_t size)
 {
 	const uint8_t *bytes = id;
-	bool printable = true;
-	for (size_t i = 0; i < size; i++) {
-		printable = printable && bytes[i] >= ' ' && bytes[i] < 0x7f;
-	}
-	if (printable) {
+	if (rt_is_printable_ascii(rt_bytes_of(id, size))) {
 		pr_buffer_json_string(line, rt_bytes_of(id, size));
 		return;
 	}

@@ -10,6 +10,7 @@
 #include "cmd/text.h"
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
+#include "runtime/base/printable.h"
 #include "runtime/base/text.h"
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"histories_diverged", "majority_lost",
@@ -108,13 +109,10 @@ void td_shell_quote(const char *text, struct td_shell_word *out)
 	static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 				    "0123456789_-+.,:/@%";
 	const unsigned char *bytes = (const unsigned char *)text;
-	bool controls = false;
+	const bool controls = rt_has_ascii_control(rt_bytes_str(text));
 	if (text[0] != '\0' && text[strspn(text, plain)] == '\0') {
 		snprintf(out->text, sizeof(out->text), "%s", text);
 		return;
-	}
-	for (size_t i = 0; bytes[i] != 0; i++) {
-		controls = controls || word_is_control(bytes[i]);
 	}
 	char *at = stpcpy(out->text, controls ? "$'" : "'");
 	for (; *bytes != 0 && at < out->text + sizeof(out->text) - 8; bytes++) {

@@ -53,12 +53,10 @@ struct td_alert_subject {
 	uint32_t nodes; /* the number of current members of the cluster, including this node */
 };
 
-/* Returns the integer member `name` of a JSON object, or 0 if it is missing, negative or not an
- * integer. */
+/* Like cmd_count_of, with the type that the alerts print as %llu. */
 static inline unsigned long long td_count_of(const json_t *object, const char *name)
 {
-	json_int_t value = cmd_number_of(object, name);
-	return value > 0 ? (unsigned long long)value : 0;
+	return cmd_count_of(object, name);
 }
 
 #endif

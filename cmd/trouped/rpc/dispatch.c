@@ -30,14 +30,8 @@ static void dispatch_count(_Atomic uint64_t *counter, uint64_t by)
 
 /* ---- responses ---- */
 
-/* Pauses reading, so that a client which ignores rejections costs the others little. */
-static void dispatch_pause(struct td_peer *peer, uint32_t ms)
-{
-	if (ms > 0) {
-		peer->ops->pause_reads(peer, ms);
-	}
-}
-
+/* Returns how long reading pauses after this call, so that a client which ignores rejections costs
+ * the others little. */
 static uint32_t dispatch_pause_after(const struct ac_call *call)
 {
 	bool refused = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
@@ -101,7 +95,9 @@ static void dispatch_answer(struct td_message *message)
 	if (message->polls || message->shared) {
 		td_admission_release_shares(message);
 	}
-	dispatch_pause(peer, pause_ms);
+	if (pause_ms > 0) {
+		peer->ops->pause_reads(peer, pause_ms);
+	}
 	peer->ops->send(peer, &message->route);
 	free(message);
 	atomic_fetch_sub(&server->active, 1); /* last, because closing the server waits for this */

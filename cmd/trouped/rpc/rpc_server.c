@@ -9,6 +9,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/text.h"
 
 #define SEND_WITHIN_MS 250u /* how long close waits for the last responses to be sent */
 #define LINGER_MS      20u
@@ -29,7 +30,6 @@ static void rpc_server_defaults(struct td_rpc_server_options *options)
 /* Returns a copy of the URL in which a port of 0 is replaced by the port that was bound. */
 static char *rpc_server_dialable(const char *url, int port)
 {
-	char *text = NULL;
 	size_t length = strlen(url);
 	if (strncmp(url, "ws://", 5) == 0) {
 		length = 5 + strcspn(url + 5, "/"); /* A path may follow the port. */
@@ -37,8 +37,7 @@ static char *rpc_server_dialable(const char *url, int port)
 	if (port == 0 || length <= 2 || strncmp(url + length - 2, ":0", 2) != 0) {
 		return RT_MUST(strdup(url));
 	}
-	RT_ASSERT(asprintf(&text, "%.*s:%d%s", (int)(length - 2), url, port, url + length) > 0);
-	return text;
+	return rt_text_format("%.*s:%d%s", (int)(length - 2), url, port, url + length);
 }
 
 static rt_err rpc_server_set_up(struct td_rpc_server *server, struct rt_errinfo *info)

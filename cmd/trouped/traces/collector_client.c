@@ -13,6 +13,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/descriptors.h"
+#include "runtime/base/printable.h"
 #include "runtime/base/text.h"
 #include "runtime/base/version.h"
 #include "runtime/tls/system_ca.h"
@@ -141,10 +142,8 @@ static const char *collector_pair(
 				    ? "its name is empty, or has whitespace, a quote or another "
 				      "invalid character"
 				    : NULL;
-	for (int i = 0; i < size; i++) {
-		if ((unsigned char)value[i] < ' ' || value[i] == 0x7f) {
-			wrong = "its value has a control character";
-		}
+	if (rt_has_ascii_control(rt_bytes_of(value, (size_t)size))) {
+		wrong = "its value has a control character";
 	}
 	if (wrong == NULL) {
 		take(collector, key, value);
