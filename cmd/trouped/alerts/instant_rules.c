@@ -166,7 +166,8 @@ static void instant_sweeps(
 	}
 }
 
-/* The alert lasts beyond the repair, because a small view is rebuilt before anybody notices. */
+/* Adds an alert for a damaged view. The alert lasts ten minutes beyond the repair, because a small
+ * view is rebuilt before anybody notices. */
 static void instant_view_damage(
 	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {

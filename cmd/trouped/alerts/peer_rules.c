@@ -213,7 +213,8 @@ static unsigned long long peer_rules_lag(const json_t *threads, uint64_t node)
 	return lag;
 }
 
-/* A peer that is far behind but catching up raises no alert. */
+/* A peer raises an alert only while its lag is large and grows. Once the alert is active, the lag
+ * must shrink by a sixteenth between two checks to end it. */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out)
 {

@@ -94,7 +94,8 @@ static void sustained_redundancy(struct td_sustained_rules *rules, const json_t 
 	}
 }
 
-/* This alert names no node, because the fix is on the machine that takes the backups. */
+/* Adds an alert if an old troupe command takes the backups. The alert names no node, because the
+ * fix is on the machine that runs that command. */
 static void sustained_old_backup(const json_t *threads, struct td_alert_list *out)
 {
 	for (size_t i = 0; i < json_array_size(threads); i++) {
@@ -112,7 +113,8 @@ static void sustained_old_backup(const json_t *threads, struct td_alert_list *ou
 
 /* ---- slow disk or thread ---- */
 
-/* A check without any sync neither extends nor ends a series of slow syncs. */
+/* Adds an alert if the journal's disk syncs stay slow. A check without any sync neither extends nor
+ * ends the series of slow checks, until IDLE_CHECKS have passed. */
 static void sustained_syncs(struct td_sustained_rules *rules, const json_t *store,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {

@@ -271,7 +271,8 @@ static void worker_rules_say_stalled(
 	const struct excerpt why =
 		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
 	if (cmd_text_is(one, PR_FIELD(error), AC_GATE_WAITS)) {
-		/* Every start on an old store waits for a moment, until the feature is on. */
+		/* A node that starts on an old store waits briefly until the feature for sagas'
+		 * runs is on, so alert only if the wait lasts. */
 		if (td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS) {
 			td_alert_list_add(out, w->kind, "%s " AC_GATE_WAITS, w->who);
 		}

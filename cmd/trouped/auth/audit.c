@@ -302,8 +302,8 @@ static bool audit_is_incomplete(const struct ac_call *call)
 	return is;
 }
 
-/* Of a copy, an import and a backup, only the call that begins it is audited; the others would
- * flood the audit log. An import begins each type with an empty call. */
+/* A copy, an import and a backup each consist of many calls. Only the first is audited, because the
+ * others would flood the audit log. An import begins each type with an empty call. */
 bool td_audit_applies(const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;

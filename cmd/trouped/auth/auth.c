@@ -33,8 +33,8 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
 	if (answer->code == TROUPE__CODE__CODE_NOT_FOUND) {
-		/* AC_NO_TYPE means that the coordinator's release has no tokens. No token can be
-		 * added or revoked then, so the cache is kept. */
+		/* AC_NO_TYPE means that the coordinator runs an old release without tokens. No
+		 * token can be added or revoked then, so the cache is kept. */
 		if (!rt_bytes_has_prefix(answer->error, AC_NO_TYPE)) {
 			td_principals_set(auth, &none);
 		}

@@ -217,8 +217,8 @@ static bool authorize_entity(const struct check *check)
 		check->verb == AC_MAY_EVENTS || check->verb == AC_MAY_ERASE ? 2 : 3);
 }
 
-/* An effect also needs `work`, because its sender decides where the cluster's data and secrets go,
- * as a worker does. */
+/* A command that requests an effect also needs the permission `work`, because its sender decides
+ * where the cluster's data and secrets go, as a worker does. */
 static bool authorize_effect(const struct check *check)
 {
 	return authorize_entity(check) && authorize_verb(check, AC_MAY_WORK);
@@ -337,7 +337,8 @@ static bool authorize_join(const struct check *check)
 }
 
 /* AC_RUNNER_WORKS is set if the token has `work` for all types that the projection follows. Such a
- * token decides their commands, so it can already do more harm than by taking their events. */
+ * token decides those types' commands, so letting it consume their events grants it no new
+ * power. */
 uint32_t td_authorize_runner(const struct td_principal *principal, const struct pr_call *in)
 {
 	Troupe__Consumers__Join *join = authorize_parse(in, &troupe__consumers__join__descriptor);

@@ -194,9 +194,9 @@ static bool principal_is_untold(
 		       principal->validity != TD_VALID || principal->auth->thread.stopping);
 }
 
-/* Builds the report of used tokens. It includes the tokens whose report would soon be due, so that
- * all busy tokens together cost one event a minute. The report identifies tokens by name, so it
- * omits an invalid token whose name a valid token has taken. */
+/* Builds the command that tells the cluster which tokens were used. It includes the tokens whose
+ * report would soon be due, so that all busy tokens together cost one event a minute. The command
+ * identifies tokens by name, so it omits an invalid token whose name a valid token has taken. */
 static void principals_gather_uses(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Use use = TROUPE__ACCESS__USE__INIT;

@@ -80,8 +80,8 @@ rt_err td_certs_load(
 	return err == RT_E_NOTFOUND ? RT_OK : err;
 }
 
-/* Always creates a new file: another user may still have the old file open from a time when its
- * mode allowed that. */
+/* Writes and syncs a key or certificate. The file is always created anew: another user may still
+ * have the old file open from a time when its mode allowed that. */
 static rt_err certs_write(const char *path, const char *text, mode_t mode, struct rt_errinfo *info)
 {
 	(void)unlink(path);

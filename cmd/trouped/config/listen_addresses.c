@@ -122,7 +122,8 @@ static bool address_of(const char *url, struct address *out)
 	return true;
 }
 
-/* Returns true for a host such as 0.0.0.0, which a node can listen on but nobody can connect to. */
+/* Returns true if the URL's host is a wildcard such as 0.0.0.0, which a node can listen on but
+ * nobody can connect to. */
 static bool is_wildcard(const char *url)
 {
 	static const char *const all[] = {"", "*", "0.0.0.0", "[::]", "[::0]"};

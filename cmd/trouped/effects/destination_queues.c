@@ -83,9 +83,10 @@ bool td_destination_is_responsive(const struct td_destination *destination)
 	       uv_now(destination->all->loop) - destination->root.response_ms < RESPONSIVE_MS;
 }
 
-/* Returns true if a request may take one of the node's connections. The less evidence there is that
- * the destination responds, the smaller the share of connections that it may fill. So receivers
- * that hang cannot take the connections of receivers that respond. */
+/* Returns true if a request may take one of the node's outgoing connections. The less evidence
+ * there is that the destination responds, the smaller the share of connections that it may fill. So
+ * receivers that hang cannot take the connections of receivers that respond. `probe` is true for
+ * the trial request of an open circuit breaker. */
 static bool destination_has_connection(const struct td_destination *destination, bool probe)
 {
 	const struct td_destinations *all = destination->all;

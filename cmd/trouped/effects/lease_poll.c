@@ -135,8 +135,8 @@ static void lease_poll_ended(struct td_task *task)
 
 /* Finds a leased effect (a task) that this node already holds, as happens when a new leader leases
  * out the old leader's tasks again. An ended task does not match if its attempt count differs:
- * `given` is then the next attempt, which has overtaken the response to the report of the last
- * one. */
+ * `given` is then the effect's next attempt, which arrived before the leader acknowledged the
+ * previous result. */
 static struct held *lease_poll_find(
 	const struct td_polled_shard *shard, const Troupe__Timers__Task *given)
 {

@@ -280,8 +280,8 @@ static void http_conn_watch(struct td_http_conn *conn, bool input_waits)
 	td_net_conn_watch(&conn->base, reads, stays ? UV_READABLE : UV_PRIORITIZED);
 }
 
-/* A single shard thread would become the bottleneck if it served all connections, so it shares
- * them with the accept loop. */
+/* Returns true if the only shard thread has at least as many connections as the accept loop.
+ * Further connections then stay on the accept loop, or that thread would become the bottleneck. */
 static bool http_conn_shard_is_busier(const struct td_http_conn *conn)
 {
 	const struct td_net *net = &conn->server->net;

@@ -52,8 +52,8 @@ static const char *pages_type_of(const char *name)
 	return "application/octet-stream";
 }
 
-/* Examples whose routes --routes has turned off still count: their pages are served, and explain
- * why they do not work. */
+/* The examples count as loaded even if --routes has turned their routes off: their pages are then
+ * served, and explain why they do not work. */
 bool td_pages_have_examples(const struct td_http_server *server)
 {
 	/* The examples are registered first, so it is enough to check the first type. */

@@ -88,8 +88,8 @@ void td_request_fail(struct td_request *request, int status, const char *text)
 
 /* Returns the hash that the entity stores with a command, to tell a retry from another use of the
  * same command id. An application's handler may build its commands from what it has read, so the
- * hash is that of the request. For a built-in route the body is the command, and the result is
- * 0. */
+ * hash is that of the request. A built-in route gets 0, so that the entity hashes the command
+ * itself. */
 static uint32_t content_of(const struct td_request *request)
 {
 	return request->match.route->builtin != NULL
@@ -352,8 +352,8 @@ void td_request_answered(struct td_request *request)
 }
 
 /* Rejects an Idempotency-Key that was used with different content, since replaying the first
- * response would claim that this request was done. A caller with a token is told so only if it may
- * make the call. */
+ * response would claim that this request was done. For a caller with a token, request_call sends
+ * the rejection later, and only if the token may make the call. */
 static bool request_key_reused(struct td_request *request)
 {
 	if (!request->preconditions.keyed || request->match.route->builtin != NULL ||

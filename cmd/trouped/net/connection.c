@@ -114,7 +114,8 @@ static void net_conn_leave(struct td_net_conn *conn, enum td_net_state state, uv
 	uv_close((uv_handle_t *)&conn->poll, then);
 }
 
-/* Releases the connection's capacity first, so that a client that sees the close can reconnect. */
+/* Frees the connection's place in the connection limit before closing the socket, so that a client
+ * that sees the close can reconnect at once. */
 static void net_conn_close_socket(struct td_net_conn *conn)
 {
 	td_net_set_slot(conn, TD_SLOT_NONE);

@@ -240,7 +240,8 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 	return true;
 }
 
-/* Long polls have a limit, because each is checked again after every commit. */
+/* The number of long polls is limited, because the node checks each of them again after every
+ * commit. */
 bool td_admission_reject_poll(struct td_message *message, struct ac_call *call)
 {
 	struct td_rpc_server *server = message->server;

@@ -345,7 +345,8 @@ static void connection_closed(struct td_net_conn *conn)
 	connection_free_if_unused(&connection->peer);
 }
 
-/* Only flushes: the connection is over the limit, so each of its calls has already got BUSY. */
+/* Sends the buffered responses of a connection over the limit. Each of its calls has already got
+ * BUSY. */
 static void connection_reject(struct td_net_conn *conn)
 {
 	(void)rpc_connection_flush(conn);

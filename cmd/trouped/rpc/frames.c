@@ -27,7 +27,8 @@ static bool frames_fill_head(struct td_frames *frames, struct rt_bytes *input, s
 	return frames->head_size == size;
 }
 
-/* This function and the next two return false if the connection must be closed. */
+/* This function, frames_read_length and frames_keep return false if the connection must be
+ * closed. */
 static bool frames_read_greeting(struct td_frames *frames, struct rt_bytes *input)
 {
 	bool whole = frames_fill_head(frames, input, TD_GREETING_BYTES);

@@ -273,7 +273,7 @@ static void ws_on_completion(struct rt_thread *thread, struct rt_post *post)
 	}
 }
 
-/* Does nothing, because nng cannot pause one client. */
+/* The pause_reads of a WebSocket client does nothing, because nng cannot pause one client. */
 static void ws_read_on(struct td_peer *peer, uint32_t ms)
 {
 	(void)peer, (void)ms;

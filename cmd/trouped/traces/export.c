@@ -39,7 +39,8 @@ void td_export_add(struct td_traces *traces, struct rt_bytes span)
 	}
 }
 
-/* Counts the outcome of posting `count` spans. Logs a failure or a recovery only once. */
+/* Counts the outcome of posting `count` spans. Logs when the collector starts to fail and when it
+ * recovers, not at each POST. */
 static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 {
 	const struct td_collector *collector = &traces->collector;

@@ -132,7 +132,8 @@ static void timers_call(
 	request->json = false;
 }
 
-/* Parameters that the route does not declare have already been rejected. */
+/* Serves all routes of timers, schedules and effects. It reads every parameter, since those that
+ * the matched route does not declare have already been rejected. */
 void td_timers_serve(struct td_request *request)
 {
 	Troupe__Timers__Ask ask = TROUPE__TIMERS__ASK__INIT;

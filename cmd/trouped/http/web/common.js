@@ -3,8 +3,8 @@
 // requires no token.
 import {forget, may, recheck, serves, session, signIn} from "/session.js";
 
-// Events that this page knows of. Every answer has to include them, so what was just written or
-// announced is never missing from what is read next.
+// The positions of this page's last write, and of the last event that it was streamed. Reads send them as X-Position,
+// so that their results include those events.
 const known = {written: "", followed: ""};
 
 class Refusal extends Error {
@@ -57,7 +57,8 @@ export function ask(method, path, body) {
 	return request(path, {method, headers, body});
 }
 
-// Strings among the children become text: nothing in them is taken for markup.
+// Creates an element. A function among the attributes becomes an event listener. Strings among the children become
+// text, and are never parsed as HTML.
 export function el(name, attributes, ...children) {
 	const element = document.createElement(name);
 	for (const [key, value] of Object.entries(attributes ?? {})) {
@@ -71,8 +72,8 @@ export function el(name, attributes, ...children) {
 	return element;
 }
 
-// Shows a list: `draw` makes the element of each item. An item that was shown as it is keeps its element,
-// so who points at one or has the focus there is not disturbed by what changes around it.
+// Shows a list in `parent`; `draw` creates the element of an item. An unchanged item keeps its element, so that the
+// hover and the keyboard focus survive an update.
 export function showList(parent, items, draw) {
 	const old = new Map([...parent.children].map((child) => [child.shows, child]));
 	const elements = items.map((item) => {
@@ -106,7 +107,8 @@ export function time(ms) {
 		: {dateStyle: "medium", timeStyle: "short"});
 }
 
-// All pages, and of some the application that they are for, one of its routes, and what they read.
+// All pages. An example's page also has the name of its application, a route that shows whether the application is
+// loaded, and the route groups and permissions (`rights`) that the page needs.
 const PAGES = [
 	{page: "/", title: "Troupe"},
 	{page: "/console.html", title: "Console", some: [["operations", "status"], ["operations", "projection ?"],
@@ -122,7 +124,8 @@ const PAGES = [
 	{page: "/routes.html", title: "API"},
 ];
 
-// Why a page cannot be used; nothing: it can. Of `some` groups with a right, one is enough.
+// Returns why the user cannot use a page, or a falsy value if they can. Of the [route group, permission] pairs in
+// `some`, one is enough.
 function hindrance({groups = [], rights = [], some}) {
 	if (some && !some.some(([group, right]) => serves(group) && may(right))) {
 		return hindrance({groups: [some[0][0]], rights: [some[0][1]]});
@@ -136,14 +139,15 @@ function hindrance({groups = [], rights = [], some}) {
 const unlink = (page) =>
 	document.querySelectorAll(`a[href="${page}"]`).forEach((link) => (link.closest("li") ?? link).remove());
 
-// Takes away what leads to pages without their application. Names of the applications that have a page.
+// Removes the links to pages whose application is not in the OpenAPI `paths`. Returns the names of the loaded
+// applications that have a page.
 export function showWhatIsThere(paths) {
 	const applications = PAGES.filter(({route}) => route);
 	applications.filter(({route}) => !(route in paths)).forEach(({page}) => unlink(page));
 	return applications.filter(({route}) => route in paths).map(({name}) => name);
 }
 
-// Whether the routes of an application are likely to answer: a route does not say what it reads.
+// Guesses whether the token may call an application's routes. Routes do not declare the permissions that they need.
 export function mayRead(application) {
 	const rights = PAGES.find(({name}) => name === application)?.rights;
 	return (rights ?? ["query */* *", "view */*", "feed */*"]).every(may);
@@ -167,10 +171,9 @@ export function onSubmit(form, place, action) {
 	};
 }
 
-// Calls `seen` with every event of the feed from now on, and `again` when the page has to be read as a
-// whole: at first, and whenever something may have happened that it was not told of. The top line
-// shows whether the node can be heard. Browsers allow a node six connections, and a stream is one, so
-// a page that nobody looks at has none. Without the right to follow, the page is read from time to time.
+// Calls `seen` with each new event of the stream at `path`. Calls `again` when the page must reload all its data: at
+// the start, and after it may have missed events. The header shows whether the stream is connected. Browsers allow six
+// connections to a host, so a hidden tab closes its stream. Without the permission `right`, the page polls instead.
 export function follow(path, right, seen, again = seen) {
 	if (!may(right) || (path.startsWith("/v1/") && !serves("v1"))) {
 		setInterval(() => document.hidden || again(), 3000);
@@ -192,7 +195,7 @@ export function follow(path, right, seen, again = seen) {
 		try {
 			known.followed = serves("v1") ? (await ask("GET", "/v1/feed?position=end&limit=1")).position : "";
 		} catch {
-			// What is read next says why.
+			// The reads in again() fail too, and show the error.
 		}
 		again();
 	}
@@ -205,7 +208,7 @@ export function follow(path, right, seen, again = seen) {
 				catchUp();
 			}
 		};
-		// The browser itself connects again, from where it was, unless it was refused.
+		// EventSource reconnects by itself from its last event id, unless the node responded with an error.
 		source.onerror = () => {
 			show("off", "not connected");
 			if (!read) {
@@ -243,8 +246,7 @@ export function follow(path, right, seen, again = seen) {
 	}
 }
 
-// However often it is called: `action` runs soon, never twice at once, and again if it was called
-// meanwhile.
+// Returns a function that runs `action`. Calls during a run or the pause after it are merged into one more run.
 export function soon(action, pause = 200) {
 	let wanted = false;
 	let runs = false;
@@ -288,7 +290,7 @@ function showWho() {
 	setInterval(() => document.hidden || recheck(), 5000);
 }
 
-// False: something else stands in the page's place.
+// Builds the navigation. Returns false if a sign-in form or an error has replaced the page's content.
 async function begin() {
 	const here = PAGES.find(({page}) => page === location.pathname || page === `${location.pathname}.html`);
 	const signedOut = !session.name && (session.required || session.refusal);

@@ -4,7 +4,7 @@ import {may, serves} from "/session.js";
 import {inWorkers, showConsumers} from "/console-consumers.js";
 import {cardTitle, describe, facts, lasting, link, node, onStatus, outcome, plural, redraw} from "/console-shared.js";
 
-// The types of the user's modules in C. Those of workers are in the status.
+// The aggregate types of the user's C modules. The types of workers come from the status instead.
 let ownTypes = [];
 
 export async function learnOwnTypes() {
@@ -67,7 +67,7 @@ export function showApplication(place, parameters, signal) {
 	onStatus((status) => {
 		const all = (status.workerTypes ?? []).toSorted((a, b) => (a.workers > 0) - (b.workers > 0) || a.name.localeCompare(b.name));
 		const names = [...all.map(({name}) => name), ...ownTypes];
-		// The links stay as they are, so that they keep the focus.
+		// Only the first part of a card is redrawn, so that its links keep the focus.
 		showList(types, names, (name) => el("li", {class: "card"}, el("div"), typeLinks(name)));
 		names.forEach((name, i) => redraw(types.children[i].firstChild, ...all[i] ? typeFacts(all[i]) : [cardTitle(name, "in the nodes", true)]));
 		showConsumers(consumers, consumersOf(status), said);

@@ -14,7 +14,7 @@ const causesOf = (event) => event.dependsOn?.split(",") ?? [];
 const labelled = (label, rows) => rows.length > 0 ? [el("span", {class: "when"}, label), el("ul", null, ...rows)] : [];
 const eventLink = (event) => el("a", {href: link("entity", {of: nameOf(event), at: event.seq})}, `${nameOf(event)} #${event.seq} ${event.event}`);
 
-// Returns the first event of the record at a position, or nothing if that record has none, or no longer.
+// Returns the first event of the log record at SHARD:OFFSET, or undefined if the record has no event or was removed.
 async function eventAt(position, {type, id} = {}) {
 	const [shard, offset] = position.split(":");
 	const {events: [event]} = await get("/v1/feed", {shard, offset, type, id, limit: 1});
@@ -47,8 +47,8 @@ async function causeRows(event) {
 	return positions.length > CAUSES ? [...rows, el("li", null, `${count(positions.length - CAUSES)} more; see the full event`)] : rows;
 }
 
-// Each call of the result reads further in the feed, from the event's time on, and returns {found, read, untilMs}. `untilMs` is
-// the time up to which all shards are read, or nothing once they are read to their ends.
+// Returns a function that searches the feed for events which depend on `event`, starting at its time. Each call reads
+// on, and returns {found, read, untilMs}. All shards are read up to `untilMs`, which is undefined at the feed's end.
 function searcher(event) {
 	const position = `${event.shard}:${event.offset}`;
 	const found = new Map();
@@ -75,7 +75,8 @@ function searcher(event) {
 	};
 }
 
-// A run that has ended without a result is not kept, so its commands can only be found in the feed.
+// Builds the button that searches the feed for an event's consequences. A saga's run that has ended without a result is
+// not stored, so only the feed shows its commands.
 function searchPart(event) {
 	const search = searcher(event);
 	const list = el("div", {id: "consequences"});

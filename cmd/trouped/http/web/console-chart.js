@@ -2,7 +2,7 @@
 import {el} from "/common.js";
 import {bytes, lasting, roughly} from "/console-shared.js";
 
-const LEAST_STEPS = 7; // across, so that the first seconds are not stretched
+const LEAST_STEPS = 7; // the x axis has at least this many steps, so that a short series is not stretched
 
 function svg(name, attributes, ...children) {
 	const element = document.createElementNS("http://www.w3.org/2000/svg", name);
@@ -16,17 +16,17 @@ const valueText = (value, unit) => value === null ? "no value"
 		: `${roughly(Math.round(value * 100) / 100)}${unit.startsWith("/") ? "" : " "}${unit}`.trim();
 const clock = (ms, timeStyle) => new Date(ms).toLocaleTimeString("en-GB", {timeStyle});
 
-// A step without a value is a gap; one between gaps a dot.
+// Returns the SVG path of a series. A null value leaves a gap, and a value between two gaps becomes a dot.
 const lineOf = (values, x, y) => values.map((value, i) => value === null ? ""
 	: (values[i - 1] ?? null) === null ? `M${x(i)} ${y(value)}h0` : `L${x(i)} ${y(value)}`).join("");
 
-// Its element has draw(series, history).
+// Returns the element of a chart. Its method draw(series, history) updates the chart.
 export function chart() {
 	const [title, reading, from, most] = ["span", "b", "span", "span"].map((name) => el(name));
 	const [line, cursor] = ["line", "cursor"].map((name) => svg("path", {class: name}));
 	const picture = svg("svg", {viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true"}, cursor, line);
 	let series, history, steps;
-	let back = null; // steps from the end to the value that is read; null: the newest
+	let back = null; // how many steps before the end the cursor is; null shows the newest value
 	const x = (i) => (100 - (series.values.length - 1 - i) * 100 / (steps - 1)).toFixed(2);
 	function read(wanted) {
 		const last = series.values.length - 1;

@@ -4,7 +4,7 @@ import {button, isObject} from "/console-shared.js";
 
 const FIRST_ROWS = 12;
 const MORE_ROWS = 500;
-const SHORT_LIST = 60; // signs: such a list of plain values is one row
+const SHORT_LIST = 60; // characters; a list of plain values up to this length is shown as one row
 
 const text = (value) => value === undefined ? undefined : JSON.stringify(value);
 const isLeaf = (value) => !isObject(value) || Object.keys(value).length === 0 ||
@@ -27,12 +27,13 @@ function addRows(rows, path, values) {
 	return rows;
 }
 
-// A difference has a sign beside its colour.
+// A row that differs gets a ≠ sign, so that colour is not the only cue.
 const row = ({path, texts, differs}) => el("tr", {class: differs && "differs"},
 	el("th", {scope: "row"}, differs ? el("b", {"aria-label": "differs:"}, "≠\u00a0") : null, path || "state"),
 	...texts.map((one) => el("td", {class: one === undefined && "quiet"}, one ?? "—")));
 
-// sides: one or two of {title, state}. Of a long one the differences come first, and the items of lists last.
+// Returns a table of one or two states, each {title, state}. In a long table the differing rows come first, and the
+// items of lists last.
 export function stateTable(sides) {
 	const rows = addRows([], "", sides.map(({state}) => state));
 	const differing = rows.filter(({differs}) => differs);

@@ -16,7 +16,7 @@ export function lagOf({lagEvents, lagMs}) {
 	return [events, age].filter(Boolean).join(", ") || "not known";
 }
 
-// "order/17 event 3 (Placed)" leads to that event.
+// Turns a text such as "order/17 event 3 (Placed)" into a link to that event, if the token may read it.
 function eventOf({stoppedEvent, stoppedAt}) {
 	const [, of, at] = /^(\S+\/\S+) event (\d+)/.exec(stoppedEvent ?? "") ?? [];
 	return of && may(`events ${of}`) ? el("a", {href: link("entity", {of, at})}, stoppedEvent) : stoppedEvent || stoppedAt;
@@ -24,7 +24,7 @@ function eventOf({stoppedEvent, stoppedAt}) {
 
 export const stoppedAt = (one) => one.stoppedAt && el("p", null, "At ", eventOf(one));
 
-// Why it has stopped, and who runs it.
+// Returns the elements that show a consumer's last error, and the workers that run it.
 export const details = (one) => [
 	one.error && el("p", {class: isRunning(one) ? "quiet" : "bad"}, isRunning(one) ? `Last error: ${one.error}` : one.error),
 	one.owners?.length > 0 && el("ul", {class: "lines"}, ...one.owners.map(({worker, label, shards}) => el("li", null,
@@ -46,7 +46,7 @@ const standing = (one) => [
 		["Halted", one.halted > 0 && plural(one.halted, "run"), true], ["Retrying", one.retrying > 0 && plural(one.retrying, "run"), true],
 		["Waiting", one.waiting > 0 && plural(one.waiting, "run")]])];
 
-// `asks`: what a person is told before it is done.
+// The operator's actions on a consumer. `asks` returns the warning that the user must confirm first.
 const ACTIONS = [
 	{verb: "resume", label: "Resume", when: (one) => one.state === "paused", done: "continues"},
 	{verb: "start-after", path: "start", label: "Take over…", when: (one) => one.state === "needs start", done: "has started",
@@ -76,7 +76,7 @@ async function act({verb, path = verb, label, asks, given, done, atEvent}, one) 
 	return `${one.name} ${done}.`;
 }
 
-// Those that need attention come first. `said` is an outcome().
+// Shows a card for each consumer, the unhealthy ones first. `said` is an outcome(), which shows the actions' results.
 export function showConsumers(list, consumers, said) {
 	const all = consumers.toSorted((a, b) => isWell(a) - isWell(b) || a.name.localeCompare(b.name));
 	showList(list, all.map(keyOf), () => el("li", {class: "card"}, el("div"), el("div"), el("div"), el("div"), el("div", {class: "buttons"})));

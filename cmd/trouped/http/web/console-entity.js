@@ -10,15 +10,15 @@ import {timersOf} from "/console-timers.js";
 
 const PAGE = 20;
 const SHORT_DATA = 300; // characters
-const STATE_WAIT_MS = 700; // then the history is shown without it
+const STATE_WAIT_MS = 700; // how long the history waits for the state before it is shown alone
 
 const eventsOf = async ({type, id}, from, limit) => (await get(pathOf("v1", type, id, "events"), {from, limit})).events;
-// {seq, state}, or {error}: a worker may be away, or show no state.
+// Resolves with {seq, state}, or with {error}, as when the type's worker is offline or does not expose its state.
 const stateOf = ({type, id}, when) => get(pathOf("v1", type, id), when)
 	.catch((error) => ({error: error.status ? error.message : "Timed out loading the state. If this type runs in workers, check that one is connected."}));
 const briefly = (promise) => Promise.race([promise, new Promise((done) => setTimeout(done, STATE_WAIT_MS))]);
 
-// The number of its last event, by halving.
+// Finds the sequence number of the entity's last event by binary search.
 async function countEvents(entity) {
 	let [there, beyond] = [1, Infinity];
 	while (there + 1 < beyond) {
@@ -28,7 +28,7 @@ async function countEvents(entity) {
 	return there;
 }
 
-// Large events come in several answers.
+// Returns the page of events that ends at `upto`, newest first. Large events need several requests.
 async function pageOf(entity, upto) {
 	const events = [];
 	for (let from = Math.max(1, upto - PAGE + 1), got = [null]; from <= upto && got.length > 0; from += got.length) {
@@ -46,7 +46,7 @@ function eventNumber(text, name) {
 	return digits ? Number(digits) : undefined;
 }
 
-// A link that looks like a button, and stays in its place when it leads nowhere.
+// A link that looks like a button. Without `href` it is inert, but keeps its place in the row.
 const step = (id, label, href) => href ? el("a", {id, class: "step", href}, label) : el("span", {id, class: "step", tabindex: -1}, label);
 
 function eventRow(event, chosen, href, runs) {
@@ -79,7 +79,7 @@ function choices(parameters, {at}, to) {
 	const time = input("time", "", {type: "datetime-local", step: 1});
 	const other = input("with", parameters.with ?? parameters.of, {required: true, pattern: String.raw`.+[\/\|].+`, title: "type/id"});
 	const otherSeq = input("with-at", parameters.withAt, {inputmode: "numeric", placeholder: "last"});
-	// The field has whole seconds, and means all of that second.
+	// The input has whole seconds, so add 999 ms to include all events of that second.
 	const instant = () => time.value ? new Date(new Date(time.value).getTime() + 999).toJSON() : undefined;
 	return [el("details", {id: "go-to"}, el("summary", null, "Go to an event or a time"),
 		form(null, () => go(to({at: seq.value, time: seq.value ? undefined : instant(), upto: undefined})),

@@ -20,7 +20,7 @@ const hitRow = ({type, id, seq, event, timeMs, excerpt}, text) => el("li", null,
 		seq ? el("span", {class: "when"}, `#${seq} `, ...marked(event, text), " · ", moment(timeMs)) : null,
 		seq ? el("code", null, ...marked(excerpt, text)) : null));
 
-// What has been looked at, and what has not.
+// Returns the sentence that says how many hits the search has found, and how much of the data it has covered.
 function progress({hits, looked, missed}, {more, left, backToMs}, text) {
 	const all = missed.size === 0 ? "all" : "the other";
 	if (!text) {

@@ -1,9 +1,10 @@
-// Controls for the values of a schema of /openapi.json. Each is {element, read}; read gives JSON text, so that
-// no digit is lost, or nothing where the value is left out. What is typed wrong is thrown, with its `control`.
+// Builds form controls from a schema of /openapi.json. A control is {element, read}. read() returns JSON text, so that
+// large numbers keep their digits, or undefined for an omitted value. For invalid input it throws an error whose
+// `control` is the offending element.
 import {el} from "/common.js";
 import {EXACT, button, field, isObject, options} from "/console-shared.js";
 
-const DEPTH_OPEN = 4; // messages may contain themselves
+const DEPTH_OPEN = 4; // required messages are expanded only to this depth, since they may be recursive
 
 export class Misfit extends Error {}
 
@@ -87,7 +88,7 @@ const group = (label, ...children) => el("fieldset", null, el("legend", null, la
 const focusIn = (element) => element.querySelector("input, select, textarea, button")?.focus();
 const objectText = (entries) => `{${entries.map(([name, text]) => `${JSON.stringify(name)}:${text}`).join(",")}}`;
 
-// Parts that a person adds and removes: make(number, given) is the control of one.
+// Returns a group of controls that the user can add and remove. make(number, given) creates one of them.
 function several(spot, givens, make, most = Infinity) {
 	const parts = new Set();
 	let made = 0;
@@ -181,7 +182,8 @@ function control(given, spot) {
 	return (schema.type === "array" ? list : parts || plain)(schema, spot);
 }
 
-// The fields of a whole message, filled with a value. Misfit: they are not described, or cannot show that value.
+// Returns the controls of a whole message, filled from `value`. Throws a Misfit if the schema describes no fields, or
+// the value does not fit them.
 export function fieldsOf(given, schemas, value) {
 	const schema = resolve(given, schemas);
 	fits(schema.properties && isObject(value) && !Array.isArray(value), "");

@@ -29,7 +29,8 @@ function nodeFacts({store, memory, workers, consumers = [], workerTypes = [], up
 const isHeard = (nodes, number) => nodes.some((one) => one.node === number && one.reachable);
 const nameOf = (nodes, number) => nodes.find((one) => one.node === number)?.name || `node ${number}`;
 
-// Without a majority there is only what this node knows by itself: no counts, and `linked`.
+// Draws one node. Without a quorum there are no `groups` and counts, and `linked` (connected to this node) replaces
+// `reachable`.
 function nodeCard(one, groups, self) {
 	const heard = one.node === self || (one.reachable ?? one.linked);
 	const lag = groups && Math.max(0, ...groups.flatMap((group) => group.replicas)
@@ -43,7 +44,7 @@ function nodeCard(one, groups, self) {
 			["Behind", plural(lag, "record")], ["Silent for", !heard && one.heardMs > 0 && lasting(one.heardMs), true]]) : null);
 }
 
-// What is the matter with a shard; nothing: it is well.
+// Returns a description of the shard's problem, or a falsy value if it is healthy.
 function ailment(group, {nodes, replication}) {
 	const copies = group.replicas.filter((replica) => replica.voter && isHeard(nodes, replica.node)).length;
 	const wanted = Math.min(replication, nodes.filter((one) => one.state === "up").length);

@@ -9,7 +9,7 @@ import {EXACT, button, call, cardTitle, confirmed, facts, field, form, get, last
 const ofWorkers = ({consumers = []}) => consumers.filter((one) => one.kind === "process" && inWorkers(one));
 const maySkip = (name) => serves("v1") && may(`process ${name}`);
 
-// A node tells them for each of its threads.
+// Sums up the counters of each process manager, which the status lists for each shard thread.
 function processesOf(status) {
 	const all = new Map();
 	for (const part of (status.workers ?? []).flatMap((worker) => worker.processes ?? [])) {
@@ -29,7 +29,8 @@ const standing = (one) => [
 	facts([["Events", count(one.events)], ["Commands", count(one.orders)], ["Refused", count(one.refused)],
 		["In flight", count(one.underWay)], ["Behind", lasting(one.behindMs)], ["Shards", count(one.shards)]])];
 
-// A Skip for a name that nobody has would be taken, and do nothing. Workers of earlier packages may have any name.
+// Throws if no process manager has this name, because the node would accept the Skip and do nothing. The check is left
+// out while workers are connected, since those with older packages do not register their names.
 async function checkName(name, status) {
 	if (!processesOf(status).some((one) => one.name === name) && !(status.sessions?.length > 0)) {
 		await get(pathOf("v1", "process", name, "Offsets")).catch((error) => {

@@ -8,12 +8,12 @@ import {EXACT, badge, button, cancelled, cardTitle, code, every, facts, field, f
 	outcome, pathOf, plural, post, redraw, roughly} from "/console-shared.js";
 
 const PARKED_SHOWN = 50;
-const isWell = (one) => isRunning(one) && (!one.error || inWorkers(one)); // That of a worker is the last one.
+const isWell = (one) => isRunning(one) && (!one.error || inWorkers(one)); // A worker's error may be a past one.
 const isRebuilt = (one) => typeof one.rebuild === "object" && one.rebuild !== null;
 const hasTables = (one) => one.generation !== undefined;
 const isView = (one) => hasTables(one) && !inWorkers(one);
 
-// `asks`: what a person is told before it is done.
+// The operator's actions on a projection. `asks` is the warning that the user must confirm first.
 const ORDERS = [
 	{verb: "pause", label: "Pause", when: (one) => one.state !== "paused", done: "The projection is paused."},
 	{verb: "resume", label: "Resume", when: (one) => one.state === "paused" || (one.state === "stopped" && !inWorkers(one)), done: "The projection continues."},
@@ -29,7 +29,7 @@ const ORDERS = [
 		asks: "The cluster forgets the projection until a worker registers it again. Its tables stay."},
 ];
 
-// Shows them now and every other second; returns a function that does it at once.
+// Fetches the projections and passes them to `show`, now and every 2 s. Returns a function that refreshes at once.
 function follow(place, show, signal) {
 	const wrong = place.appendChild(el("p", {role: "alert"}));
 	let asked = 0;

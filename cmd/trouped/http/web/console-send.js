@@ -29,7 +29,7 @@ function objectOf(text) {
 	return value;
 }
 
-// The fields, or the same as JSON. {element, read}
+// Returns an editor, {element, read}, that shows the message as form fields or as JSON.
 function editor(schema, schemas, text, say) {
 	const element = el("div", {id: "fields", class: "line"});
 	const json = el("textarea", {id: "json", rows: 6, ...EXACT});
@@ -73,15 +73,15 @@ async function query(path, {operation}, text) {
 	return [code(await call("GET", `${path}?${new URLSearchParams(parameters)}`))];
 }
 
-// The keys of commands of which it is not known what became of them, by path and body. They outlive a reload,
-// which a phone does by itself.
+// The idempotency keys of commands whose outcome is unknown, by path and body. They are stored, because a phone may
+// reload the page by itself.
 const unsure = {
 	get: (what) => sessionStorage.getItem(`key ${what}`),
 	set: (what, key) => sessionStorage.setItem(`key ${what}`, key),
 	forget: (what) => sessionStorage.removeItem(`key ${what}`),
 };
 
-// Nothing: the person has said no.
+// Returns nothing if the user cancels.
 async function command(path, entity, name, body) {
 	const what = `${path} ${body}`;
 	const again = unsure.get(what);
@@ -144,7 +144,7 @@ export async function showSend(place, parameters) {
 		submit.hidden = !chosen;
 		remember(text);
 	}
-	// Queries come first: what is chosen unasked does no harm.
+	// Queries come first, so that the preselected entry changes nothing.
 	function showNames(wanted, text) {
 		const all = offered(type.value, id.value.trim() || "?");
 		name.replaceChildren(...[["Queries", false], ["Commands", true]]

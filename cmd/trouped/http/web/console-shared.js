@@ -3,8 +3,7 @@
 import {count, el, request} from "/common.js";
 import {may, serves} from "/session.js";
 
-// ---- the node ----
-// Has `status` as it was heard last, and an event of that name.
+// node.status is the last status that was fetched. The event "status" fires after each fetch.
 export const node = new EventTarget();
 export const mayLook = () => serves("operations") && may("status");
 
@@ -28,8 +27,8 @@ const query = (parameters = {}) => {
 	return given.length > 0 ? `?${new URLSearchParams(given)}` : "";
 };
 export const get = (path, parameters) => call("GET", path + query(parameters), {timeoutMs: 8000});
-// For answers with users' error texts. A control character, or a mark that turns the direction of writing, would garble
-// the sentence around it, so it is shown as \uXXXX.
+// getPrintable is for responses with users' error texts. It shows control characters and bidirectional marks as \uXXXX,
+// since they would garble the sentence around them.
 const UNPRINTABLE = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 const escaped = (text) => text.replace(UNPRINTABLE, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, "0")}`);
 export const getPrintable = async (path, parameters) =>
@@ -43,7 +42,7 @@ export function pathOf(...parts) {
 	return parts.map((part) => `/${encodeURIComponent(part)}`).join("");
 }
 
-// Now, and again so long after each time, while somebody looks and until the signal.
+// Runs `action` now, and again `pause` ms after each run, until the signal aborts. Skips runs while the tab is hidden.
 export async function every(pause, action, signal) {
 	for (let first = true; !signal?.aborted; first = false) {
 		if (first || !document.hidden) {
@@ -70,7 +69,7 @@ export async function describe() {
 // ---- URLs ----
 export const link = (view, parameters) => `#${view}${query(parameters).replaceAll("%2F", "/")}`;
 
-// Also to the view that is shown, which is then read again.
+// Navigates to `href`. If that view is already shown, reloads it.
 export function go(href) {
 	if (location.hash === href) {
 		dispatchEvent(new Event("hashchange"));
@@ -79,7 +78,7 @@ export function go(href) {
 	}
 }
 
-// "order/17" or "order|17"; nothing: it is neither.
+// Parses "order/17" or "order|17" into {type, id, name}. Returns undefined for any other text.
 export function entityOf(text) {
 	const [, type, id] = /^([^/|\s]+)\s*[/|]\s*(\S+)$/.exec(text?.trim() ?? "") ?? [];
 	return type && {type, id, name: `${type}/${id}`};
@@ -102,8 +101,7 @@ export function moment(ms) {
 		then.toLocaleString("en-GB", {dateStyle: "medium", timeStyle: "medium"}));
 }
 
-// ---- elements ----
-// Names, ids and JSON: a phone is not to improve them.
+// Attributes that turn off a phone's autocorrection, for inputs of names, ids and JSON.
 export const EXACT = {autocapitalize: "off", autocomplete: "off", autocorrect: "off", spellcheck: "false"};
 export const field = (label, control, kind = "grow") => el("label", {class: kind}, label, control);
 export const button = (label, click, more) => el("button", {type: "button", click, ...more}, label);
@@ -120,7 +118,7 @@ export function form(attributes, submitted, ...children) {
 	return el("form", {...attributes, submit}, ...children);
 }
 
-// Pairs of a name and a value, and a third item that says it is bad. Those without a value are left out.
+// Returns a definition list of [name, value, bad] items. `bad` highlights a value. Items without a value are left out.
 export const facts = (pairs) => el("dl", {class: "facts"}, ...pairs
 	.filter(([, value]) => value !== undefined && value !== null && value !== false)
 	.map(([name, value, bad]) => el("div", null, el("dt", null, name), el("dd", {class: bad ? "bad" : null}, value))));
@@ -138,7 +136,7 @@ export function redraw(parent, ...children) {
 	}
 }
 
-// Whether the person says yes. The focus begins on no.
+// Shows a confirmation dialog, with the focus on Cancel. Resolves with true if the user confirms.
 export function confirmed(question, yes, ...details) {
 	return new Promise((done) => {
 		const left = () => dialog.close();

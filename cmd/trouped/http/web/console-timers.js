@@ -28,9 +28,8 @@ function commandOf({command, payload, payloadText}) {
 	return el("code", null, command, data === "{}" || data === "" ? "" : ` ${data.slice(0, SHORT_DATA)}${data.length > SHORT_DATA ? "…" : ""}`);
 }
 
-// ---- the three sorts ----
-// `fixed`: what of an item stays, so that its card and the focus in it do. `orders`: its buttons. An order that
-// `asks` is confirmed first.
+// How each kind of item is drawn. `fixed` returns the fields that identify an item, so that its card and the focus
+// survive a refresh. `orders` returns its actions; the user must confirm an action that has `asks`.
 const RETRY = {path: "/v1/effects/retry", label: "Retry", done: "to be sent again",
 	asks: "The request is made again, with the same idempotency key."};
 const DROP = {path: "/v1/effects/drop", label: "Drop", done: "dropped",
@@ -69,7 +68,8 @@ const SORTS = {
 const leftOut = (missed) => missed.length === 0 ? ""
 	: `${plural(missed.length, "shard")} did not respond (${missed[0].shard}: ${missed[0].why}).`;
 
-// Many effects take several calls. Those that are parked meanwhile stay: they may be the ones that were sent again.
+// An action on many effects takes several calls. It leaves out effects that are parked meanwhile, since they may be the
+// ones that it has just retried.
 async function carryOut({path, label, about, asks, given, done, said}) {
 	if (await cancelled(about, label, asks)) {
 		return "";
@@ -99,7 +99,8 @@ function showOrders(place, orders, give) {
 	});
 }
 
-// A list that is read again until the signal. seen(answer): each time that it was; nothing: it could not be.
+// Returns a list that is refreshed every 3 s until the signal aborts. Each refresh calls seen(answer), or seen() if it
+// failed.
 function listing(name, parameters, {own, seen}, signal) {
 	const sort = SORTS[name];
 	const wrong = el("p", {role: "alert"});
@@ -108,7 +109,7 @@ function listing(name, parameters, {own, seen}, signal) {
 	let asked = 0;
 	async function give(order) {
 		await said.run(() => carryOut(order).finally(refresh));
-		if (document.activeElement === document.body) { // Its button is gone.
+		if (document.activeElement === document.body) { // The focused button was removed.
 			said.tabIndex = -1;
 			said.focus();
 		}
@@ -142,8 +143,8 @@ function listing(name, parameters, {own, seen}, signal) {
 	return {give, parts: [wrong, said, list]};
 }
 
-// ---- of one entity ----
-// Each list is there from when it has something to say, and folded: the state is not to be far down.
+// Returns the lists of an entity's timers and effects. Each appears once it has content, and is collapsed so that the
+// entity's state stays in view.
 export function timersOf({name: entity, type}, signal) {
 	const ofApplication = !/^(cluster|process)$|^\$|\./.test(type);
 	const sections = [["timers", "timer", ofApplication], ["effects", "effect", ofApplication && may("timers")]];

@@ -14,8 +14,8 @@ import {showSend} from "/console-send.js";
 import {showTimers} from "/console-timers.js";
 import {showUsage} from "/console-usage.js";
 
-// Each is shown by show(place, parameters, signal); the signal says that it has been left. Those with `alerts`
-// have all that needs attention above them.
+// The console's views. show(place, parameters, signal) draws a view, and the signal aborts when the user leaves it. A
+// view with `alerts` shows all active alerts above its content.
 const VIEWS = [
 	{name: "app", title: "App", show: showApplication, group: "operations", rights: ["status"], alerts: true, when: hasApplication},
 	{name: "now", title: "Now", show: showNow, group: "operations", rights: ["status"], alerts: true},
@@ -38,7 +38,8 @@ const hasTab = (view) => view.title && isOffered(view) && (view.when?.() ?? true
 // ---- attention ----
 const ALIKE = 3; // alerts of one kind that are shown unfolded
 
-// Where the console has the buttons for a command. A view may ail on another node only.
+// Returns a link to the view whose buttons do what an alert's command does, or null. A projection that is healthy on
+// this node gets no link, since its alert is about another node.
 function helpFor(command) {
 	const [, process, event] = /^troupe process skip (\S+) (\d+:\d+)/.exec(command) ?? [];
 	const [, name] = /^troupe projection \S+ (\S+)/.exec(command) ?? [];
@@ -68,7 +69,7 @@ function runsFor(text) {
 		? el("a", {href: link("runs", {process})}, `Show the runs of ${process}`) : null;
 }
 
-// A sentence ends with the command that helps.
+// Draws one alert. The command at the end of its text is set as code, followed by a link to the matching view.
 function trouble(text) {
 	const [, said, command] = /^(.*: )((?:troupe|systemctl) .*)$/s.exec(text) ?? [null, text];
 	return el("p", {class: "trouble"}, said, ...command ? [el("code", null, command), runsFor(text) ?? helpFor(command)] : []);
@@ -169,7 +170,7 @@ async function show(event) {
 	document.title = `${heading?.textContent ?? "Console"} · Troupe`;
 	place.dataset.shown = hash;
 	if (event && heading && !place.contains(document.activeElement)) {
-		// What had the focus is gone. Who steps through a view stays on the same control.
+		// The focused element was replaced. Focus the same paging link in the new content, or else the heading.
 		const same = before === here && event.used && place.querySelector(`.step#${event.used}`);
 		heading.tabIndex = -1;
 		scrollTo(0, 0);
@@ -178,7 +179,7 @@ async function show(event) {
 }
 
 if (mayLook()) {
-	// Which view opens depends on whether there is an application. A node that is slow to say holds nothing up for long.
+	// The default view depends on whether the user has an application, so wait for the status, but for at most 3 s.
 	const heard = new Promise((done) => every(2000, () => listen().then(done)));
 	await Promise.race([Promise.all([heard, learnOwnTypes()]), new Promise((done) => setTimeout(done, 3000))]);
 }

@@ -2,7 +2,7 @@
 import {ask, at, count, el, mayRead, showWhatIsThere, time} from "/common.js";
 import {may, serves, session} from "/session.js";
 
-// Options of curl, the path, and the right that it needs.
+// The example commands, each as curl's options, the path, and the permission that the request needs.
 const COMMANDS = [
 	[`--json '{"subject": "milk", "body": "2 l"}' `, "/notes", "command notebook/notes CreateNote"],
 	["", "/notes", "view notes/*"],

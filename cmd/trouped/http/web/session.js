@@ -3,7 +3,7 @@
 const PATH = "/.troupe/session";
 const ANYBODY = {name: null, required: false, routes: ["application", "v1", "operations", "pages", "examples"]};
 
-// Nothing: the node does not answer, or cannot say it now.
+// Fetches the session. Returns null if the node is unreachable, overloaded or failing.
 async function read() {
 	const response = await fetch(PATH).catch(() => null);
 	if (!response || response.status === 429 || response.status >= 500) {
@@ -27,19 +27,20 @@ async function first() {
 export const session = await first();
 export const serves = (group) => session.routes.includes(group);
 
-// A right's parts: command, TYPE, ID, NAME. What it leaves out stands for all.
+// Splits a permission such as "command TYPE/ID NAME" into its parts. A missing part means all.
 const parts = (right) => right.split(" ").flatMap((part, i) => i === 1 ? part.split(/\/(.*)/s, 2) : part);
 const covers = (given, wanted) =>
 	wanted === "?" || given === wanted || (given.endsWith("*") && wanted.startsWith(given.slice(0, -1)));
 
-// may("command account/bob Deposit"). * asks for all of them, ? for any one.
+// Returns true if the token has a permission, as in may("command account/bob Deposit"). In `right`, * requires all
+// values of a part, and ? at least one.
 export function may(right) {
 	const wanted = parts(right);
 	return (!session.required && !session.name) || session.may.map(parts).some((given) =>
 		wanted.every((part, i) => covers(given[i] ?? "*", part)));
 }
 
-// Begins the page anew when its token has stopped counting, or another tab has signed in or out.
+// Reloads the page if its token has expired or was revoked, or if another tab has signed in or out.
 export async function recheck() {
 	const now = await read();
 	if (now && (now.name ?? null) !== (session.name ?? null)) {
@@ -49,7 +50,7 @@ export async function recheck() {
 
 export const forget = () => fetch(PATH, {method: "DELETE"});
 
-// What is pasted may have quotes, whitespace and more around it, which no header can hold.
+// A pasted token may be surrounded by quotes, whitespace or characters that an HTTP header cannot hold.
 export async function signIn(text) {
 	const [token] = /troupe_[0-9a-z]*/i.exec(text) ?? [];
 	if (!token) {
