@@ -207,9 +207,9 @@ static struct td_origins origins_of(const struct td_daemon *server)
 }
 
 /* Opens the Unix socket in the data directory, on which no token is needed: only a user who can
- * read the node's data anyway can connect. Operators create the first token there, or replace a lost
- * one, and the node's own projections read events there. The socket has its own RPC server, so that
- * it stays usable when the other listeners are full. */
+ * read the node's data anyway can connect. Operators create the first token there, or replace a
+ * lost one, and the node's own projections read events there. The socket has its own RPC server, so
+ * that it stays usable when the other listeners are full. */
 static rt_err open_local_socket(struct td_daemon *server, struct rt_errinfo *info)
 {
 	const char *data = server->config.data;

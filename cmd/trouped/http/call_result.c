@@ -158,8 +158,8 @@ const ProtobufCMessage *td_request_unpack(struct td_request *request,
 					    descriptor, &allocator, packed.size, packed.data);
 }
 
-/* If the handler has sent a transaction, fills request->in with the result of each command, and adds
- * the commands' entities to the X-Position header. */
+/* If the handler has sent a transaction, fills request->in with the result of each command, and
+ * adds the commands' entities to the X-Position header. */
 static void answer_decode_parts(struct td_request *request)
 {
 	struct troupe_http_request *in = &request->in;

@@ -1,5 +1,4 @@
 /* tracing.c - reads the W3C traceparent header, and records a span for each traced request. */
-
 #include <string.h>
 #include <strings.h>
 
