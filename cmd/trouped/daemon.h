@@ -1,7 +1,7 @@
 /*
  * daemon.h - the parts of one trouped process, and the order in which they start and stop.
  *
- * Threads: the main thread.
+ * Threads: the main thread, except for the node's hooks.
  */
 #ifndef CMD_TROUPED_DAEMON_H
 #define CMD_TROUPED_DAEMON_H
@@ -43,7 +43,10 @@ struct td_daemon {
 	struct td_loads *loads;                        /* NULL if HTTP or the examples are off */
 	char join[TD_URLS_BYTES], feed[TD_URLS_BYTES]; /* comma-separated URLs */
 	char instance[160];
-	const char *projections[CMD_LIST_MAX + 1], *routes[CMD_LIST_MAX + 1];
+	/* NULL-terminated names of the projections that run; if empty, the config decides between
+	 * all and none. */
+	const char *projections[CMD_LIST_MAX + 1];
+	const char *routes[CMD_LIST_MAX + 1];
 };
 
 /* Creates and starts the parts that `config` asks for. Returns RT_E_CLOSED if a shutdown was
@@ -58,7 +61,8 @@ void td_daemon_own_url(const struct td_daemon *server, char out[TD_URLS_BYTES]);
 /* ---- node_status_hooks.c; on any thread ---- */
 
 /* Returns the callbacks through which the daemon adds certificates, tracing, effects and memory
- * usage to the node's calls and status. */
+ * usage to the node's calls and status. They read the daemon's fields without a lock, so those
+ * parts, and `auth`, must be set before the first call arrives. */
 struct sh_node_hooks td_node_hooks_table(struct td_daemon *server);
 /* Handles any call in a process that has no write role, and therefore no sh_node: serves the
  * status, usage, views and certificate calls, and fails the rest as UNAVAILABLE. */

@@ -33,7 +33,8 @@ int td_shutdown_await(void);
 /* Starts the shutdown deadline: if stopping the node takes longer than 4.7 s, the process exits
  * with `code` anyway. */
 void td_shutdown_begin(int code);
-/* Copies the arguments and the environment for a restart, before secrets are removed from them. */
+/* Copies the arguments and the environment for a restart, before secrets are removed from them.
+ * Call it before there are threads. */
 void td_shutdown_remember_start(char *const *argv);
 /* Executes the program again in the same process, so that a repair needs no supervisor, if the node
  * has requested a restart and no stop signal has arrived. This also happens when the shutdown

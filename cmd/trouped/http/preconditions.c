@@ -1,5 +1,5 @@
 /* preconditions.c - derives a request's command id from its Idempotency-Key, and its expected
- * sequence number from If-Match and If-None-Match. */
+ * sequence number from If-Match and If-None-Match. Detects a key that is reused. */
 #include "cmd/trouped/http/preconditions.h"
 
 #include <pthread.h>

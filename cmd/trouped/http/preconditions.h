@@ -3,7 +3,8 @@
  * earlier request. If-Match and If-None-Match give optimistic concurrency control on the entity of
  * the request's first command.
  *
- * Threads: the thread of the request's connection.
+ * Threads: td_idempotency_new and td_idempotency_free run on the thread that opens the server, and
+ *          the rest on the thread of the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_PRECONDITIONS_H
 #define CMD_TROUPED_HTTP_PRECONDITIONS_H
