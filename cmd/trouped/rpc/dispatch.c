@@ -6,7 +6,6 @@
 
 #include "actors/call/operations.h"
 #include "cmd/trouped/rpc/admission.h"
-#include "cmd/trouped/status_names.h"
 #include "proto/json.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
@@ -160,24 +159,15 @@ static void dispatch_add_stats(
 	pr_json_uint(&text, PR_FIELD(busy), stats.busy);
 	pr_json_uint(&text, PR_FIELD(refusedConnections), stats.refused_connections);
 	pr_json_uint(&text, PR_FIELD(sendFailures), stats.send_failures);
-	pr_buffer_str(&text, "}");
-	if (server->options.views.status != NULL) {
-		pr_json_key(&text, PR_FIELD(projections));
-		server->options.views.status(server->options.views.arg, &text);
-	}
-	pr_buffer_str(&text, "}");
-	struct pr_buffer told = {.failed = text.failed};
-	td_alerts_add_to_status(server->options.alerts, rt_bytes_of(text.data, text.size), &told);
-	pr_buffer_clear(&text);
-	td_auth_redact_status(caller, &told);
-	td_status_add_names(&told);
-	if (told.failed) {
-		pr_buffer_clear(&told);
+	pr_buffer_str(&text, "}}");
+	td_status_complete(&text, &server->options.views, server->options.alerts, caller);
+	if (text.failed) {
+		pr_buffer_clear(&text);
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
 			"the node's status is too large to send");
 		call->out.payload = (struct rt_bytes){0};
 	} else {
-		ac_call_payload_take(call, (uint8_t *)told.data, told.size);
+		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	}
 }
 

@@ -8,6 +8,7 @@
  *   origins.c          the allowed host names and web origins
  *   admission.c        the limits of the node, of a connection and of a token
  *   dispatch.c         turns a message into calls, and their responses into a message
+ *   status.c           adds the views and the alerts to a status, and redacts it
  *
  * Sockets, threads and the connection limit are in net/net.h. A connection moves to a shard thread
  * with its first authenticated message, and stays there until the server stops.

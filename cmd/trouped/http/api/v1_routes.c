@@ -9,7 +9,6 @@
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
-#include "cmd/trouped/status_names.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 
@@ -342,25 +341,13 @@ void td_v1_usage(struct td_request *request)
 /* Responds with the node's status, and adds its projections and alerts. */
 void td_v1_status(struct td_request *request)
 {
-	const struct troupe_http_answer *answer = &request->in.answer;
-	const struct td_view_hooks *views = &request->server->options.views;
+	const struct td_http_server_options *options = &request->server->options;
 	if (request->in.step == 0) {
 		td_v1_call(request, TROUPE__KIND__KIND_STATUS, "", "", "", NULL);
 		return;
 	}
 	struct pr_buffer text = {0};
-	bool adds = views->status != NULL && answer->json_size > 2;
-	pr_buffer_add(&text, answer->json, answer->json_size - (adds ? 1 : 0));
-	if (adds) {
-		pr_json_key(&text, PR_FIELD(projections));
-		views->status(views->arg, &text);
-		pr_buffer_str(&text, "}");
-	}
-	struct pr_buffer told = {0};
-	td_alerts_add_to_status(
-		request->server->options.alerts, rt_bytes_of(text.data, text.size), &told);
-	pr_buffer_clear(&text);
-	td_auth_redact_status(&request->identity.caller, &told);
-	td_status_add_names(&told);
-	td_v1_respond(request, 200, &told);
+	pr_buffer_add(&text, request->in.answer.json, request->in.answer.json_size);
+	td_status_complete(&text, &options->views, options->alerts, &request->identity.caller);
+	td_v1_respond(request, 200, &text);
 }

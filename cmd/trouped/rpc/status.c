@@ -1,9 +1,10 @@
-/* status_names.c - the newer, conventional names of status fields, such as "alerts" for "troubles".
- * docs/upgrade.md has the same table. */
-#include "cmd/trouped/status_names.h"
-
+/* status.c - completes a node's status for a client of the RPC or the HTTP server. */
+#include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/status_fields.h"
 
+/* The conventional names of status fields; docs/upgrade.md has the same table. The old names in
+ * proto/status_fields.h are public, and nodes and tools of earlier versions read them. So the code
+ * keeps those, and the new names are added last, after redaction. */
 static const struct {
 	const char *old, *usual;
 } names[] = {
@@ -63,10 +64,20 @@ static void status_names_copy(struct rt_bytes json, struct pr_buffer *out)
 	pr_buffer_add(out, rt_bytes_chars(json) + copied, json.size - copied);
 }
 
-void td_status_add_names(struct pr_buffer *status)
+void td_status_complete(struct pr_buffer *status, const struct td_view_hooks *views,
+	struct td_alerts *alerts, const struct td_caller *caller)
 {
-	struct pr_buffer named = {.failed = status->failed};
-	status_names_copy(rt_bytes_of(status->data, status->size), &named);
+	if (views->status != NULL && status->size > 2) {
+		status->size--; /* removes the closing brace */
+		pr_json_key(status, PR_FIELD(projections));
+		views->status(views->arg, status);
+		pr_buffer_str(status, "}");
+	}
+	struct pr_buffer with_alerts = {.failed = status->failed};
+	td_alerts_add_to_status(alerts, rt_bytes_of(status->data, status->size), &with_alerts);
+	td_auth_redact_status(caller, &with_alerts);
 	pr_buffer_clear(status);
-	*status = named;
+	status->failed = with_alerts.failed;
+	status_names_copy(rt_bytes_of(with_alerts.data, with_alerts.size), status);
+	pr_buffer_clear(&with_alerts);
 }
