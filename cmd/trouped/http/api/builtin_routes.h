@@ -46,7 +46,7 @@ void td_v1_set_payload(struct td_request *request, struct pr_buffer *json);
 bool td_v1_failed(struct td_request *request, int refused_status);
 /* Responds with the last call's JSON, or with its error as td_v1_failed does. */
 void td_v1_relay(struct td_request *request, int refused_status);
-/* Responds with the JSON in `text`, and frees the buffer. */
+/* Responds with the JSON in `text`, or with 500 if that has overflowed, and frees the buffer. */
 void td_v1_respond(struct td_request *request, int status, struct pr_buffer *text);
 /* Responds to a refused call with 422 and {"error":...,"reply":{...}}. */
 void td_v1_respond_refused(

@@ -139,7 +139,11 @@ void td_v1_relay(struct td_request *request, int refused_status)
 
 void td_v1_respond(struct td_request *request, int status, struct pr_buffer *text)
 {
-	troupe_http_respond_text(&request->http, status, NULL, text->data, text->size);
+	if (text->failed) {
+		td_request_fail(request, 500, "the response is too large to send");
+	} else {
+		troupe_http_respond_text(&request->http, status, NULL, text->data, text->size);
+	}
 	pr_buffer_clear(text);
 }
 

@@ -225,7 +225,7 @@ void td_v1_page(struct td_request *request)
 		}
 		pr_json_bool(&text, "more", page.more);
 		pr_buffer_str(&text, "}");
-		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
+		td_v1_respond(request, 200, &text);
 	}
 	pr_buffer_clear(&text);
 }

@@ -110,6 +110,14 @@ static const char *ask(const char *line, const char *headers, const char *body, 
 	return hear(fd);
 }
 
+static void describe_too_many_views(void *arg, struct pr_buffer *out)
+{
+	(void)arg;
+	while (!out->failed) {
+		pr_buffer_printf(out, "%65536s", "");
+	}
+}
+
 static int set_up(void **state)
 {
 	(void)state;
@@ -123,6 +131,7 @@ static int set_up(void **state)
 		.node = node,
 		.routes = routes,
 		.uploads = uploads,
+		.views.status = describe_too_many_views,
 		.requests_max = 4,
 		.connections_max = 8};
 	struct rt_errinfo info = {0};
@@ -203,6 +212,14 @@ static void waits_for_an_answer_from_elsewhere(void **state)
 	const char *answer = ask("GET /later", "", "", 0);
 	assert_non_null(strstr(answer, "HTTP/1.1 422 "));
 	assert_non_null(strstr(answer, "{\"late\":true}"));
+}
+
+static void fails_instead_of_sending_half_a_status(void **state)
+{
+	(void)state;
+	const char *answer = ask("GET /v1/status", "", "", 0);
+	assert_non_null(strstr(answer, "HTTP/1.1 500 "));
+	assert_non_null(strstr(answer, "too large to send"));
 }
 
 static void refuses_what_is_too_much_at_once(void **state)
@@ -323,6 +340,7 @@ int main(void)
 		TEST(files_may_need_a_name),
 		TEST(refuses_forms_that_are_none),
 		TEST(waits_for_an_answer_from_elsewhere),
+		TEST(fails_instead_of_sending_half_a_status),
 		TEST(refuses_what_is_too_much_at_once),
 		TEST(lets_an_event_source_come_again),
 		TEST(parses_a_body_with_many_wrong_fields_once),
