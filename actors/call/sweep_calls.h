@@ -81,7 +81,7 @@ static inline bool ac_subject_split(const char *subject, struct rt_bytes *kind, 
 }
 
 /* Returns true if the sweep applies an erasure or a redaction to the stored operations of runs. */
-static inline bool ac_sweep_is_for_journals(const Troupe__Sweeps__Start *start)
+static inline bool ac_sweep_is_for_sagas(const Troupe__Sweeps__Start *start)
 {
 	return start->n_changed > 0;
 }

@@ -105,7 +105,7 @@ static rt_err pending_judge(struct ac_plan *plan, const struct ps_timer_row *row
 {
 	const struct rt_bytes pid = ac_pending_entity_of(&row->timer);
 	const struct ac_plan_touched *entity = ps_pid_table_find(&plan->touched, pid);
-	if (ac_sweep_is_for_journals(plan->request)) {
+	if (ac_sweep_is_for_sagas(plan->request)) {
 		*out = ac_sagas_have_changed(plan, pid);
 		return RT_OK;
 	}
@@ -154,7 +154,7 @@ rt_err ac_pending_survey(struct ac_plan *plan)
 {
 	const struct ac_plan_touched *entity;
 	plan->counts.pending = 0;
-	if (ac_sweep_is_for_journals(plan->request)) {
+	if (ac_sweep_is_for_sagas(plan->request)) {
 		return pending_walk_rows(plan, rt_bytes_str(AC_SCHEDULES_PID));
 	}
 	for (size_t cursor = 0; (entity = ps_pid_table_next(&plan->touched, &cursor)) != NULL;) {

@@ -82,7 +82,7 @@ bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__St
 			? "fields marks, owners and scheduled: must be empty"
 		: start->frees && !ac_feature_is_on(registry, AC_FEATURE_REMOVALS)
 			? "field frees: " AC_REMOVALS_ARE_OFF
-		: ac_sweep_is_for_journals(start) &&
+		: ac_sweep_is_for_sagas(start) &&
 				(!start->now || ac_sweep_rewrites(start) || start->n_rules > 0)
 			? "field changed: needs `now`, and no subjects, redaction or rules"
 		: start->catalog != 0                   ? "field catalog: must be 0"

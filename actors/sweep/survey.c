@@ -389,7 +389,7 @@ static rt_err survey_take_record(
 		if (plan->request->n_subjects > 0) {
 			survey_note_old_rows(plan, offset, record);
 		}
-		if (ac_sweep_is_for_journals(plan->request)) {
+		if (ac_sweep_is_for_sagas(plan->request)) {
 			ac_sagas_take(plan, record);
 		} else if (rt_bytes_is(record->pid, AC_REMOVAL_LOG_PID) &&
 			   plan->request->n_subjects + plan->request->n_owners > 0) {
@@ -421,7 +421,7 @@ rt_err ac_plan_survey(struct ac_plan *plan)
 		RT_TRY(ac_sagas_load(plan));
 		RT_TRY(ac_removals_load(plan));
 	}
-	if (ac_sweep_is_for_journals(plan->request) && !plan->sagas.has_rows) {
+	if (ac_sweep_is_for_sagas(plan->request) && !plan->sagas.has_rows) {
 		return ac_pending_survey(plan);
 	}
 	RT_TRY(ac_plan_read(plan, plan->committed, survey_take_record, plan));
@@ -430,7 +430,7 @@ rt_err ac_plan_survey(struct ac_plan *plan)
 	}
 	plan->next = first;
 	return plan->request->n_subjects > 0 || plan->request->redaction != NULL ||
-			       ac_sweep_is_for_journals(plan->request)
+			       ac_sweep_is_for_sagas(plan->request)
 		       ? ac_pending_survey(plan)
 		       : RT_OK;
 }

@@ -131,7 +131,7 @@ static void run_conclude(struct run *run, rt_err result)
 			"shard %u: a sweep left %" PRIu64 " entities alone, such as %s",
 			run->shard->index, run->plan.counts.spared, run->plan.spared_why);
 	}
-	if (!run->request->dry_run && !ac_sweep_is_for_journals(run->request)) {
+	if (!run->request->dry_run && !ac_sweep_is_for_sagas(run->request)) {
 		sweeps->shards[run->shard->index].missed[run->request->n_owners > 0] =
 			result != RT_OK ? 1 : run->plan.counts.spared;
 	}
@@ -277,7 +277,7 @@ static void run_rewritten(void *arg, bool has_written)
 
 static void run_surveyed(struct run *run)
 {
-	if (ac_sweep_is_for_journals(run->request) && !run->plan.sagas.has_copies) {
+	if (ac_sweep_is_for_sagas(run->request) && !run->plan.sagas.has_copies) {
 		run_conclude(run, RT_OK);
 		return;
 	}

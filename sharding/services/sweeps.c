@@ -29,7 +29,7 @@ static void sweep_job_take_rules(void *owner, const struct ac_call *call)
 		sh_sweep_job_reply(job, &rules.base);
 		return;
 	}
-	if (job->start.n_rules == 0 && !ac_sweep_is_for_journals(&job->start)) {
+	if (job->start.n_rules == 0 && !ac_sweep_is_for_sagas(&job->start)) {
 		job->start.rules = rules.rules;
 		job->start.n_rules = rules.n_rules;
 	}
