@@ -1,6 +1,6 @@
 /*
  * find.h - searches one shard for entities, by a prefix of their ids or by text in their events.
- * sharding/services/find.h merges the results of all shards.
+ * sharding/services/find.c merges the results of all shards.
  *
  * A search is a query to the type SH_FIND_TYPE, whose id is a shard number or SH_FIND_ALL. The
  * payloads are always the protobuf messages Search and Found (find.proto), even if the call asks

@@ -1,5 +1,6 @@
 /* node_calls.c - validates and admits submitted calls. An invalid call fails at once. The others go
  * to the threads of their shards, in one list per thread. */
+#include <stdio.h>
 #include <string.h>
 
 #include "actors/call/operations.h"
@@ -11,7 +12,6 @@
 #include "sharding/node/node_core.h"
 #include "sharding/repair/scrub.h"
 #include "sharding/services/entities.h"
-#include "sharding/services/find.h"
 
 #define CALLS_MAX 65536u /* maximum calls in flight on the node */
 
@@ -25,6 +25,52 @@ void *sh_node_unpack_reply(const struct ac_call *call, const ProtobufCMessageDes
 {
 	bool ok = call->out.code == TROUPE__CODE__CODE_OK;
 	return ok ? pr_validate_unpack(descriptor, NULL, call->out.payload) : NULL;
+}
+
+void sh_node_answer_json(struct sh_node *node, struct ac_call *call, const struct pr_buffer *json)
+{
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(call, (uint8_t *)json->data, json->size);
+	sh_node_answered(node, call);
+}
+
+static void fanout_part_answered(struct ac_call *call)
+{
+	struct sh_fanout *fanout = ((struct sh_fanout_part *)call)->fanout;
+	/* Only the thread with the last response continues, and it sees all other responses. */
+	if (atomic_fetch_sub_explicit(&fanout->left, 1, memory_order_acq_rel) == 1) {
+		fanout->done(fanout);
+	}
+}
+
+void sh_fanout_send(
+	struct sh_fanout *fanout, struct sh_node *node, struct pr_call in, uint64_t deadline_ms)
+{
+	fanout->parts = RT_MUST(aligned_alloc(
+		_Alignof(struct sh_fanout_part), fanout->count * sizeof(*fanout->parts)));
+	fanout->left = fanout->count;
+	for (uint32_t i = 0; i < fanout->count; i++) {
+		struct sh_fanout_part *part = &fanout->parts[i];
+		*part = (struct sh_fanout_part){.fanout = fanout,
+			.call = {.next = i + 1 < fanout->count ? &part[1].call : NULL,
+				.in = in,
+				.deadline_ms = deadline_ms,
+				.done = fanout_part_answered}};
+		(void)snprintf(part->id, sizeof(part->id), "%u", fanout->first + i);
+		part->call.in.id = rt_bytes_str(part->id);
+	}
+	fanout->payload = in.payload;
+	sh_node_submit(node, &fanout->parts[0].call);
+}
+
+void sh_fanout_done(struct sh_fanout *fanout)
+{
+	for (uint32_t i = 0; i < fanout->count; i++) {
+		protobuf_c_message_free_unpacked(fanout->parts[i].reply, NULL);
+		ac_call_clear(&fanout->parts[i].call);
+	}
+	free(fanout->parts);
+	rt_bytes_free(fanout->payload);
 }
 
 struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *call)

@@ -12,8 +12,33 @@ void sh_node_answered(struct sh_node *node, struct ac_call *call);
  * failed or its reply is malformed. */
 void *sh_node_unpack_reply(
 	const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
+/* Responds to an admitted call with OK and the JSON text, whose memory the call takes over. */
+void sh_node_answer_json(struct sh_node *node, struct ac_call *call, const struct pr_buffer *json);
 /* Reads the cluster's current catalog. `done` runs once, on any thread; sure is false if the
  * catalog could not be read. */
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
+
+/* One call that is sent to several shards at once. */
+struct sh_fanout {
+	/* The caller sets these fields. `done` runs on the thread that gets the last response. */
+	uint32_t first, count; /* the shards to call */
+	void (*done)(struct sh_fanout *fanout);
+
+	struct sh_fanout_part {
+		struct ac_call call; /* must be first: cast to the part */
+		struct sh_fanout *fanout;
+		char id[12];
+		/* The caller may keep the unpacked reply here, and how many of its items it has merged. */
+		void *reply;
+		size_t taken;
+	} * parts;
+	struct rt_bytes payload;
+	_Atomic uint32_t left;
+};
+/* Sends `in` to each shard, with the shard's number as its id. Takes ownership of in.payload. */
+void sh_fanout_send(
+	struct sh_fanout *fanout, struct sh_node *node, struct pr_call in, uint64_t deadline_ms);
+/* Frees the payload, the responses and the parts' replies. */
+void sh_fanout_done(struct sh_fanout *fanout);
 
 #endif

@@ -214,6 +214,10 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
 /* Responds to the CLUSTER call "sweeps" with the sweep progress of this node's replicas. */
 void sh_node_answer_swept(struct sh_node *node, struct ac_call *call);
 
+/* ---- services/find.c ---- */
+/* Responds to an admitted search of all shards (SH_FIND_ALL). */
+void sh_node_answer_find(struct sh_node *node, struct ac_call *call);
+
 /* ---- services/timers.c ---- */
 /* Responds to an admitted call about the timers of all shards (AC_TIMERS_ALL). */
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);

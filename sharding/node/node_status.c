@@ -174,14 +174,11 @@ static void status_add_old_name(struct status_walk *walk)
 
 static void status_end(struct status_walk *walk)
 {
-	struct ac_call *call = walk->call;
-	if (call == NULL) {
+	if (walk->call == NULL) {
 		uv_sem_post(&walk->made);
 		return;
 	}
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, (uint8_t *)walk->text.data, walk->text.size);
-	sh_node_answered(walk->node, call);
+	sh_node_answer_json(walk->node, walk->call, &walk->text);
 	free(walk);
 }
 
@@ -314,9 +311,7 @@ void sh_node_answer_swept(struct sh_node *node, struct ac_call *call)
 		pr_buffer_str(&text, "}");
 	}
 	pr_buffer_str(&text, "]}");
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	sh_node_answered(node, call);
+	sh_node_answer_json(node, call, &text);
 }
 
 void sh_node_status(struct sh_node *node, struct pr_buffer *out)

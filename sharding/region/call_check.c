@@ -40,6 +40,13 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 	sh_region_place(call, shard_count);
 }
 
+uint32_t sh_region_shard_of(struct rt_bytes type, struct rt_bytes id, uint32_t shard_count)
+{
+	struct ac_call call = {.in = {.type = type, .id = id}};
+	sh_region_address(&call, shard_count);
+	return call.shard;
+}
+
 bool sh_calls_check_feature(const struct ac_registry *registry, struct ac_call *call, uint32_t code)
 {
 	static const enum ac_feature features[AC_OPERATIONS] = {

@@ -135,6 +135,8 @@ bool sh_calls_check_feature(
 void sh_region_place(struct ac_call *call, uint32_t shard_count);
 /* Looks up the call's operation, and then calls sh_region_place. */
 void sh_region_address(struct ac_call *call, uint32_t shard_count);
+/* Returns the group that holds the entity: a shard, or shard_count for the meta group. */
+uint32_t sh_region_shard_of(struct rt_bytes type, struct rt_bytes id, uint32_t shard_count);
 /* The question and result of sh_region_locate: which node a feed should read a shard from, when
  * this node's log does not (yet) reach the feed's offset. */
 struct sh_location {

@@ -342,7 +342,5 @@ void sh_scrub_answer(struct sh_scrub *scrub, struct ac_call *call)
 	scrub->is_asked = true;
 	uv_cond_signal(&scrub->thread.wake);
 	uv_mutex_unlock(&scrub->thread.lock);
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	sh_node_answered(scrub->node, call);
+	sh_node_answer_json(scrub->node, call, &text);
 }

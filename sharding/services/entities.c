@@ -16,22 +16,12 @@
 #define SHARE_SLACK 20u
 #define RETRY_MS    200u
 
-struct entities_part {
-	struct ac_call call; /* must be first: cast to the part */
-	struct entities_page *page;
-	char id[12];
-	Troupe__Find__Found *found;
-	size_t taken; /* number of hits already added to the page */
-};
-
 struct entities_page {
+	struct sh_fanout shards; /* must be first: cast to the page */
 	struct sh_node *node;
 	struct ac_call *call;
 	struct sh_entities_request request;
 	uint32_t share; /* how many entities each shard is asked for */
-	struct rt_bytes search;
-	struct entities_part *parts;
-	_Atomic uint32_t in_flight;
 };
 
 /* ---- the request ---- */
@@ -97,11 +87,12 @@ rt_err sh_entities_read(
 
 /* ---- the response ---- */
 /* Returns false, and fails the call, unless the shard has listed its entities. */
-static bool entities_part_read(struct entities_part *part)
+static bool entities_part_read(struct entities_page *page, struct sh_fanout_part *part)
 {
 	const struct pr_answer *out = &part->call.out;
-	part->found = sh_node_unpack_reply(&part->call, &troupe__find__found__descriptor);
-	if (part->found != NULL && (part->found->n_hits == 0 || part->found->hits[0]->seq > 0)) {
+	const Troupe__Find__Found *found = part->reply =
+		sh_node_unpack_reply(&part->call, &troupe__find__found__descriptor);
+	if (found != NULL && (found->n_hits == 0 || found->hits[0]->seq > 0)) {
 		return true;
 	}
 	/* An older release has no searches, has a lower limit, or returns no sequence numbers. */
@@ -111,22 +102,27 @@ static bool entities_part_read(struct entities_part *part)
 	struct rt_bytes why = older || out->error.size == 0
 				      ? rt_bytes_str("its leader runs an older release of Troupe")
 				      : out->error;
-	ac_call_fail_retry(part->page->call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
-		"cannot list the entities of shard %s: %.*s", part->id, (int)why.size,
-		(const char *)why.data);
+	ac_call_fail_retry(page->call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
+		"cannot list the entities of shard %s: %.*s", part->id, RT_BYTES_ARG(why));
 	return false;
 }
 
-/* Returns the part with the lowest id that is not in the page yet, or NULL. */
-static struct entities_part *entities_first(const struct entities_page *page)
+/* Returns the shard's first hit that is not in the page yet, or NULL. */
+static const Troupe__Find__Hit *entities_head(const struct sh_fanout_part *part)
 {
-	struct entities_part *first = NULL;
-	for (uint32_t i = 0; i < sh_node_shard_count(page->node); i++) {
-		struct entities_part *part = &page->parts[i];
-		if (part->taken < part->found->n_hits &&
-			(first == NULL || sh_find_compare(part->found->hits[part->taken],
-						  first->found->hits[first->taken]) < 0)) {
-			first = part;
+	const Troupe__Find__Found *found = part->reply;
+	return part->taken < found->n_hits ? found->hits[part->taken] : NULL;
+}
+
+/* Returns the part with the lowest id that is not in the page yet, or NULL. */
+static struct sh_fanout_part *entities_first(const struct entities_page *page)
+{
+	struct sh_fanout_part *first = NULL;
+	for (uint32_t i = 0; i < page->shards.count; i++) {
+		const Troupe__Find__Hit *hit = entities_head(&page->shards.parts[i]);
+		if (hit != NULL &&
+			(first == NULL || sh_find_compare(hit, entities_head(first)) < 0)) {
+			first = &page->shards.parts[i];
 		}
 	}
 	return first;
@@ -137,12 +133,13 @@ static struct entities_part *entities_first(const struct entities_page *page)
 static void entities_merge(struct entities_page *page)
 {
 	struct pr_buffer json = {0};
-	struct entities_part *first = entities_first(page);
+	struct sh_fanout_part *first = entities_first(page);
 	const char *last = "";
 	pr_buffer_str(&json, "{\"entities\":[");
 	for (uint32_t i = 0; first != NULL && i < page->request.limit && first->taken < page->share;
 		i++) {
-		const Troupe__Find__Hit *hit = first->found->hits[first->taken++];
+		const Troupe__Find__Hit *hit = entities_head(first);
+		first->taken++;
 		pr_buffer_str(&json, i > 0 ? ",{" : "{");
 		pr_json_text(&json, "id", hit->id);
 		pr_json_uint(&json, "seq", hit->seq);
@@ -160,26 +157,18 @@ static void entities_merge(struct entities_page *page)
 
 static void entities_end(struct entities_page *page)
 {
-	for (uint32_t i = 0; page->parts != NULL && i < sh_node_shard_count(page->node); i++) {
-		troupe__find__found__free_unpacked(page->parts[i].found, NULL);
-		ac_call_clear(&page->parts[i].call);
-	}
-	rt_bytes_free(page->search);
-	free(page->parts);
+	sh_fanout_done(&page->shards);
 	sh_node_answered(page->node, page->call);
 	free(page);
 }
 
 /* ---- the shards ---- */
-static void entities_part_answered(struct ac_call *call)
+static void entities_answered(struct sh_fanout *shards)
 {
-	struct entities_page *page = ((struct entities_part *)call)->page;
-	if (atomic_fetch_sub_explicit(&page->in_flight, 1, memory_order_acq_rel) > 1) {
-		return;
-	}
+	struct entities_page *page = (struct entities_page *)shards;
 	bool complete = true;
-	for (uint32_t i = 0; complete && i < sh_node_shard_count(page->node); i++) {
-		complete = entities_part_read(&page->parts[i]);
+	for (uint32_t i = 0; complete && i < shards->count; i++) {
+		complete = entities_part_read(page, &shards->parts[i]);
 	}
 	if (complete) {
 		entities_merge(page);
@@ -193,10 +182,10 @@ static struct rt_bytes entities_search(struct entities_page *page)
 	char scope[PS_PID_MAX], after[PS_PID_MAX + PR_ID_MAX] = "";
 	char *scopes[] = {scope};
 	Troupe__Find__Search search = TROUPE__FIND__SEARCH__INIT;
-	(void)snprintf(scope, sizeof(scope), "%.*s/*", (int)type.size, (const char *)type.data);
+	(void)snprintf(scope, sizeof(scope), "%.*s/*", RT_BYTES_ARG(type));
 	if (page->request.after[0] != '\0') {
-		(void)snprintf(after, sizeof(after), "%.*s/%s", (int)type.size,
-			(const char *)type.data, page->request.after);
+		(void)snprintf(
+			after, sizeof(after), "%.*s/%s", RT_BYTES_ARG(type), page->request.after);
 	}
 	search.scopes = scopes;
 	search.n_scopes = 1;
@@ -220,24 +209,12 @@ static void entities_begin(void *arg, bool sure)
 	/* Ids are spread by a hash, so a shard hardly ever holds more of a page than this. */
 	page->share = 2 * page->request.limit / shards + SHARE_SLACK;
 	page->share = page->share < page->request.limit ? page->share : page->request.limit;
-	page->search = entities_search(page);
-	size_t size = shards * sizeof(*page->parts);
-	page->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct entities_part), size)), 0, size);
-	atomic_init(&page->in_flight, shards);
-	for (uint32_t i = 0; i < shards; i++) {
-		struct entities_part *part = &page->parts[i];
-		part->page = page;
-		(void)snprintf(part->id, sizeof(part->id), "%u", i);
-		part->call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_QUERY,
-						      .type = rt_bytes_str(SH_FIND_TYPE),
-						      .id = rt_bytes_str(part->id),
-						      .name = rt_bytes_str(SH_FIND_LIST),
-						      .payload = page->search},
-			.deadline_ms = page->call->deadline_ms,
-			.done = entities_part_answered,
-			.next = i + 1 < shards ? &page->parts[i + 1].call : NULL};
-	}
-	sh_node_submit(page->node, &page->parts[0].call);
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.type = rt_bytes_str(SH_FIND_TYPE),
+		.name = rt_bytes_str(SH_FIND_LIST),
+		.payload = entities_search(page)};
+	page->shards = (struct sh_fanout){.count = shards, .done = entities_answered};
+	sh_fanout_send(&page->shards, page->node, in, page->call->deadline_ms);
 }
 
 void sh_node_answer_entities(struct sh_node *node, struct ac_call *call)

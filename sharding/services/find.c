@@ -1,5 +1,13 @@
-/* find.c - fans an entity search out to all shards, and merges their hits into one page. */
-#include "sharding/services/find.h"
+/*
+ * find.c - runs one step of an entity search (sharding/find/find.h) over all shards, and merges
+ * their hits into one page.
+ *
+ * A shard is searched in this node's replica, which needs no leader. If this node has no replica,
+ * the shard is searched at its leader.
+ *
+ * Threads: shard thread 0.
+ */
+#include "sharding/find/find.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +18,6 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
-#include "sharding/find/find.h"
 #include "sharding/node/node_core.h"
 
 #define STEP_LOOKS  262144u /* records to scan per step, over all shards */

@@ -26,12 +26,10 @@ static void hash_next(struct hash_walk *walk);
 
 static void hash_end(struct hash_walk *walk)
 {
-	struct sh_node *node = walk->node;
 	struct ac_call *call = walk->call;
 	if (walk->err == RT_OK) {
 		pr_buffer_str(&walk->text, "]}");
-		call->out.code = TROUPE__CODE__CODE_OK;
-		ac_call_payload_take(call, (uint8_t *)walk->text.data, walk->text.size);
+		sh_node_answer_json(walk->node, call, &walk->text);
 	} else {
 		pr_buffer_clear(&walk->text);
 		bool wrong = walk->err == RT_E_INVAL;
@@ -42,10 +40,10 @@ static void hash_end(struct hash_walk *walk)
 			"cannot hash shard %u: %s%s", walk->group,
 			walk->err == RT_E_CORRUPT ? "its log is damaged: " : "",
 			rt_errinfo_text(&walk->info, walk->err));
+		sh_node_answered(walk->node, call);
 	}
 	free(walk->upto);
 	free(walk);
-	sh_node_answered(node, call);
 }
 
 static void hash_work(struct ps_job *job, struct ps_store *store)

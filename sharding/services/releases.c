@@ -28,8 +28,8 @@ static void request_end(struct request *request)
 
 static void request_answer(struct request *request, struct pr_buffer *json)
 {
-	ac_call_payload_take(request->call, (uint8_t *)json->data, json->size);
-	request_end(request);
+	sh_node_answer_json(request->node, request->call, json);
+	free(request);
 }
 
 static bool request_names(const struct request *request, const struct ac_release *release)

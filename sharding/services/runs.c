@@ -21,6 +21,7 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/container.h"
 #include "runtime/base/text.h"
 #include "sharding/node/node_core.h"
 
@@ -29,12 +30,6 @@
 #define LIMIT_USUAL 100u
 #define LIMIT_MAX   1000u
 #define PAGE_BYTES  (128u * 1024u) /* as JSON, a page is several times as large */
-
-struct part {
-	struct ac_call call; /* must be first: cast to the part */
-	struct listing *listing;
-	char id[12];
-};
 
 struct listing {
 	struct ac_call registry; /* must be first: cast to the listing */
@@ -58,10 +53,7 @@ struct listing {
 	bool full;
 	bool answered; /* some shard has listed its runs */
 
-	struct part *parts;
-	uint32_t part_count;
-	_Atomic uint32_t left;
-	struct rt_bytes payload;
+	struct sh_fanout round;
 };
 
 static void listing_continue(struct listing *listing);
@@ -146,9 +138,8 @@ static void listing_miss(struct listing *listing, const struct pr_answer *out)
 /* Adds the runs of the cursor's shard to the page, if they fit. Returns true if the cursor has
  * moved on to the next shard. Of the shards asked together, the first was asked for no more runs
  * than fit, so only its bytes can exceed the page. */
-static bool listing_take(struct listing *listing, const struct part *part)
+static bool listing_take(struct listing *listing, const struct pr_answer *out)
 {
-	const struct pr_answer *out = &part->call.out;
 	Troupe__Runs__Listing *page = &listing->page;
 	const Troupe__Runs__Listing *taken =
 		out->code == TROUPE__CODE__CODE_OK
@@ -180,7 +171,7 @@ static bool listing_take(struct listing *listing, const struct part *part)
 /* Fails the call, and returns true, if a shard has rejected the request or no shard responds. */
 static bool listing_has_failed(struct listing *listing)
 {
-	const struct pr_answer *first = &listing->parts[0].call.out;
+	const struct pr_answer *first = &listing->round.parts[0].call.out;
 	const bool rejected = first->code == TROUPE__CODE__CODE_BAD_REQUEST;
 	if (!rejected && (listing->answered || listing->page.n_missed <
 						       listing->end_shard - listing->first_shard)) {
@@ -192,22 +183,14 @@ static bool listing_has_failed(struct listing *listing)
 	return true;
 }
 
-static void listing_part_answered(struct ac_call *call)
+static void listing_round_answered(struct sh_fanout *round)
 {
-	struct listing *listing = ((struct part *)call)->listing;
-	/* Only the thread with the last response continues, and it sees all other responses. */
-	if (atomic_fetch_sub_explicit(&listing->left, 1, memory_order_acq_rel) > 1) {
-		return;
-	}
-	for (uint32_t i = 0; i < listing->part_count && listing_take(listing, &listing->parts[i]);
+	struct listing *listing = RT_CONTAINER(round, struct listing, round);
+	for (uint32_t i = 0; i < round->count && listing_take(listing, &round->parts[i].call.out);
 		i++) {
 	}
 	const bool failed = listing_has_failed(listing);
-	for (uint32_t i = 0; i < listing->part_count; i++) {
-		ac_call_clear(&listing->parts[i].call);
-	}
-	free(listing->parts);
-	rt_bytes_free(listing->payload);
+	sh_fanout_done(round);
 	if (failed) {
 		listing_end(listing);
 	} else {
@@ -230,29 +213,18 @@ static void listing_continue(struct listing *listing)
 	ask.process = listing->names[listing->name];
 	ask.after = listing->after;
 	ask.limit -= (uint32_t)listing->page.n_runs;
-	const uint32_t count = ask.after[0] != '\0' ? 1 : listing->end_shard - listing->shard;
-	const size_t size = count * sizeof(*listing->parts);
-	listing->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
-	listing->payload = pr_pack(&ask.base);
-	listing->left = listing->part_count = count;
-	for (uint32_t i = 0; i < count; i++) {
-		struct part *part = &listing->parts[i];
-		part->listing = listing;
-		(void)snprintf(part->id, sizeof(part->id), "%u", listing->shard + i);
-		part->call = (struct ac_call){.next = i + 1 < count ? &part[1].call : NULL,
-			.in = {.kind = TROUPE__KIND__KIND_QUERY,
-				.type = listing->call->in.type,
-				.id = rt_bytes_str(part->id),
-				.name = listing->call->in.name,
-				.payload = listing->payload,
-				/* The shard checks these permissions against the entity. */
-				.by = listing->call->in.by,
-				.position = listing->call->in.position,
-				.trace.maker = PR_TRACE_NODE},
-			.deadline_ms = now_ms + PATIENCE_MS,
-			.done = listing_part_answered};
-	}
-	sh_node_submit(listing->node, &listing->parts[0].call);
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_QUERY,
+		.type = listing->call->in.type,
+		.name = listing->call->in.name,
+		.payload = pr_pack(&ask.base),
+		/* The shard checks these permissions against the entity. */
+		.by = listing->call->in.by,
+		.position = listing->call->in.position,
+		.trace.maker = PR_TRACE_NODE};
+	listing->round = (struct sh_fanout){.first = listing->shard,
+		.count = ask.after[0] != '\0' ? 1 : listing->end_shard - listing->shard,
+		.done = listing_round_answered};
+	sh_fanout_send(&listing->round, listing->node, in, now_ms + PATIENCE_MS);
 }
 
 /* ---- the beginning ---- */
@@ -422,10 +394,9 @@ void sh_node_answer_runs(struct sh_node *node, struct ac_call *call)
 	listing->page.runs = RT_MUST(calloc(ask->limit, sizeof(Troupe__Runs__Run *)));
 	listing->page.missed = RT_MUST(calloc(node->shard_count, sizeof(char *)));
 	if (ask->id[0] != '\0') {
-		struct ac_call entity = {
-			.in = {.type = rt_bytes_str(ask->type), .id = rt_bytes_str(ask->id)}};
-		sh_region_address(&entity, node->shard_count);
-		listing->first_shard = entity.shard % node->shard_count;
+		listing->first_shard = sh_region_shard_of(rt_bytes_str(ask->type),
+					       rt_bytes_str(ask->id), node->shard_count) %
+				       node->shard_count;
 		listing->end_shard = listing->first_shard + 1;
 	}
 	if (ask->id[0] == '\0' && ask->process[0] == '\0') {

@@ -114,11 +114,9 @@ static void erasure_check(struct sh_sweep_job *job)
 		return;
 	}
 	if (redaction != NULL) {
-		struct ac_call entity = {.in = {.type = rt_bytes_str(redaction->type),
-						 .id = rt_bytes_str(redaction->id)}};
-		sh_region_address(&entity, node->shard_count);
 		job->start.shards = sh_sweep_job_alloc(job, sizeof(*job->start.shards));
-		job->start.shards[0] = entity.shard;
+		job->start.shards[0] = sh_region_shard_of(rt_bytes_str(redaction->type),
+			rt_bytes_str(redaction->id), node->shard_count);
 		job->start.n_shards = 1;
 	}
 	job->start.catalog = ac_catalog_count(node->registry);

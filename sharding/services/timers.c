@@ -2,8 +2,6 @@
  * concerned. The thread that receives the last response merges them all. */
 #include "actors/timers/timers.h"
 
-#include <stdio.h>
-
 #include "actors/call/operations.h"
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
@@ -13,77 +11,80 @@
 
 #define PATIENCE_MS 6000u
 
-struct part {
-	struct ac_call call; /* must be first: cast to the part */
-	struct fanout *fanout;
-	Troupe__Timers__Listing *listing; /* NULL if the shard's call failed */
-	Troupe__Timers__Missed missed;
-	size_t taken; /* number of items already added to the page */
-	char id[12];
-};
-
 struct fanout {
+	struct sh_fanout shards; /* must be first: cast to the struct */
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Timers__Ask *ask;
-	struct rt_bytes payload;
-	struct part *parts;
-	uint32_t count;
-	_Atomic uint32_t left;
 };
 
-static void fanout_part_read(struct part *part)
+/* Returns why a shard has sent no listing, as a message that the caller frees. */
+static Troupe__Timers__Missed *fanout_explain(struct ac_call *call, uint32_t shard)
 {
-	const struct pr_answer *out = &part->call.out;
-	part->listing = sh_node_unpack_reply(&part->call, &troupe__timers__listing__descriptor);
-	if (part->listing != NULL) {
-		return;
-	}
+	const struct pr_answer *out = &call->out;
 	if (out->error.size == 0) {
-		ac_call_fail(&part->call, TROUPE__CODE__CODE_INTERNAL,
-			"the shard's response is malformed");
+		ac_call_fail(
+			call, TROUPE__CODE__CODE_INTERNAL, "the shard's response is malformed");
 	} else if (rt_bytes_has_prefix(out->error, AC_NO_TYPE) ||
 		   rt_bytes_has_prefix(out->error, "field state: expected") ||
 		   rt_bytes_has_prefix(out->error, "field entity: expected") ||
 		   rt_bytes_has_prefix(out->error, "field name: expected")) {
 		/* This node has validated the fields, so only an older leader rejects a field. */
-		ac_call_fail(&part->call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the leader of shard %u runs an older release of Troupe",
-			part->missed.shard);
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"the leader of shard %u runs an older release of Troupe", shard);
 	}
-	part->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
+	Troupe__Timers__Missed *missed = RT_MUST(malloc(sizeof(*missed)));
+	troupe__timers__missed__init(missed);
+	missed->shard = shard;
+	missed->why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
+	return missed;
 }
 
-/* Returns the part whose next item sorts first. Returns NULL if no item is left, or if a shard may
- * have an earlier item than those it returned. */
-static struct part *fanout_first(const struct fanout *fanout)
+/* Takes the item that sorts first among those that the shards have left. Returns NULL if there is
+ * none, or if a shard may have an earlier item than those it returned. */
+static Troupe__Timers__Item *fanout_take_first(const struct sh_fanout *shards)
 {
-	struct part *first = NULL;
-	for (struct part *part = fanout->parts; part < fanout->parts + fanout->count; part++) {
-		const Troupe__Timers__Listing *listing = part->listing;
+	struct sh_fanout_part *first = NULL;
+	Troupe__Timers__Item *item = NULL;
+	for (struct sh_fanout_part *part = shards->parts; part < shards->parts + shards->count;
+		part++) {
+		const Troupe__Timers__Listing *listing = part->reply;
 		if (listing != NULL && part->taken == listing->n_items && listing->more) {
 			return NULL;
 		}
 		if (listing != NULL && part->taken < listing->n_items &&
-			(first == NULL ||
-				strcmp(listing->items[part->taken]->place,
-					first->listing->items[first->taken]->place) < 0)) {
+			(item == NULL ||
+				strcmp(listing->items[part->taken]->place, item->place) < 0)) {
 			first = part;
+			item = listing->items[part->taken];
 		}
 	}
-	return first;
+	if (first != NULL) {
+		first->taken++;
+	}
+	return item;
 }
 
+/* Merges the shards' listings into `all`, whose lists the caller frees. */
 static void fanout_add_up(const struct fanout *fanout, Troupe__Timers__Listing *all)
 {
-	for (struct part *first;
-		all->n_items < fanout->ask->limit && (first = fanout_first(fanout)) != NULL;) {
-		all->items[all->n_items++] = first->listing->items[first->taken++];
+	const struct sh_fanout *shards = &fanout->shards;
+	all->items = RT_MUST(calloc(fanout->ask->limit, sizeof(Troupe__Timers__Item *)));
+	all->missed = RT_MUST(calloc(shards->count, sizeof(Troupe__Timers__Missed *)));
+	for (uint32_t i = 0; i < shards->count; i++) {
+		shards->parts[i].reply = sh_node_unpack_reply(
+			&shards->parts[i].call, &troupe__timers__listing__descriptor);
 	}
-	for (struct part *part = fanout->parts; part < fanout->parts + fanout->count; part++) {
-		const Troupe__Timers__Listing *listing = part->listing;
+	for (Troupe__Timers__Item *item;
+		all->n_items < fanout->ask->limit && (item = fanout_take_first(shards)) != NULL;) {
+		all->items[all->n_items++] = item;
+	}
+	for (uint32_t i = 0; i < shards->count; i++) {
+		struct sh_fanout_part *part = &shards->parts[i];
+		const Troupe__Timers__Listing *listing = part->reply;
 		if (listing == NULL) {
-			all->missed[all->n_missed++] = &part->missed;
+			all->missed[all->n_missed++] =
+				fanout_explain(&part->call, shards->first + i);
 			continue;
 		}
 		all->more = all->more || listing->more || part->taken < listing->n_items;
@@ -92,18 +93,16 @@ static void fanout_add_up(const struct fanout *fanout, Troupe__Timers__Listing *
 	}
 }
 
-static void fanout_answer(const struct fanout *fanout)
+static void fanout_answered(struct sh_fanout *shards)
 {
+	struct fanout *fanout = (struct fanout *)shards;
 	struct ac_call *call = fanout->call;
-	Troupe__Timers__Missed *missed[SH_SHARDS_MAX];
 	Troupe__Timers__Listing all = TROUPE__TIMERS__LISTING__INIT;
-	all.items = RT_MUST(calloc(fanout->ask->limit, sizeof(Troupe__Timers__Item *)));
-	all.missed = missed;
 	fanout_add_up(fanout, &all);
-	if (all.n_missed == fanout->count) {
-		const struct part *first = &fanout->parts[0];
-		ac_call_fail_retry(call, first->call.out.code, first->call.out.retry_after_ms, "%s",
-			first->missed.why);
+	if (all.n_missed == shards->count) {
+		const struct pr_answer *first = &shards->parts[0].call.out;
+		ac_call_fail_retry(call, first->code, first->retry_after_ms, "%.*s",
+			RT_BYTES_ARG(first->error));
 	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && fanout->ask->key[0] != '\0' &&
 		   all.changed + all.n_missed == 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
@@ -112,40 +111,24 @@ static void fanout_answer(const struct fanout *fanout)
 	} else {
 		ac_timers_answer(call, &all, fanout->ask->limit);
 	}
+	for (size_t i = 0; i < all.n_missed; i++) {
+		troupe__timers__missed__free_unpacked(all.missed[i], NULL);
+	}
+	free(all.missed);
 	free(all.items);
-}
-
-static void fanout_part_answered(struct ac_call *call)
-{
-	struct fanout *fanout = ((struct part *)call)->fanout;
-	/* Only the thread with the last response continues, and it sees all other responses. */
-	if (atomic_fetch_sub_explicit(&fanout->left, 1, memory_order_acq_rel) > 1) {
-		return;
-	}
-	for (uint32_t i = 0; i < fanout->count; i++) {
-		fanout_part_read(&fanout->parts[i]);
-	}
-	fanout_answer(fanout);
-	for (uint32_t i = 0; i < fanout->count; i++) {
-		troupe__timers__listing__free_unpacked(fanout->parts[i].listing, NULL);
-		free(fanout->parts[i].missed.why);
-		ac_call_clear(&fanout->parts[i].call);
-	}
+	sh_fanout_done(shards);
 	troupe__timers__ask__free_unpacked(fanout->ask, NULL);
-	rt_bytes_free(fanout->payload);
-	free(fanout->parts);
-	sh_node_answered(fanout->node, fanout->call);
+	sh_node_answered(fanout->node, call);
 	free(fanout);
 }
 
 static uint32_t fanout_shard_of(const struct sh_node *node, const char *entity)
 {
 	size_t size = strcspn(entity, "/");
-	struct ac_call call = {
-		.in = {.type = rt_bytes_of(entity, size), .id = rt_bytes_str(entity + size + 1)}};
-	sh_region_address(&call, node->shard_count);
+	const uint32_t shard = sh_region_shard_of(
+		rt_bytes_of(entity, size), rt_bytes_str(entity + size + 1), node->shard_count);
 	/* An entity of the meta group maps to shard 0, which is harmless: it has no timers. */
-	return call.shard % node->shard_count;
+	return shard % node->shard_count;
 }
 
 /* Returns true if a leader older than 0.8.0 would accept the call but ignore or misread a
@@ -160,7 +143,7 @@ static bool fanout_has_new_filters(const struct ac_call *call, const Troupe__Tim
 		       (ask->name[0] != '\0' && ask->entity[0] == '\0'));
 }
 
-static void fanout_send(struct fanout *fanout, uint32_t first)
+static void fanout_send(struct fanout *fanout)
 {
 	const struct pr_call *in = &fanout->call->in;
 	char any[] = AC_TIMERS_ANY_STATE;
@@ -168,30 +151,15 @@ static void fanout_send(struct fanout *fanout, uint32_t first)
 	if (ask.state[0] == '\0' && fanout_has_new_filters(fanout->call, &ask)) {
 		ask.state = any;
 	}
-	size_t size = fanout->count * sizeof(*fanout->parts);
-	fanout->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
-	fanout->payload = pr_pack(&ask.base);
-	for (uint32_t i = 0; i < fanout->count; i++) {
-		struct part *part = &fanout->parts[i];
-		part->fanout = fanout;
-		troupe__timers__missed__init(&part->missed);
-		part->missed.shard = first + i;
-		part->missed.why = NULL;
-		(void)snprintf(part->id, sizeof(part->id), "%u", first + i);
-		part->call = (struct ac_call){.next = i + 1 < fanout->count ? &part[1].call : NULL,
-			.in = {.kind = in->kind,
-				.type = in->type,
-				.id = rt_bytes_str(part->id),
-				.name = in->name,
-				.payload = fanout->payload,
-				.command_id = in->command_id,
-				.by = in->by,
-				.metadata = in->metadata,
-				.trace.maker = PR_TRACE_NODE},
-			.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,
-			.done = fanout_part_answered};
-	}
-	sh_node_submit(fanout->node, &fanout->parts[0].call);
+	const struct pr_call each = {.kind = in->kind,
+		.type = in->type,
+		.name = in->name,
+		.payload = pr_pack(&ask.base),
+		.command_id = in->command_id,
+		.by = in->by,
+		.metadata = in->metadata,
+		.trace.maker = PR_TRACE_NODE};
+	sh_fanout_send(&fanout->shards, fanout->node, each, rt_clock_now_ms() + PATIENCE_MS);
 }
 
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call)
@@ -202,11 +170,15 @@ void sh_node_answer_timers(struct sh_node *node, struct ac_call *call)
 		sh_node_answered(node, call);
 		return;
 	}
-	uint32_t count = reach == AC_REACH_ALL ? node->shard_count : 1;
+	struct sh_fanout shards = {.count = 1, .done = fanout_answered};
+	if (reach == AC_REACH_ALL) {
+		shards.count = node->shard_count;
+	} else if (reach == AC_REACH_ENTITY) {
+		shards.first = fanout_shard_of(node, ask->entity);
+	} else if (reach == AC_REACH_SCHEDULES) {
+		shards.first = AC_SCHEDULES_SHARD;
+	}
 	struct fanout *fanout = RT_MUST(malloc(sizeof(*fanout)));
-	*fanout = (struct fanout){
-		.node = node, .call = call, .ask = ask, .count = count, .left = count};
-	fanout_send(fanout, reach == AC_REACH_ENTITY      ? fanout_shard_of(node, ask->entity)
-			    : reach == AC_REACH_SCHEDULES ? AC_SCHEDULES_SHARD
-							  : 0);
+	*fanout = (struct fanout){.shards = shards, .node = node, .call = call, .ask = ask};
+	fanout_send(fanout);
 }

@@ -118,11 +118,8 @@ static void usage_respond(struct sh_usage *usage, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "cannot count the records: %s",
 			rt_errinfo_text(&usage->info, usage->err));
 	} else {
-		const struct rt_bytes text = rt_bytes_of(usage->text.data, usage->text.size);
-		uint8_t *copy = RT_MUST(malloc(text.size));
-		rt_bytes_put(copy, text);
 		call->out.code = TROUPE__CODE__CODE_OK;
-		ac_call_payload_take(call, copy, text.size);
+		ac_call_payload(call, rt_bytes_of(usage->text.data, usage->text.size));
 	}
 	sh_node_answered(usage->node, call);
 }
