@@ -124,9 +124,9 @@ static void store_failed(void *arg, rt_err err)
 	}
 }
 
-static void node_submit(void *arg, struct ac_call *chain)
+void sh_node_submit_for(void *node, struct ac_call *chain)
 {
-	sh_node_submit(arg, chain);
+	sh_node_submit(node, chain);
 }
 
 static void node_progressed(void *arg)
@@ -294,7 +294,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 				.copied_ms = node->copied_ms,
 				.seed = sh_node_random(),
 				.load = &node->consumers_load,
-				.submit = node_submit,
+				.submit = sh_node_submit_for,
 				.arg = node},
 			.node = node->self.node,
 			.founder = node->self.founder,
@@ -314,7 +314,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.drain = node->membership.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
 			.members = sh_node_take_members,
-			.submit = node_submit,
+			.submit = sh_node_submit_for,
 			.catalog = sh_catalog_refresh,
 			.retire = o->skips_state_checks ? NULL : sh_catalog_retire,
 			.arg = node};
@@ -327,7 +327,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 static void open_processes(struct sh_node *node)
 {
 	node->positional = ac_positional_new(&(struct ac_positional_options){.system = node->system,
-		.submit = node_submit,
+		.submit = sh_node_submit_for,
 		.checked = sh_node_take_checked,
 		.arg = node});
 	node->processes = RT_MUST(calloc(node->thread_count, sizeof(struct ac_processes *)));
@@ -336,14 +336,14 @@ static void open_processes(struct sh_node *node)
 		const struct ac_processes_options options = {.registry = node->registry,
 			.thread = rt_system_thread(node->system, i),
 			.shard_count = node->shard_count,
-			.submit = node_submit,
+			.submit = sh_node_submit_for,
 			.arg = node};
 		node->processes[i] = ac_processes_open(&options);
 		node->runs[i] = ac_runs_new(&(struct ac_runs_options){.registry = node->registry,
 			.thread = options.thread,
 			.shard_count = node->shard_count,
 			.seed = sh_node_random(),
-			.submit = node_submit,
+			.submit = sh_node_submit_for,
 			.arg = node});
 	}
 }

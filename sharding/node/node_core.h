@@ -130,6 +130,8 @@ struct sh_node {
 void sh_node_on_threads(
 	struct sh_node *node, void (*run)(struct sh_node *node, struct sh_region *region));
 void sh_node_step_done(void *node);
+/* sh_node_submit, in the form of the `submit` callback of a port. */
+void sh_node_submit_for(void *node, struct ac_call *chain);
 /* Requests a restart of the node. Returns false if the process cannot restart it. Any thread may
  * call it. */
 bool sh_node_restart(struct sh_node *node, const char *why);

@@ -169,17 +169,6 @@ static ProtobufCBinaryData marks_merge_stored(struct sh_sweep_job *job, const st
 	return value;
 }
 
-static void marks_store_next(struct sh_sweep_job *job);
-
-static void marks_stored(void *job, const struct ac_call *call)
-{
-	if (call->out.code == TROUPE__CODE__CODE_OK) {
-		marks_store_next(job);
-	} else {
-		sh_sweep_job_fail(job, call);
-	}
-}
-
 static void marks_store_next(struct sh_sweep_job *job)
 {
 	const struct ac_registry *registry = job->sweeps->node->registry;
@@ -190,8 +179,7 @@ static void marks_store_next(struct sh_sweep_job *job)
 		row.value = marks_merge_stored(job, type);
 		if (row.value.len > 0 && !job->start.dry_run &&
 			!ac_release_all_dropped(registry, type)) {
-			ac_request_table(&job->sweeps->port, &job->request, AC_MARKS_ID, &row.base,
-				marks_stored, job);
+			sh_sweep_job_call_table(job, AC_MARKS_ID, &row, marks_store_next);
 			return;
 		}
 	}
@@ -202,23 +190,10 @@ static void marks_store_next(struct sh_sweep_job *job)
 	}
 }
 
-static void marks_take_table(void *owner, const struct ac_call *call)
-{
-	struct sh_sweep_job *job = owner;
-	const Troupe__Consumer__Table *table =
-		sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
-	if (table != NULL) {
-		job->table = table;
-		job->start.marks =
-			sh_sweep_job_alloc(job, AC_TYPES_MAX * sizeof(*job->start.marks));
-		marks_store_next(job);
-	}
-}
-
 void sh_sweep_job_store_marks(struct sh_sweep_job *job)
 {
-	ac_request_table(
-		&job->sweeps->port, &job->request, AC_MARKS_ID, NULL, marks_take_table, job);
+	job->start.marks = sh_sweep_job_alloc(job, AC_TYPES_MAX * sizeof(*job->start.marks));
+	sh_sweep_job_call_table(job, AC_MARKS_ID, NULL, marks_store_next);
 }
 
 /* ---- the catalog ---- */

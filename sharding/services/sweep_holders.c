@@ -60,20 +60,6 @@ static void sweep_job_add_own_processes(struct sh_sweep_job *job)
 	}
 }
 
-static void sweep_job_take_answered(void *job)
-{
-	sh_sweep_job_ask_shards(job);
-}
-
-static void sweep_job_read_answered(struct sh_sweep_job *job)
-{
-	job->answers = sh_sweep_answers_read(&job->sweeps->port, &job->start,
-		job->sweeps->node->shard_count, sweep_job_take_answered, job);
-	if (job->answers == NULL) {
-		sh_sweep_job_ask_shards(job);
-	}
-}
-
 static void sweep_job_read_checkpoint(struct sh_sweep_job *job);
 
 static void sweep_job_take_checkpoint(void *owner, const struct ac_call *call)
@@ -96,7 +82,7 @@ static void sweep_job_read_checkpoint(struct sh_sweep_job *job)
 		job->checkpoints++;
 	}
 	if (job->checkpoints == job->start.n_processes) {
-		sweep_job_read_answered(job);
+		sh_sweep_job_read_answered(job);
 	} else {
 		ac_request_progress(&job->sweeps->port, &job->request,
 			job->start.processes[job->checkpoints]->name, NULL,
@@ -223,14 +209,9 @@ static void sweep_job_read_outlets(struct sh_sweep_job *job)
 	rt_bytes_free(in.payload);
 }
 
-static void sweep_job_take_registry(void *owner, const struct ac_call *call)
+static void sweep_job_take_registry(struct sh_sweep_job *job)
 {
-	struct sh_sweep_job *job = owner;
-	const Troupe__Consumer__Table *table =
-		sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
-	if (table == NULL) {
-		return;
-	}
+	const Troupe__Consumer__Table *table = job->table;
 	for (size_t i = 0; i < table->n_rows; i++) {
 		const ProtobufCBinaryData *value = &table->rows[i]->value;
 		const Troupe__Consumer__Registration *entry =
@@ -263,10 +244,7 @@ static void sweep_job_take_schedules(void *owner, const struct ac_call *call)
 	struct sh_sweep_job *job = owner;
 	Troupe__Sweeps__Start *start = &job->start;
 	const Troupe__Timers__Listing *listing =
-		call->out.code == TROUPE__CODE__CODE_OK
-			? sh_sweep_job_unpack(
-				  job, &troupe__timers__listing__descriptor, call->out.payload)
-			: NULL;
+		sh_sweep_job_unpack_reply(job, call, &troupe__timers__listing__descriptor);
 	start->keeps_tombstones = listing == NULL || listing->n_missed > 0 ||
 				  start->n_scheduled + listing->n_items > SCHEDULED_MAX;
 	for (size_t i = 0; listing != NULL && !start->keeps_tombstones && i < listing->n_items;
@@ -286,8 +264,7 @@ static void sweep_job_take_schedules(void *owner, const struct ac_call *call)
 		qsort(start->scheduled, start->n_scheduled, sizeof(uint64_t), rt_compare_u64);
 	}
 	start->time_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
-	ac_request_table(&job->sweeps->port, &job->request, AC_CONSUMER_REGISTRY_ID, NULL,
-		sweep_job_take_registry, job);
+	sh_sweep_job_call_table(job, AC_CONSUMER_REGISTRY_ID, NULL, sweep_job_take_registry);
 }
 
 static void sweep_job_read_schedules(struct sh_sweep_job *job, char *after)
@@ -304,21 +281,15 @@ static void sweep_job_read_schedules(struct sh_sweep_job *job, char *after)
 	rt_bytes_free(in.payload);
 }
 
-static void sweep_job_take_pending_owners(void *owner, const struct ac_call *call)
+static void sweep_job_take_pending_owners(struct sh_sweep_job *job)
 {
-	struct sh_sweep_job *job = owner;
-	const Troupe__Consumer__Table *table =
-		sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
-	if (table != NULL) {
-		job->start.has_owners = table->n_rows > 0;
-		sweep_job_read_schedules(job, NULL);
-	}
+	job->start.has_owners = job->table->n_rows > 0;
+	sweep_job_read_schedules(job, NULL);
 }
 
 void sh_sweep_job_read_holders(struct sh_sweep_job *job)
 {
 	const char *cluster = job->sweeps->node->self.cluster;
 	job->start.cluster = rt_hash(cluster, strlen(cluster));
-	ac_request_table(&job->sweeps->port, &job->request, AC_OWNERS_ID, NULL,
-		sweep_job_take_pending_owners, job);
+	sh_sweep_job_call_table(job, AC_OWNERS_ID, NULL, sweep_job_take_pending_owners);
 }

@@ -20,10 +20,8 @@ struct sh_sweep_job *sh_sweep_job_new(struct sh_sweeps *sweeps, struct ac_call *
 void sh_sweep_job_free(struct sh_sweep_job *job)
 {
 	ac_request_cancel(&job->request);
-	sh_sweep_answers_free(job->answers);
 	for (uint32_t i = 0; i < job->part_count; i++) {
 		ac_request_cancel(&job->parts[i].request);
-		troupe__sweeps__shard__free_unpacked(job->parts[i].report, NULL);
 	}
 	if (job->call != NULL) {
 		sh_node_answered(job->sweeps->node, job->call);
@@ -45,7 +43,7 @@ void sh_sweep_job_fail(struct sh_sweep_job *job, const struct ac_call *failed)
 								  : TROUPE__CODE__CODE_INTERNAL,
 			failed->out.retry_after_ms, "cannot call %.*s/%.*s: %.*s",
 			RT_BYTES_ARG(failed->in.type), RT_BYTES_ARG(failed->in.id),
-			(int)failed->out.error.size, rt_bytes_chars(failed->out.error));
+			RT_BYTES_ARG(failed->out.error));
 	}
 	sh_sweep_job_free(job);
 }
@@ -60,22 +58,18 @@ char *sh_sweep_job_copy(struct sh_sweep_job *job, struct rt_bytes text)
 	return RT_MUST(rt_arena_copy(&job->arena, text.data, text.size));
 }
 
-static void *sweep_job_allocate(void *job, size_t size)
-{
-	return sh_sweep_job_alloc(job, size);
-}
-
-static void sweep_job_deallocate(void *job, void *memory)
-{
-	(void)job;
-	(void)memory;
-}
-
 void *sh_sweep_job_unpack(struct sh_sweep_job *job, const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes packed)
 {
-	ProtobufCAllocator allocator = {sweep_job_allocate, sweep_job_deallocate, job};
+	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &job->arena};
 	return pr_validate_unpack_large(descriptor, &allocator, packed);
+}
+
+void *sh_sweep_job_unpack_reply(struct sh_sweep_job *job, const struct ac_call *call,
+	const ProtobufCMessageDescriptor *descriptor)
+{
+	const bool ok = call->out.code == TROUPE__CODE__CODE_OK;
+	return ok ? sh_sweep_job_unpack(job, descriptor, call->out.payload) : NULL;
 }
 
 void *sh_sweep_job_state(struct sh_sweep_job *job, const struct ac_call *call,
@@ -88,6 +82,31 @@ void *sh_sweep_job_state(struct sh_sweep_job *job, const struct ac_call *call,
 		sh_sweep_job_fail(job, call);
 	}
 	return state;
+}
+
+static void sweep_job_table_answered(void *owner, const struct ac_call *call)
+{
+	struct sh_sweep_job *job = owner;
+	if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
+		const Troupe__Consumer__Table *table =
+			sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
+		if (table == NULL) {
+			return;
+		}
+		job->table = table;
+	} else if (call->out.code != TROUPE__CODE__CODE_OK) {
+		sh_sweep_job_fail(job, call);
+		return;
+	}
+	job->then(job);
+}
+
+void sh_sweep_job_call_table(struct sh_sweep_job *job, const char *id,
+	const Troupe__Consumer__Row *row, void (*then)(struct sh_sweep_job *job))
+{
+	job->then = then;
+	ac_request_table(&job->sweeps->port, &job->request, id, row != NULL ? &row->base : NULL,
+		sweep_job_table_answered, job);
 }
 
 void sh_sweep_job_reply(struct sh_sweep_job *job, const ProtobufCMessage *message)
@@ -137,7 +156,8 @@ static void sweep_part_answered(void *owner, const struct ac_call *call)
 {
 	static char unavailable[] = "unavailable";
 	struct sh_sweep_part *part = owner;
-	part->report = sh_node_unpack_reply(call, &troupe__sweeps__shard__descriptor);
+	part->report =
+		sh_sweep_job_unpack_reply(part->job, call, &troupe__sweeps__shard__descriptor);
 	part->missed.state = unavailable;
 	part->missed.error = sh_sweep_job_copy(part->job, call->out.error);
 	if (--part->job->parts_left == 0) {

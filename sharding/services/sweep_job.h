@@ -5,6 +5,7 @@
  *   sweeps.c          receives the calls, and stores the retention rules
  *   sweep_erasures.c  prepares an erasure or redaction: catalog, personal-field markers, receipt
  *   sweep_holders.c   finds the consumers and schedules that hold records back
+ *   sweep_answers.c   finds out which commands of runs will not be sent again
  *   sweep_job.c       sends the request to the leader of each shard
  *   sweep_upkeep.c    starts the daily sweep, and the erasure of deleted owners' fields
  *
@@ -19,9 +20,9 @@
 #include "actors/consumer/feed/request.h"
 #include "actors/system/consumer_table.h"
 #include "proto/pack.h"
+#include "proto/sweeps.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/node_core.h"
-#include "sharding/services/sweep_answers.h"
 #include "sharding/shard.h"
 
 struct sh_sweep_part {
@@ -50,15 +51,22 @@ struct sh_sweep_job {
 	struct sh_sweep_progress *progress; /* may be NULL */
 	bool has_meta_group;                /* the meta group is swept too */
 	struct ac_request *request;
+	void (*then)(struct sh_sweep_job *job); /* continues the job after a call to a table */
 	struct rt_arena arena;
 	Troupe__Sweeps__Start *given; /* the caller's request, if the command starts a sweep */
 	Troupe__Sweeps__Start start;  /* the request that is sent to the leaders */
 	struct ac_catalog_read catalog;
-	const Troupe__Consumer__Table *table; /* the table that is being processed */
-	/* index of the next row of `table`, or of the next type */
+	const Troupe__Consumer__Table *table;  /* the table that was read last */
+	const Troupe__Consumer__Table *owners; /* the deleted entities whose fields it erases */
+	/* index of the next row of `owners`, or of the next type */
 	size_t next;
-	size_t process_cap, checkpoints, scheduled_cap;
-	struct sh_sweep_answers *answers;
+	size_t process_cap, scheduled_cap;
+	size_t checkpoints;   /* index in start.processes of the next checkpoint to read */
+	uint64_t owner_count; /* for the query Removals: deleted entities with fields to erase */
+	/* The process manager that the shards are being asked about, and the index after it in
+	 * start.processes. */
+	Troupe__Sweeps__Process *process;
+	size_t next_process;
 	struct sh_sweep_part *parts;
 	uint32_t part_count, parts_left;
 };
@@ -71,13 +79,14 @@ struct sh_sweeps {
 	struct sh_sweep_progress daily_progress, owners_progress;
 	uint64_t started_ms; /* wall-clock time of the node's start */
 	uint64_t swept_day, tried_day, retry_at_ms;
-	/* The meta group's last offset, and the day, when no deleted entity (owner) was last found
-	 * to have personal fields left to erase in other entities. */
+	/* The meta group's last offset, and swept_day, at the last read of the table of deleted
+	 * entities (owners). Both are 0 while that table still lists fields to erase. */
 	uint64_t owners_offset, owners_day;
 	uint64_t owners_at_ms, marks_at_ms; /* earliest start of the next job of each kind */
 	uint32_t owners_failures;
 };
 
+/* Returns true if the cluster keeps a log of removals and erasures. */
 static inline bool sh_sweep_job_logs(const struct sh_sweep_job *job)
 {
 	return ac_feature_is_on(job->sweeps->node->registry, AC_FEATURE_REMOVALS);
@@ -90,15 +99,21 @@ struct sh_sweep_job *sh_sweep_job_new(struct sh_sweeps *sweeps, struct ac_call *
 void sh_sweep_job_free(struct sh_sweep_job *job);
 /* Ends the job with the error of one of its own calls. */
 void sh_sweep_job_fail(struct sh_sweep_job *job, const struct ac_call *failed);
-/* The results of these four functions live as long as the job. sh_sweep_job_unpack returns NULL for
- * a malformed message. sh_sweep_job_state returns the state that a query has read; on an error it
- * ends the job and returns NULL. */
+/* The results of these functions live as long as the job. The two that unpack return NULL for a
+ * malformed message or a failed call. sh_sweep_job_state returns the state that a query has read; on
+ * an error it ends the job and returns NULL. */
 void *sh_sweep_job_alloc(struct sh_sweep_job *job, size_t size);
 char *sh_sweep_job_copy(struct sh_sweep_job *job, struct rt_bytes text);
 void *sh_sweep_job_unpack(struct sh_sweep_job *job, const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes packed);
+void *sh_sweep_job_unpack_reply(struct sh_sweep_job *job, const struct ac_call *call,
+	const ProtobufCMessageDescriptor *descriptor);
 void *sh_sweep_job_state(struct sh_sweep_job *job, const struct ac_call *call,
 	const ProtobufCMessageDescriptor *descriptor);
+/* Stores `row` in the table `id` (consumer_table.h) or, if `row` is NULL, reads that table into
+ * job->table. Then calls `then`, or ends the job if the call has failed. */
+void sh_sweep_job_call_table(struct sh_sweep_job *job, const char *id,
+	const Troupe__Consumer__Row *row, void (*then)(struct sh_sweep_job *job));
 void sh_sweep_job_reply(struct sh_sweep_job *job, const ProtobufCMessage *message);
 /* Sends job->start to the leaders, or asks for their status if it has no id. */
 void sh_sweep_job_ask_shards(struct sh_sweep_job *job);
@@ -107,6 +122,7 @@ void sh_sweep_job_ask_shards(struct sh_sweep_job *job);
 void sh_sweep_job_read_rules(struct sh_sweep_job *job);
 void sh_sweep_job_read_catalog(struct sh_sweep_job *job);
 void sh_sweep_job_read_holders(struct sh_sweep_job *job);
+void sh_sweep_job_read_answered(struct sh_sweep_job *job);
 
 /* ---- sweep_erasures.c ---- */
 

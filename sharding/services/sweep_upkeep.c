@@ -59,7 +59,7 @@ static void owners_remove_row(void *owner, const struct ac_call *call)
 		sh_sweep_job_free(job);
 		return;
 	}
-	row.key = job->table->rows[--job->next]->key;
+	row.key = job->owners->rows[--job->next]->key;
 	ac_request_table(
 		&job->sweeps->port, &job->request, AC_OWNERS_ID, &row.base, owners_remove_row, job);
 }
@@ -98,7 +98,7 @@ static void owners_take_table(void *owner, const struct ac_call *call)
 		sweeps->owners_offset = sweeps->owners_day = 0;
 		return;
 	}
-	job->table = table;
+	job->owners = table;
 	job->progress = &sweeps->owners_progress;
 	job->start.id = sweeps->owners_failures;
 	job->start.owners = sh_sweep_job_alloc(job, table->n_rows * sizeof(void *));

@@ -9,15 +9,10 @@
 
 /* ---- rules ---- */
 
-static void sweep_job_take_rules(void *owner, const struct ac_call *call)
+static void sweep_job_take_rules(struct sh_sweep_job *job)
 {
-	struct sh_sweep_job *job = owner;
 	Troupe__Sweeps__Rules rules = TROUPE__SWEEPS__RULES__INIT;
-	const Troupe__Consumer__Table *table =
-		sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
-	if (table == NULL) {
-		return;
-	}
+	const Troupe__Consumer__Table *table = job->table;
 	rules.rules = sh_sweep_job_alloc(job, table->n_rows * sizeof(Troupe__Sweeps__Rule *));
 	for (size_t i = 0; i < table->n_rows; i++) {
 		const ProtobufCBinaryData *value = &table->rows[i]->value;
@@ -38,17 +33,7 @@ static void sweep_job_take_rules(void *owner, const struct ac_call *call)
 
 void sh_sweep_job_read_rules(struct sh_sweep_job *job)
 {
-	ac_request_table(
-		&job->sweeps->port, &job->request, AC_RULES_ID, NULL, sweep_job_take_rules, job);
-}
-
-static void sweep_job_rule_stored(void *owner, const struct ac_call *call)
-{
-	if (call->out.code == TROUPE__CODE__CODE_OK) {
-		sh_sweep_job_read_rules(owner);
-	} else {
-		sh_sweep_job_fail(owner, call);
-	}
+	sh_sweep_job_call_table(job, AC_RULES_ID, NULL, sweep_job_take_rules);
 }
 
 static bool sweep_job_keep(struct sh_sweep_job *job)
@@ -64,8 +49,7 @@ static bool sweep_job_keep(struct sh_sweep_job *job)
 		row.value = (ProtobufCBinaryData){
 			rule->keep_ms != 0 || rule->idle_ms != 0 ? packed.size : 0,
 			(uint8_t *)(uintptr_t)packed.data};
-		ac_request_table(&job->sweeps->port, &job->request, AC_RULES_ID, &row.base,
-			sweep_job_rule_stored, job);
+		sh_sweep_job_call_table(job, AC_RULES_ID, &row, sh_sweep_job_read_rules);
 		rt_bytes_free(packed);
 	}
 	troupe__sweeps__rule__free_unpacked(rule, NULL);
@@ -74,22 +58,11 @@ static bool sweep_job_keep(struct sh_sweep_job *job)
 
 /* ---- the query Removals ---- */
 
-static void sweep_job_take_removals(void *owner, const struct ac_call *call)
+static void sweep_job_take_removals(struct sh_sweep_job *job)
 {
-	struct sh_sweep_job *job = owner;
 	Troupe__Sweeps__Removals all = TROUPE__SWEEPS__REMOVALS__INIT;
-	const Troupe__Consumer__Table *table =
-		sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
-	if (table == NULL) {
-		return;
-	}
-	for (size_t i = 0; i < job->table->n_rows; i++) {
-		const ProtobufCBinaryData *value = &job->table->rows[i]->value;
-		const Troupe__Sweeps__Subjects *owners =
-			sh_sweep_job_unpack(job, &troupe__sweeps__subjects__descriptor,
-				rt_bytes_of(value->data, value->len));
-		all.owners += owners != NULL ? owners->n_ids : 0;
-	}
+	const Troupe__Consumer__Table *table = job->table;
+	all.owners = job->owner_count;
 	all.removals = sh_sweep_job_alloc(job, table->n_rows * sizeof(Troupe__Sweeps__Removal *));
 	for (size_t i = 0; i < table->n_rows; i++) {
 		const Troupe__Consumer__Row *row = table->rows[i];
@@ -106,16 +79,16 @@ static void sweep_job_take_removals(void *owner, const struct ac_call *call)
 	sh_sweep_job_reply(job, &all.base);
 }
 
-static void sweep_job_take_owners(void *owner, const struct ac_call *call)
+static void sweep_job_take_owners(struct sh_sweep_job *job)
 {
-	struct sh_sweep_job *job = owner;
-	const Troupe__Consumer__Table *table =
-		sh_sweep_job_state(job, call, &troupe__consumer__table__descriptor);
-	if (table != NULL) {
-		job->table = table;
-		ac_request_table(&job->sweeps->port, &job->request, AC_REMOVALS_ID, NULL,
-			sweep_job_take_removals, job);
+	for (size_t i = 0; i < job->table->n_rows; i++) {
+		const ProtobufCBinaryData *value = &job->table->rows[i]->value;
+		const Troupe__Sweeps__Subjects *owners =
+			sh_sweep_job_unpack(job, &troupe__sweeps__subjects__descriptor,
+				rt_bytes_of(value->data, value->len));
+		job->owner_count += owners != NULL ? owners->n_ids : 0;
 	}
+	sh_sweep_job_call_table(job, AC_REMOVALS_ID, NULL, sweep_job_take_removals);
 }
 
 /* ---- calls ---- */
@@ -159,8 +132,7 @@ static void sweeps_take_call(struct rt_thread *thread, struct rt_post *post)
 		sh_sweep_job_read_rules(job);
 		break;
 	case AC_OP_SWEEPS_REMOVALS:
-		ac_request_table(&job->sweeps->port, &job->request, AC_OWNERS_ID, NULL,
-			sweep_job_take_owners, job);
+		sh_sweep_job_call_table(job, AC_OWNERS_ID, NULL, sweep_job_take_owners);
 		break;
 	default: /* an operation that must be addressed to a single shard */
 		ac_reply_unknown_name(call, AC_SWEEPS_TYPE);
@@ -177,18 +149,13 @@ void sh_node_answer_sweeps(struct sh_node *node, struct ac_call *call)
 	rt_thread_post(node->sweeps->port.thread, &call->post);
 }
 
-static void sweeps_submit(void *node, struct ac_call *chain)
-{
-	sh_node_submit(node, chain);
-}
-
 struct sh_sweeps *sh_sweeps_new(struct sh_node *node)
 {
 	struct sh_sweeps *sweeps = RT_MUST(calloc(1, sizeof(*sweeps)));
 	sweeps->node = node;
 	sweeps->port = (struct ac_request_port){
 		rt_system_thread(node->system, node->shard_count % node->thread_count),
-		sweeps_submit, node, CALL_MS};
+		sh_node_submit_for, node, CALL_MS};
 	rt_timer_init(&sweeps->timer, sh_sweeps_tick);
 	return sweeps;
 }
