@@ -63,16 +63,16 @@ static void bootstrap_pause(struct sh_node *node)
 
 /* ---- when another cluster dials this node as its member ---- */
 
-void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bool founded,
-	char *out, size_t capacity)
+void sh_bootstrap_explain(const struct sh_node *node, const struct sh_identity *who,
+	uint64_t wanted, char *out, size_t capacity)
 {
 	const char *url = who->rpc != NULL && who->rpc[0] != '\0' ? who->rpc : "URL";
 	(void)snprintf(out, capacity,
 		"node %llu of cluster %s expects its node %llu at this address, but that node's "
 		"data is not in %s: is it lost? This node serves nothing, so that no second "
 		"cluster starts; to rejoin the first, %sstart with --join %s",
-		(unsigned long long)who->node, who->cluster, (unsigned long long)who->wanted, dir,
-		founded ? "move the directory away and " : "", url);
+		(unsigned long long)who->node, who->cluster, (unsigned long long)wanted,
+		node->options.dir, node->store != NULL ? "move the directory away and " : "", url);
 }
 
 rt_err sh_bootstrap_strand(struct sh_node *node, const char *why)
@@ -108,11 +108,7 @@ static rt_err bootstrap_found(struct sh_node *node, struct rt_errinfo *info)
 	if (patience == 0 || !sh_probe_wait(socket, patience, &caller)) {
 		return RT_OK;
 	}
-	const struct sh_foreign_node who = {.cluster = caller.who.cluster,
-		.rpc = caller.rpc,
-		.node = caller.who.node,
-		.wanted = caller.target};
-	sh_bootstrap_explain(node->options.dir, &who, false, why, sizeof(why));
+	sh_bootstrap_explain(node, &caller.who, caller.target, why, sizeof(why));
 	RT_TRY(ps_dir_make(node->options.dir, info));
 	RT_TRY(ps_file_write(node->options.dir, SH_STRANDED, why, info));
 	return sh_bootstrap_strand(node, why);

@@ -37,9 +37,8 @@ RT_NODISCARD rt_err sh_bootstrap_run(
 RT_NODISCARD rt_err sh_bootstrap_strand(struct sh_node *node, const char *why);
 
 /* Writes a message for the operator to out: the node `who` of another cluster has dialled this node
- * as one of its members, and what can be done about it. `founded` is true if this node has already
- * founded its own cluster, and false if it has no data. */
-void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bool founded,
-	char *out, size_t capacity);
+ * as its member `wanted`, and what can be done about it. */
+void sh_bootstrap_explain(const struct sh_node *node, const struct sh_identity *who,
+	uint64_t wanted, char *out, size_t capacity);
 
 #endif

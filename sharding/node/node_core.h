@@ -197,12 +197,17 @@ RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *
 /* Waits briefly for the nodes at the --join URLs to identify themselves. Returns RT_E_INVAL, with
  * the fix in info, if they belong to a different cluster than the data directory. */
 RT_NODISCARD rt_err sh_node_check_join(struct sh_node *node, struct rt_errinfo *info);
-/* Applies a newer cluster table; implements `table` of struct sh_region_options. */
-void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
-/* Accepts and dials the members of a ClusterState; implements `members` of sh_region_options. */
-void sh_node_take_members(void *node, const void *state);
-/* Reports through the option `refused` that the cluster does not accept this node. */
-void sh_node_refused(void *node, const char *why);
+/* Applies the state of a newer cluster table; implements `table` of struct sh_region_options. */
+void sh_node_take_table(void *node, const Troupe__Cluster__ClusterState *state);
+/* Accepts and dials the state's members; implements `members` of struct sh_region_options. */
+void sh_node_take_members(void *node, const Troupe__Cluster__ClusterState *state);
+/* These two call the options `refused` and `left` of struct sh_node_cluster, if they are set. */
+void sh_node_refused(struct sh_node *node, const char *why);
+void sh_node_left(struct sh_node *node);
+/* Handles a node of another cluster that has dialled this address, expecting its own member
+ * `wanted`. Call it only while this node knows no other members. */
+void sh_node_on_foreign(struct sh_node *node, const struct sh_identity *who, uint64_t wanted);
+bool sh_node_has_file(const char *dir, const char *name);
 /* Closes the listening socket, unless the transport has taken it. */
 void sh_node_unlisten(struct sh_node *node);
 

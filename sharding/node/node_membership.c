@@ -20,8 +20,6 @@
 #include "sharding/recover/catalog_rows.h"
 #include "sharding/recover/recover_settings.h"
 #include "sharding/repair/copy_mark.h"
-#include "sharding/repair/repair.h"
-#include "sharding/repair/scrub.h"
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 
@@ -57,7 +55,7 @@ void sh_node_unlisten(struct sh_node *node)
 
 /* ---- the store ---- */
 
-static bool membership_file_exists(const char *dir, const char *name)
+bool sh_node_has_file(const char *dir, const char *name)
 {
 	char *path = ps_path(dir, name);
 	bool there = ps_exists(path);
@@ -67,12 +65,12 @@ static bool membership_file_exists(const char *dir, const char *name)
 
 bool sh_node_has_data(const char *dir)
 {
-	return membership_file_exists(dir, "db") || membership_file_exists(dir, SH_REFILLING);
+	return sh_node_has_file(dir, "db") || sh_node_has_file(dir, SH_REFILLING);
 }
 
 bool sh_node_is_blank(const char *dir)
 {
-	return !sh_node_has_data(dir) && !membership_file_exists(dir, SH_JOINING);
+	return !sh_node_has_data(dir) && !sh_node_has_file(dir, SH_JOINING);
 }
 
 /* Saves the members from the join response. A node that knew no members would refuse them all, and
@@ -210,7 +208,7 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 		.leave_tail = true};
 	rt_err err = open_or_renew(node, &store, info);
 	bool absent = err == RT_E_NOTFOUND && o->create;
-	if (err == RT_OK && membership_file_exists(o->dir, SH_STRANDED)) {
+	if (err == RT_OK && sh_node_has_file(o->dir, SH_STRANDED)) {
 		return sh_bootstrap_strand(node, NULL);
 	}
 	if (absent) {
@@ -231,28 +229,24 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 
 /* ---- peers ---- */
 
-void sh_node_refused(void *arg, const char *why)
+void sh_node_refused(struct sh_node *node, const char *why)
 {
-	struct sh_node *node = arg;
 	if (node->options.cluster.refused != NULL) {
 		node->options.cluster.refused(node->options.arg, why);
 	}
 }
 
-static void peers_left(void *arg)
+void sh_node_left(struct sh_node *node)
 {
-	struct sh_node *node = arg;
 	if (node->options.cluster.left != NULL) {
 		node->options.cluster.left(node->options.arg);
 	}
 }
 
-/* Handles a connection from a node of another cluster. If this node founded its cluster moments ago
- * and is alone in it, it has most likely lost its data, and stops serving. Otherwise this node
- * merely has an address that the other cluster once used. */
-static void membership_on_foreign(void *arg, const struct sh_foreign_node *who)
+/* If this node founded its cluster moments ago, it has most likely lost its data, and stops
+ * serving. Otherwise this node merely has an address that the other cluster once used. */
+void sh_node_on_foreign(struct sh_node *node, const struct sh_identity *who, uint64_t wanted)
 {
-	struct sh_node *node = arg;
 	char why[sizeof(node->admission.why)];
 	struct rt_errinfo info = {0};
 	uint64_t age_ns = rt_clock_now_ns() - node->opened_ns;
@@ -260,7 +254,7 @@ static void membership_on_foreign(void *arg, const struct sh_foreign_node *who)
 		atomic_load(&node->admission.state) == SH_ADMISSION_CLOSED) {
 		return;
 	}
-	sh_bootstrap_explain(node->options.dir, who, true, why, sizeof(why));
+	sh_bootstrap_explain(node, who, wanted, why, sizeof(why));
 	atomic_store(&node->admission.stranded, true);
 	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 	rt_log(RT_LOG_ERROR, "node", "%s", why);
@@ -293,24 +287,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 	if (cluster->listen == NULL) {
 		return RT_OK;
 	}
-	const struct sh_peers_options options = {.self = node->self,
-		.listen = membership->listens,
-		.socket = &membership->socket,
-		.rpc = atomic_load_explicit(&node->rpc, memory_order_acquire),
-		.advertise = cluster->advertise,
-		.security = {.tls = keys->tls,
-			.identity = keys->identity,
-			.lenient = keys->lenient},
-		.system = node->system,
-		.copies = node->copies,
-		.shard_count = node->shard_count,
-		.refused = sh_node_refused,
-		.left = peers_left,
-		.scrub = sh_scrub_take_frame,
-		.foreign = membership_on_foreign,
-		.repair = sh_repair_on_frame,
-		.arg = node};
-	RT_TRY(sh_peers_open(&options, &membership->peers, info));
+	RT_TRY(sh_peers_open(node, info));
 	membership->coordinator.peer = sh_peers_url(membership->peers);
 	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(node->store);
 	if (table != NULL) {
@@ -320,7 +297,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-void sh_node_take_members(void *arg, const void *state)
+void sh_node_take_members(void *arg, const Troupe__Cluster__ClusterState *state)
 {
 	struct sh_node *node = arg;
 	if (node->membership.peers != NULL) {
@@ -328,13 +305,10 @@ void sh_node_take_members(void *arg, const void *state)
 	}
 }
 
-void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
+void sh_node_take_table(void *arg, const Troupe__Cluster__ClusterState *state)
 {
 	struct sh_node *node = arg;
-	const Troupe__Cluster__ClusterState *state =
-		((const Troupe__Cluster__ClusterTable *)got)->state;
 	const Troupe__Cluster__Member *self = sh_cluster_node(state, node->self.node);
-	(void)packed;
 	sh_node_take_features(node, state);
 	sh_node_take_members(node, state);
 	sh_refill_note_state(node, state);
@@ -342,7 +316,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	sh_routes_update(&node->routes, node->self.cluster, state);
 	atomic_store_explicit(&node->membership.heard, true, memory_order_relaxed);
 	if (self != NULL && self->state == SH_NODE_LEFT) {
-		peers_left(node);
+		sh_node_left(node);
 	}
 }
 

@@ -15,6 +15,8 @@
 #include "sharding/node/crash_log.h"
 #include "sharding/node/inboxes.h"
 #include "sharding/node/peers_core.h"
+#include "sharding/repair/repair.h"
+#include "sharding/repair/scrub.h"
 #include "sharding/transport/outgoing.h"
 #include "sharding/transport/relay.h"
 #include "sharding/transport/transport.h"
@@ -44,10 +46,10 @@ static void on_intake(uv_poll_t *poll, int status, int events)
  * busy. */
 static void peers_borrow(struct sh_peers *peers)
 {
-	if (rt_system_thread_count(peers->options.system) > 1) {
+	if (rt_system_thread_count(peers->node->system) > 1) {
 		return;
 	}
-	uv_loop_t *loop = rt_thread_loop(rt_system_thread(peers->options.system, 0));
+	uv_loop_t *loop = rt_thread_loop(rt_system_thread(peers->node->system, 0));
 	peers->intake.data = peers;
 	peers->lent =
 		uv_poll_init(loop, &peers->intake, sh_transport_lend(peers->transport)) == 0 &&
@@ -86,7 +88,7 @@ static void on_receive(void *arg, struct sh_frame *frame)
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
 		sh_crash_log_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_STAMP) {
-		sh_copies_note(peers->options.copies, frame->from,
+		sh_copies_note(peers->node->copies, frame->from,
 			rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
 		uv_mutex_lock(&peers->lock);
@@ -95,12 +97,11 @@ static void on_receive(void *arg, struct sh_frame *frame)
 			sh_health_keep(&known->health, frame->bytes);
 		}
 		uv_mutex_unlock(&peers->lock);
-	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_SCRUB &&
-		   peers->options.scrub != NULL) {
-		peers->options.scrub(peers->options.arg, frame->from, frame->bytes);
+	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_SCRUB) {
+		sh_scrub_take_frame(peers->node->scrub, frame->from, frame->bytes);
 	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_REPAIR) {
-		peers->options.repair(peers->options.arg, frame->from, frame->bytes);
-	} else if (!peers->is_muted && !sh_copies_is_cut_off(peers->options.copies)) {
+		sh_repair_on_frame(peers->node->repair, frame->from, frame->bytes);
+	} else if (!peers->is_muted && !sh_copies_is_cut_off(peers->node->copies)) {
 		sh_inboxes_put_frame(peers->inboxes, frame);
 	}
 	sh_frame_release(frame);
@@ -173,7 +174,7 @@ void sh_peers_dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	struct dial *later = RT_MUST(malloc(sizeof(*later)));
 	*later = (struct dial){.post.run = peers_dial, .peers = peers, .node = node};
 	snprintf(later->url, sizeof(later->url), "%s", url);
-	rt_thread_post(rt_system_thread(peers->options.system, 0), &later->post);
+	rt_thread_post(rt_system_thread(peers->node->system, 0), &later->post);
 }
 
 /* Returns the member's version. The handshake takes precedence over the cluster table, because an
@@ -189,16 +190,14 @@ static const char *peers_version_of(const struct sh_known_peer *known)
 static void on_foreign(void *arg, const struct sh_identity *who, uint64_t target)
 {
 	struct sh_peers *peers = arg;
-	const struct sh_foreign_node foreign = {
-		.cluster = who->cluster, .rpc = who->rpc, .node = who->node, .wanted = target};
 	if (!sh_peers_has_others(peers)) {
-		peers->options.foreign(peers->options.arg, &foreign);
+		sh_node_on_foreign(peers->node, who, target);
 	}
 }
 
 static void on_recall(void *arg, uint64_t node, char out[SH_STAMP_MAX + 1])
 {
-	sh_copies_recall(((struct sh_peers *)arg)->options.copies, node, out);
+	sh_copies_recall(((struct sh_peers *)arg)->node->copies, node, out);
 }
 
 /* ---- broken links ---- */
@@ -210,7 +209,7 @@ static void on_tick(void *arg)
 	uint32_t count = 0;
 	uv_mutex_lock(&peers->lock);
 	for (uint32_t i = 0; i < peers->known_count && count < SH_CLUSTER_KNOWN_MAX; i++) {
-		if (!peers->known[i].hung_up && peers->known[i].node != peers->options.self.node) {
+		if (!peers->known[i].hung_up && peers->known[i].node != peers->node->self.node) {
 			members[count++] = peers->known[i].node;
 		}
 	}
@@ -260,7 +259,7 @@ static bool peers_take_node(
 	bool hang_up = known->left || (known->up && known->feature_level < peers->feature_level);
 	known->hung_up = hang_up;
 	snprintf(url, SH_PEERS_TEXT_MAX, "%s", hang_up ? "" : known->url);
-	return member->node != peers->options.self.node && (hang_up || url[0] != '\0');
+	return member->node != peers->node->self.node && (hang_up || url[0] != '\0');
 }
 
 void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state)
@@ -312,7 +311,7 @@ void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url)
 {
 	uv_mutex_lock(&peers->lock);
 	struct sh_known_peer *known = sh_peers_find(peers, node);
-	bool moved = node != peers->options.self.node && known != NULL && !known->left &&
+	bool moved = node != peers->node->self.node && known != NULL && !known->left &&
 		     !known->up && strlen(url) < sizeof(known->url) && strcmp(known->url, url) != 0;
 	if (moved) {
 		snprintf(known->url, sizeof(known->url), "%s", url);
@@ -334,7 +333,7 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text)
 		for (uint32_t i = 0; i < peers->known_count; i++) {
 			const struct sh_known_peer *known = &peers->known[i];
 			const char *version = peers_version_of(known);
-			if (!known->left && known->node != peers->options.self.node &&
+			if (!known->left && known->node != peers->node->self.node &&
 				version[0] != '\0' && strcmp(version, rt_version()) != 0) {
 				pr_buffer_printf(text, "%s{", separator);
 				pr_json_uint(text, PR_FIELD(node), known->node);
@@ -353,7 +352,7 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text)
 static rt_err wire_send(void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
 {
 	const struct sh_peers *peers = arg;
-	return sh_copies_is_cut_off(peers->options.copies)
+	return sh_copies_is_cut_off(peers->node->copies)
 		       ? RT_E_CLOSED
 		       : sh_transport_send(peers->transport, node, lane, frame);
 }
@@ -362,7 +361,7 @@ static rt_err wire_send_compressed(
 	void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
 {
 	const struct sh_peers *peers = arg;
-	return sh_copies_is_cut_off(peers->options.copies)
+	return sh_copies_is_cut_off(peers->node->copies)
 		       ? RT_E_CLOSED
 		       : sh_transport_send_compressed(peers->transport, node, lane, frame);
 }
@@ -395,8 +394,7 @@ uint32_t sh_peers_living(struct sh_peers *peers, uint64_t *out, uint32_t capacit
 	uv_mutex_lock(&peers->lock);
 	for (uint32_t i = 0; i < peers->known_count && count < capacity; i++) {
 		const struct sh_known_peer *known = &peers->known[i];
-		if (!known->left && !known->health.dead &&
-			known->node != peers->options.self.node) {
+		if (!known->left && !known->health.dead && known->node != peers->node->self.node) {
 			out[count++] = known->node;
 		}
 	}
@@ -440,17 +438,18 @@ const char *sh_peers_url(const struct sh_peers *peers)
 
 /* ---- life cycle ---- */
 
-rt_err sh_peers_open(
-	const struct sh_peers_options *options, struct sh_peers **out, struct rt_errinfo *info)
+rt_err sh_peers_open(struct sh_node *node, struct rt_errinfo *info)
 {
+	const struct sh_node_keys *keys = &node->options.keys;
+	const char *advertise = node->options.cluster.advertise;
 	struct sh_peers *peers = RT_MUST(calloc(1, sizeof(*peers)));
-	peers->options = *options;
+	peers->node = node;
 	uv_mutex_init(&peers->lock);
-	peers->inboxes = sh_inboxes_new(options->system, options->shard_count, &peers->closed);
+	peers->inboxes = sh_inboxes_new(node->system, node->shard_count, &peers->closed);
 	while (peers->instance == 0) {
 		(void)uv_random(NULL, NULL, &peers->instance, sizeof(peers->instance), 0, NULL);
 	}
-	peers->relay = sh_relay_new(&(struct sh_relay_options){.node = options->self.node,
+	peers->relay = sh_relay_new(&(struct sh_relay_options){.node = node->self.node,
 		.instance = peers->instance,
 		.direct = {.send = wire_send,
 			.send_compressed = wire_send_compressed,
@@ -459,29 +458,30 @@ rt_err sh_peers_open(
 		.admits = sh_peers_on_relayed,
 		.changed = on_reachable,
 		.arg = peers});
-	struct sh_transport_options transport = {.listen = options->listen,
-		.socket = options->socket,
-		.security = options->security,
+	struct sh_transport_options transport = {.listen = node->membership.listens,
+		.socket = &node->membership.socket,
+		.security = {.tls = keys->tls,
+			.identity = keys->identity,
+			.lenient = keys->lenient},
 		.port = &port,
 		.arg = peers,
-		.self = {.node = options->self.node,
+		.self = {.node = node->self.node,
 			.instance = peers->instance,
-			.incarnation = options->self.incarnation,
+			.incarnation = node->self.incarnation,
 			.feature_level = AC_FEATURE_LEVEL,
-			.rpc = options->rpc,
-			.peer = options->advertise}};
-	memcpy(transport.self.cluster, options->self.cluster, sizeof(transport.self.cluster));
-	memcpy(transport.self.key, options->self.key, sizeof(transport.self.key));
+			.rpc = atomic_load_explicit(&node->rpc, memory_order_acquire),
+			.peer = advertise}};
+	memcpy(transport.self.cluster, node->self.cluster, sizeof(transport.self.cluster));
+	memcpy(transport.self.key, node->self.key, sizeof(transport.self.key));
 	rt_err err = sh_transport_open(&transport, &peers->transport, info);
 	if (err != RT_OK) {
 		sh_peers_free(peers);
 		return err;
 	}
 	snprintf(peers->url, sizeof(peers->url), "%s",
-		options->advertise != NULL ? options->advertise
-					   : sh_transport_url(peers->transport));
+		advertise != NULL ? advertise : sh_transport_url(peers->transport));
 	peers_borrow(peers);
-	*out = peers;
+	node->membership.peers = peers;
 	return RT_OK;
 }
 

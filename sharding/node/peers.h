@@ -16,44 +16,12 @@
 #include "sharding/repair/copies.h"
 #include "sharding/transport/transport.h"
 
+struct sh_node;
 struct sh_peers;
 
-/* A node of another cluster that has dialled this node as one of its own members. The strings are
- * borrowed. */
-struct sh_foreign_node {
-	const char *cluster, *rpc;
-	uint64_t node;   /* the caller's node id in its own cluster */
-	uint64_t wanted; /* the node id that the caller expected at this address */
-};
-
-struct sh_peers_options {
-	struct sh_self self;
-	/* URL to listen at, and URL that other nodes are told (struct sh_node_cluster). */
-	const char *listen, *advertise;
-	const char *rpc; /* this node's URL for clients; NULL if not known yet */
-	/* A socket that already listens, or NULL (struct sh_transport_options). */
-	int *socket;
-	struct sh_security security; /* TLS settings of the transport */
-	struct rt_system *system;
-	struct sh_copies *copies;
-	uint32_t shard_count;
-	/* Called when all other nodes keep refusing this node. */
-	void (*refused)(void *arg, const char *why);
-	/* Called with each frame of the kind SH_FRAME_SCRUB, on any thread. May be NULL. */
-	void (*scrub)(void *arg, uint64_t node, struct rt_bytes frame);
-	/* Called when this node has left the cluster. */
-	void (*left)(void *arg);
-	/* Called when a node of another cluster dials in while this node knows no other members. */
-	void (*foreign)(void *arg, const struct sh_foreign_node *who);
-	/* Called with each frame of the kind SH_FRAME_REPAIR. */
-	void (*repair)(void *arg, uint64_t from, struct rt_bytes frame);
-	void *arg;
-};
-
-/* Opens the transport and listens for other nodes. Call it before the shard threads run; received
- * frames reach the regions once the threads do. */
-RT_NODISCARD rt_err sh_peers_open(
-	const struct sh_peers_options *options, struct sh_peers **out, struct rt_errinfo *info);
+/* Opens the transport on the node's listening socket, and sets node->membership.peers. Call it
+ * before the shard threads run; received frames reach the regions once the threads do. */
+RT_NODISCARD rt_err sh_peers_open(struct sh_node *node, struct rt_errinfo *info);
 /* Closes the transport, so that no more frames reach the regions. Call it after the shard threads
  * have stopped and before the regions are freed. NULL is a no-op. */
 void sh_peers_close(struct sh_peers *peers);

@@ -16,8 +16,8 @@
 static bool peers_is_it(
 	const struct sh_peers *peers, const struct sh_known_peer *known, const char *identity)
 {
-	const struct sh_security *security = &peers->options.security;
-	bool strict = security->tls != NULL && !security->lenient;
+	const struct sh_node_keys *keys = &peers->node->options.keys;
+	bool strict = keys->tls != NULL && !keys->lenient;
 	return identity[0] == '\0' || known->identity[0] == '\0'
 		       ? !strict
 		       : strcmp(known->identity, identity) == 0;
@@ -54,7 +54,7 @@ bool sh_peers_on_known(void *arg, const struct sh_identity *who, char *why, size
 		/* This node may run on an old copy of its directory, made before the caller joined.
 		 * Check for that, although no identity is recorded for the caller. */
 		if (peers_is_it(peers, &(struct sh_known_peer){0}, who->identity)) {
-			(void)sh_copies_check(peers->options.copies, who, peers->url);
+			(void)sh_copies_check(peers->node->copies, who, peers->url);
 		}
 	} else if (known->left) {
 		snprintf(why, capacity, "node %llu " LEFT_WORDS, (unsigned long long)who->node);
@@ -75,7 +75,7 @@ bool sh_peers_on_known(void *arg, const struct sh_identity *who, char *why, size
 		sh_version_explain(
 			peers->needed_version, last != NULL ? last : sh_build_version(NULL), text);
 		snprintf(why, capacity, "%s", text);
-	} else if (!sh_copies_check(peers->options.copies, who, peers->url)) {
+	} else if (!sh_copies_check(peers->node->copies, who, peers->url)) {
 		snprintf(
 			why, capacity, SH_REFUSAL_NEW " as new as the peer has seen: it is a copy");
 	} else {
@@ -123,14 +123,14 @@ void sh_peers_on_refused(void *arg, uint64_t node, const char *why)
 	(void)node;
 	/* The table that removes this node may never arrive, so a peer's refusal counts too. */
 	if (strstr(why, LEFT_WORDS) != NULL) {
-		peers->options.left(peers->options.arg);
+		sh_node_left(peers->node);
 	} else if (is_clone) {
 		char text[SH_REFUSAL_MAX + SH_PEERS_TEXT_MAX];
 		snprintf(text, sizeof(text), "it is a clone. " SH_CLONE_REMEDY ". A peer says: %s",
 			why);
-		peers->options.refused(peers->options.arg, text);
+		sh_node_refused(peers->node, text);
 	} else if (say) {
-		peers->options.refused(peers->options.arg, why);
+		sh_node_refused(peers->node, why);
 	}
 }
 

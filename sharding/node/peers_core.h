@@ -3,7 +3,7 @@
 #define SHARDING_NODE_PEERS_CORE_H
 
 #include "sharding/cluster/version.h"
-#include "sharding/node/peers.h"
+#include "sharding/node/node_core.h"
 
 #define SH_PEERS_TEXT_MAX 256u
 
@@ -23,7 +23,7 @@ struct sh_known_peer {
 };
 
 struct sh_peers {
-	struct sh_peers_options options;
+	struct sh_node *node;
 	struct sh_inboxes *inboxes;
 	struct sh_transport *transport;
 	uv_poll_t intake; /* used if there is only one shard thread; closed with its loop */

@@ -93,12 +93,11 @@ struct sh_region_options {
 	/* Delivers a feed frame from another node; an empty frame means that the node became
 	 * unreachable. Set only for the region of thread 0, and NULL if there are no feeds. */
 	void (*feed)(void *arg, uint64_t node, struct rt_bytes frame);
-	/* Delivers a newer ClusterTable, both unpacked and packed, borrowed for the call. Only the
-	 * region of thread 0 calls it. */
-	void (*table)(void *arg, const void *table, struct rt_bytes packed);
-	/* Delivers a newer ClusterState that another node gossiped, borrowed for the call. Use only
-	 * its members. Only the region of thread 0 calls it. */
-	void (*members)(void *arg, const void *state);
+	/* `table` delivers the state of a newer cluster table. `members` delivers a newer state that
+	 * another node gossiped, of which only the members may be used. The state is borrowed for the
+	 * call. Only the region of thread 0 calls them. */
+	void (*table)(void *arg, const Troupe__Cluster__ClusterState *state);
+	void (*members)(void *arg, const Troupe__Cluster__ClusterState *state);
 	/* Submits the call of a schedule, which may address any entity. The call's `done` runs
 	 * once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *call);

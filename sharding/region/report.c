@@ -111,7 +111,7 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		if (table->version >= region->gossip.version) {
 			sh_region_put_meta(region, rt_bytes_str(SH_TABLE_KEY), packed);
 		}
-		region->options.table(region->options.arg, table, packed);
+		region->options.table(region->options.arg, table->state);
 	}
 }
 

@@ -74,14 +74,6 @@ void sh_refill_free(struct sh_refill *refill)
 	free(refill);
 }
 
-static bool refill_exists(const struct sh_node *node, const char *name)
-{
-	char *path = ps_path(node->options.dir, name);
-	const bool exists = ps_exists(path);
-	free(path);
-	return exists;
-}
-
 /* ---- the file MEMBER ---- */
 
 struct member_file {
@@ -123,8 +115,9 @@ static rt_err member_write(
 	const struct sh_node *node = refill->node;
 	struct pr_buffer text = {0};
 	if (json[0] == '\0') {
-		return refill_exists(node, MEMBER) ? ps_file_remove(node->options.dir, MEMBER, info)
-						   : RT_OK;
+		return sh_node_has_file(node->options.dir, MEMBER)
+			       ? ps_file_remove(node->options.dir, MEMBER, info)
+			       : RT_OK;
 	}
 	pr_buffer_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %s\n", node->self.incarnation,
 		refill->replaced.count, refill->replaced.day, node->self.key);
@@ -181,7 +174,7 @@ void sh_refill_note_state(struct sh_node *node, const Troupe__Cluster__ClusterSt
 bool sh_refill_has_diverged(const struct sh_node *node)
 {
 	if (node->copies == NULL) {
-		return refill_exists(node, DIVERGED);
+		return sh_node_has_file(node->options.dir, DIVERGED);
 	}
 	const struct sh_divergence *divergences = sh_copies_divergences(node->copies);
 	for (uint32_t i = 0; i < ps_store_log_count(node->store); i++) {
@@ -225,7 +218,7 @@ static const char *refill_find_obstacle(
 	if (kind == SH_REFILL_DAMAGED && sh_refill_has_diverged(node)) {
 		return "this node has committed records that the other nodes lack";
 	}
-	if (kind == SH_REFILL_DAMAGED && refill_exists(node, SH_SET_ASIDE)) {
+	if (kind == SH_REFILL_DAMAGED && sh_node_has_file(node->options.dir, SH_SET_ASIDE)) {
 		return "an earlier damaged store is still in " SH_SET_ASIDE;
 	}
 	if (kind == SH_REFILL_DAMAGED && file->replaced.count >= STORES_A_DAY &&
@@ -279,7 +272,7 @@ rt_err sh_refill_on_damaged_start(struct sh_node *node, struct rt_errinfo *info)
 	if (obstacle == NULL) {
 		return RT_E_CLOSED;
 	}
-	if (refill_exists(node, MEMBER) || node->options.cluster.join != NULL) {
+	if (sh_node_has_file(node->options.dir, MEMBER) || node->options.cluster.join != NULL) {
 		rt_log(RT_LOG_ERROR, "node",
 			"the other nodes cannot refill this one, because %s. Keep %s, and start "
 			"the "
@@ -312,16 +305,16 @@ rt_err sh_refill_set_aside(
 	const struct member_file file = member_read(node);
 	refill->replaced = file.replaced;
 	refill->has_peers = file.joined != NULL;
-	refill->is_running = refill_exists(node, SH_REFILLING);
+	refill->is_running = sh_node_has_file(node->options.dir, SH_REFILLING);
 	(void)ps_file_read_text(dir, SH_REFILLING, text, sizeof(text));
 	if (strlen(text) > 2 + SH_ID_CHARS) {
 		memcpy(refill->key, text + 1, SH_ID_CHARS);
 	}
 	snprintf(refill->reason, sizeof(refill->reason), "%s",
 		refill->key[0] != '\0' ? text + 2 + SH_ID_CHARS : "the cause is not known");
-	const bool has_store = refill_exists(node, "db");
-	const bool is_damaged =
-		text[0] == KIND_LETTERS[SH_REFILL_DAMAGED] && !refill_exists(node, SH_SET_ASIDE);
+	const bool has_store = sh_node_has_file(node->options.dir, "db");
+	const bool is_damaged = text[0] == KIND_LETTERS[SH_REFILL_DAMAGED] &&
+				!sh_node_has_file(node->options.dir, SH_SET_ASIDE);
 	refill->has_begun = text[0] == HAS_BEGUN && has_store;
 	*out = NULL;
 	if (file.joined == NULL || strcmp(refill->key, file.self.key) != 0 ||
@@ -351,7 +344,7 @@ rt_err sh_refill_open(struct sh_node *node, struct rt_errinfo *info)
 		sh_refill_note_state(node, table->state);
 	}
 	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	refill->has_set_aside = refill_exists(node, SH_SET_ASIDE);
+	refill->has_set_aside = sh_node_has_file(node->options.dir, SH_SET_ASIDE);
 	if (!refill->is_running) {
 		return RT_OK;
 	}
@@ -455,7 +448,7 @@ rt_err sh_refill_start(struct sh_node *node, struct rt_errinfo *info)
 	if (node->membership.peers == NULL) {
 		return RT_OK;
 	}
-	refill->is_marked = refill_exists(node, DIVERGED);
+	refill->is_marked = sh_node_has_file(node->options.dir, DIVERGED);
 	return rt_background_start(&refill->thread, refill_run, refill)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread");
@@ -478,7 +471,7 @@ bool sh_refill_is_due(const struct sh_node *node)
 
 bool sh_refill_has_set_aside(const struct sh_node *node)
 {
-	return node->refill->has_set_aside && refill_exists(node, SH_SET_ASIDE);
+	return node->refill->has_set_aside && sh_node_has_file(node->options.dir, SH_SET_ASIDE);
 }
 
 void sh_refill_add_status(const struct sh_node *node, struct pr_buffer *text)

@@ -80,9 +80,8 @@ void sh_repair_free(struct sh_repair *repair)
 
 /* ---- frames ---- */
 
-void sh_repair_on_frame(void *node, uint64_t from, struct rt_bytes frame)
+void sh_repair_on_frame(struct sh_repair *repair, uint64_t from, struct rt_bytes frame)
 {
-	struct sh_repair *repair = ((struct sh_node *)node)->repair;
 	uv_mutex_lock(&repair->thread.lock);
 	if (repair->queue_count < QUEUE_FRAMES && frame.size >= RESPONSE_BYTES) {
 		repair->queue[(repair->queue_first + repair->queue_count++) % QUEUE_FRAMES] =

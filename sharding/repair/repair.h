@@ -31,7 +31,7 @@ void sh_repair_free(struct sh_repair *repair);
 /* If the store has failed because of damage, requests a restart that repairs it; blocks. */
 void sh_repair_on_failure(struct sh_node *node, const struct ps_store_stats *stats);
 /* Copies a received SH_FRAME_REPAIR into the repair thread's queue. */
-void sh_repair_on_frame(void *node, uint64_t from, struct rt_bytes frame);
+void sh_repair_on_frame(struct sh_repair *repair, uint64_t from, struct rt_bytes frame);
 void sh_repair_add_status(const struct sh_node *node, struct pr_buffer *text);
 
 #endif

@@ -25,8 +25,8 @@ RT_NODISCARD rt_err sh_scrub_start(struct sh_scrub *scrub, struct rt_errinfo *in
 void sh_scrub_stop(struct sh_scrub *scrub);
 void sh_scrub_free(struct sh_scrub *scrub);
 
-/* Handles a received SH_FRAME_SCRUB; implements `scrub` of struct sh_peers_options. */
-void sh_scrub_take_frame(void *node, uint64_t from, struct rt_bytes frame);
+/* Handles a received SH_FRAME_SCRUB. */
+void sh_scrub_take_frame(struct sh_scrub *scrub, uint64_t from, struct rt_bytes frame);
 void sh_scrub_add_status(struct sh_scrub *scrub, struct pr_buffer *text);
 /* Serves the admitted CLUSTER call "scrub": begins a new pass, and responds with the status. */
 void sh_scrub_answer(struct sh_scrub *scrub, struct ac_call *call);

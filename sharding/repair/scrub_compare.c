@@ -10,6 +10,7 @@
 
 #include "persistence/journal/progress.h"
 #include "persistence/repair/health.h"
+#include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/repair/scrub_core.h"
@@ -54,9 +55,8 @@ static uint32_t compare_find(const struct sh_scrub_message *list, uint32_t count
 	return i;
 }
 
-void sh_scrub_take_frame(void *node, uint64_t from, struct rt_bytes frame)
+void sh_scrub_take_frame(struct sh_scrub *scrub, uint64_t from, struct rt_bytes frame)
 {
-	struct sh_scrub *scrub = ((struct sh_node *)node)->scrub;
 	uint64_t words[FRAME_WORDS];
 	if (frame.size < FRAME_BYTES) {
 		return;
@@ -268,12 +268,9 @@ static void compare_list_peers(const struct sh_scrub *scrub, struct sh_scrub_pee
 		sh_peers_living(scrub->node->membership.peers, out->nodes, SH_CLUSTER_NODES_MAX);
 	out->count = 0;
 	for (uint32_t i = 0; i < count; i++) {
-		bool is_silent = false;
-		for (uint32_t k = 0; k < scrub->silent.count; k++) {
-			is_silent |= scrub->silent.nodes[k] == out->nodes[i];
+		if (!rt_array_has_u64(scrub->silent.nodes, scrub->silent.count, out->nodes[i])) {
+			out->nodes[out->count++] = out->nodes[i];
 		}
-		out->nodes[out->count] = out->nodes[i];
-		out->count += !is_silent;
 	}
 }
 

@@ -217,8 +217,9 @@ static void to_thread(void *arg, uint32_t worker, struct rt_bytes frame)
 	post(box, worker);
 }
 
-static void dial_members(struct cs_node *node, const Troupe__Cluster__ClusterState *state)
+static void dial_members(void *arg, const Troupe__Cluster__ClusterState *state)
 {
+	struct cs_node *node = arg;
 	for (size_t i = 0; i < state->n_members; i++) {
 		if (state->members[i]->state != TROUPE__CLUSTER__NODE_STATE__NODE_LEFT) {
 			cs_net_want(node, (uint32_t)state->members[i]->node);
@@ -226,18 +227,6 @@ static void dial_members(struct cs_node *node, const Troupe__Cluster__ClusterSta
 			node->cs->nodes[state->members[i]->node].left = true;
 		}
 	}
-}
-
-static void take_table(void *arg, const void *table, struct rt_bytes packed)
-{
-	(void)packed;
-	const Troupe__Cluster__ClusterTable *unpacked = table;
-	dial_members(arg, unpacked->state);
-}
-
-static void take_members(void *arg, const void *state)
-{
-	dial_members(arg, state);
 }
 
 /* Like a real node, it gives an id to a command without one. */
@@ -355,8 +344,8 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.progressed = progressed,
 		.to_thread = to_thread,
 		.feed = i == 0 ? feed_frame : NULL,
-		.table = take_table,
-		.members = take_members,
+		.table = dial_members,
+		.members = dial_members,
 		.submit = submit,
 		.arg = node};
 	struct rt_errinfo info = {0};

@@ -34,10 +34,10 @@ static rt_err deliver(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes
 
 static const struct sh_wire wire = {.send = deliver};
 
-static void take_members(void *arg, const void *state)
+static void take_members(void *arg, const Troupe__Cluster__ClusterState *state)
 {
 	(void)arg;
-	the.members = ((const Troupe__Cluster__ClusterState *)state)->n_members;
+	the.members = state->n_members;
 }
 
 /* The table has as many members as its version says. */
