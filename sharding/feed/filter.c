@@ -5,22 +5,12 @@
 #include <string.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 static struct rt_bytes filter_copy(const char *text)
 {
 	size_t size = strlen(text);
 	return rt_bytes_of(size == 0 ? NULL : RT_MUST(strdup(text)), size);
-}
-
-static struct rt_bytes filter_join(const char *type, const char *id)
-{
-	size_t type_size = strlen(type);
-	size_t id_size = strlen(id);
-	uint8_t *own = RT_MUST(malloc(type_size + 1 + id_size));
-	memcpy(own, type, type_size);
-	own[type_size] = '|';
-	memcpy(own + type_size + 1, id, id_size);
-	return rt_bytes_of(own, type_size + 1 + id_size);
 }
 
 static void filter_want(struct sh_filter *filter, uint32_t shard)
@@ -55,7 +45,7 @@ static const char *read_entity(
 	if (request->type[0] == '\0') {
 		return "field id: needs a type as well";
 	}
-	filter->pid = filter_join(request->type, request->id);
+	filter->pid = rt_bytes_str(rt_text_format("%s|%s", request->type, request->id));
 	if (filter->pid.size > PS_PID_MAX) {
 		return "field id: too long";
 	}

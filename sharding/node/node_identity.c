@@ -74,8 +74,7 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 			.expected = seq + 1,
 			.payload = packed});
 	if (out->code == TROUPE__CODE__CODE_REFUSED) {
-		rt_errinfo_set(info, RT_E_INVAL, "%.*s", (int)out->error.size,
-			(const char *)out->error.data);
+		rt_errinfo_set(info, RT_E_INVAL, "%.*s", RT_BYTES_ARG(out->error));
 	} else if (out->code == TROUPE__CODE__CODE_OK && out->events == 0) {
 		rt_errinfo_set(info, RT_E_VERSION,
 			"the coordinator runs an earlier release, which cannot record TLS "

@@ -46,8 +46,7 @@ static void invite_end(struct invite *invite)
 static void invite_fail(struct invite *invite, uint32_t code, struct rt_bytes why)
 {
 	invite->call->out.retry_after_ms = code == TROUPE__CODE__CODE_UNAVAILABLE ? RETRY_MS : 0;
-	ac_call_fail(invite->call, code, "%.*s", (int)why.size,
-		why.size > 0 ? (const char *)why.data : "");
+	ac_call_fail(invite->call, code, "%.*s", RT_BYTES_ARG(why));
 	invite_end(invite);
 }
 

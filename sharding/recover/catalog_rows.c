@@ -6,7 +6,6 @@
 #include "persistence/key.h"
 #include "proto/pack.h"
 #include "runtime/base/array.h"
-#include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
 #define PID AC_CATALOG_TYPE "|" AC_CATALOG_ID
@@ -93,15 +92,8 @@ static void catalog_rows_add_record(void *arg, uint64_t seq, struct rt_bytes ent
 	if (to->err == RT_OK && seq > to->rows + (entry.size == 0)) {
 		to->err = ps_store_append(to->store, NULL, 0, &row, 1, to->info);
 	}
-	const struct ps_event_out event = {
-		.manifest = rt_bytes_str(AC_CATALOG_EVENT), .version = 1, .payload = entry};
-	const struct ps_record record = {.kind = PS_KIND_COMMAND,
-		.time_ms = rt_clock_wall_ms(),
-		.pid = rt_bytes_str(PID),
-		.first_seq = seq,
-		.event_count = 1};
 	if (entry.size > 0) {
-		sh_meta_log_add(to->log, record, &event);
+		sh_meta_log_add_event(to->log, PID, seq, AC_CATALOG_EVENT, entry);
 	}
 }
 

@@ -38,7 +38,6 @@ struct group {
 
 struct recovery {
 	struct ps_store *store;
-	bool is_restored;    /* from a backup, so nothing is missing, even if a log is empty */
 	struct sh_self self; /* the node's identity in the new cluster */
 	struct group *groups;
 	struct ps_log_row *rows;
@@ -49,8 +48,9 @@ struct recovery {
 	struct sh_runs_recovery runs;
 	struct rt_byte_list appended; /* owns the records encoded from runs.rows */
 	struct rt_bytes settings;
-	const struct sh_restored *restored; /* NULL unless a backup is being restored */
-	struct sh_meta_log kept;            /* the meta group's new log */
+	/* NULL unless a backup is being restored, which lacks nothing even if a log is empty. */
+	const struct sh_restored *restored;
+	struct sh_meta_log kept; /* the meta group's new log */
 };
 
 /* ---- inspecting the old state ---- */
@@ -277,7 +277,7 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	/* Use half the deduplication window; the rest is for new commands ahead of the resent
 	 * ones. */
 	*positions = (struct sh_positions){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
-	for (uint32_t i = 0; !recovery->is_restored && i < shards; i++) {
+	for (uint32_t i = 0; recovery->restored == NULL && i < shards; i++) {
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;
 	}
 	RT_TRY(sh_positions_read(recovery->store, positions, info));
@@ -393,7 +393,6 @@ rt_err sh_recover_restored(struct ps_store *store, const struct sh_restored *res
 {
 	return recover_run(
 		(struct recovery){.store = store,
-			.is_restored = true,
 			.restored = restored,
 			.runs = {.is_erased = restored->is_erased, .arg = restored->arg}},
 		true, out, info);

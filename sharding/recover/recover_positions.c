@@ -436,14 +436,9 @@ static void positions_record_finished(const struct sh_positions *positions,
 		row.key = key;
 		row.value = (ProtobufCBinaryData){
 			.len = value.size, .data = (uint8_t *)(uintptr_t)value.data};
-		const struct ps_event_out event = positions_event("Stored", pr_pack(&row.base));
-		const struct ps_record record = {.kind = PS_KIND_COMMAND,
-			.time_ms = rt_clock_wall_ms(),
-			.pid = rt_bytes_str(pid),
-			.first_seq = ++seq,
-			.event_count = 1};
-		sh_meta_log_add(log, record, &event);
-		rt_bytes_free(event.payload);
+		const struct rt_bytes packed = pr_pack(&row.base);
+		sh_meta_log_add_event(log, pid, ++seq, "Stored", packed);
+		rt_bytes_free(packed);
 		rt_bytes_free(value);
 	}
 }

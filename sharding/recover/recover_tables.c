@@ -139,16 +139,9 @@ static rt_err tables_copy(
 		tables_note_untold(&rows);
 	}
 	for (uint32_t i = 0; i < rows.count; i++) {
-		const struct ps_event_out event = {.manifest = rt_bytes_str("Stored"),
-			.version = 1,
-			.payload = pr_pack(&rows.at[i]->base)};
-		const struct ps_record record = {.kind = PS_KIND_COMMAND,
-			.time_ms = rt_clock_wall_ms(),
-			.pid = rt_bytes_str(rows.pid),
-			.first_seq = i + 1,
-			.event_count = 1};
-		sh_meta_log_add(log, record, &event);
-		rt_bytes_free(event.payload);
+		const struct rt_bytes packed = pr_pack(&rows.at[i]->base);
+		sh_meta_log_add_event(log, rows.pid, i + 1, "Stored", packed);
+		rt_bytes_free(packed);
 		troupe__consumer__row__free_unpacked(rows.at[i], NULL);
 	}
 	free(rows.at);

@@ -77,8 +77,6 @@ void sh_warmup_next(struct sh_region *region)
 	}
 	if (region->warmup.told != region->warmup.busy) {
 		region->warmup.told = region->warmup.busy;
-		for (uint32_t i = 0; i < region->count; i++) {
-			sh_serve_set_behind(&region->groups[i]);
-		}
+		sh_serve_set_all_behind(region);
 	}
 }

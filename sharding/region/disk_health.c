@@ -157,7 +157,5 @@ void sh_disk_tick(struct sh_region *region, uint64_t now_ms)
 		disk->limit_ms = 0;
 	}
 	sh_report_soon(region);
-	for (uint32_t i = 0; i < region->count; i++) {
-		sh_serve_set_behind(&region->groups[i]);
-	}
+	sh_serve_set_all_behind(region);
 }

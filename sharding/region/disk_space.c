@@ -51,8 +51,6 @@ void sh_space_tick(struct sh_region *region)
 	if (scarce != region->space.scarce) {
 		region->space.scarce = scarce;
 		sh_report_soon(region);
-		for (uint32_t i = 0; i < region->count; i++) {
-			sh_serve_set_behind(&region->groups[i]);
-		}
+		sh_serve_set_all_behind(region);
 	}
 }

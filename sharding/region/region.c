@@ -157,7 +157,8 @@ rt_err sh_region_open(
 {
 	struct sh_region *region = RT_MUST(calloc(1, sizeof(*region)));
 	region->options = *options;
-	region->had_peers = options->wire != NULL && sh_time_has_peers(options->host.store);
+	region->had_peers =
+		options->wire != NULL && sh_region_stored_has_peers(options->host.store);
 	sh_region_host_init(region);
 	sh_gossip_open(region);
 	region->outgoing =

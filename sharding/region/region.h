@@ -170,6 +170,8 @@ void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt
 /* Reads the newest cluster table from the store; blocks. Returns NULL if there is no readable table
  * with a state. The caller frees the table with protobuf-c. */
 Troupe__Cluster__ClusterTable *sh_region_stored_table(struct ps_store *store);
+/* Returns true if that table lists several nodes that have not left; blocks. */
+bool sh_region_stored_has_peers(struct ps_store *store);
 
 /* Stops serving: fails all waiting calls with the reason `why`, and starts no more reads or
  * writes. */

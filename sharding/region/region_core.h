@@ -200,6 +200,7 @@ void sh_serve_open(struct sh_group *group);
 /* Updates the replica's flag that tells the leader whether this node could take over and serve at
  * once. */
 void sh_serve_set_behind(struct sh_group *group);
+void sh_serve_set_all_behind(struct sh_region *region); /* the same for each group */
 static inline void sh_serve_note_transfer(struct sh_serve *serve, uint64_t term)
 {
 	serve->transfer_term = term;
@@ -246,7 +247,6 @@ void sh_secret_tick(struct sh_region *region);
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;
 extern const struct ac_runs_port sh_runs_port;
-bool sh_time_has_peers(struct ps_store *store); /* reads the stored cluster table; blocks */
 void sh_time_start(struct sh_region *region);
 void sh_time_link(struct sh_region *region, uint64_t node); /* the node became reachable */
 void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body);

@@ -3,8 +3,8 @@
 
 #include "proto/status_fields.h"
 #include "runtime/base/clock.h"
-#include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
+#include "sharding/shard.h"
 
 #define TIME_BYTES 6u /* Unix milliseconds, little endian, after the frame's kind byte */
 
@@ -38,14 +38,6 @@ static void time_tell(const struct sh_region *region, uint64_t node)
 		/* A send error is ignored, because the next tick sends the clock again. */
 		(void)wire->send(wire->arg, node, SH_LANE_CALL, rt_bytes_of(frame, sizeof(frame)));
 	}
-}
-
-bool sh_time_has_peers(struct ps_store *store)
-{
-	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(store);
-	bool several = table != NULL && sh_cluster_size(table->state) > 1;
-	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	return several;
 }
 
 /* Expects clock readings from the peers if the node had peers before the start. A shard's

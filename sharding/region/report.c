@@ -85,6 +85,14 @@ Troupe__Cluster__ClusterTable *sh_region_stored_table(struct ps_store *store)
 	return table;
 }
 
+bool sh_region_stored_has_peers(struct ps_store *store)
+{
+	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(store);
+	bool several = table != NULL && sh_cluster_size(table->state) > 1;
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
+	return several;
+}
+
 void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 {
 	Troupe__Cluster__ClusterTable *table =

@@ -52,6 +52,13 @@ void sh_serve_set_behind(struct sh_group *group)
 						      ps_sweep_blocks_leader(serve_sweeps(group)));
 }
 
+void sh_serve_set_all_behind(struct sh_region *region)
+{
+	for (uint32_t i = 0; i < region->count; i++) {
+		sh_serve_set_behind(&region->groups[i]);
+	}
+}
+
 /* ---- records that are not in memory ---- */
 static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 {
@@ -161,9 +168,8 @@ static void serve_stage(struct sh_group *group)
 		RT_ASSERT(err == RT_OK); /* The record was validated when it arrived. */
 		if (record.kind == PS_KIND_SWEEP_END &&
 			!sh_region_is_meta(region, group->shard.index)) {
-			sh_tails_clear(region->options.tails,
-				/* The tail may hold records that the sweep removes. */
-				group->shard.index);
+			/* The records cached for feeds may include some that the sweep removes. */
+			sh_tails_clear(region->options.tails, group->shard.index);
 		}
 		ps_stage_record(region->host.stage, group->shard.index, ++serve->staged, &record);
 		if (!group->shard.leading && record.kind == PS_KIND_COMMAND) {

@@ -11,7 +11,6 @@
 #include "persistence/files.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
-#include "sharding/cluster/cluster.h"
 #include "sharding/region/region.h"
 
 #define TEXT_BYTES 80u
@@ -27,14 +26,6 @@ static uint64_t copy_mark_identity(const char *path)
 		       ? (uint64_t)status.stx_btime.tv_sec * 1000 * RT_NS_PER_MS +
 				 status.stx_btime.tv_nsec
 		       : status.stx_ino;
-}
-
-static bool copy_mark_is_alone(struct ps_store *store)
-{
-	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(store);
-	const bool is_alone = table == NULL || sh_cluster_size(table->state) == 1;
-	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	return is_alone;
 }
 
 static rt_err copy_mark_write(const char *dir, uint64_t copied_ms, struct rt_errinfo *info)
@@ -64,7 +55,7 @@ rt_err sh_copy_mark_renew(
 	*out_copied_ms = 0;
 	if (ps_file_read_text(dir, SH_COPY_MARK, text, sizeof(text))) {
 		is_copy = strtoull(text, &rest, 10) != copy_mark_identity(path) &&
-			  copy_mark_is_alone(store);
+			  !sh_region_stored_has_peers(store);
 		*out_copied_ms = is_copy ? rt_clock_wall_ms() : strtoull(rest, NULL, 10);
 	}
 	free(path);

@@ -147,7 +147,7 @@ static void catalog_job_fail(struct catalog_job *job)
 					: out->error;
 	char why[RT_ERRINFO_TEXT];
 	snprintf(why, sizeof(why), "the cluster cannot record the worker's types now: %.*s",
-		(int)error.size, error.size > 0 ? (const char *)error.data : "");
+		RT_BYTES_ARG(error));
 	catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE, why);
 }
 
@@ -191,8 +191,7 @@ static void catalog_job_append(
 	struct catalog_job *job, Troupe__Work__Type declared, Troupe__Work__CatalogEntry entry)
 {
 	char by[PR_NAME_MAX + 1];
-	snprintf(by, sizeof(by), "%.*s", (int)job->by.size,
-		job->by.size > 0 ? (const char *)job->by.data : "");
+	snprintf(by, sizeof(by), "%.*s", RT_BYTES_ARG(job->by));
 	entry.by = by;
 	entry.time_ms = rt_clock_wall_ms();
 	declared.catalog = &entry;

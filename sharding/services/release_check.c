@@ -171,8 +171,7 @@ static void search_paged(struct ac_call *call);
 static void search_page(struct search *search, struct rt_bytes position)
 {
 	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
-	read.position = RT_MUST(
-		strndup(position.size > 0 ? (const char *)position.data : "", position.size));
+	read.position = RT_MUST(strndup(rt_bytes_chars(position), position.size));
 	read.type = search->declared->name;
 	read.limit = search->check.goal == SH_CHECK_MISREAD ? 0 : 1;
 	search_call(search, (struct pr_call){.kind = TROUPE__KIND__KIND_FEED}, pr_pack(&read.base),
@@ -201,8 +200,7 @@ static bool search_event(struct search *search, const struct pr_event *event)
 		pr_buffer_printf(&search->text,
 			", so it would misread stored event %" PRIu64 " of ", event->seq);
 	}
-	pr_buffer_printf(&search->text, "%s/%.*s", search->declared->name, (int)event->id.size,
-		(const char *)event->id.data);
+	pr_buffer_printf(&search->text, "%s/%.*s", search->declared->name, RT_BYTES_ARG(event->id));
 	if (check->goal == SH_CHECK_MISREAD) {
 		search_advise(search, &message, &why);
 	}

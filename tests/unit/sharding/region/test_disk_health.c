@@ -20,7 +20,7 @@ uint64_t __wrap_rt_thread_now_ms(struct rt_thread *thread);
 uint32_t __wrap_rt_thread_index(const struct rt_thread *thread);
 const struct sh_raft *__wrap_sh_replica_raft(const struct sh_replica *replica);
 void __wrap_sh_report_soon(struct sh_region *of);
-void __wrap_sh_serve_set_behind(struct sh_group *of);
+void __wrap_sh_serve_set_all_behind(struct sh_region *of);
 
 uint64_t __wrap_rt_thread_now_ms(struct rt_thread *thread)
 {
@@ -46,7 +46,7 @@ void __wrap_sh_report_soon(struct sh_region *of)
 	(void)of;
 }
 
-void __wrap_sh_serve_set_behind(struct sh_group *of)
+void __wrap_sh_serve_set_all_behind(struct sh_region *of)
 {
 	(void)of;
 }
