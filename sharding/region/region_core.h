@@ -235,13 +235,16 @@ struct sh_secret {
 	uint32_t shard;
 	bool searching, postponed;
 	uint64_t term, upto; /* the term of the last search, and the last offset that it covered */
-	bool found;          /* `found` and `words` belong to the job during a search */
+	uint64_t until_ms;   /* when this term stops retrying after a failed read, or 0 */
+	/* These belong to the job during a search. */
+	bool found;
+	rt_err err; /* of a read that failed */
 	uint64_t words[2];
 };
 /* Returns true if a group that is about to serve has the secret that seeds its commands' `random`
  * (shard_secret.c). Otherwise the log is searched, and sh_serve_prepare is called afterwards. */
 bool sh_secret_is_ready(struct sh_group *group);
-/* Retries the searches that were postponed because the readers' queue was full. */
+/* Retries the searches that were postponed: the readers' queue was full, or a read failed. */
 void sh_secret_tick(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */

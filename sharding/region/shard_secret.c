@@ -6,13 +6,18 @@
  * earlier releases have no secret, and a binary search finds where those terms end. The probes do
  * not depend on the length of the log, so the search finds the same term even if old and new
  * releases alternated as leader during an upgrade.
+ *
+ * A search in which a read has failed may have missed the oldest secret, so it is repeated. If reads
+ * keep failing, the leader uses this node's own secret: a damaged record must not stop the shard.
  */
 #include "runtime/base/container.h"
+#include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/history.h"
 
 #define OFFSETS_END (UINT64_C(1) << 48)
+#define PATIENCE_MS 2000u /* how long a new leader retries after a failed read */
 
 /* Returns true, and stores the secret, if the term at this offset has one. Also returns true if the
  * read fails, and past the end of the log, because future terms will have a secret. */
@@ -20,8 +25,13 @@ static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint6
 {
 	struct rt_bytes bytes;
 	struct rt_errinfo info;
-	if (offset > secret->upto ||
-		sh_history_first_record(store, secret->shard, offset, &bytes, &info) != RT_OK) {
+	if (offset > secret->upto) {
+		return true;
+	}
+	rt_err err = sh_history_first_record(store, secret->shard, offset, &bytes, &info);
+	if (err != RT_OK) {
+		/* A record that the log does not hold will not appear on a retry. */
+		secret->err = err == RT_E_NOTFOUND ? secret->err : err;
 		return true;
 	}
 	bool has = sh_control_secret(bytes, secret->words);
@@ -46,7 +56,21 @@ static void secret_searched(struct ps_job *job)
 	struct sh_group *group = RT_CONTAINER(job, struct sh_group, secret.job);
 	struct sh_secret *secret = &group->secret;
 	secret->searching = false;
-	if (secret->found) {
+	if (secret->err != RT_OK) {
+		const uint64_t now_ms = rt_thread_now_ms(group->region->host.thread);
+		secret->found = false;
+		secret->until_ms = secret->until_ms != 0 ? secret->until_ms : now_ms + PATIENCE_MS;
+		secret->postponed = now_ms < secret->until_ms;
+		if (secret->postponed) {
+			sh_upkeep_soon(group->region);
+			return;
+		}
+		rt_log(RT_LOG_WARN, "region",
+			"shard %u: cannot read its secret from the log, so a command that runs "
+			"again "
+			"may get another random value: %s",
+			secret->shard, rt_err_text(secret->err));
+	} else if (secret->found) {
 		memcpy(group->shard.secret, secret->words, sizeof(secret->words));
 	}
 	sh_serve_prepare(group);
@@ -55,19 +79,21 @@ static void secret_searched(struct ps_job *job)
 bool sh_secret_is_ready(struct sh_group *group)
 {
 	struct sh_secret *secret = &group->secret;
-	if (secret->searching || secret->found || secret->term == group->serve.term) {
+	const bool same_term = secret->term == group->serve.term;
+	if (secret->searching || secret->found || (same_term && !secret->postponed)) {
 		return !secret->searching;
 	}
 	*secret = (struct sh_secret){.job = {.work = secret_search, .done = secret_searched},
 		.shard = group->shard.index,
-		.upto = group->serve.committed};
+		.term = group->serve.term,
+		.upto = group->serve.committed,
+		.until_ms = same_term ? secret->until_ms : 0};
 	rt_err err = ac_host_read(&group->region->host, &secret->job);
 	secret->searching = err == RT_OK;
 	secret->postponed = err == RT_E_FULL;
 	if (secret->postponed) {
 		sh_upkeep_soon(group->region);
 	}
-	secret->term = secret->postponed ? 0 : group->serve.term;
 	return !secret->searching && !secret->postponed;
 }
 
