@@ -5,13 +5,18 @@
 
 #include "sharding/region/region.h"
 
-/* A frame, or a change of a node's connection, on its way to one shard thread. */
+/* A frame on its way to one shard thread. */
 struct delivery {
 	struct rt_post post;   /* must be the first member */
 	struct delivery *next; /* in the inbox */
 	const struct sh_inboxes *inboxes;
 	struct sh_frame *frame;
-	/* Without a frame: `node` has become reachable (up) or unreachable. */
+};
+
+/* A change of a node's connection on its way to one shard thread. */
+struct link_event {
+	struct rt_post post; /* must be the first member */
+	const struct sh_inboxes *inboxes;
 	uint64_t node;
 	bool up;
 };
@@ -103,7 +108,7 @@ void sh_inboxes_put_frame(struct sh_inboxes *inboxes, struct sh_frame *frame)
 
 static void inbox_deliver_link(struct rt_thread *thread, struct rt_post *post)
 {
-	struct delivery *event = (struct delivery *)post;
+	struct link_event *event = (struct link_event *)post;
 	if (!atomic_load_explicit(event->inboxes->closed, memory_order_acquire)) {
 		sh_region_link(rt_thread_data(thread), event->node, event->up);
 	}
@@ -113,8 +118,8 @@ static void inbox_deliver_link(struct rt_thread *thread, struct rt_post *post)
 void sh_inboxes_put_link(struct sh_inboxes *inboxes, uint64_t node, bool up)
 {
 	for (uint32_t i = 0; i < inboxes->thread_count; i++) {
-		struct delivery *event = RT_MUST(malloc(sizeof(*event)));
-		*event = (struct delivery){
+		struct link_event *event = RT_MUST(malloc(sizeof(*event)));
+		*event = (struct link_event){
 			.post.run = inbox_deliver_link, .inboxes = inboxes, .node = node, .up = up};
 		rt_thread_post(rt_system_thread(inboxes->system, i), &event->post);
 	}
