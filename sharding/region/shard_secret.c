@@ -67,8 +67,7 @@ static void secret_searched(struct ps_job *job)
 		}
 		rt_log(RT_LOG_WARN, "region",
 			"shard %u: cannot read its secret from the log, so a command that runs "
-			"again "
-			"may get another random value: %s",
+			"again may get another random value: %s",
 			secret->shard, rt_err_text(secret->err));
 	} else if (secret->found) {
 		memcpy(group->shard.secret, secret->words, sizeof(secret->words));
