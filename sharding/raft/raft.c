@@ -66,9 +66,10 @@ void sh_core_emit_role(struct sh_raft *raft)
 	out->role.term = raft->term;
 }
 
-/* One input emits at most: two hard states and two roles; one append, install, commit, response and
- * removal; a message to a removed member; two messages for each peer; and each membership twice,
- * once when it takes effect and once when it is committed. */
+/* Reserves space for the most that one input can emit: two writes of term and vote, and two role
+ * changes; one append, install, commit, response and removal; a message to a removed member; two
+ * messages for each peer; and each membership twice, when it takes effect and when it is
+ * committed. */
 rt_err sh_core_begin(struct sh_raft *raft, uint64_t now, uint32_t changes)
 {
 	struct sh_out_queue *queue = raft->out;
@@ -233,8 +234,8 @@ static bool entries_fit(const struct sh_raft_message *m, const struct sh_raft_en
 	return m->log_term <= m->term && (m->index == 0) == (m->log_term == 0);
 }
 
-/* Returns how many changes of term, or of membership if those are more, the entries may add to the
- * core's log; nearly always 1. */
+/* Returns how many term changes or membership changes the entries may add to the log, whichever is
+ * more, so that space can be reserved for them. The result is nearly always 1. */
 static uint32_t raft_changes(const struct sh_raft_message *m, const struct sh_raft_entry *entries)
 {
 	uint32_t runs = 1;
@@ -334,8 +335,8 @@ rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now, const struct sh_raft_mes
 }
 
 /* ---- completions ---- */
-/* A report with an older `generation` is ignored: its entries have since been truncated, or will be
- * covered by the report of a write after the truncation. */
+/* Ignores a report from before the last truncation of the log (an older `generation`). Its entries
+ * are either gone, or covered by the report of a later write. */
 rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation)
 {
 	if (generation != raft->generation || index <= raft->stored) {

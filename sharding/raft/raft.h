@@ -47,8 +47,9 @@ enum sh_message_type {
 	SH_MSG_INSTALL,
 	/* Leadership transfer: the receiver starts an election at once [D 3.10]. */
 	SH_MSG_TIMEOUT_NOW,
-	/* Responds to a vote request from a node that the committed membership no longer includes.
-	 * A receiver that has not requested votes starts a pre-vote, to get this response. */
+	/* Tells a node that the committed membership no longer includes it. The node believes this
+	 * only as a response to its vote request, so an unsolicited REMOVED makes it start a
+	 * pre-vote. */
 	SH_MSG_REMOVED,
 	/* The next two types pass between replicas (replica.h) and never reach the core. */
 	SH_MSG_FETCH, /* requests the shard's records from index on, during an install */
@@ -108,7 +109,8 @@ enum sh_out_kind {
 	SH_OUT_APPEND, /* write entries, and call sh_raft_stored when they are durable */
 	/* Discard the log, fetch the shard from another node, then call sh_raft_installed. */
 	SH_OUT_INSTALL,
-	/* Send a message; after an APPEND with entries (an offer), call sh_raft_sent. */
+	/* Send a message. If it is an APPEND with entries, add their records and then call
+	 * sh_raft_sent. */
 	SH_OUT_SEND,
 	SH_OUT_COMMIT,
 	SH_OUT_MEMBERS, /* the membership in use changed, or a membership was committed */
@@ -239,7 +241,7 @@ struct sh_raft_entry_id {
 #define SH_TERM_UNKNOWN UINT64_MAX
 
 /* Lists the indexes at which the term (runs) and the membership (sets) change. The first element of
- * each array is in force at the floor; the others lie above the floor. */
+ * each array is in force at the compaction point (floor); the others begin after that point. */
 struct sh_raft_changes {
 	struct sh_raft_run *runs;
 	struct sh_raft_set *sets;
@@ -329,8 +331,9 @@ struct sh_raft_restore {
  * 0 and its initial members. */
 RT_NODISCARD rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *settings,
 	const struct sh_raft_restore *restore, struct sh_out_queue *out);
-/* Restores the next `count` entries of the log, which all have this term. Returns RT_E_CORRUPT if
- * the term is lower than that of the previous entry, or higher than the stored current term. */
+/* Restores the next `count` entries of the log, which all have this term. `members` is NULL, or the
+ * membership that a single entry holds. Returns RT_E_CORRUPT if the term is lower than that of the
+ * previous entry, or higher than the stored current term. */
 RT_NODISCARD rt_err sh_raft_restore_entries(
 	struct sh_raft *raft, uint32_t count, uint64_t term, const struct sh_members *members);
 /* Starts the member, and treats all restored entries as durable. A sole voter becomes leader at
@@ -366,9 +369,9 @@ RT_NODISCARD rt_err sh_raft_propose_members(
 /* Reports that the log is durable up to index. Pass the generation that came with SH_OUT_APPEND; a
  * report from before a truncation is ignored. */
 RT_NODISCARD rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation);
-/* Reports that the first `count` entries of the APPEND offered for this node were sent. A count of
- * 0 means that the records are not in memory; the core then offers nothing more to the node until
- * sh_raft_resume. */
+/* Reports that the replica has sent the first `count` entries of the APPEND that the core emitted
+ * for `node`. A count of 0 means that the records cannot be sent yet; the core then emits no more
+ * entries for the node until sh_raft_resume. */
 RT_NODISCARD rt_err sh_raft_sent(struct sh_raft *raft, uint64_t node, uint32_t count);
 RT_NODISCARD rt_err sh_raft_resume(struct sh_raft *raft, uint64_t node);
 /* Reports that a snapshot install has finished: the shard was fetched from a committed log, and is
@@ -419,7 +422,8 @@ RT_NODISCARD rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_
 bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now);
 
 /* ---- accessors ---- */
-/* Returns the term of the entry at index, or 0 if index is below the floor or beyond the log. */
+/* Returns the term of the entry at index, or 0 if index is below the compaction point (floor) or
+ * beyond the log. */
 uint64_t sh_raft_term_at(const struct sh_raft *raft, uint64_t index);
 /* Returns true if the entries up to `index` include every entry that was committed when this node
  * last heard from the leader. */
@@ -435,7 +439,8 @@ static inline bool sh_raft_is_current(const struct sh_raft *raft, uint64_t index
 uint64_t sh_raft_term_start(const struct sh_raft *raft, uint64_t index);
 /* Returns the membership in use: the newest set in the log, whether committed or not. */
 const struct sh_raft_set *sh_raft_members(const struct sh_raft *raft);
-/* Returns the membership in force at index, which must be at or above the floor. */
+/* Returns the membership in force at index, which must not be below the compaction point
+ * (floor). */
 const struct sh_raft_set *sh_raft_members_at(const struct sh_raft *raft, uint64_t index);
 static inline bool sh_raft_leads(const struct sh_raft *raft)
 {

@@ -47,8 +47,8 @@ void sh_core_log_push(
 void sh_core_log_truncate(struct sh_raft *raft, uint64_t from);
 void sh_core_log_reset(
 	struct sh_raft *raft, uint64_t floor, uint64_t term, const struct sh_raft_set *set);
-/* Call it before discarding a log that reached this entry. From then on the node votes only for
- * logs that are at least as up to date as the entry (vote_floor). */
+/* Remembers the last entry of a log that is about to be discarded. From then on the node votes only
+ * for logs that are at least as up to date as that entry (vote_floor). */
 void sh_core_raise_vote_floor(struct sh_raft *raft, uint64_t term, uint64_t index);
 bool sh_core_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index);
 uint64_t sh_core_run_first(const struct sh_raft *raft, uint64_t index);
@@ -69,7 +69,8 @@ struct sh_raft_peer *sh_core_peer(struct sh_raft *raft, uint64_t node);
 void sh_core_peers_reset(struct sh_raft *raft);
 /* Rebuilds the list of peers after the membership in use has changed. */
 void sh_core_peers_sync(struct sh_raft *raft);
-/* Resends what may have been lost. Called at each heartbeat. */
+/* At each heartbeat, arranges to resend the appends and install requests that may have been
+ * lost. */
 void sh_core_peers_retry(struct sh_raft *raft);
 /* Sends the new commit index to the peers that asked for it (sh_raft_set_listens). */
 void sh_core_peers_notify(struct sh_raft *raft);

@@ -64,10 +64,10 @@ bool sh_raft_is_whole(const struct sh_raft *raft)
 	return up_to_date(raft, sh_raft_term_at(raft, raft->last), raft->last);
 }
 
-/* A node may campaign if its log is as up to date as any that it has discarded, and it is one of
- * these: a voter; a member that is being demoted or removed, since it may be the only node with
- * that entry [D 4.2.2] (another node with the entry says so in its response); or a learner whose
- * promotion is only in the older log of a candidate that needs its vote. */
+/* A node may campaign only if its log is as up to date as any log that it has discarded. It must
+ * also be a voter, with two exceptions. A member that is being demoted or removed may be the only
+ * node with that entry, so no other node could win [D 4.2.2]. A learner may be needed by a
+ * candidate whose older log lists it as a voter, and cannot vote for that log (note_blocking). */
 bool sh_core_may_campaign(const struct sh_raft *raft)
 {
 	return !raft->removed && !raft->install.running && sh_raft_is_whole(raft) &&
@@ -75,10 +75,10 @@ bool sh_core_may_campaign(const struct sh_raft *raft)
 		       demotion_in_log(raft) || raft->blocks_election);
 }
 
-/* Returns true if this node may request pre-votes. A non-voter requests them when it hears from no
- * leader, to learn from the response whether it was removed. Otherwise it would consider its stale
- * state current forever. The same applies to a node that its own log does not list as a member, or
- * whose log is below its vote floor. */
+/* Returns true if this node may request pre-votes. Even a node that may not campaign requests them
+ * when it hears from no leader, because the response says whether it was removed. Otherwise it
+ * would consider its stale state current forever. Such a node is a learner, is not a member in its
+ * own log, or has not yet regained a log that it discarded (vote_floor). */
 static bool may_ask(const struct sh_raft *raft)
 {
 	return sh_core_may_campaign(raft) ||
@@ -88,8 +88,9 @@ static bool may_ask(const struct sh_raft *raft)
 		       (!sh_core_votes(raft, raft->settings.node) || !sh_raft_is_whole(raft)));
 }
 
-/* The timeout grows with the voter's rank, rotated by the shard number, so that voters campaign in
- * turn and leaders spread over the nodes. The jitter is smaller than the step between two ranks. */
+/* The timeout grows with the voter's position among the voters (rank), rotated by the shard number,
+ * so that voters campaign in turn and leaders spread over the nodes. The random jitter is too small
+ * to change that order. */
 void sh_core_reset_election(struct sh_raft *raft)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
@@ -139,14 +140,15 @@ static void candidate_ask(struct sh_raft *raft, bool pre)
 	}
 }
 
-/* The vote of `node` would not count, but its response says whether this node was removed. */
+/* Requests a pre-vote from `node`, which is not a known voter. Its vote would not count, but its
+ * response says whether this node was removed. */
 rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node)
 {
 	rt_err err = sh_core_begin(raft, now, 1);
 	if (err == RT_OK && !sh_core_may_campaign(raft) && may_ask(raft) &&
 		raft->now - raft->contact > raft->settings.election_ms &&
 		(raft->role != SH_PRE_CANDIDATE || raft->now >= raft->deadline)) {
-		sh_core_campaign(raft, true); /* a non-voter has no election timer to do this */
+		sh_core_campaign(raft, true); /* a non-voter has no election timer */
 	}
 	if (err == RT_OK && raft->role == SH_PRE_CANDIDATE && !sh_core_votes(raft, node)) {
 		ask_one(raft, node, true);
@@ -206,7 +208,7 @@ static void answer_vote(
 	struct sh_raft *raft, const struct sh_raft_message *m, uint64_t term, bool granted)
 {
 	if (term == 0) {
-		return; /* A member with amnesia may know no term, and a message needs one. */
+		return; /* A member that lost its data may know no term to put in a message. */
 	}
 	struct sh_raft_message *result = sh_core_send(raft, SH_MSG_VOTE_RESULT, m->from);
 	result->term = term;
@@ -221,8 +223,9 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_raft_set *newest = sh_raft_members(raft);
 	const struct sh_raft_set *set = sh_raft_members_at(raft, raft->commit);
-	/* A new leader's commit index may lag, so any set after `set` may be committed already.
-	 * Only `set` and `newest` are checked, so no other set may lie between them. */
+	/* A new leader's commit index may lag, so any membership after `set` may be committed
+	 * already. Only `set` and `newest` are searched for the sender, so say nothing if another
+	 * membership lies between them. */
 	if (raft->role != SH_LEADER || newest - set > 1 ||
 		sh_members_find(&set->members, m->from) >= 0 ||
 		sh_members_find(&newest->members, m->from) >= 0) {
@@ -235,9 +238,10 @@ static bool tell_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	return true;
 }
 
-/* Lets this learner campaign if it keeps refusing its vote to a candidate with an older log, and
- * the voters that could win without that vote are gone or have lost data. It leads only until its
- * first entry is committed (sh_core_advance), by which time the voters have its log. */
+/* Lets this learner campaign if it refuses its vote to a voter with an older log, and there has
+ * long been no leader. The voters that could win without this vote are then gone or have lost data.
+ * The learner leads only until its first entry is committed (sh_core_advance), by which time the
+ * voters have its log. */
 static void note_blocking(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;

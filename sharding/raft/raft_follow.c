@@ -24,8 +24,9 @@ static struct sh_raft_message *follower_answer(struct sh_raft *raft, uint64_t to
 	return result;
 }
 
-/* Returns the number that a member with amnesia sends to the leader. It differs at each start, so
- * its echo proves that the leader has committed an entry (the fence) after the data was lost. */
+/* Returns the nonce that a member sends to the leader after it has lost data. The leader echoes the
+ * nonce once it has committed a newer entry. The nonce differs at each start, so the echo proves
+ * that the commit came after the loss. */
 static uint64_t follower_nonce(const struct sh_raft *raft)
 {
 	return raft->settings.seed >> 2 | 1;
@@ -101,7 +102,8 @@ static void follower_take(struct sh_raft *raft, const struct sh_raft_message *m,
 }
 
 /* Compares the message's entries with the log, and sets *out_skip to the number already present.
- * Entries below the floor count as present: they are committed, so both logs have them. */
+ * Compacted entries (below the floor) count as present: they are committed, so both logs have
+ * them. */
 enum sh_core_fit sh_core_fits(const struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries, uint32_t *out_skip)
 {
@@ -172,9 +174,10 @@ void sh_core_on_append(
 	}
 }
 
-/* Keeps the end of the log as vote_floor, which restricts later votes, before the whole log is
- * discarded. The part that matches the leader's log ends below m->index, up to which the leader has
- * compacted, and the rest is uncommitted. So vote_floor need not exceed the entry at m->index. */
+/* Remembers where the log ends before an install discards it, so that this node never votes for a
+ * less up-to-date log (vote_floor). The remembered entry is capped at m->index, the leader's
+ * compaction point: this log lacks the leader's entry there, so all of its committed entries are
+ * older. */
 static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	uint64_t term = sh_raft_term_at(raft, raft->last);
@@ -185,9 +188,9 @@ static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message
 	}
 }
 
-/* Handles INSTALL: the leader has compacted entries that this node may need [D 5]. If this log has
- * the entry at the leader's floor, nothing is missing. Otherwise the log lags or conflicts, so no
- * majority ever relied on it, and it is discarded. */
+/* Handles INSTALL: the leader has compacted its log up to m->index, and this node may need those
+ * entries [D 5]. If this log has the entry at m->index, nothing is missing. Otherwise the log lags
+ * or conflicts, so the node discards it and fetches the whole shard. */
 void sh_core_on_install(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	if (m->term < raft->term || raft->role == SH_LEADER || sh_raft_has_amnesia(raft)) {

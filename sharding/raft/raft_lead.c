@@ -5,7 +5,8 @@
 #define LIVE_ENTRIES 64u /* most entries still unsent to a learner when it is promoted */
 
 /* ---- becoming leader, and timeouts ---- */
-/* Aligns heartbeats to multiples of the interval, so that all groups of a node share frames. */
+/* Aligns heartbeats to multiples of the interval, so that the heartbeats of all of a node's Raft
+ * groups travel in the same network frames. */
 static uint64_t next_beat(const struct sh_raft *raft)
 {
 	uint64_t every = raft->settings.heartbeat_ms;
@@ -232,8 +233,9 @@ rt_err sh_raft_propose_members(
 	return RT_OK;
 }
 
-/* Voters grant transfer votes even while they have a leader [D 3.10]. So the read lease ends for
- * the rest of the term: TIMEOUT_NOW may arrive after the transfer was abandoned [D 6.4.1]. */
+/* Starting a transfer ends the read lease for the rest of the term [D 6.4.1]. Voters grant votes
+ * for a transfer even while they have a leader [D 3.10], and the target may receive TIMEOUT_NOW
+ * after this node has abandoned the transfer. */
 rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node)
 {
 	if (raft->role != SH_LEADER) {

@@ -45,7 +45,8 @@ rt_err sh_core_log_init(struct sh_raft *raft, const struct sh_raft_restore *rest
 	return RT_OK;
 }
 
-/* Empties the log, and sets its floor with the term and membership in force there. */
+/* Empties the log as if it had been compacted up to index `floor`, where this term and membership
+ * are in force. */
 void sh_core_log_reset(
 	struct sh_raft *raft, uint64_t floor, uint64_t term, const struct sh_raft_set *set)
 {
@@ -89,7 +90,7 @@ uint64_t sh_raft_term_start(const struct sh_raft *raft, uint64_t index)
 	return first == 0 ? UINT64_MAX : first;
 }
 
-/* Returns the first index above the floor that has the same term as `index`. */
+/* Returns the first uncompacted index that has the same term as `index`. */
 uint64_t sh_core_run_first(const struct sh_raft *raft, uint64_t index)
 {
 	uint64_t first = run_at(raft, index)->first;
@@ -127,8 +128,8 @@ void sh_core_log_push(
 	}
 }
 
-/* Removes the entries from..last. The newest remaining membership takes effect again [D 4.1]; the
- * one at the floor always remains. */
+/* Removes the entries from..last. The newest remaining membership takes effect again [D 4.1]. The
+ * membership in force at the compaction point (floor) always remains. */
 void sh_core_log_truncate(struct sh_raft *raft, uint64_t from)
 {
 	RT_ASSERT(from > raft->commit && from > raft->floor && from <= raft->last);
@@ -169,7 +170,8 @@ void sh_core_commit(struct sh_raft *raft, uint64_t index)
 	}
 }
 
-/* Returns true if a responding peer is getting an install. The floor must not move meanwhile. */
+/* Returns true if a peer that still responds is getting a snapshot install. The log must not be
+ * compacted further meanwhile. */
 static bool installs_in_progress(const struct sh_raft *raft)
 {
 	for (int i = 0; raft->role == SH_LEADER && i < sh_raft_members(raft)->members.count; i++) {

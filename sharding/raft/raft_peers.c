@@ -2,7 +2,7 @@
  * raft_peers.c - log replication: what the leader sends to each peer, and what it learns from the
  * responses. Each peer is in one of three states:
  *
- *              an entry fits                      a rejection, or silence
+ *             the logs match                      a rejection, or silence
  *   PROBE -------------------------> PIPELINE --------------------------> PROBE
  *     |  \______________________ next is at or below the floor ___/
  *     v
@@ -16,7 +16,7 @@
 #include "runtime/base/assert.h"
 #include "sharding/raft/raft_core.h"
 
-#define OFFER_MAX 4096u /* entries in one offer; the replica's limit is in bytes */
+#define OFFER_MAX 4096u /* most entries in one APPEND; the replica also limits its bytes */
 
 struct sh_raft_peer *sh_core_peer(struct sh_raft *raft, uint64_t node)
 {
@@ -25,8 +25,8 @@ struct sh_raft_peer *sh_core_peer(struct sh_raft *raft, uint64_t node)
 }
 
 /* ---- the window of appends in flight ----
- * Appends are counted in batches, each with its last log index. An acknowledgement frees all
- * batches up to its index, so a lost acknowledgement never shrinks the window permanently. */
+ * Appends are counted in groups, each with its last log index. An acknowledgement frees all
+ * groups up to its index, so a lost acknowledgement never shrinks the window permanently. */
 static void window_clear(struct sh_raft_peer *peer)
 {
 	peer->group_count = 0;
@@ -71,7 +71,7 @@ static void probe_from(struct sh_raft_peer *peer, uint64_t next)
 	window_clear(peer);
 }
 
-/* Starts an install, because the peer needs entries that are below the floor [D 5]. */
+/* Starts a snapshot install, because the peer needs entries that were compacted [D 5]. */
 static void send_install(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	peer->state = SH_PEER_INSTALL;
@@ -330,8 +330,9 @@ static void on_match(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t i
 	}
 }
 
-/* Handles a peer that reports lost data. It may take part again once its fence is committed: the
- * leader's next entry, which the peer cannot have acknowledged before the loss. */
+/* Handles a peer that reports lost data. The peer may vote and acknowledge again once the leader's
+ * next entry (the `fence`) is committed, since the peer cannot have acknowledged that entry before
+ * the loss. */
 static void on_amnesia(struct sh_raft *raft, struct sh_raft_peer *peer, uint64_t nonce)
 {
 	if (peer->nonce != nonce || peer->fence == 0) {
@@ -369,7 +370,7 @@ rt_err sh_core_on_append_result(struct sh_raft *raft, const struct sh_raft_messa
 		peer_forget(raft, peer);
 	}
 	if (m->round < peer->round) {
-		/* a later response overtook it, or it is from an earlier membership */
+		/* The response was overtaken by a later one, or is from an earlier membership. */
 		return RT_OK;
 	}
 	peer->fence = 0;

@@ -171,7 +171,7 @@ void sh_cache_cut(struct sh_cache *cache, uint64_t index)
 		return;
 	}
 	cache->count = index <= cache->first ? 0 : (uint32_t)(index - cache->first);
-	/* the first record to remove */
+	/* This slot holds the first record to remove. */
 	const struct sh_slot *slot = cache_slot_at(cache, cache->count);
 	for (struct sh_chunk *chunk = slot->chunk->next; chunk != NULL && chunk != cache->tail;) {
 		struct sh_chunk *next = chunk->next;

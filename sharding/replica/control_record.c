@@ -10,8 +10,8 @@
 size_t sh_control_encode(const struct sh_control_record *own, uint8_t out[SH_CONTROL_BYTES])
 {
 	uint8_t set[SH_MEMBERS_BYTES];
-	/* The random salt comes last, so that the record's hash, which clients see as the history
-	 * mark (history.h), reveals nothing about the shard's secret. */
+	/* The random salt comes last, so that the record's hash, which clients see in feed
+	 * positions (history.h), reveals nothing about the shard's secret. */
 	uint8_t random[SECRET_BYTES + SALT_BYTES], *at = random;
 	if (own->secret != NULL) {
 		at = rt_put_le(rt_put_le(at, own->secret[0], 8), own->secret[1], 8);

@@ -12,8 +12,8 @@
 
 struct sh_control_record {
 	uint64_t term, time_ms;
-	/* A random value that makes this term's first record differ from that of any other history
-	 * (history.h). */
+	/* A random value that makes this term's first record unique, so that a log restored from a
+	 * backup can be told from the original (history.h). */
 	uint64_t salt;
 	/* The shard's secret (region/shard_secret.c), two 64-bit words stored in the first record
 	 * of a term. May be NULL. */

@@ -12,14 +12,14 @@ static bool divergence_differs(const struct sh_raft *raft, uint64_t index, uint6
 
 static void divergence_note_rival(struct sh_divergence *divergence, uint64_t rival)
 {
-	/* The commit index last heard from a leader may belong to that leader's conflicting log. */
+	/* Forget the commit index heard so far: it may refer to that leader's conflicting log. */
 	divergence->heard = 0;
 	atomic_store_explicit(&divergence->rival, rival, memory_order_relaxed);
 }
 
-/* Returns true if the message could elect a log that ends before a known commit. Such a log can win
- * only if a voter has lost entries that it had acknowledged. This replica may be that voter, if it
- * runs on a copy that is too recent to be detected. */
+/* Returns true if the message could elect a leader whose log ends before a known commit. Such a log
+ * can win only if a voter has lost entries that it had acknowledged. This replica may be that
+ * voter: it may run on an old copy of its data directory that has gone undetected. */
 static bool divergence_elects_short_log(const struct sh_divergence *divergence,
 	const struct sh_raft *raft, const struct sh_raft_message *head)
 {

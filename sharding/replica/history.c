@@ -29,9 +29,9 @@ struct sh_history *sh_history_new(const struct sh_history_options *options)
 	return history;
 }
 
-/* Returns the offset under which the history mark of `offset` is cached, or 0 if `offset` is not
- * committed on this node. All offsets of a term have the same mark, so the newest term is
- * represented by its first known offset. */
+/* Returns the offset under which the history mark of `offset` (a hash of its term's first record)
+ * is cached, or 0 if `offset` is not committed on this node. All offsets of the newest term have
+ * the same mark, so they all map to that term's first known offset. */
 static uint64_t history_representative(
 	const struct sh_history_options *options, uint32_t shard, uint64_t offset)
 {

@@ -7,8 +7,8 @@
  * marker that declares the log invalid. The last chunk and the marker that declares the log
  * complete become durable together.
  *
- *   MARKING --row durable--> FETCHING --chunk--> WRITING --durable--> FETCHING ...
- *                                     --last chunk--> FINISHING --durable--> the core resumes
+ *   MARKING --marker durable--> FETCHING --chunk--> WRITING --durable--> FETCHING ...
+ *                                        --last chunk--> FINISHING --durable--> the core resumes
  */
 #include <stdlib.h>
 
@@ -214,8 +214,8 @@ rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *mes
 		head->round != in->request_id) {
 		return RT_OK;
 	}
-	/* The chunk restarts the log if it is the first chunk, or if the source's log was trimmed
-	 * and now begins after the records received so far. */
+	/* The receiver wipes its log and begins anew if this is the first chunk, or if the source's
+	 * log was trimmed and begins after the records received so far. */
 	bool from_start = in->next == 0 || (head->index > in->next && head->index == head->hint);
 	if (head->index == 0 || head->index > UINT64_MAX / 2 ||
 		(!from_start && head->index != in->next)) {
@@ -245,8 +245,8 @@ static void send_chunk(struct sh_replica *replica, const struct sh_install_peer 
 			.index = serve->from,
 			.hint = replica->port->first(replica->arg),
 			.round = serve->request_id}};
-	/* The last chunk carries the term at its end, so it must reach raft->floor: the core has
-	 * compacted away the terms below that index. */
+	/* The last chunk carries the term of its last record, so it must reach raft->floor: the
+	 * Raft core has forgotten the terms below that index. */
 	if (end >= serve->upto && end >= raft->floor &&
 		sh_raft_members_at(raft, end)->members.voters != 0) {
 		chunk.head.flags = SH_FLAG_LAST;
@@ -320,8 +320,8 @@ rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_e
 	}
 	serve->ticket = NULL;
 	if (err == RT_OK && count > 0 && replica->install == NULL && !sh_replica_inert(replica)) {
-		/* A read includes the record that crosses its size limit, but a message must
-		 * not. */
+		/* A read of the log may exceed its size limit by one record, but a message must
+		 * not, so send only the records that fit. */
 		uint32_t fitting = 1;
 		for (size_t bytes = records[0].size;
 			fitting < count && (bytes += records[fitting].size) <= SH_MESSAGE_BYTES;) {

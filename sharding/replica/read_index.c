@@ -53,7 +53,8 @@ static rt_err step_round(struct sh_replica *replica, bool *out_changed)
 			reads->confirmed = reads->asked;
 			*out_changed = true;
 		}
-		/* After RT_E_FENCED this node no longer leads, and on_role fails all reads. */
+		/* RT_E_FENCED needs no handling: this node has stopped leading, so on_role in
+		 * replica.c fails all reads. */
 	} else if (reads->count > reads->asked) {
 		struct sh_raft_read round;
 		rt_err err = sh_raft_read_begin(&replica->raft, replica->now, &round);

@@ -34,7 +34,8 @@ static void on_role(struct sh_replica *replica, const struct sh_out *out)
 {
 	if (out->role.role == SH_LEADER) {
 		replica->known_leader = out->role.leader;
-		/* maybe_lead reports it once the term's first entry is committed and durable */
+		/* maybe_lead tells the owner, once the first entry of the term is committed and
+		 * durable. */
 		return;
 	}
 	bool changed = replica->led || out->role.leader != replica->known_leader;
@@ -116,10 +117,10 @@ static rt_err maybe_lead(struct sh_replica *replica)
 	return sh_replica_mark(replica) == RT_OK ? RT_OK : sh_replica_end(replica);
 }
 
-/* Evicts records from the cache. A peer that lags by more than a piece (SH_PIECE_RECORDS) is served
- * from the log (sender.c), so one piece is enough. More is kept if a lagging peer is about to need
- * it, or if the owner has not consumed it yet. Records are evicted in batches, because they are
- * adjacent in memory. */
+/* Evicts old records from the cache. A peer that lags by more than SH_PIECE_RECORDS is served from
+ * the log (sender.c), so that many applied records are enough. More are kept, within the memory
+ * limit, while a lagging peer or the region still needs them. Records are evicted in batches,
+ * because they are adjacent in memory. */
 static void trim_cache(struct sh_replica *replica)
 {
 	struct sh_cache *cache = &replica->cache;
@@ -135,8 +136,8 @@ static void trim_cache(struct sh_replica *replica)
 	}
 }
 
-/* Raises the core's floor when it holds too many terms or memberships. The core forgets those below
- * the floor, but the log keeps its records. */
+/* Compacts the Raft core's log when it holds too many term or membership changes. The core forgets
+ * the older changes, but the log on disk keeps its records. */
 static void trim_terms(struct sh_replica *replica)
 {
 	struct sh_raft *raft = &replica->raft;
@@ -235,7 +236,7 @@ rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
 		return sh_replica_end(replica);
 	}
 	sh_install_tick(replica);
-	RT_TRY(sh_replica_stored(replica)); /* a retry, if the last attempt ran out of memory */
+	RT_TRY(sh_replica_stored(replica)); /* retries if the last call ran out of memory */
 	RT_TRY(sh_replica_pump(replica, sh_raft_tick(&replica->raft, replica->now)));
 	return replica_advance(replica, sh_sender_resume(replica));
 }

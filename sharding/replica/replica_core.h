@@ -102,7 +102,8 @@ struct sh_replica {
 	struct sh_lag *lags;
 	struct sh_install_peer *serves;
 	struct sh_install *install;
-	/* a held-back INSTALL or REMOVED (divergence.h); malloc'd */
+	/* An INSTALL or REMOVED message that waits while this log is compared with the leader's
+	 * (divergence.h), or NULL. Allocated with malloc. */
 	struct sh_raft_message *notice;
 	struct sh_reads reads;
 	uint64_t refused, installs; /* see sh_replica_stats */
@@ -163,8 +164,8 @@ void sh_sender_free(struct sh_replica *replica);
 uint64_t sh_sender_memory(const struct sh_replica *replica);
 
 /* ---- install.c ---- */
-/* Starts a snapshot install from the node `source`. An install in progress continues from that
- * node. */
+/* Starts a snapshot install from the node `source`. If an install is in progress, it keeps its
+ * records and fetches the rest from `source`. */
 RT_NODISCARD rt_err sh_install_begin(struct sh_replica *replica, uint64_t source);
 RT_NODISCARD rt_err sh_install_durable(struct sh_replica *replica);
 void sh_install_tick(struct sh_replica *replica);

@@ -50,8 +50,9 @@ rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t
 	return err;
 }
 
-/* Adds a log write to the ring. If the ring is full, this write replaces the newest entry, so the
- * core learns of that entry's durability a little late, but never too early. */
+/* Remembers a log write until it is durable. If the ring of pending writes is full, this write
+ * replaces the newest one, so the Raft core learns of that one's durability a little late, but
+ * never too early. */
 static void remember_store(struct sh_replica *replica, uint64_t index, uint64_t generation)
 {
 	if (replica->disk.store_count == SH_STORES) {
@@ -118,7 +119,7 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 	}
 	remember_store(replica, from + out->append.count - 1, out->append.generation);
 	replica->appended_at = replica->now;
-	/* The batch is written anyway, so a restart marker costs little now. */
+	/* Add a restart marker if one is due: the batch is synced anyway, so it costs little. */
 	if (err == RT_OK && replica->applied >= replica->marked + replica->mark_every) {
 		err = sh_replica_mark(replica);
 	}

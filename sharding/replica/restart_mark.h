@@ -62,10 +62,12 @@ void sh_mark_of(const struct sh_raft *raft, uint64_t mark, struct sh_mark *out);
 /* Encodes the marker into a malloc'd buffer, which the caller frees. */
 RT_NODISCARD rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
 RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
-/* Encodes a copy of the stored marker `row` that gives its replica amnesia, so that it does not
- * vote until it has caught up (raft.h). `row` is empty if the replica has no marker. */
+/* Encodes a copy of the stored marker `row` which says that the replica may have lost votes and
+ * entries (amnesia), so that it does not vote until it has caught up (raft.h). `row` is empty if
+ * the replica has no marker. */
 RT_NODISCARD rt_err sh_mark_with_amnesia(struct rt_bytes row, struct rt_bytes *out);
-/* Durably gives all replicas of the store amnesia. The store's writer must not be running yet. */
+/* Durably marks all replicas of the store as having lost data (sh_mark_with_amnesia). The store's
+ * writer must not be running yet. */
 RT_NODISCARD rt_err sh_mark_store_amnesia(struct ps_store *store, struct rt_errinfo *info);
 /* Returns the term at an index, or at the nearest index that the marker describes. */
 uint64_t sh_mark_term_at(const struct sh_mark *mark, uint64_t index);

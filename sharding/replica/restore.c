@@ -280,8 +280,9 @@ rt_err sh_replica_open(
 		sh_replica_close(replica);
 		return err;
 	}
-	/* Otherwise the restart marker's commit index would count as a new commit, which is taken
-	 * as proof that the replica no longer conflicts with its leader (divergence.h). */
+	/* Record the restored commit index as already known. Otherwise it would count as a new
+	 * commit, which is taken as proof that the replica no longer conflicts with its leader
+	 * (divergence.h). */
 	if (replica->divergence != NULL && replica->raft.commit > replica->divergence->committed) {
 		replica->divergence->committed = replica->raft.commit;
 	}

@@ -17,9 +17,9 @@ struct sh_lag {
 	uint32_t count;
 	void *ticket;     /* identifies the read in flight */
 	uint64_t applied; /* replica->applied when that read began */
-	/* The peer is less than one read (SH_PIECE_RECORDS) behind `applied`. It gets all later
-	 * records from the cache, however many there are, because under load more records arrive
-	 * during a read than it returns. */
+	/* The peer is less than one read (SH_PIECE_RECORDS) behind `applied`. It then gets all
+	 * later records from the cache, however many there are. With more reads it might never
+	 * catch up, because under load more records arrive during a read than the read returns. */
 	bool near;
 };
 
@@ -36,8 +36,8 @@ static bool must_wait(const struct sh_replica *replica)
 	return replica->disk.hard > replica->disk.durable;
 }
 
-/* A newer message of the same kind replaces the older one, so that acknowledgements of heartbeats
- * do not pile up behind a slow disk. */
+/* Removes a held-back message that `head` supersedes, so that acknowledgements of heartbeats do not
+ * pile up behind a slow disk. */
 static void forget_older(struct sh_parked *parked, const struct sh_raft_message *head)
 {
 	for (uint32_t i = 0; i < parked->count; i++) {
