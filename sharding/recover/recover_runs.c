@@ -27,7 +27,7 @@ struct journal {
 	struct sh_census_run *run;
 	struct ac_process_step trigger;
 	struct rt_bytes process, entity; /* both point into `text` */
-	char text[AC_PROCESS_NAME_MAX + PS_PID_MAX];
+	char text[PR_ID_MAX + PS_PID_MAX];
 	Troupe__Rows__Head *head;
 	Troupe__Rows__Op **ops; /* head->op_count operations; NULL where a row is missing */
 	enum ac_run_queue queue, stored;
