@@ -77,7 +77,7 @@ void ac_front_save_origin(
 void ac_front_start_run(struct ac_consumer *consumer);
 /* Returns false until a new name has a start position, or is suspected of being a rename. */
 bool ac_front_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter);
-#define AC_FRONT_TEXT 640u
+#define AC_FRONT_TEXT 1000u
 /* Explains that a process manager gets no events because it looks like a renamed one, and the fix.
  * Returns `out`. */
 char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRONT_TEXT]);

@@ -1,6 +1,8 @@
 /* sagas.c - finds the runs that pin an entity, and the runs that may hold erased values. */
 #include "actors/sweep/sagas.h"
 
+#include <stdio.h>
+
 #include "actors/sweep/plan.h"
 #include "actors/system/stored_run.h"
 #include "persistence/index/timer_rows.h"
@@ -24,29 +26,54 @@ struct sagas_run {
 
 struct pin_search {
 	uint64_t before;
-	uint32_t shard;
+	const struct ac_plan *plan;
 	struct ac_pin *pin;
 };
 
-static bool sagas_visit_any(void *arg, const struct ps_timer_row *row)
+/* Notes the name in a checkpoint whose row is named by an alias. */
+static bool sagas_visit_own(void *arg, const struct ps_timer_row *row)
 {
-	(void)row;
-	*(bool *)arg = true;
-	return false;
+	struct ac_sagas *sagas = arg;
+	Troupe__Rows__Checkpoint *checkpoint =
+		!ac_run_process_is_good(row->timer.name) &&
+				!rt_bytes_is(row->timer.name, AC_WATCHED_NAME)
+			? pr_validate_unpack_large(
+				  &troupe__rows__checkpoint__descriptor, NULL, row->timer.what)
+			: NULL;
+	sagas->has_rows = true;
+	if (checkpoint != NULL) {
+		rt_byte_list_add(&sagas->aliased, rt_bytes_dup(rt_bytes_str(checkpoint->name)));
+	}
+	troupe__rows__checkpoint__free_unpacked(checkpoint, NULL);
+	return true;
 }
 
 rt_err ac_sagas_load(struct ac_plan *plan)
 {
 	const struct ps_timer_walk walk = {
-		plan->store, plan->shard, sagas_visit_any, &plan->sagas.has_rows, &plan->info};
+		plan->store, plan->shard, sagas_visit_own, &plan->sagas, &plan->info};
 	plan->sagas.runs.entry_size = sizeof(struct sagas_run);
 	return ps_timers_named(&walk, rt_bytes_str(AC_RUNS_PID), (struct rt_bytes){0});
 }
 
-static void pin_set(struct ac_pin *pin, const struct ac_run_name *name, uint32_t shard)
+/* Writes the name by which operators know a process manager. `process` is that name or its alias. */
+static void sagas_put_name(
+	const struct ac_sagas *sagas, struct rt_bytes process, char out[PR_ID_MAX + 1])
 {
-	*pin = (struct ac_pin){.offset = name->offset, .shard = shard};
-	(void)rt_bytes_put((uint8_t *)pin->process, name->process);
+	char alias[AC_PROCESS_ALIAS_SIZE];
+	for (uint32_t i = 0; i < sagas->aliased.count; i++) {
+		if (rt_bytes_equal(ac_run_process_in_rows(sagas->aliased.at[i], alias), process)) {
+			process = sagas->aliased.at[i];
+		}
+	}
+	snprintf(out, PR_ID_MAX + 1, "%.*s", RT_BYTES_ARG(process));
+}
+
+static void pin_set(
+	const struct pin_search *search, struct rt_bytes process, uint32_t shard, uint64_t offset)
+{
+	*search->pin = (struct ac_pin){.offset = offset, .shard = shard};
+	sagas_put_name(&search->plan->sagas, process, search->pin->process);
 }
 
 static bool sagas_visit_head(void *arg, const struct ps_timer_row *row)
@@ -56,7 +83,7 @@ static bool sagas_visit_head(void *arg, const struct ps_timer_row *row)
 	if (ac_stored_row_peek(&row->timer, &stored) && stored.name.op == AC_RUN_NO_OP &&
 		stored.name.offset < search->before &&
 		ac_run_queue_parse(row->timer.queue) != AC_RUN_QUEUE_ENDED) {
-		pin_set(search->pin, &stored.name, search->shard);
+		pin_set(search, stored.name.process, search->plan->shard, stored.name.offset);
 		search->before = stored.name.offset;
 	}
 	return true;
@@ -65,14 +92,10 @@ static bool sagas_visit_head(void *arg, const struct ps_timer_row *row)
 static bool sagas_visit_watch(void *arg, const struct ps_timer_row *row)
 {
 	const struct pin_search *search = arg;
-	char alias[AC_PROCESS_ALIAS_SIZE];
 	Troupe__Runs__Watch *watch =
 		pr_validate_unpack_large(&troupe__runs__watch__descriptor, NULL, row->timer.what);
 	if (watch != NULL && watch->after + 1 < search->before) {
-		const struct ac_run_name name = {
-			.process = ac_run_process_in_rows(rt_bytes_str(watch->process), alias),
-			.offset = watch->offset};
-		pin_set(search->pin, &name, watch->shard);
+		pin_set(search, rt_bytes_str(watch->process), watch->shard, watch->offset);
 	}
 	troupe__runs__watch__free_unpacked(watch, NULL);
 	return search->pin->offset == 0;
@@ -90,7 +113,7 @@ static rt_err sagas_search(struct ac_plan *plan, const char *prefix, struct rt_b
 rt_err ac_sagas_find_run(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before, struct ac_pin *out)
 {
-	struct pin_search search = {before, plan->shard, out};
+	struct pin_search search = {before, plan, out};
 	const struct ps_timer_walk walk = {
 		plan->store, plan->shard, sagas_visit_head, &search, &plan->info};
 	out->offset = 0;
@@ -100,7 +123,7 @@ rt_err ac_sagas_find_run(
 rt_err ac_sagas_find_watch(
 	struct ac_plan *plan, struct rt_bytes pid, uint64_t before_seq, struct ac_pin *out)
 {
-	struct pin_search search = {before_seq, plan->shard, out};
+	struct pin_search search = {before_seq, plan, out};
 	const struct ps_timer_walk walk = {
 		plan->store, plan->shard, sagas_visit_watch, &search, &plan->info};
 	out->offset = 0;
@@ -257,7 +280,7 @@ static void sagas_report_runs(struct ac_plan *plan)
 		const size_t at = sagas->named_count++;
 		Troupe__Sweeps__Holder *holder = sagas->named[at] = &sagas->holders[at];
 		RT_ASSERT(ac_run_name_parse(run->name, &name));
-		(void)rt_bytes_put((uint8_t *)sagas->names[at], name.process);
+		sagas_put_name(sagas, name.process, sagas->names[at]);
 		troupe__sweeps__holder__init(holder);
 		holder->process = sagas->names[at];
 		holder->offset = name.offset;
@@ -276,4 +299,5 @@ void ac_sagas_conclude(struct ac_plan *plan)
 void ac_sagas_done(struct ac_sagas *sagas)
 {
 	free(sagas->changed.filter.data);
+	rt_byte_list_done(&sagas->aliased);
 }

@@ -19,6 +19,7 @@
 #include "persistence/pid_table.h"
 #include "proto/json.h"
 #include "proto/sweeps.pb-c.h"
+#include "runtime/base/array.h"
 
 #define AC_SAGAS_NAMED 10u /* the most runs that a shard's report names */
 
@@ -29,18 +30,19 @@ struct ac_plan;
 struct ac_pin {
 	uint64_t offset; /* offset of the run's triggering event; 0 if there is no such run */
 	uint32_t shard;
-	char process[AC_PROCESS_NAME_MAX + 1];
+	char process[PR_ID_MAX + 1];
 };
 
-struct ac_sagas {                 /* must be zeroed before use */
-	bool has_rows;            /* the shard has had runs or watches */
-	bool has_copies;          /* some row in the log may hold a changed value */
-	struct ps_pid_table runs; /* the runs that own such rows and are still stored */
+struct ac_sagas {                    /* must be zeroed before use */
+	bool has_rows;               /* the shard has had runs or watches */
+	bool has_copies;             /* some row in the log may hold a changed value */
+	struct ps_pid_table runs;    /* the runs that own such rows and are still stored */
+	struct rt_byte_list aliased; /* names of the process managers that rows know by an alias */
 
 	/* These fields go into the shard's response to the sweep's Status query. */
 	Troupe__Sweeps__Changed changed;
 	Troupe__Sweeps__Holder holders[AC_SAGAS_NAMED], *named[AC_SAGAS_NAMED];
-	char names[AC_SAGAS_NAMED][AC_PROCESS_NAME_MAX + 1];
+	char names[AC_SAGAS_NAMED][PR_ID_MAX + 1];
 	size_t named_count;
 };
 

@@ -4,7 +4,8 @@
  * The listing goes through the process managers by name, and through the shards of each by number.
  * A page is filled in rounds. A round asks all remaining shards of one process manager at once, and
  * takes their pages in order while they fit. The cursor is "PROCESS/SHARD/AFTER", where AFTER is
- * that shard's own cursor. The runs within a page are sorted by age.
+ * that shard's own cursor. PROCESS has '|', which no name contains, for each '/' of the name. The
+ * runs within a page are sorted by age.
  *
  * Threads: the thread that receives the last response of a round continues the listing.
  */
@@ -95,13 +96,22 @@ static int listing_compare_runs(const void *left, const void *right)
 	return strcmp(a->process, b->process);
 }
 
+static void listing_replace(char *text, size_t size, char from, char to)
+{
+	for (size_t i = 0; i < size; i++) {
+		text[i] = (char)(text[i] == from ? to : text[i]);
+	}
+}
+
 static void listing_respond(struct listing *listing)
 {
 	Troupe__Runs__Listing *page = &listing->page;
 	char *next = NULL;
 	if (listing->name < listing->name_count) {
-		page->next = next = rt_text_format(
-			"%s/%u/%s", listing->names[listing->name], listing->shard, listing->after);
+		const char *name = listing->names[listing->name];
+		page->next = next =
+			rt_text_format("%s/%u/%s", name, listing->shard, listing->after);
+		listing_replace(next, strlen(name), '/', '|');
 	}
 	qsort(page->runs, page->n_runs, sizeof(Troupe__Runs__Run *), listing_compare_runs);
 	ac_reply_message(listing->call, &page->base);
@@ -247,6 +257,7 @@ static void listing_begin(struct listing *listing)
 			return;
 		}
 		*slash = '\0';
+		listing_replace(text, strlen(text), '|', '/');
 		while (listing->name < listing->name_count &&
 			strcmp(listing->names[listing->name], text) < 0) {
 			listing->name++;

@@ -8,6 +8,7 @@ import concurrent.futures
 import itertools
 import os
 import random
+import re
 import subprocess
 import sys
 import time
@@ -15,6 +16,7 @@ import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
+from cli import run_troupe  # noqa: E402
 from cluster import ClusterTest  # noqa: E402
 from node import Node, let_the_clock_move, troupe, until  # noqa: E402
 from safe import TRAIL, SafeNode, wire  # noqa: E402
@@ -434,6 +436,7 @@ class Processes(OneNode):
             until(self, lambda: self.saved(name, done))
         self.assertEqual(len(set(ids.values())), len(odd))
         self.restart()
+        self.assertEqual(sorted(runs(type="account", id="eve")), [(name, "eve") for name in sorted(odd)])
         for name in odd:
             self.assertEqual((runs(process=name), runs(process=name, type="account", id="eve")), ([(name, "eve")],) * 2)
         self.assertEqual(self.node.terminate(), 0)
@@ -448,6 +451,40 @@ class Processes(OneNode):
             self.assertEqual(step_id(worker, again), ids[name])
             worker.report(again)
             self.assertEqual(self.wait(name, stuck).code, OK)
+
+    def halt_runs(self, name, *ids):
+        worker = self.worker(name)
+        opened = [self.open(id) for id in ids]
+        worker.report(*worker.by_name(len(ids)).values(), status="FAILED", error="no stock", leave=True)
+        until(self, lambda: all(self.saved(name, answer) for answer in opened))
+        return opened
+
+    def test_the_runs_of_a_name_with_a_slash_are_listed_in_pages(self):
+        self.halt_runs("orders/1/ship", "ann", "bob", "eve")
+        ids, after = [], ""
+        while after is not None:
+            page = self.client.query("$runs", "all", "Runs", {"limit": 1, "after": after})
+            self.assertEqual(page.code, OK, page.error)
+            ids += [run["id"] for run in page.payload.get("runs", [])]
+            after = page.payload.get("next") or None
+        self.assertEqual(sorted(ids), ["ann", "bob", "eve"])
+
+    def test_a_sweep_gives_the_real_name_of_a_run_that_keeps_events(self):
+        def run(*words):
+            return run_troupe(*words, url=self.node.url).err
+
+        opened, = self.halt_runs("orders/ship", "eve")
+        run("delete", "account/eve", "--why", "test")
+        said = until(self, lambda: re.search("troupe process cancel [^`]*", run("sweep", "--now")))
+        self.assertEqual(said[0], f"troupe process cancel orders/ship {place(opened)}")
+
+    def test_the_hint_for_a_renamed_process_manager_has_the_whole_names(self):
+        old, new = "o" * 128, "n" * 128
+        self.open("ann")
+        worker = self.worker(old, code="same")
+        worker.report(*worker.take(), leave=True)
+        self.worker(new, code="same")
+        until(self, lambda: f"troupe process start {new} --after {old}." in str(self.listed(new)), 10)
 
     def test_a_long_backlog_behind_a_stuck_event_holds_up_no_other_entity(self):
         ann, other = self.ids_in(1, 1)

@@ -197,10 +197,24 @@ static bool entity_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	return true;
 }
 
+/* Replaces each alias with the name from its checkpoint, since the process manager may not be in
+ * memory to tell its name. */
 static rt_err entity_work(struct ac_run_load *load)
 {
 	const struct lists_read *read = load->request;
-	return ac_load_entity(load, read->entity, read->prefix, read->from, AC_RUN_QUEUE_NONE);
+	RT_TRY(ac_load_entity(load, read->entity, read->prefix, read->from, AC_RUN_QUEUE_NONE));
+	for (struct ac_found *found = load->found; found != NULL; found = found->next) {
+		void *checkpoint = NULL;
+		if (!ac_run_process_is_good(found->name.process)) {
+			RT_TRY(ac_load_own_row(load, found->name.process,
+				&troupe__rows__checkpoint__descriptor, &checkpoint));
+		}
+		if (checkpoint != NULL) {
+			found->name.process =
+				rt_bytes_str(((Troupe__Rows__Checkpoint *)checkpoint)->name);
+		}
+	}
+	return RT_OK;
 }
 
 /* Adds the runs that have no row yet. They are the entity's newest, so they go on the last page. */
