@@ -130,14 +130,12 @@ static void adoption_copy(struct ac_run *run, struct ac_journal *journal)
 
 static void adoption_halt(struct ac_run *run)
 {
-	const char *name = run->partition->manager->name;
-	const uint32_t shard = run->partition->shard->index;
-	const unsigned long long offset = run->offset;
+	char label[AC_RUN_LABEL];
 	ac_run_halt(run, true,
 		"an older node or worker may have begun this event, so long ago that a repeat "
 		"would not be recognized. Check its targets. Then handle it: troupe process "
-		"continue %s %u:%llu, or leave it out: troupe process skip %s %u:%llu",
-		name, shard, offset, name, shard, offset);
+		"continue %s, or leave it out: troupe process skip %s",
+		ac_run_label(run, label), label);
 }
 
 static void adoption_answered(struct ac_journal *journal)

@@ -25,6 +25,7 @@ static void ask_unload(struct ac_ask *ask)
 	}
 	if (shard->load != NULL && shard->load->ask == ask) {
 		shard->load->ask = NULL;
+		shard->load->is_abandoned = true;
 	}
 }
 
@@ -255,17 +256,12 @@ static rt_err offset_work(struct ac_run_load *load)
 	return err == RT_E_NOTFOUND ? RT_OK : err;
 }
 
-static void offset_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void offset_finish(struct ac_run_load *load)
 {
-	(void)shard;
-	if (load->ask != NULL) {
-		for (const struct ac_found *found = load->found; found != NULL;
-			found = found->next) {
-			(void)ac_partition_take(load->owner, found);
-		}
-		load->ask->trigger_ms = ((const struct offset_read *)load->request)->time_ms;
-		ac_ask_loaded(load->ask);
+	for (const struct ac_found *found = load->found; found != NULL; found = found->next) {
+		(void)ac_partition_take(load->owner, found);
 	}
+	load->ask->trigger_ms = ((const struct offset_read *)load->request)->time_ms;
 }
 
 static const struct ac_load_kind offset_load = {offset_prepare, offset_work, offset_finish};
@@ -295,7 +291,8 @@ struct ac_partition *ac_ask_partition(struct ac_ask *ask)
 	return partition->state == AC_PARTITION_RUNNING ? partition : NULL;
 }
 
-bool ac_ask_has_runs(struct ac_ask *ask, struct ac_partition *partition)
+/* Returns false while the runs at the call's offset are not all in memory. */
+static bool ask_has_runs(struct ac_ask *ask, struct ac_partition *partition)
 {
 	if (ask->offset > partition->checkpoint.offset) {
 		ask->loaded = ask->shard->epoch + 1;
@@ -325,7 +322,7 @@ static struct ac_partition *ask_find_runs(struct ac_ask *ask, enum ac_verb verb)
 			ask->call, TROUPE__CODE__CODE_BAD_REQUEST, "field offset: must not be 0");
 		ask->is_done = true;
 	}
-	if (partition == NULL || ask->is_done || !ac_ask_has_runs(ask, partition)) {
+	if (partition == NULL || ask->is_done || !ask_has_runs(ask, partition)) {
 		return NULL;
 	}
 	const struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);
@@ -383,7 +380,7 @@ bool ac_ask_wait(struct ac_ask *ask)
 		return ac_partition_reached(partition) >= ask->offset ||
 		       ask_time_out(ask, ask_first_holder(partition, ask->offset));
 	}
-	if (partition->backlogs > 0 && !ac_ask_has_runs(ask, partition)) {
+	if (partition->backlogs > 0 && !ask_has_runs(ask, partition)) {
 		return ask_time_out(ask, NULL);
 	}
 	struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);

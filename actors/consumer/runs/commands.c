@@ -159,13 +159,9 @@ static rt_err edge_work(struct ac_run_load *load)
 	return ps_store_read_span(load->store, &span, edge_visit, read, &load->info);
 }
 
-static void edge_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void edge_finish(struct ac_run_load *load)
 {
-	(void)shard;
-	if (load->ask != NULL) {
-		load->ask->trigger_ms = ((const struct edge_read *)load->request)->time_ms;
-		ac_ask_loaded(load->ask);
-	}
+	load->ask->trigger_ms = ((const struct edge_read *)load->request)->time_ms;
 }
 
 /* Reads the time of the oldest record whose command id the shard is sure to remember. */
@@ -210,13 +206,11 @@ static void command_confirmed(void *owner, const struct ac_call *call)
 		ac_run_wake(op->run);
 		return;
 	}
-	const char *name = run->partition->manager->name;
-	const uint32_t shard = run->partition->shard->index;
-	const unsigned long long offset = run->offset;
+	char label[AC_RUN_LABEL];
 	char *text = rt_text_format(
 		"%.*s; look at the entity's events, and then send it with `troupe process "
-		"continue %s %u:%llu`, or end the run with `troupe process skip %s %u:%llu`",
-		RT_BYTES_ARG(call->out.error), name, shard, offset, name, shard, offset);
+		"continue %s`, or end the run with `troupe process skip %s`",
+		RT_BYTES_ARG(call->out.error), ac_run_label(run, label), label);
 	struct ac_call failed = {.out = call->out};
 	failed.out.error =
 		call->out.code == TROUPE__CODE__CODE_REFUSED ? rt_bytes_str(text) : call->out.error;

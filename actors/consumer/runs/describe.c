@@ -26,6 +26,13 @@ static bool describe_is_waiting(const struct ac_run *run)
 	return waits;
 }
 
+const char *ac_run_label(const struct ac_run *run, char out[AC_RUN_LABEL])
+{
+	snprintf(out, AC_RUN_LABEL, "%s %u:%llu", run->partition->manager->name,
+		run->partition->shard->index, (unsigned long long)run->offset);
+	return out;
+}
+
 const char *ac_run_state(const struct ac_run *run)
 {
 	static const char *const endings[] = {"done", "failed", "cancelled", "skipped"};

@@ -247,30 +247,26 @@ static void entity_add_unstored(
 	}
 }
 
-static void entity_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void entity_finish(struct ac_run_load *load)
 {
 	const struct ac_found *found = load->found;
 	struct page page;
-	if (load->ask == NULL) {
-		return;
-	}
 	page_init(&page, load->ask, lists_limit(load->ask->message));
 	/* If more rows are on disk, the last row that was read begins the next page. */
 	for (; found != NULL && !page_is_full(&page) &&
 		(found->next != NULL || !load->more || found == load->found);
 		found = found->next) {
-		page_add_found(&page, shard, found, true);
+		page_add_found(&page, load->shard, found, true);
 	}
 	if (found != NULL || (load->more && load->found != NULL)) {
 		struct ac_run_name next = found != NULL ? found->name : load->found->name;
 		next.index += found == NULL;
 		page.next[ac_run_name_print(&next, page.next).size] = '\0';
 	} else {
-		entity_add_unstored(&page, shard, load);
+		entity_add_unstored(&page, load->shard, load);
 	}
 	ac_reply_message(load->ask->call, &page.listing.base);
 	load->ask->is_done = true;
-	ac_ask_loaded(load->ask);
 }
 
 static const struct ac_load_kind entity_load = {entity_prepare, entity_work, entity_finish};
@@ -409,14 +405,10 @@ static void process_reply(
 	ac_reply_message(ask->call, &page.listing.base);
 }
 
-static void queues_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void queues_finish(struct ac_run_load *load)
 {
-	(void)shard;
-	if (load->ask != NULL) {
-		process_reply(load->ask, load->owner, load);
-		load->ask->is_done = true;
-		ac_ask_loaded(load->ask);
-	}
+	process_reply(load->ask, load->owner, load);
+	load->ask->is_done = true;
 }
 
 static const struct ac_load_kind queues_load = {queues_prepare, queues_work, queues_finish};

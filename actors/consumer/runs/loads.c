@@ -269,6 +269,16 @@ static void run_load_free(struct ac_run_load *load)
 	free(load);
 }
 
+static void run_load_finish(struct ac_run_load *load)
+{
+	if (!load->is_abandoned) {
+		load->kind->finish(load);
+	}
+	if (load->ask != NULL) {
+		ac_ask_loaded(load->ask);
+	}
+}
+
 static void run_load_done(struct ps_job *job)
 {
 	struct ac_run_load *load = (struct ac_run_load *)job;
@@ -286,7 +296,7 @@ static void run_load_done(struct ps_job *job)
 		} else if (load->epoch == shard->epoch) {
 			free(shard->problem);
 			shard->problem = NULL;
-			load->kind->finish(shard, load);
+			run_load_finish(load);
 		}
 		ac_run_shard_wake(shard);
 	}

@@ -76,7 +76,6 @@ static void wait_registry_read(void *owner, const struct ac_call *call)
 		module->retry_ms = UINT64_MAX;
 	} else if (registry != NULL) {
 		wait_store(module, call->out.seq);
-		ac_runs_wake(module->runs);
 	}
 	troupe__consumer__table__free_unpacked(registry, NULL);
 }

@@ -27,19 +27,16 @@ static bool redo_is_relied_on(const struct ac_op *op)
 static void redo_hold(struct ac_op *op, const char *what, struct rt_bytes detail)
 {
 	struct ac_run *run = op->run;
-	const char *name = run->partition->manager->name;
-	const uint32_t shard = run->partition->shard->index;
-	const unsigned long long offset = run->offset;
+	char label[AC_RUN_LABEL];
 	char text[AC_ENTRY_TEXT];
 	ac_op_describe(op, NULL, text);
 	run->head.held = true;
 	ac_run_halt(run, true,
 		"the run has gone on after %s, which a recovery has lost, and %s%.*s. Check its "
-		"entities. Then go on as if nothing had changed: troupe process continue %s "
-		"%u:%llu, "
-		"or leave out the rest: troupe process skip %s %u:%llu",
+		"entities. Then go on as if nothing had changed: troupe process continue %s, "
+		"or leave out the rest: troupe process skip %s",
 		text, what, (int)(detail.size < 200 ? detail.size : 0), rt_bytes_chars(detail),
-		name, shard, offset, name, shard, offset);
+		ac_run_label(run, label), label);
 }
 
 static void redo_answered(void *owner, const struct ac_call *call)
@@ -155,17 +152,13 @@ static uint32_t redo_slot_at(const struct ac_run *run, size_t at)
 
 static void redo_differ(struct ac_run *run, const char *what)
 {
-	const char *name = run->partition->manager->name;
-	const uint32_t shard = run->partition->shard->index;
-	const unsigned long long offset = run->offset;
+	char label[AC_RUN_LABEL];
 	ac_run_halt(run, true,
 		"a recovery has lost a part of this run's stored operations. The run had sent a "
 		"command then, which has taken effect, and now it has %s instead. Check its "
-		"entities. Then "
-		"accept both: "
-		"troupe process continue %s %u:%llu, or leave out the rest: troupe process skip %s "
-		"%u:%llu",
-		what, name, shard, offset, name, shard, offset);
+		"entities. Then accept both: troupe process continue %s, or leave out the rest: "
+		"troupe process skip %s",
+		what, ac_run_label(run, label), label);
 }
 
 /* Compares a new command with the one that took effect under the same number before a recovery.

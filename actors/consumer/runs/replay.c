@@ -188,9 +188,7 @@ static struct ac_op *replay_find_conflict(const struct ac_run *run, struct ac_op
 
 static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *before, bool is_done)
 {
-	const char *name = run->partition->manager->name;
-	const uint32_t shard = run->partition->shard->index;
-	const unsigned long long offset = run->offset;
+	char label[AC_RUN_LABEL];
 	char added[AC_ENTRY_TEXT], missing[AC_ENTRY_TEXT];
 	ac_op_describe(now, before, added);
 	ac_op_describe(before, NULL, missing);
@@ -199,22 +197,20 @@ static void replay_differ(struct ac_run *run, struct ac_op *now, struct ac_op *b
 			AC_RUN_HAS_STAND_INS
 			", and to continue could repeat what it has done: it has %s where it "
 			"had stored %s. Unless earlier code gets past that, do the rest by hand, "
-			"and end it: troupe process skip %s %u:%llu",
-			added, missing, name, shard, offset);
+			"and end it: troupe process skip %s",
+			added, missing, ac_run_label(run, label));
 		return;
 	}
 	ac_run_halt(run, true,
 		"this run differs from an earlier one: it has %s, which %s, where that had %s, "
-		"which "
-		"may have taken effect. %s, or %s: troupe process continue %s %u:%llu, or leave "
-		"out "
-		"the rest of the event: troupe process skip %s %u:%llu",
+		"which may have taken effect. %s, or %s: troupe process continue %s, or leave out "
+		"the rest of the event: troupe process skip %s",
 		added, is_done ? "is done" : "is held back", missing,
 		((now->row.flags | before->row.flags) & AC_FLAG_FOREIGN) != 0 &&
 				run->head.release == run->session->release
 			? "Move the function's own timers and I/O into sleeps and steps"
 			: "Deploy the earlier code",
-		is_done ? "accept both" : "do both", name, shard, offset, name, shard, offset);
+		is_done ? "accept both" : "do both", ac_run_label(run, label), label);
 }
 
 /* ---- claims ---- */
@@ -483,16 +479,15 @@ void ac_replay_end_continue(struct ac_run *run)
  * code probably no longer handles the event. */
 static bool replay_is_ignored(struct ac_run *run)
 {
-	const char *name = run->partition->manager->name;
+	char label[AC_RUN_LABEL];
 	if (!run->head.released || run->claim_count > 0 || run->head.continued) {
 		return false;
 	}
 	ac_run_halt(run, true,
 		"this run differs from an earlier one: it does nothing for the event, where that "
-		"had begun to wait. "
-		"Deploy the earlier code, or end the run without the rest of its work: troupe "
-		"process continue %s %u:%llu",
-		name, run->partition->shard->index, (unsigned long long)run->offset);
+		"had begun to wait. Deploy the earlier code, or end the run without the rest of "
+		"its work: troupe process continue %s",
+		ac_run_label(run, label));
 	return true;
 }
 

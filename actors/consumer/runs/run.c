@@ -360,9 +360,8 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	if (run->head.started_ms == 0) {
 		/* Time spent waiting to start does not count toward SLOW_MS (rows.c). */
 		run->read_ms = ac_runs_now_ms(runs);
+		run->head.started_ms = ac_runs_time(runs)->wall_ms;
 	}
-	run->head.started_ms =
-		run->head.started_ms != 0 ? run->head.started_ms : ac_runs_time(runs)->wall_ms;
 	run->session = session;
 	run->moved_ms = ac_runs_now_ms(ac_run_engine(run));
 	run->ticket = ++runs->tickets;

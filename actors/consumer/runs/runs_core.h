@@ -382,7 +382,7 @@ void ac_asks_leave(struct ac_run_shard *shard);
 bool ac_asks_notify(const struct ac_run *run);
 void ac_ask_wake(struct ac_ask *ask);
 /* Returns true once the call's disk read is done, and otherwise requests the read. The functions of
- * `kind` find the call in load->ask, and its `finish` must call ac_ask_loaded. */
+ * `kind` find the call in load->ask. ac_ask_loaded marks the read as done, and wakes the call. */
 bool ac_ask_is_loaded(struct ac_ask *ask, const struct ac_load_kind *kind);
 void ac_ask_loaded(struct ac_ask *ask);
 /* Delays the call's response until everything that the shard has written is committed. */
@@ -390,8 +390,6 @@ void ac_ask_answer_later(struct ac_ask *ask);
 /* Returns the loaded state, in this shard, of the process manager that the call names. Returns NULL
  * if the call must wait, or if it has failed, in which case ask->is_done is set. */
 struct ac_partition *ac_ask_partition(struct ac_ask *ask);
-/* Returns false while the runs at the Ask's offset are not all in memory. */
-bool ac_ask_has_runs(struct ac_ask *ask, struct ac_partition *partition);
 /* Returns false, with the call failed, unless the caller's token covers the entity. */
 bool ac_ask_may(struct ac_ask *ask, enum ac_verb verb, struct rt_bytes entity);
 bool ac_ask_wait(struct ac_ask *ask);
@@ -417,6 +415,10 @@ Troupe__Runs__Run *ac_run_describe(
 struct ac_run_view ac_run_view_of(const struct ac_run *run, bool with_operations);
 Troupe__Runs__Run *ac_run_describe_own(
 	const struct ac_run *run, bool with_operations, struct rt_arena *arena);
+/* Writes "NAME SHARD:OFFSET", the arguments that name the run in `troupe process skip` and similar
+ * commands. Returns `out`. */
+#define AC_RUN_LABEL (PR_ID_MAX + 34u)
+const char *ac_run_label(const struct ac_run *run, char out[AC_RUN_LABEL]);
 const char *ac_run_state(const struct ac_run *run);
 bool ac_run_is_stuck(const struct ac_run *run);
 

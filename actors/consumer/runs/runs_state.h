@@ -341,7 +341,7 @@ struct ac_load_kind {
 	/* Returns false if the shard needs no such read now. */
 	bool (*prepare)(struct ac_run_shard *shard, struct ac_run_load *load);
 	rt_err (*work)(struct ac_run_load *load);
-	void (*finish)(struct ac_run_shard *shard, struct ac_run_load *load);
+	void (*finish)(struct ac_run_load *load);
 };
 
 /* A disk read. No run of the shard leaves memory while a load exists, and the load waits until the
@@ -353,6 +353,7 @@ struct ac_run_load {
 	uint32_t index, epoch;
 	uint64_t indexed; /* the load waits until the index has this offset */
 	bool is_running;
+	bool is_abandoned; /* the call that the load was for has ended, so `finish` does not run */
 	struct ps_store *store;
 	struct ac_codec codec;
 	struct rt_arena arena;
@@ -361,8 +362,7 @@ struct ac_run_load {
 	struct rt_errinfo info;
 
 	void *owner, *request; /* private to `kind`; `request` is in the arena */
-	struct ac_ask
-		*ask; /* the call that the load is for; NULL if there is none, or it has ended */
+	struct ac_ask *ask;    /* the call that the load is for, or NULL */
 	struct rt_bytes process;
 	bool json, wants_triggers, is_unbounded;
 	uint32_t most;
@@ -500,10 +500,10 @@ static inline ProtobufCBinaryData ac_binary(struct rt_bytes bytes)
 	return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
 }
 
-static inline uint64_t ac_offset_hash(const void *owner, uint32_t shard, uint64_t offset)
+static inline uint64_t ac_offset_hash(
+	const struct ac_manager *manager, uint32_t shard, uint64_t offset)
 {
-	return rt_hash_mix(rt_hash_mix(offset) + ((const struct ac_manager *)owner)->key +
-			   ((uint64_t)shard << 32));
+	return rt_hash_mix(rt_hash_mix(offset) + manager->key + ((uint64_t)shard << 32));
 }
 
 static inline bool ac_run_has_ended(const struct ac_run *run)

@@ -89,7 +89,7 @@ static rt_err start_work(struct ac_run_load *load)
 	return ac_load_queue(load, AC_RUN_QUEUE_OPEN, read->from, UINT64_MAX);
 }
 
-static void start_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void start_finish(struct ac_run_load *load)
 {
 	struct ac_partition *partition = load->owner;
 	const struct start_read *read = load->request;
@@ -127,7 +127,7 @@ static void start_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		TAILQ_FOREACH (run, &partition->runs, in_partition) {
 			ac_run_wake(run);
 		}
-		ac_asks_wake(shard);
+		ac_asks_wake(load->shard);
 	}
 }
 
@@ -171,11 +171,10 @@ static rt_err due_work(struct ac_run_load *load)
 	return ac_load_queue(load, read->queue, read->from, read->until_ms);
 }
 
-static void due_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void due_finish(struct ac_run_load *load)
 {
 	struct ac_partition *partition = load->owner;
 	const struct due_read *read = load->request;
-	(void)shard;
 	for (const struct ac_found *found = load->found; found != NULL; found = found->next) {
 		(void)ac_partition_take(partition, found);
 	}
@@ -220,7 +219,7 @@ static rt_err backlog_work(struct ac_run_load *load)
 		AC_RUN_QUEUE_QUEUED);
 }
 
-static void backlog_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void backlog_finish(struct ac_run_load *load)
 {
 	struct ac_partition *partition = load->owner;
 	const struct backlog_read *read = load->request;
@@ -236,7 +235,7 @@ static void backlog_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 	TAILQ_REMOVE(&partition->hungry, entity, in_hungry);
 	ac_run_entity_changed(entity);
 	ac_run_entity_go_on(entity);
-	ac_asks_wake(shard);
+	ac_asks_wake(load->shard);
 }
 
 const struct ac_load_kind ac_load_backlog = {backlog_prepare, backlog_work, backlog_finish};

@@ -68,14 +68,6 @@ static void partition_take_page(struct ac_partition *partition, struct rt_bytes 
 	}
 }
 
-static rt_err partition_add_record(const struct ac_run_selection *selection, struct ac_page *page,
-	struct ac_codec *codec, const struct ac_page_row *at)
-{
-	struct ac_page_row row = *at;
-	row.tag = rt_bytes_str(selection->join->tag);
-	return ac_page_add(page, codec, &row, NULL);
-}
-
 void ac_partition_record(
 	struct ac_partition *partition, uint64_t offset, const struct ps_record *record)
 {
@@ -86,9 +78,9 @@ void ac_partition_record(
 	if (record->event_count > 0 && ac_run_selection_has(selection, record)) {
 		struct ac_page page;
 		ac_page_init(&page, selection->join->json, 0);
-		const rt_err err = partition_add_record(selection, &page,
-			&partition->manager->runs->codec,
-			&(struct ac_page_row){partition->shard->index, offset, record, {0}});
+		const struct ac_page_row row = {partition->shard->index, offset, record,
+			rt_bytes_str(selection->join->tag)};
+		const rt_err err = ac_page_add(&page, &partition->manager->runs->codec, &row, NULL);
 		RT_ASSERT(err != RT_E_CORRUPT); /* The record was decoded before. */
 		partition_take_page(partition, rt_bytes_of(page.bytes, page.size));
 		ac_page_done(&page);
@@ -135,9 +127,9 @@ static bool events_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	if (err == RT_OK && ac_run_selection_has(&read->selection, &record)) {
 		err = ps_record_decode(bytes, &record);
 		if (err == RT_OK) {
-			err = partition_add_record(&read->selection, &read->page,
-				&read->load->codec,
-				&(struct ac_page_row){read->load->index, offset, &record, {0}});
+			const struct ac_page_row row = {read->load->index, offset, &record,
+				rt_bytes_str(read->selection.join->tag)};
+			err = ac_page_add(&read->page, &read->load->codec, &row, NULL);
 		}
 	}
 	if (err == RT_E_FULL) {
@@ -166,14 +158,14 @@ static rt_err events_work(struct ac_run_load *load)
 	return err;
 }
 
-static void events_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void events_finish(struct ac_run_load *load)
 {
 	struct ac_partition *partition = load->owner;
 	const struct events_read *read = load->request;
 	if (partition->manager->progress != NULL) {
 		partition_take_page(partition, read->events);
 		partition->read = read->last > partition->read ? read->last : partition->read;
-		ac_asks_wake(shard);
+		ac_asks_wake(load->shard);
 	}
 }
 

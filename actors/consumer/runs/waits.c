@@ -272,11 +272,9 @@ static rt_err wake_work(struct ac_run_load *load)
 	return RT_OK;
 }
 
-static void wake_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void wake_finish(struct ac_run_load *load)
 {
-	if (load->ask == NULL) {
-		return;
-	}
+	const struct ac_run_shard *shard = load->shard;
 	const Troupe__Runs__Wake *wake = load->ask->message;
 	for (const struct ac_found *found = load->found; found != NULL; found = found->next) {
 		(void)ac_partition_take(
@@ -291,7 +289,6 @@ static void wake_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 			wait_take_wake(run->ops[watch->op], watch);
 		}
 	}
-	ac_ask_loaded(load->ask);
 }
 
 static const struct ac_load_kind wake_load = {wake_prepare, wake_work, wake_finish};

@@ -422,12 +422,12 @@ static struct ac_wakes *wakes_new(struct ac_run_shard *shard, const struct watch
 	return wakes;
 }
 
-static void watches_finish(struct ac_run_shard *shard, struct ac_run_load *load)
+static void watches_finish(struct ac_run_load *load)
 {
-	struct ac_watches *watches = &shard->watches;
+	struct ac_watches *watches = &load->shard->watches;
 	const struct watches_read *read = load->request;
 	if (read->step == WATCHES_START) {
-		watches_start(shard, read);
+		watches_start(load->shard, read);
 		return;
 	}
 	if (read->step == WATCHES_EXPIRE) {
@@ -442,7 +442,7 @@ static void watches_finish(struct ac_run_shard *shard, struct ac_run_load *load)
 		watches->cursor[0] = '\0';
 		return;
 	}
-	watches->wakes = wakes_new(shard, read);
+	watches->wakes = wakes_new(load->shard, read);
 	watches->wakes->matched = matched;
 	memcpy(watches->wakes->cursor, read->cursor, sizeof(read->cursor));
 }
