@@ -462,7 +462,7 @@ class Processes(OneNode):
     def test_the_runs_of_a_name_with_a_slash_are_listed_in_pages(self):
         self.halt_runs("orders/1/ship", "ann", "bob", "eve")
         ids, after = [], ""
-        while after is not None:
+        while after is not None and len(ids) <= 3:
             page = self.client.query("$runs", "all", "Runs", {"limit": 1, "after": after})
             self.assertEqual(page.code, OK, page.error)
             ids += [run["id"] for run in page.payload.get("runs", [])]
