@@ -1,14 +1,17 @@
 /*
- * handover.c - moves the consumers from the meta group to their home shards when the feature `runs`
- * is turned on.
+ * handover.c - moves the coordination of consumers when the feature `runs` is turned on. Until
+ * then, one instance of the consumer service, on the meta group's leader, serves all consumers.
+ * Afterwards each consumer is served by the leader of the shard that its name hashes to, its "home
+ * shard".
  *
  * Nodes learn of the feature at different times, so an instance rejects calls from nodes that
  * disagree with it about the feature, and the senders retry. Projections and process managers need
  * no more than that, because their positions are stored elsewhere.
  *
- * For a subscription, the meta group's instance lets the deliveries in flight finish, and then
- * saves the entry with `at_home`. The home shard waits for that entry, and meanwhile forwards the
- * workers' Reports to the meta group. So no finished delivery is repeated.
+ * A subscription's position is in its registry entry. So the meta group's instance lets the
+ * deliveries in flight finish, and then saves the entry with `at_home` set. The home shard waits
+ * for that entry, and meanwhile forwards the workers' Reports to the meta group. So no finished
+ * delivery is repeated.
  *
  * Failure: both waits are bounded. After a timeout the home shard starts from the last saved
  *          position, as after a crash.
@@ -71,7 +74,8 @@ static void handover_end_sessions(struct ac_consumer *consumer)
 	}
 }
 
-/* Hands a consumer over. Returns false while it still has a delivery or a save to finish. */
+/* Ends a consumer's sessions in the meta group, and marks a subscription as moved to its home
+ * shard. Returns false while a delivery or a save of the registry entry must still finish. */
 static bool handover_release(struct ac_consumer *consumer)
 {
 	const struct ac_consumers *host = consumer->host;
@@ -104,8 +108,8 @@ void ac_handover_run(struct ac_consumers *host)
 
 /* ---- in a home shard ---- */
 
-/* Does not wait for entries that a restore or a recovery brought from another cluster: the meta
- * group's instance does not run those. */
+/* An entry that a restore or a recovery brought from another cluster is not waited for. The meta
+ * group's instance does not serve such a subscription, so it would never mark it as moved. */
 bool ac_handover_awaits(struct ac_consumers *host, const Troupe__Consumer__Registration *entry)
 {
 	const uint64_t now_ms = ac_consumers_now_ms(host);

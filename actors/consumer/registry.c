@@ -1,10 +1,12 @@
 /*
  * registry.c - loads and saves the consumers' entries in the registry, a table in the meta group.
  *
- * All home shards share the table, and each writes only the rows of its own consumers. Writes use
- * optimistic concurrency on the table's sequence number. So the limits hold although each home
+ * Each consumer is served by the leader of one shard, its "home shard". All these leaders share the
+ * table, and each writes only the rows of its own consumers. Writes use optimistic concurrency on
+ * the table's sequence number. So the cluster-wide limits on consumers hold although each leader
  * checks them alone, and a late write of an earlier leader overwrites nothing. After a conflict the
- * table is read again. If another writer has changed this home's rows, its service restarts.
+ * table is read again. If another writer has changed this shard's rows, its consumer service
+ * restarts.
  */
 #include <stdio.h>
 
@@ -114,8 +116,9 @@ static bool registry_has(const struct registry_own *own, uint64_t hash)
 	return at < own->count;
 }
 
-/* Returns false if another writer has changed the consumer's row. A save whose outcome was unknown
- * may have taken effect. */
+/* Returns false if the rows just read show that another writer has changed the consumer's row.
+ * First accounts for this instance's last save, which may have taken effect although it got no
+ * response. */
 static bool registry_confirm(struct ac_consumer *consumer, const struct registry_own *own)
 {
 	if (registry_has(own, consumer->sent_hash)) {
@@ -126,8 +129,9 @@ static bool registry_confirm(struct ac_consumer *consumer, const struct registry
 	return consumer->stored_hash == 0 || registry_has(own, consumer->stored_hash);
 }
 
-/* Compares the consumers with their rows. A new consumer that no longer fits is dropped, so that
- * its waiting call is decided again. */
+/* Compares the consumers in memory with the rows just read, and restarts the service if another
+ * writer has changed them. Drops a consumer that is not saved yet and now exceeds the registry's
+ * limits, so that the call which created it is checked again. */
 static void registry_compare(struct ac_consumers *host, const struct registry_own *own)
 {
 	size_t confirmed = 0;
@@ -187,9 +191,9 @@ static void registry_read(struct ac_consumers *host)
 		registry_was_read, host);
 }
 
-/* A List of all consumers sets `expected` to the sequence number at which it read the registry. A
- * higher number triggers a read. Every node lists once a second, so this instance notices another
- * writer within that time, without polling. */
+/* A call also triggers a read of the registry if its `expected` is above the sequence number last
+ * read here. A List of all consumers sets `expected` to the number that it has seen, and every node
+ * lists once a second. So this instance notices another writer within a second, without polling. */
 bool ac_claims_are_current(const struct ac_consumer_waiter *waiter, bool fresh)
 {
 	struct ac_consumers *host = waiter->host;

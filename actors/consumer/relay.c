@@ -1,5 +1,5 @@
-/* relay.c - maintains the relay's sessions with the run engines, using the calls Open, Poll and
- * Send of runs.proto. */
+/* relay.c - maintains, on behalf of an older worker (relay.h), a session with each thread that
+ * drives runs. It uses the calls Open, Poll and Send of runs.proto. */
 #include "actors/consumer/relay.h"
 
 #include "actors/system/run_rows.h"
@@ -91,8 +91,9 @@ static void link_free(struct ac_relay_link *link)
 	free(link);
 }
 
-/* Moves link->target to the link's next shard, because the current one may have lost its leader.
- * Returns false if the link has no shard left. */
+/* Moves link->target to the next shard that the link's engine leads. Calls reach an engine only
+ * through a shard, and the current one may have lost its leader. Returns false if the link has no
+ * shard left. */
 static bool link_turn(struct ac_relay_link *link)
 {
 	uint32_t count = relay_shard_count(link->relay);
@@ -265,7 +266,9 @@ static void relay_take_opened(struct ac_relay_shard *shard, const Troupe__Runs__
 			.needed = relay->leaving || relay->leave ? ++relay->changes : 0};
 		LIST_INSERT_HEAD(&relay->links, link, in_relay);
 	} else if (link == NULL || shard->moves != relay->moves) {
-		return; /* A Work message may have brought a newer list of shards. */
+		/* The session has ended, or a Poll has meanwhile brought a newer list of its
+		 * shards. */
+		return;
 	}
 	link_add_shards(link, opened->shards, opened->n_shards);
 }

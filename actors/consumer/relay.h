@@ -1,6 +1,7 @@
 /*
- * relay.h - lets an older worker, which speaks only consumers.proto, run process managers on the
- * run engines (runs.proto).
+ * relay.h - a protocol adapter for older workers of process managers, which speak only
+ * consumers.proto. Their runs are driven by the engines (runs/runs.h), one on each shard thread,
+ * which speak runs.proto.
  *
  * For each session of such a worker, the consumer service (front.h) acts as a worker toward all
  * engines. It uses the session's id as the worker number, and the session's token. A *link* is the
@@ -32,8 +33,8 @@ struct ac_relay_link {
 	/* Packed Send.messages items. The first `sending` bytes go into the current Send. */
 	struct pr_buffer outbox;
 	size_t sending;
-	/* The values of relay->changes that the current Send covers, and that the engine has
-	 * acknowledged. */
+	/* relay->changes numbers the updates for the engines. `sent` is the last update in the
+	 * current Send, and `confirmed` is the last one that this engine has acknowledged. */
 	uint64_t sent, confirmed;
 	uint64_t needed;  /* the value of relay->changes that this engine must acknowledge */
 	bool unconfirmed; /* the current Send must be retried until it succeeds */
@@ -74,8 +75,9 @@ void ac_relay_open(struct ac_consumer_session *session, struct ac_call *join);
 void ac_relay_close(struct ac_consumer_session *session);
 /* Sends the Open, Poll and Send calls that are due. May end the session. */
 void ac_relay_run(struct ac_consumer_session *session);
-/* Tells the engines that the worker will leave soon, or with `leave` that it leaves now, as its
- * Report says. Returns the value to pass to ac_relay_has_told. */
+/* Call this after each Report of the worker. Tells the engines if the worker has announced its
+ * shutdown (session->leaving) or, with `leave`, ends its session now. Returns the number to pass to
+ * ac_relay_has_told. */
 uint64_t ac_relay_reported(struct ac_consumer_session *session, bool leave);
 /* Returns true if the engines have acknowledged all updates up to number `changes`. */
 bool ac_relay_has_told(const struct ac_consumer_session *session, uint64_t changes);

@@ -1,12 +1,13 @@
 /*
- * relay_deliveries.c - translates between the runs of the engines and the deliveries of a relayed
- * worker (relay.h).
+ * relay_deliveries.c - translates between the runs of the engines and the deliveries of an older
+ * worker (relay.h). A delivery is one event that the worker handles until it reports a result.
  *
- * Such a worker cannot be told to drop a delivery, and runs step attempts only within a delivery.
- * So a delivery can outlive its run. If the shard gets a new leader, the delivery is *detached*.
- * When the new leader starts a run for the same event, the relay resends the delivery's operations,
- * while the worker's steps keep running. If a run halts, its retry waits until the worker has
- * reported the delivery's result, so that the worker never handles one event twice at once.
+ * Such a worker cannot be told to drop a delivery, and runs steps only within a delivery. So a
+ * delivery can outlive its run. If the shard gets a new leader, the delivery is *detached*: it has
+ * no run for the moment. When the new leader starts a run for the same event, the relay resends the
+ * delivery's operations, while the worker's steps keep running. If a run halts, its retry waits
+ * until the worker has reported the delivery's result, so that the worker never handles one event
+ * twice at once.
  */
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/process/positional.h"
@@ -22,7 +23,8 @@
 #define KEPT_BYTES   (16u << 20) /* limit on the operations that are kept for resending */
 #define OUTBOX_BYTES (1u << 20)  /* a link with a larger outbox accepts no more operations */
 #define RESULT_MAX   (128u * 1024u)
-/* longest wait of a call, which delays the other responses in its message */
+/* The longest that a Step or Record call waits for an engine before it gets BUSY. The wait also
+ * delays the responses to the other calls in the worker's batch. */
 #define ANSWER_MS    500u
 #define BUSY_MS      20u
 #define EARLY_MS     5000u /* how long a command waits for commands with lower numbers */
@@ -124,8 +126,9 @@ static void op_give_up(struct ac_relay *relay, struct op *op)
 	op_answer(relay, op);
 }
 
-/* Responds to the operation's pending call if the engine has sent what the call needs: a Record
- * needs the result, and a Step needs the key or the result. */
+/* Responds to the worker's pending call for this operation, if the engine has sent what the call
+ * needs. A Record call needs the step's stored result. A Step call needs that result, or else the
+ * command id or idempotency key with which the worker carries the operation out. */
 static void op_settle(struct ac_relay *relay, struct op *op)
 {
 	if (op->call == NULL || (op->result.size == 0 && (op->recording || op->key_size == 0))) {
@@ -284,8 +287,8 @@ void ac_relay_deliveries_free(struct ac_relay *relay)
 	free(relay->deliveries);
 }
 
-/* A delivery that the worker has not got yet (it has no ticket) is freed, not kept for a new
- * leader. */
+/* Only deliveries that the worker already has (they have a ticket) are kept for the shard's next
+ * leader. The others are freed, because that leader will start their runs again. */
 void ac_relay_detach(struct ac_relay_link *link)
 {
 	struct delivery *delivery, *next;
@@ -537,9 +540,10 @@ static struct op *delivery_find_op(
 	return NULL;
 }
 
-/* Admits commands in the order of their numbers, so that unchanged code keeps the command ids that
- * it had before a run's operations were stored. Fails the call and returns false while commands
- * with lower numbers are missing, for up to EARLY_MS. */
+/* Admits commands in the order of the worker's numbers. The engine derives command ids from the
+ * order of arrival, and older nodes derived them from these numbers, so unchanged code keeps its
+ * ids. Fails the call with BUSY and returns false while a lower number is missing, for up to
+ * EARLY_MS. */
 static bool delivery_admit_command(struct delivery *delivery, uint32_t number, struct ac_call *call)
 {
 	uint64_t now = ac_consumers_now_ms(relay_host(delivery->relay));

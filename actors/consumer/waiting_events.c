@@ -1,6 +1,7 @@
-/* waiting_events.c - holds an event in a consumer's queue back until its causes are applied
- * (actors/consumer/feed/causes.h). A cause must come earlier in the same database transaction, or
- * in one that any worker has committed. */
+/* waiting_events.c - keeps causal order across shards: holds an event in a consumer's queue back
+ * until the events that it depends on, its causes, are applied (actors/consumer/feed/causes.h). A
+ * cause must come earlier in the same database transaction, or in a transaction that any worker has
+ * committed. */
 #include "actors/consumer/consumers_core.h"
 #include "runtime/base/clock.h"
 
@@ -36,7 +37,8 @@ static void waiting_ask_leader(struct ac_consumer *consumer, struct pr_shard_off
 		waiting_answered, consumer);
 }
 
-/* Implements ac_causes.is_missing. Makes the stream read sooner if the cause is not read yet. */
+/* Implements ac_causes.is_missing: returns true if the cause's shard has confirmed that it has no
+ * such record. If the cause is merely not read yet, makes the consumer read the feed sooner. */
 static bool waiting_is_missing(void *arg, struct pr_shard_offset cause, uint64_t due_ms)
 {
 	struct ac_consumer *consumer = arg;

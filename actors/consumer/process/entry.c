@@ -1,5 +1,5 @@
-/* entry.c - hashes the values of a command's payload, and compares and describes journal
- * entries. */
+/* entry.c - hashes the values of a command's payload, and compares and describes commands by these
+ * hashes. */
 #include "actors/consumer/process/entry.h"
 
 #include <inttypes.h>
@@ -146,8 +146,8 @@ static bool fields_read_protobuf(struct fields *fields, struct rt_bytes rest)
 	return got == 0;
 }
 
-/* Adds the values of each part under the name "partN", and one value for all their targets. Returns
- * false if there are too many. */
+/* Adds the values of each command of a "$Together" transaction under the name "partN", and one hash
+ * of all their targets and names. Returns false if there are too many values. */
 static bool fields_read_parts(struct fields *fields, const struct pr_parts *parts)
 {
 	uint64_t targets = 0;
@@ -268,7 +268,8 @@ enum ac_likeness ac_entry_compare(const Troupe__Journal__Entry *a, const Troupe_
 	}
 	const Troupe__Journal__Entry *less = a->n_fields < b->n_fields ? a : b;
 	const Troupe__Journal__Entry *more = less == a ? b : a;
-	/* A payload without fields is alike only to one whose values are all empty or zero. */
+	/* Every payload has all values of an empty payload. So an empty payload counts as alike
+	 * only to one whose values are all empty or zero. */
 	if (less->n_fields == 0 ? !entry_is_blank(more) : entry_find_extra(less, more) != NULL) {
 		return AC_ENTRY_OTHER;
 	}

@@ -1,6 +1,6 @@
 /*
- * entry.h - a journal entry identifies one command of a process manager, so that two runs can be
- * compared.
+ * entry.h - an entry is a fingerprint of one command of a process manager. It tells whether a
+ * replay sends the same command as an earlier execution did.
  *
  * An entry holds the command's target, its name, and a hash of each value in its payload. The
  * hashes are stored, so the way in which they are computed must never change.

@@ -1,10 +1,10 @@
 /*
  * gate.h - turns the feature `runs` on without an operator's command.
  *
- * The process managers of workers and modules wait while the feature is off. So whoever has one
- * asks the entity "cluster" for the feature's level, which that entity refuses while any member is
- * older than 0.15.0. Nobody asks in a cluster without such process managers, which can still roll
- * back.
+ * The process managers of workers and modules wait while the feature is off. So a node that has
+ * such a process manager asks the entity "cluster" to turn the feature on, which that entity
+ * refuses while any member is older than 0.15.0. A cluster without such process managers never
+ * asks, and so can still be rolled back.
  */
 #ifndef ACTORS_CONSUMER_PROCESS_GATE_H
 #define ACTORS_CONSUMER_PROCESS_GATE_H
@@ -12,7 +12,7 @@
 #include "actors/catalog/registry.h"
 #include "actors/consumer/feed/request.h"
 
-/* The predicate of a sentence whose subject is a process manager. */
+/* The end of a status message, which follows the name of a process manager. */
 #define AC_GATE_WAITS                                                                          \
 	"waits until every node runs 0.15.0 or later, and then goes on by itself; finish the " \
 	"upgrade; to see each node's version: troupe cluster status"

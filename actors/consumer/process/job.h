@@ -92,9 +92,10 @@ struct ac_job *ac_job_new(const struct ac_projection_event *event); /* copies th
 /* Also frees the job's commands, none of which may be in flight. */
 void ac_job_free(struct ac_job *job);
 
-/* Builds the id of a process manager's command, which is the same in every run. It packs the
- * process manager's key, the event's shard, offset and index, ten bits of `number`, and six bits of
- * `history` (the number of forks before the event). */
+/* Builds the id of a process manager's command, which is the same in every replay. It packs the
+ * hash of the process manager's name, the event's shard, offset and index, ten bits of the
+ * command's `number`, and six bits of `history`: the number of recoveries that forked the log
+ * before the event. */
 void ac_job_command_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
 	uint8_t out[AC_JOB_COMMAND_ID_BYTES]);
 /* Returns true if this command id and depends_on are those of a process manager's command. *out

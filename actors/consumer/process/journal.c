@@ -1,4 +1,5 @@
-/* journal.c - reads and writes the slots of an event's journal through calls to "$journal". */
+/* journal.c - reads and writes the slots of one event through calls to the entity type
+ * "$journal". */
 #include "actors/consumer/process/journal.h"
 
 #include <inttypes.h>
@@ -128,8 +129,8 @@ static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, ui
 	own->journal = journal;
 	own->kind = kind;
 	own->slot = slot;
-	/* The entry of a command has the command's own id, by which a backup keeps the two
-	 * together. */
+	/* A command's slot is written under that command's own id. A backup uses the shared id to
+	 * keep or drop the two together. */
 	ac_journal_command_id(journal, slot, own->id);
 	own->id[AC_JOURNAL_ID] = (uint8_t)kind;
 	if (kind == AC_SLOT_CONTINUE) {
@@ -160,8 +161,9 @@ bool ac_journal_read(struct ac_journal *journal, enum ac_slot_kind kind, uint32_
 	return found->state >= AC_SLOT_FREE;
 }
 
-/* Runs fill slots without gaps. The commands of old SDKs (positional.h) may arrive out of order, so
- * the first free slot is not taken for the end. */
+/* The number of slots is not stored, so this reads until it finds a free one. For commands it takes
+ * two free slots to mark the end, because the commands of old packages (positional.h) may arrive
+ * out of order and leave a gap. */
 bool ac_journal_read_all(struct ac_journal *journal, enum ac_slot_kind kind)
 {
 	uint32_t end = journal->slots[kind].end, count = journal->slots[kind].count;

@@ -1,18 +1,19 @@
 /*
- * journal.h - a process manager's journal for one event: the commands and steps that it has begun,
- * as stored in the built-in aggregate "$journal". Nodes before 0.19.0 wrote it while the feature
- * `runs` was off, and runs/adoption.c takes it over. Today only positional.h adds commands.
+ * journal.h - a client of the built-in entity type "$journal", which records the commands and steps
+ * that a process manager has begun for one event. Nodes before 0.19.0 wrote it while the feature
+ * `runs` was off, and runs/adoption.c reads those entries. This node adds commands only through
+ * positional.h.
  *
  * Slot n identifies the command that has the number n in its id. The slot is written before the
  * command is sent, and never changes, so an id stands for one command whatever code runs later. An
  * entry does not say whether its command was actually sent. Recorded steps and their results have
  * slots too.
  *
- * A struct ac_journal caches the slots. Its owner queues reads and writes, flushes them, and looks
- * at the slots again when all have completed. Another run may write at the same time, in which case
- * a slot may hold that run's entry after the write.
+ * A struct ac_journal caches the slots of one event. Its owner queues reads and writes, flushes
+ * them, and looks at the slots again when all have completed. The first write of a slot wins, so
+ * after a write the slot may hold the entry of another sender.
  *
- * Threads: the thread of the journal's port.
+ * Threads: the thread of the port that ac_journal_init gets.
  */
 #ifndef ACTORS_CONSUMER_PROCESS_JOURNAL_H
 #define ACTORS_CONSUMER_PROCESS_JOURNAL_H
@@ -60,15 +61,15 @@ struct ac_journal {
 	struct ac_calls queued;
 	uint32_t in_flight;
 	/* The error code of a read or write that has failed since the last flush, or 0. Its slot is
-	 * unknown again. NOT_FOUND means that a node without "$journal" leads the journal's
-	 * shard. */
+	 * unknown again. NOT_FOUND means that the leader of the entity's shard is too old to have
+	 * "$journal". */
 	uint32_t failure;
 	char why[200];
 	void (*answered)(struct ac_journal *journal);
 };
 
-/* Initializes the journal of an event. `id` is the id of any command of that event. `answered` is
- * called when all flushed reads and writes have completed. */
+/* Initializes an empty cache of one event's slots. `id` is the id of any command of that event.
+ * `answered` is called when all flushed reads and writes have completed. */
 void ac_journal_init(struct ac_journal *journal, const struct ac_request_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal));
 void ac_journal_done(struct ac_journal *journal); /* nothing may be queued or in flight */
@@ -91,7 +92,7 @@ void ac_journal_write(struct ac_journal *journal, enum ac_slot_kind kind, uint32
  * queued. */
 bool ac_journal_flush(struct ac_journal *journal);
 
-/* Fails the call with UNAVAILABLE and the reason for the journal's `failure`. */
+/* Fails the call with UNAVAILABLE, and the reason why the last read or write failed. */
 void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call);
 /* Returns the first slot whose `claim` is 0 and whose entry matches `entry` at least as well as
  * `likeness`, or -1. */

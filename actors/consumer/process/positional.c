@@ -1,5 +1,5 @@
-/* positional.c - batches the commands of one event, compares them with its journal, and holds back
- * those that differ. */
+/* positional.c - batches the commands of one event, compares them with its slots in "$journal", and
+ * holds back those that differ. */
 #include "actors/consumer/process/positional.h"
 
 #include <stdio.h>
@@ -31,8 +31,7 @@ struct command {
 	uint32_t number;
 };
 
-/* The commands for one event. They are checked in batches, each with a fresh view of the
- * journal. */
+/* The commands for one event. They are checked in batches, and each batch reads "$journal" anew. */
 struct check {
 	struct ac_journal journal; /* first */
 	struct rt_post post;
@@ -94,7 +93,7 @@ void ac_positional_free(struct ac_positional *positional)
 }
 
 /* ---- what operators see ---- */
-/* Keeps the call's error for the status, unless NOTES_MAX other events already have an error
+/* Keeps the call's error for the node's alerts, unless NOTES_MAX other events already have an error
  * there. */
 static void positional_note(struct ac_positional *positional, const struct ac_call *call)
 {
@@ -207,8 +206,9 @@ static bool check_read(struct check *check)
 	return journal->queued.count == 0;
 }
 
-/* Once a command has differed from its slot, later ones may be numbered differently too: a command
- * that is new in its own slot may be stored in another. Returns that slot, or -1. */
+/* Returns the slot of "$journal" that has this command under another number, or -1. It searches
+ * only after some command of the event has differed from its slot, which suggests that changed code
+ * has shifted the numbers. */
 static int check_find_shifted(struct check *check, const struct command *command)
 {
 	if (!check_has(check, AC_SLOT_CONTESTED)) {

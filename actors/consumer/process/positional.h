@@ -1,19 +1,20 @@
 /*
- * positional.h - checks the commands of "positional" process managers against the journal as they
- * enter a node.
+ * positional.h - keeps changed code of an old process manager from losing or doubling commands. It
+ * checks their commands against "$journal" (journal.h) as they enter a node.
  *
- * Process managers of SDK packages before 0.7.0, and runs that were adopted from them, number their
- * commands by position and know nothing of the journal. Each such command is written to its journal
- * slot before it goes on. If the slot holds a different command, the call fails with UNAVAILABLE
- * and a description of the difference: sending it would be mistaken for a retry of the other
- * command, or would repeat a command under a new id. After `troupe process continue`, the command
- * gets the id of a slot that matches. A command whose id came from a Step call finds its own entry
- * or, if the journal of a run has it instead (proto/runs.proto), carries a mark that exempts it
- * from the check.
+ * Process managers of packages before 0.7.0, and runs that were taken over from them, derive a
+ * command's id from its position among the event's commands. If a deploy changes that order, a new
+ * command would be mistaken for a retry of another, or an old command would be repeated under a new
+ * id. So each such command is written to the slot for its number before it goes on. If the slot
+ * holds a different command, the call fails with UNAVAILABLE and a description of the difference.
+ * After `troupe process continue`, the command gets the id of a slot that matches.
+ *
+ * A command that is among a run's stored operations (proto/runs.proto) needs no such check. Its id
+ * carries a mark that exempts it.
  *
  * Order:   the commands for one event go on in the order in which they arrived.
  * Limits:  the checker holds only calls that the node has admitted.
- * Failure: if an older node without the journal leads the journal's shard, commands go on
+ * Failure: if the leader of the slots' shard is too old to have "$journal", commands go on
  *          unchecked.
  * Threads: any thread. All commands for one event are checked on the same shard thread.
  */
@@ -42,15 +43,16 @@ void ac_positional_free(struct ac_positional *positional);
 /* Returns true if the call is a command whose id and depends_on have the form that process managers
  * use. */
 bool ac_positional_is_process_command(const struct pr_call *in);
-/* Marks the id of a command that is in the journal of a run, before a worker gets that id. The mark
- * is the highest bit of the event's index, which no event has. */
+/* Exempts a command that is among a run's stored operations from the check, by marking its id. The
+ * mark is the highest bit of the event's index, which no real index has. */
 void ac_positional_exempt(uint8_t *command_id);
 /* Takes the call for checking, and later passes it to `checked`. Returns false, without taking the
  * call, if it needs no check; the marker of ac_positional_exempt is then cleared from its id. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
-/* Call this for each response. A process manager treats BAD_REQUEST and TOO_LARGE as business
- * refusals, so for its commands this changes them to UNAVAILABLE, unless the target's entity id is
- * invalid. */
+/* Call this for each response. An old process manager would take BAD_REQUEST or TOO_LARGE for a
+ * business refusal, and go on. So for its commands this changes these codes to UNAVAILABLE, which
+ * makes it retry until the defect is fixed. The code stays if the target's id is invalid, which no
+ * deploy can fix. */
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call);
 /* Appends an alert for each event whose command was recently held back. `first` and the result are
  * as in ac_processes_add_alerts. */

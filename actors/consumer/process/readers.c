@@ -139,7 +139,9 @@ void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__
 	}
 }
 
-/* RT_E_EXISTS causes no warning: an aggregate that runs in the nodes has no releases to check. */
+/* Warns the worker if a declaration cannot be registered, since its events then go unchecked.
+ * RT_E_EXISTS causes no warning: it means that the aggregate runs in the nodes, and so has no
+ * releases to compare with. */
 void ac_readers_init(struct ac_readers *readers, const struct ac_registry *registry,
 	const Troupe__Consumers__Join *join, struct rt_bytes by, char **warning)
 {

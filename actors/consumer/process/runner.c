@@ -136,7 +136,8 @@ static void process_take_event(
 	}
 }
 
-/* Returns true if the event is the first of its record. A record is never split at a limit. */
+/* Returns true if the event is the first of its record. The runner stops reading only there,
+ * because its position is a record's offset. */
 static bool begins_record(const struct ac_projection_page *page, size_t index)
 {
 	const struct ac_projection_event *event = &page->events[index];

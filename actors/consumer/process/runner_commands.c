@@ -151,8 +151,8 @@ void ac_process_send_out(struct ac_process_runner *runner)
 			ac_process_release_job(((struct ac_job_command *)call)->job);
 			continue;
 		}
-		/* Flag it as an example's call. The process managers of modules never get here:
-		 * runs/ drives them. */
+		/* All built-in process managers belong to the examples, so their commands must not
+		 * reach a user's type of the same name. */
 		call->in.after = AC_EXAMPLE_ONLY;
 		call->deadline_ms = deadline;
 		ac_calls_add(&due, call);

@@ -1,16 +1,17 @@
 /*
- * adoption.c - takes over events whose handling began before the feature `runs`, or in a worker
- * that reads the feed itself.
+ * adoption.c - takes over ("adopts") events that an old sender may have begun to handle. An old
+ * sender is a node from before the feature `runs`, or a worker that reads the feed itself.
  *
- * Their operations are in "$journal" (actors/consumer/process/journal.h). The commands keep their
- * numbers, and so their ids. "$journal" has no payloads, so a command is sent only when the
- * function repeats it. An adopted run's commands are still checked against "$journal", in case the
+ * An old sender records its commands and steps in the entity type "$journal" (process/journal.h).
+ * Adoption copies these entries into the run as stored operations. The commands keep their numbers,
+ * and so their ids. "$journal" has no payloads, so a command is sent only when the run's function
+ * requests it again. An adopted run's commands are still checked against "$journal", in case the
  * old sender is alive.
  *
- * The entries of "$journal" expire like command ids, and a process manager may wait for long
- * (process/gate.h). Nothing else tells how far the old sender got beyond its checkpoint. So a run
- * halts if its entries may have expired since its event's time. Its commands are *in doubt* since
- * that time too, and are sent only while their targets would recognize a repeat (commands.c).
+ * Only "$journal" shows how far the old sender got beyond its checkpoint, and its entries expire
+ * with the deduplication window. A process manager may wait longer than that (process/gate.h). So a
+ * run halts if its entries may have expired. Its commands may already have taken effect (they are
+ * "in doubt"), and are sent only while their targets would still deduplicate them (commands.c).
  */
 #include <stdio.h>
 
@@ -79,8 +80,9 @@ static void adoption_add_op(
 	free(row.entry.data);
 }
 
-/* Copies an entry's bitmap of the operations that a replay had not repeated. In "$journal" its bits
- * alternate between command and step numbers; in the run they are indexes of operations. */
+/* Copies the bitmap of the earlier operations that the function had not requested again when it
+ * added this entry (Op.unclaimed). In "$journal", the even bits are command numbers and the odd
+ * bits are step numbers. In the run, a bit is an index of run->ops. */
 static void adoption_copy_unclaimed(
 	struct ac_run *run, struct ac_journal *journal, const struct ac_slot *slot)
 {
@@ -204,9 +206,11 @@ bool ac_adoption_is_done(struct ac_run *run)
 	return false;
 }
 
-/* A new process manager is adopted too, but only an old sender leaves offsets in process/NAME.
- * Without offsets, it may still have been driven: a worker's since it was registered, and a
- * module's just before it began to wait (module_wait.c). */
+/* New process managers go through adoption too, so this looks for traces of an old sender. One
+ * trace is a position in the entity process/NAME, unless only an operator's skip stored it
+ * (`began_unsaved`). An old sender may also have stopped before saving any position. It can then
+ * have worked no earlier than `created_ms`: when the worker registered, or shortly before the
+ * module began to wait (module_wait.c). */
 uint64_t ac_adoption_doubt_ms(const struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;

@@ -7,7 +7,8 @@
 #include "runtime/base/text.h"
 
 #define ASKS_MAX    32768u
-/* With this many process managers, tokens that may see only some entities can add no more. */
+/* Once this many process managers are in memory, a token that is limited to some entities cannot
+ * make the node load another one. */
 #define GUESTS_MAX  256u
 #define CALL_MS     10000u
 #define WAIT_MS     1000u
@@ -151,7 +152,8 @@ void ac_asks_wake(struct ac_run_shard *shard)
 	}
 }
 
-/* All waiting calls are safe to repeat, so they are handed back for the next leader. */
+/* Hands the waiting calls back, to be routed to the shard's next leader. All of them are
+ * idempotent. */
 void ac_asks_leave(struct ac_run_shard *shard)
 {
 	struct ac_ask *ask, *next;
@@ -233,8 +235,9 @@ static bool offset_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	return true;
 }
 
-/* Reads the record first, because the rows of its runs are keyed by its entity. If a sweep has
- * removed the record, its runs have ended. */
+/* Reads the rows of the runs that the record at read->offset has triggered. The rows are keyed by
+ * the record's entity, so the record is read first. If a sweep has removed it, its runs have
+ * ended. */
 static rt_err offset_work(struct ac_run_load *load)
 {
 	struct offset_read *read = load->request;
@@ -438,7 +441,8 @@ bool ac_ask_list_at(struct ac_ask *ask)
 
 /* ---- Cancel, Skip and Continue ---- */
 
-/* A run that has done nothing ends at once. Any other run is notified, so it can compensate. */
+/* Ends the run at once if nobody can have begun it, not even an older node (adoption.c). Otherwise
+ * only flags the run, so that its function learns of the cancellation and can compensate. */
 static void ask_cancel(struct ac_run *run)
 {
 	if (run->op_count == 0 && run->session == NULL && !run->is_finishing &&
@@ -458,7 +462,8 @@ static bool ask_may_continue(const struct ac_run *run)
 	       run->head.held || ac_run_is_retrying(run);
 }
 
-/* Returns true if the run stopped because its replay differs, or a command's fate is unknown. */
+/* Returns true if the operator has been shown what a Continue would risk: the run's replay differs
+ * from its stored operations, or it is stuck at a command that may already have taken effect. */
 static bool ask_has_shown_risk(const struct ac_run *run)
 {
 	bool has = run->head.differs;
@@ -480,8 +485,9 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	} else if (!ac_run_has_ended(run)) {
 		run->retry_ms = 0;
 		run->goes_to_owner = true;
-		/* An erasure has replaced values in the event, which may change the run's commands.
-		 * Nobody has accepted those changes yet. */
+		/* If a restore suspended the run because values in its event were erased, its
+		 * commands may change. Remember that, so that the Continue which resumes the run
+		 * does not also accept such changes. */
 		run->head.erased =
 			run->head.erased ||
 			(run->head.held && strcmp(run->head.error, AC_RUN_HELD_FOR_ERASURE) == 0);
@@ -490,7 +496,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 		run->head.continued = run->head.continued ||
 				      (ask->call->operation == AC_OP_RUNS_CONTINUE && accepts);
 		if (run->head.held && ask->call->in.position.size == 0) {
-			/* A recovery or restore held the run, and only operators may resume it. */
+			/* A recovery or restore has suspended the run. Only a token that is not
+			 * limited to some entities may resume it. */
 			run->head.held = false;
 			ac_run_recover(run);
 		}
@@ -502,8 +509,8 @@ static void ask_change_run(const struct ac_ask *ask, struct ac_run *run)
 	}
 }
 
-/* Returns false, with the call failed, if no run at the offset has a problem to continue past. A
- * Continue would then only accept in advance that a later deploy replays the run differently. */
+/* Fails the call and returns false if the runs at the offset only wait, and have not halted. A
+ * Continue for such a run would accept in advance whatever a later deploy does differently. */
 static bool ask_has_difference(struct ac_ask *ask, const struct ac_partition *partition)
 {
 	struct ac_run *run = ac_partition_find(partition, ask->offset, NULL);

@@ -11,8 +11,8 @@
 #define LOOKUPS_MAX 5u
 #define DOUBT_MS    2000u /* no shard fills its deduplication window in less time */
 #define SKEW_MS     1000u /* allowed difference between the clocks of two leaders */
-/* Records that the target's shard may write between confirming that it would deduplicate a command
- * and receiving that command. */
+/* A safety margin, in records, within the deduplication window. The target's shard may write this
+ * many between confirming that it would deduplicate a command and receiving that command. */
 #define MARGIN      65536u
 
 void ac_command_id(const struct ac_run *run, uint32_t slot, uint8_t out[AC_RUN_COMMAND_ID])
@@ -70,10 +70,11 @@ static void command_answered(void *owner, const struct ac_call *call)
 	ac_op_settle(op, out->code == TROUPE__CODE__CODE_OK ? AC_OUTCOME(OK) : AC_OUTCOME(REFUSED));
 }
 
-/* Sends the command or, if a relayed worker has sent it itself, only looks it up by its id. The
- * lookup finds the command's position, without which a restore could keep the run's end but lose
- * the command. The lookup expects an impossible sequence number, so it has no effect. A command
- * that a recovery has lost was looked up before, and is now really sent. */
+/* Sends the command to its target. An older worker (relay.h) sends its commands itself, so for such
+ * a command this only looks up the response by the command id: the call expects an impossible
+ * sequence number, and so changes nothing. The run needs the response's log position, or a restore
+ * could keep the run's end but lose the command. If a recovery has lost the worker's command, it is
+ * really sent. */
 void ac_command_send(struct ac_op *op, ac_request_done *done)
 {
 	const struct ac_run *run = op->run;
@@ -140,8 +141,9 @@ static bool edge_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct edge_read *read = arg;
 	struct ps_record record;
 	(void)offset;
-	/* The times in Raft's own records are from a monotonic clock. A copy has the time of
-	 * its writing only in its response, which a sweep may have stripped. */
+	/* Skip records without a usable wall time. Raft's own records have a monotonic time. A
+	 * record from `troupe restore --only` has the time of its copying only in its stored
+	 * response, which a sweep may have removed. */
 	if (ps_record_decode(bytes, &record) == RT_OK && record.kind == PS_KIND_COMMAND &&
 		record.time_ms != 0 &&
 		(!ac_copy_is_record(&record) || record.answer.size == AC_COPY_TIME_BYTES)) {
@@ -250,8 +252,9 @@ static bool command_may_repeat(struct ac_op *op)
 	return false;
 }
 
-/* Gives a relayed worker the command's id. That worker then sends the command at once, even if an
- * earlier execution sent it, so the id is withheld while a repeat might not be deduplicated. */
+/* Gives the command's id to an older worker that sends commands itself (relay.h). The worker then
+ * sends the command even if it has been sent before. So the id is withheld until the target
+ * confirms that it would deduplicate a repeat. */
 static void command_hand_out(struct ac_op *op)
 {
 	const struct ac_run *run = op->run;

@@ -129,7 +129,9 @@ static bool describe_is_held_back(const struct ac_op *op)
 	       !op->attempted && op->note[0] != '\0';
 }
 
-/* Returns the pending operation to report. Prefers a failing one, and takes a timeout last. */
+/* Returns the pending operation that best explains why the run has not ended: a failing one first,
+ * a sleep late, and a timeout last. Sets *out_count to the number of pending operations, without
+ * timeouts. */
 static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_count)
 {
 	struct ac_op *best = NULL;
@@ -145,7 +147,8 @@ static struct ac_op *describe_find_op(const struct ac_run *run, uint32_t *out_co
 			*out_count = 1;
 			return op;
 		}
-		/* A relayed worker does not report which of its commands have completed. */
+		/* Leave out the commands that an older worker (relay.h) sends itself, because it
+		 * does not report which of them have completed. */
 		if (ac_op_is_pending(op) && !(op->row.by_worker && run->session != NULL)) {
 			*out_count += rank > 0;
 			best = rank > best_rank ? op : best;
@@ -169,7 +172,8 @@ static void describe_queued(const struct ac_run *run, struct pr_buffer *text)
 	}
 }
 
-/* Returns why the function cannot run although it has something to do, or NULL. */
+/* Returns why no worker is executing the run's function although it has something to do, or
+ * NULL. */
 static const char *describe_obstacle(const struct ac_run *run)
 {
 	if (run->session != NULL || run->is_finishing || describe_is_waiting(run)) {

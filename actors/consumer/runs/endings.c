@@ -19,8 +19,9 @@ static void run_abandon_ops(struct ac_run *run, bool keeps_commands)
 	}
 }
 
-/* Returns true if an older release did nothing for an event at which the newest release halts. The
- * older one may just not know the event, so ending the run would lose the newest one's work. */
+/* Returns true if the run has halted under the newest release of the worker's code, and an older
+ * release has just returned without any operation. The older release may not know the event at all,
+ * so the run must not end: the newest release's work would be lost. */
 static bool run_was_ignored(const struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;
@@ -58,9 +59,10 @@ void ac_run_finish(struct ac_run *run, const Troupe__Runs__ToNode *message)
 	ac_run_detach(run);
 }
 
-/* Returns how long to keep the ended run, or 0. A caller that finds no row for a recent event
- * concludes that its run ended without a result. "Recent" means within the shortest retention time,
- * so a run that took long is kept even without a result. */
+/* Returns how long to keep the ended run's row, or 0 to delete it now. Most successful runs without
+ * a result need no row: a client that finds none for an event younger than the shortest retention
+ * time concludes that the run succeeded. That fails for a run that took long, because its event is
+ * old, so such a run is kept. */
 static uint64_t run_keep_ms(struct ac_run *run, uint64_t time_ms)
 {
 	Troupe__Rows__Checkpoint *checkpoint = &run->partition->checkpoint;
@@ -114,8 +116,8 @@ void ac_run_skip(struct ac_run *run)
 		ac_run_end(run, AC_ENDING(SKIPPED));
 	}
 	for (uint32_t i = 0; i < run->op_count; i++) {
-		/* Leave a wait's watch on its entity to expire: the run still needs it if the skip
-		 * is not committed. */
+		/* Do not remove a wait's watch (watches.c), but let it expire. If the skip is never
+		 * committed, the run still needs the watch to be woken. */
 		run->ops[i]->row.watching = run->ops[i]->has_watch = false;
 		run->ops[i]->gate = 0;
 		ac_op_clean_up(run->ops[i]);

@@ -1,10 +1,11 @@
 /*
- * lenders.c - lends the permits of a limit to the threads that start steps (permits.c).
+ * lenders.c - enforces the cluster-wide concurrency and rate limits of steps. A thread needs one
+ * permit for each attempt of a limited step, and borrows it from here (permits.c).
  *
- * The lender for a limit's key is the leader of one shard, and stores nothing. A borrower that is
- * silent for a whole lease loses its permits. A new leader first waits for one lease, so that all
- * borrowers have reported what they hold. Borrowers are served round-robin, so steps on different
- * threads start in no particular order.
+ * Each limit's name and key hash to one shard, whose leader is the lender and keeps its counts only
+ * in memory. A borrowing thread that is silent for a whole lease loses its permits. A new leader
+ * lends nothing for one lease, by which time all borrowers have reported what they hold. Borrowers
+ * are served round-robin, so steps on different threads start in no particular order.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/reply.h"

@@ -52,8 +52,9 @@ static bool lists_is_kept(const struct ac_run *run)
 	return !ac_run_has_ended(run) || run->head.expires_ms != 0;
 }
 
-/* Returns true if the newest release ignores the run's event and the run only waits for a worker.
- * The run cannot end sooner, because that worker may have a handler. `manager` may be NULL. */
+/* Returns true if listings should hide the run: it has not begun, no worker can take it now, and
+ * the newest release has no handler for its event. The run is not ended yet, because the next
+ * worker may bring a handler. `manager` may be NULL. */
 static bool lists_has_no_handler(
 	const struct ac_manager *manager, const struct ac_run *run, struct rt_bytes entity)
 {
@@ -197,8 +198,8 @@ static bool entity_prepare(struct ac_run_shard *shard, struct ac_run_load *load)
 	return true;
 }
 
-/* Replaces each alias with the name from its checkpoint, since the process manager may not be in
- * memory to tell its name. */
+/* Reads the entity's runs. Replaces each alias (run_rows.h) with the name in its checkpoint,
+ * because the process manager may not be in memory to supply the name. */
 static rt_err entity_work(struct ac_run_load *load)
 {
 	const struct lists_read *read = load->request;

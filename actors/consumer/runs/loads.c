@@ -192,8 +192,9 @@ rt_err ac_load_entity(struct ac_run_load *load, struct rt_bytes entity, struct r
 	return load_named(&walk, entity, from);
 }
 
-/* Loads a run of the queue, and all its operation rows. If only some records of its last write were
- * committed, an active run may have operation rows that its main row (Head) does not count. */
+/* Loads one run of the queue, and searches for its operation rows even if its main row (Head)
+ * counts none. The run's last write may have spanned several records, of which only the first were
+ * committed. */
 static bool load_visit_due(void *arg, const struct ps_timer_row *row)
 {
 	const struct rows_walk *walk = arg;
@@ -311,7 +312,8 @@ static void loads_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_run_shard_wake(shard);
 }
 
-/* Prepares the next load. Most passes of the loop need none, so an unused struct is reused. */
+/* Asks the kinds of load, round-robin, until one has something to read. Usually none has, so the
+ * allocated struct is kept in runs->spare for the next time. */
 static void loads_choose(struct ac_run_shard *shard)
 {
 	struct ac_runs *runs = shard->runs;

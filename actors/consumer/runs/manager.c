@@ -1,8 +1,9 @@
 /*
- * manager.c - a process manager on one thread: reads its registration and the entity process/NAME,
- * and chooses the workers that get its runs.
+ * manager.c - one process manager on one thread: reads its registration and its progress, and
+ * chooses the workers that get its runs.
  *
- * Both are stored in the meta group. While that has no leader, runs use the last values read.
+ * The progress is the entity process/NAME, which has the start position and the events to skip.
+ * Both are stored in the meta group. While that group has no leader, runs use the last values read.
  */
 #include <stdio.h>
 
@@ -56,8 +57,8 @@ bool ac_run_selection_has(const struct ac_run_selection *selection, const struct
 	return has && ac_runs_may(selection->permissions, AC_MAY_FEED, record->pid);
 }
 
-/* Sets the selection of events. If it changes, the events in memory are outdated, so the partitions
- * start again from their rows, as they do under a new leader. */
+/* Sets which events start runs, and their encoding. If that changes, the events in memory are
+ * outdated, so each shard's state is dropped and reloaded from its rows, as under a new leader. */
 static void manager_select(struct ac_manager *manager, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions)
 {
@@ -94,8 +95,9 @@ static bool manager_may_use(const struct ac_manager *manager, const struct ac_ru
 	       selection_is(&manager->selection, session->join, session->permissions);
 }
 
-/* Returns the longest-serving worker of the newest release, or NULL. Workers reconnect to a new
- * leader in any order, so for REJOIN_MS an older release gets no events: it may not know them. */
+/* Returns the longest-connected worker among those with the newest code, or NULL. Workers reconnect
+ * to a new leader in any order. So during the first REJOIN_MS this returns NULL instead of a worker
+ * with an outdated release, which may have no handlers for newer events. */
 static const struct ac_run_session *manager_preferred(struct ac_manager *manager)
 {
 	const struct ac_run_session *session, *best = NULL;
@@ -199,8 +201,8 @@ bool ac_manager_is_full(const struct ac_manager *manager)
 	return manager->run_count >= RUNS_MAX || manager->bytes >= BYTES_MAX;
 }
 
-/* A run during which three workers in a row have died keeps its backoff even with `retries`.
- * Otherwise it would kill each new worker at once. */
+/* If AC_RUN_LOSSES_MAX workers in a row have died while executing a run, that run keeps its backoff
+ * even with `retries`. It may be what kills them, and would kill each new worker at once. */
 void ac_manager_wake_runs(struct ac_manager *manager, bool retries)
 {
 	struct ac_run_shard *shard;
@@ -234,8 +236,9 @@ static void manager_skips_forgotten(void *owner, const struct ac_call *call)
 	ac_runs_wake(((struct ac_manager *)owner)->runs);
 }
 
-/* Operators store a module's skips in process/NAME. This advances that entity's offset past a
- * finished skip, which removes the skip. */
+/* Removes one skip that has been carried out from the entity process/NAME, where operators store
+ * the events that a module's process manager must skip. That entity drops a skip when its offset
+ * for the shard reaches it, so this advances the offset. */
 static void manager_forget_skips(struct ac_manager *manager)
 {
 	const Troupe__Process__Progress *progress = manager->progress;
@@ -348,8 +351,9 @@ static void manager_registry_read(void *owner, const struct ac_call *call)
 					 : now == NULL || !old->paused != !now->paused ||
 						   strcmp(old->copy_of, now->copy_of) != 0;
 	troupe__consumer__table__free_unpacked(table, NULL);
-	/* A new start position is written to process/NAME before the registration changes. So drop
-	 * the cached progress, which keeps runs from starting until it has been read again. */
+	/* The registration is new, or has been given a start position. That position was written to
+	 * process/NAME first, so the cached progress is outdated. Dropping it keeps runs from
+	 * starting until it has been read again. */
 	if (now != NULL && (old == NULL || old->created_ms != now->created_ms ||
 				   strcmp(old->copy_of, now->copy_of) != 0)) {
 		troupe__process__progress__free_unpacked(manager->progress, NULL);
@@ -495,7 +499,8 @@ void ac_manager_free(struct ac_manager *manager)
 	free(manager);
 }
 
-/* No call waits as long as twice UNUSED_MS, so none can refer to a manager that is freed here. */
+/* Waiting calls point to their process manager. None waits for as long as 2 * UNUSED_MS, so no such
+ * pointer is left when the process manager is freed. */
 void ac_manager_tick(struct ac_manager *manager)
 {
 	if ((manager->registration == NULL || TAILQ_EMPTY(&manager->runs->led)) &&

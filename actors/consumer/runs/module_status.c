@@ -9,7 +9,8 @@
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/status_fields.h"
 
-/* Every start on an old store waits a moment for the feature `runs`, and needs no alert. */
+/* How long a module may wait for the feature `runs` before an alert is raised. Every start on an
+ * old store waits a moment. */
 #define GATE_GRACE_MS 3000u
 
 #define RETRIES_SHOWN 3u
@@ -45,8 +46,9 @@ static void totals_add_run(struct ac_process_status *totals, const struct ac_run
 	}
 }
 
-/* A run whose replay differs is reported as retrying, not as halted. A halt makes the node unready,
- * and one deploy may cause differences on all nodes at once. */
+/* Reports a run whose replay differs from its stored operations as retrying, not as halted. A halt
+ * fails the node's readiness check, and one deploy may cause such differences on all nodes at
+ * once. */
 static void totals_add_partition(
 	struct ac_process_status *totals, const struct ac_partition *partition)
 {
@@ -107,7 +109,8 @@ void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffe
 	}
 }
 
-/* If a replay has differed, or a recovery has held the run, its error already says what to do. */
+/* Appends the alert for a halted run, with advice. The advice is left out if the replay has
+ * differed or a recovery has suspended the run, because the run's error then has its own. */
 static void module_add_alert(const struct ac_run *run, struct pr_buffer *out)
 {
 	const char *name = run->partition->manager->name;

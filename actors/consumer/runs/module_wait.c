@@ -1,10 +1,12 @@
 /*
  * module_wait.c - stores since when a module's process manager has waited for the feature `runs`.
  *
- * An older node may have begun events and stopped before it saved its first position. If the wait
- * then outlasts the deduplication window, only this time tells such a process manager from a new
- * one (adoption.c). It is a row of the registry: a Registration without releases, which all other
- * readers ignore. The first writer wins.
+ * An older node may have sent commands for some events, and stopped before it saved its first
+ * position. The process manager then looks new. If its wait outlasts the deduplication window,
+ * sending those commands again would double them. adoption.c uses the stored time to detect that.
+ *
+ * The time is a row of the consumers' registry: a Registration without releases, which does not
+ * count as a consumer. All threads try to write the row, and the first write wins.
  */
 #include <stdio.h>
 
@@ -13,7 +15,8 @@
 
 #define KEY_MAX    (AC_PROCESS_NAME_MAX + sizeof("module "))
 #define RETRY_MS   500u
-/* An older node that had handled events for this long would have saved a position. */
+/* The stored time is this much earlier than the start of the wait, to cover the older node's
+ * unsaved work. A node that had handled events for longer would have saved a position. */
 #define EARLIER_MS 60000u
 
 static char *wait_key(const struct ac_module *module, char key[KEY_MAX])
@@ -46,7 +49,7 @@ static void wait_stored(void *owner, const struct ac_call *call)
 	(void)call; /* The next read shows whether the row exists. */
 }
 
-/* Stores the row, unless the registry has changed since its event `seq`. */
+/* Writes the row, on condition that the registry's sequence number is still `seq`. */
 static void wait_store(struct ac_module *module, uint64_t seq)
 {
 	char key[KEY_MAX];
@@ -85,7 +88,9 @@ void ac_module_wait_note(struct ac_module *module)
 	const uint64_t now_ms = ac_runs_now_ms(module->runs);
 	if (module->waits_since_ms == 0) {
 		module->waits_since_ms = ac_runs_time(module->runs)->wall_ms;
-		module->retry_ms = now_ms + RETRY_MS; /* A single node's wait is over by then. */
+		/* Delay the first read: a single node turns the feature on sooner, and then needs
+		 * no row. */
+		module->retry_ms = now_ms + RETRY_MS;
 	}
 	if (module->request == NULL && now_ms >= module->retry_ms) {
 		module->retry_ms = now_ms + RETRY_MS;

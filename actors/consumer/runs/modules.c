@@ -1,8 +1,10 @@
 /*
- * modules.c - runs the process managers of the node's C modules. Each has one internal session.
- * This file handles that session's messages as a worker would, with actors/consumer/process/job.h.
+ * modules.c - runs the process managers of the node's C modules. This file plays the worker for
+ * each of them: it takes the messages of an internal session (sessions.c), and calls the module's
+ * functions through process/job.h.
  *
- * Such a process manager is not in the registry, so it cannot be paused, and its release is 1.
+ * Such a process manager is not a registered consumer, so it cannot be paused, and its release
+ * number is always 1.
  */
 #include "actors/consumer/process/gate.h"
 #include "actors/consumer/process/job.h"
@@ -43,8 +45,9 @@ static void module_send_command(struct ac_run *run, const struct pr_call *in)
 	module_send(run, &command);
 }
 
-/* Passes the commands that the module's `react` or `outcome` function has issued to the engine. A
- * halt frees the job, including the commands that are still in the list. */
+/* Passes to the engine the commands that the module's `react` or `outcome` function has issued, and
+ * then says whether the run waits or has ended. The loop stops if the run halts (run->session
+ * becomes NULL), because a halt frees the remaining commands. */
 static void module_report(struct ac_run *run, rt_err err, const struct rt_errinfo *info)
 {
 	struct ac_jobs *jobs = &run->partition->manager->module->jobs;

@@ -88,7 +88,8 @@ void ac_op_append(struct ac_run *run, struct ac_op *op)
 	if (row->kind == AC_OP(COMMAND) && row->slot >= run->next_slot) {
 		run->next_slot = row->slot + 1;
 	}
-	/* 1 is a time long ago, for a failure under an earlier leader. */
+	/* A stored error means that the operation was already failing under an earlier leader. The
+	 * time is unknown, so use 1, which is long ago. */
 	op->failing_ms = row->error[0] != '\0';
 	ac_run_add_bytes(run, sizeof(*op) + AC_RUN_TEXT + row->payload.len + row->result.len +
 				      row->entry.len + strlen(row->metadata));
@@ -114,7 +115,8 @@ static void op_order(struct ac_op *op)
 	ac_op_changed(op, false);
 }
 
-/* The function may see the outcome at once, since it is committed before any later operation. */
+/* The run's function may be given the outcome before it is committed. That is safe, because any
+ * operation that the function then requests starts only after the outcome's commit. */
 void ac_op_settle(struct ac_op *op, Troupe__Runs__Outcome outcome)
 {
 	struct ac_run *run = op->run;
@@ -195,8 +197,10 @@ bool ac_op_can_keep(struct ac_op *op, struct rt_bytes outcome)
 	return outcome.size <= AC_OUTCOME_MAX;
 }
 
-/* Orders the outcomes of commands as the function issued them. After a replay, a pending command
- * blocks no later one if changed code has left it out, or if a worker was to send it. */
+/* Queues the outcomes of commands for the run's function in the order in which it issued the
+ * commands, so it stops at the first pending command. Two kinds of pending commands do not stop it:
+ * one that a finished replay has not requested again, and one that an older worker (relay.h) sends
+ * itself, unless a replay that may take it over is in progress. */
 static void ops_order_commands(struct ac_run *run)
 {
 	const bool is_replayed = run->session != NULL && (run->is_idle || run->session->is_relayed);
@@ -226,8 +230,9 @@ static void ops_expire(struct ac_run *run)
 				first = op;
 			}
 		}
-		/* A wait times out only after a last read of its entity. Later deadlines must wait
-		 * for that read. */
+		/* A wait for an event times out in waits.c, after a last read of the entity's
+		 * events. To keep the order, operations with later deadlines do not expire before
+		 * that. */
 		if (first == NULL || !ac_run_is_time(run, first->row.deadline_ms) ||
 			first->row.kind == AC_OP(WAIT)) {
 			return;

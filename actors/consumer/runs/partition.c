@@ -1,12 +1,13 @@
 /*
- * partition.c - one process manager in one shard: keeps its runs in memory, and runs those of each
- * entity in order.
+ * partition.c - a partition is the state of one process manager in one shard. This file keeps its
+ * runs in memory, and starts the runs of each entity in log order.
  *
- *   event (triggers.c) --> window --> checkpoint passes the run (rows.c)
+ * The "window" is the runs whose events lie after the checkpoint. triggers.c adds runs to it, and
+ * rows.c removes them as it advances the checkpoint.
  *
- * An entity's "holders" are its runs that block later ones; only the first may start. Runs queued
- * behind a slow run are spilled to rows, to free the window and memory, and are reloaded in
- * batches.
+ * An entity's "holders" are its runs that block later runs: they have neither ended nor begun to
+ * sleep or wait. Only the first holder may start. Runs that are queued behind a slow run are
+ * written to rows and evicted from memory (the entity's "backlog"), and are reloaded in batches.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/catalog_mark.h"
@@ -256,7 +257,8 @@ static bool partition_may_retire(const struct ac_run *run)
 	       (entity->backlog && ac_run_place(run) > entity->loaded);
 }
 
-/* A run stays in memory while a call waits for it. The call wakes the run when the call ends. */
+/* A run that a client's call waits for stays in memory. When that call ends it wakes the run, which
+ * is then considered again. */
 void ac_partition_retire(struct ac_partition *partition)
 {
 	struct ac_run *run;

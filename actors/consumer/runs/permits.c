@@ -1,8 +1,10 @@
 /*
- * permits.c - borrows permits for this thread's steps from the lender of their limit (lenders.c).
+ * permits.c - gets permits for this thread's steps that have a concurrency or rate limit. Each
+ * attempt of such a step needs one permit from the shard leader that enforces the limit
+ * (lenders.c).
  *
- * Each call states how many permits the thread holds and wants, so a lost call does no harm. A
- * newer call replaces the call in flight, whose response is then ignored.
+ * Each Borrow call states the totals that the thread holds and wants, so a lost call does no harm.
+ * A newer call replaces the call in flight, whose response is then ignored.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/validate.h"
@@ -18,7 +20,10 @@ struct ac_permits {
 	Troupe__Runs__Limit *limit;
 	TAILQ_HEAD(, ac_op) waiting;
 	uint32_t wanted, held;
-	uint32_t lingering; /* permits still counted for attempts that a new leader will report */
+	/* Permits of attempts that may still be running, although this thread has dropped their
+	 * runs. They count as held until `lingering_ms`, by when the runs' new leader has reported
+	 * them. */
+	uint32_t lingering;
 	uint64_t lingering_ms;
 
 	struct ac_request *request;

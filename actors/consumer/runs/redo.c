@@ -1,11 +1,11 @@
 /*
- * redo.c - repeats the operations that a recovery or restore has flagged as lost in a run's rows
- * (sharding/recover/recover_runs.h).
+ * redo.c - repeats the operations of a run whose effects a recovery or restore has lost. The
+ * recovery flags them in the run's rows (sharding/recover/recover_runs.h).
  *
- * A run with Head.redo waits for its entity's earlier runs, and blocks the later ones. It resends
- * its lost commands one at a time, with their old ids. A different outcome replaces the recorded
- * one, unless a later operation may depend on that. In that case the run is held until an operator
- * decides. The run's function gets a worker only after all this.
+ * Such a run (Head.redo) waits for its entity's earlier runs, and blocks the later ones. It resends
+ * its lost commands one at a time, with their old ids. If a command now has a different outcome,
+ * that replaces the stored one. But if the run has already acted on the stored outcome, it halts
+ * until an operator decides. Only after all this does a worker execute the run's function again.
  */
 #include "actors/consumer/process/job.h"
 #include "actors/consumer/runs/runs_core.h"
@@ -90,8 +90,8 @@ static void redo_wait(struct ac_op *op)
 	op->row.offset = 0;
 }
 
-/* Repeats the lost operations, and returns true when none is left. A command without a recorded
- * outcome is sent the normal way afterwards. */
+/* Repeats the lost operations, and returns true when none is left. A lost command that has no
+ * stored outcome is only unflagged here, because commands.c sends all pending commands. */
 static bool redo_ops(struct ac_run *run)
 {
 	for (uint32_t i = 0; i < run->op_count && !run->head.held; i++) {
@@ -161,8 +161,9 @@ static void redo_differ(struct ac_run *run, const char *what)
 		what, ac_run_label(run, label), label);
 }
 
-/* Compares a new command with the one that took effect under the same number before a recovery.
- * Only the target is compared, since it rejects a different command with the same id itself. */
+/* A recovery may keep a command's effect but lose the run's stored operation for it. This compares
+ * a new command with such a command of the same number. Only the target entity is compared, because
+ * that entity itself rejects a different command under the same id. */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op)
 {
 	const ProtobufCBinaryData *sent = &run->head.unjournaled;

@@ -1,10 +1,11 @@
 /*
  * renames.c - keeps a module's process manager from handling all events again under a new name.
  *
- * A module's checkpoint has a hash of its code, the "likeness". A name without progress in a shard
- * gets no events there if the checkpoint of a name that is no longer loaded has the same hash,
- * until the call Start gives it a checkpoint. Workers are checked in the registry
- * (actors/consumer/front_start.c).
+ * A module's checkpoint stores a hash of its code, the "likeness". A process manager without a
+ * checkpoint in a shard looks there for a checkpoint with its own hash, under a name that the node
+ * does not load. If there is one, the process manager gets no events from that shard until an
+ * operator gives it a position with the call Start. actors/consumer/front_start.c does the same for
+ * workers.
  */
 #include <stdio.h>
 #include <troupe/process.h>

@@ -1,14 +1,16 @@
 /*
- * replay.c - matches the operations of an execution of a run's function against the run's stored
+ * replay.c - matches the operations that a run's function requests against the run's stored
  * operations, and delivers the outcomes in their stored order.
  *
- * The execution "claims" stored operations by their content. An operation without a match is added,
- * unless it may be a changed form of an unclaimed one. It is then held for a while, because a
- * concurrent branch may still claim the old one. If none does, the run "differs", and halts.
+ * A worker executes the function from its start each time that it gets the run. A requested
+ * operation "claims" the stored operation with the same content. A request without a match is added
+ * as a new operation, unless it may be a changed form of a stored operation that is still
+ * unclaimed. The request is then "held" for a while, because a concurrent branch of the function
+ * may still claim the stored operation. If none does, the run "differs", and halts.
  *
- * A "foreign" operation is one that started after something unrecorded, such as a plain timer. A
- * replay waits for it before delivering later outcomes, so that a race against such a timer has the
- * same winner again.
+ * A "foreign" operation is one that the function requested after waiting for something that is not
+ * stored, such as its language's own timer. A replay waits for the function to request it again
+ * before delivering later outcomes, so that a race against such a timer has the same winner again.
  */
 #include "actors/call/together_calls.h"
 #include "actors/consumer/runs/runs_core.h"
@@ -156,8 +158,9 @@ static bool replay_counts(const struct ac_op *op)
 
 static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struct ac_op *now)
 {
-	/* The same release can take another path only by a race with something that is not
-	 * recorded, such as a plain timer. */
+	/* Unchanged code can request a different operation only if a race with something that is
+	 * not stored, such as a plain timer, has ended differently. The new operation may then
+	 * replace any unclaimed one, of whatever kind. */
 	if (!old->claimed && run->head.release == run->session->release &&
 		((old->row.flags | now->row.flags) & AC_FLAG_FOREIGN) != 0) {
 		return true;
@@ -168,8 +171,9 @@ static bool replay_is_related(const struct ac_run *run, struct ac_op *old, struc
 			       : strcmp(old->row.type, now->row.type) == 0);
 }
 
-/* Returns a stored operation of which `now` may be a changed form, or NULL. This includes one that
- * another command has claimed as merely similar, since either command may be the real match. */
+/* Returns a stored operation of which the requested operation `now` may be a changed form, or NULL.
+ * A stored command that another request has matched only approximately (AC_ENTRY_SIMILAR) still
+ * counts, since either request may be its real match. */
 static struct ac_op *replay_find_conflict(const struct ac_run *run, struct ac_op *now)
 {
 	for (uint32_t i = 0; replay_counts(now) && !run->head.continued && i < run->op_count; i++) {
@@ -310,7 +314,9 @@ static void replay_add(struct ac_run *run, struct ac_claim *claim)
 		return;
 	}
 	row->time_ms = time->wall_ms;
-	/* Nodes before 0.7.0 sent commands without "$journal", and had no other operations. */
+	/* Nodes before 0.7.0 recorded nothing in "$journal", so one of them may have sent this
+	 * command already. They knew only commands, so this cannot be the case once the run has any
+	 * other operation. */
 	const uint64_t doubt_ms = ac_adoption_doubt_ms(run);
 	if (row->kind == AC_OP(COMMAND) && run->op_count == run->commands && doubt_ms != 0) {
 		row->time_ms = op->doubt_ms = doubt_ms;
@@ -422,8 +428,9 @@ static bool replay_awaits_foreign(struct ac_run *run)
 
 /* ---- held operations ---- */
 
-/* Returns true if the function will start nothing more until a new operation that was held back is
- * added to the run. */
+/* Returns true if it is pointless to keep a request held: the function is idle, waits for nothing
+ * but its operations, and has got the outcomes of all that it has claimed. So it cannot claim
+ * another stored operation. */
 static bool replay_is_blocked(const struct ac_run *run)
 {
 	bool is_blocked = run->is_idle && run->is_strict;
@@ -475,8 +482,9 @@ void ac_replay_end_continue(struct ac_run *run)
 	ac_run_changed(run, false);
 }
 
-/* Halts a run that has waited, and returns true, if the code now does nothing for its event. That
- * code probably no longer handles the event. */
+/* Halts the run and returns true if it had begun to sleep or wait, but its function now returns
+ * without requesting any operation. The deployed code has probably lost its handler for the
+ * event. */
 static bool replay_is_ignored(struct ac_run *run)
 {
 	char label[AC_RUN_LABEL];
@@ -491,8 +499,9 @@ static bool replay_is_ignored(struct ac_run *run)
 	return true;
 }
 
-/* A new operation records which stored ones the function had not repeated by then, so that a later
- * replay finds the same difference. */
+/* Each operation has a bitmap of the stored operations that were unclaimed when it was added
+ * (Op.unclaimed). If one of them is still unclaimed at the function's end, the newer operation has
+ * replaced it. The bitmap is stored, so every later replay finds the same difference. */
 bool ac_replay_may_end(struct ac_run *run)
 {
 	if (replay_is_ignored(run)) {
@@ -565,9 +574,9 @@ static struct ac_op *replay_next(const struct ac_run *run, bool only_claimed)
 	return next;
 }
 
-/* Skips an outcome only if the function is idle without having repeated its operation, as changed
- * code may be. An older worker (relay.h) gets a step's result only after its commit, and no
- * outcomes of commands. */
+/* Delivery stops at the outcome of an operation that the function has not requested again. It goes
+ * past that outcome only once the function is idle, because changed code may never request the
+ * operation. An older worker (relay.h) gets only the results of steps, each after its commit. */
 void ac_replay_deliver(struct ac_run *run)
 {
 	for (uint32_t i = 0; run->session->is_relayed && i < run->op_count; i++) {

@@ -1,10 +1,11 @@
 /*
- * rows.c - writes runs and checkpoints to the shard's log.
+ * rows.c - writes runs and checkpoints to the shard's log, as the rows of actors/system/run_rows.h.
  *
- * All changed runs of one process manager in a shard share one record if they fit. Of several
- * records, only a prefix may be committed, so rows are written in an order in which every prefix is
- * consistent: the causes (`depends_on`), the operations, the runs' main rows (Head), the
- * checkpoint, and the rows that rely on it.
+ * All changed runs of one process manager in a shard share one record if they fit. If they need
+ * several records, a crash may leave only the first ones committed. So the order of writing makes
+ * every prefix consistent: first the positions that the outcomes depend on (`depends_on`), then the
+ * operations, the runs' main rows (Head), the checkpoint, and last the rows that rely on the
+ * checkpoint.
  */
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/buffer_fields.h"
@@ -141,8 +142,9 @@ static void rows_mark(struct ac_run *run)
 	}
 }
 
-/* Marks the entity's earlier runs dirty, so that they get rows before this run does. A new leader
- * starts the first run of an entity that it finds in the rows, before it has reread the log. */
+/* Makes sure that the entity's earlier unfinished runs get rows before this run does. A new leader
+ * starts an entity's first stored run before it has reread the log, and would otherwise start this
+ * run out of order. */
 static void rows_mark_ahead(const struct ac_run *run)
 {
 	for (struct ac_run *ahead = TAILQ_FIRST(&run->entity->holders); ahead != run;
@@ -194,7 +196,8 @@ static void rows_put_backlog(struct ac_run_entity *entity, bool has_row)
 	rows_put_message(entity, &name, row);
 }
 
-/* Packs the changed operations, and writes those that are stored in rows of their own. */
+/* Serializes the changed operations. The newest operations are stored inside the run's main row
+ * until they exceed INLINE_BYTES. Each then gets a row of its own, which this function writes. */
 static void rows_put_ops(struct ac_run *run)
 {
 	const uint32_t had = run->apart;
@@ -317,8 +320,9 @@ static bool rows_is_slow(const struct ac_run *run)
 	const struct ac_run *holder = TAILQ_FIRST(&entity->holders);
 	const bool presses =
 		holder->head.failures > 0 || run->partition->window_count >= AC_WINDOW_RUNS / 2;
-	/* A run often causes an event of its own entity, whose run then waits only briefly. So
-	 * count from the later of the two, unless the first has failed. */
+	/* Measure the wait from when this run or the run that blocks it was read, whichever is
+	 * later. A run often causes an event of its own entity, whose run then waits only briefly
+	 * and needs no row. If the blocking run has halted, measure from when that run was read. */
 	const uint64_t since_ms = holder->head.failures == 0 && run->read_ms > holder->read_ms
 					  ? run->read_ms
 					  : holder->read_ms;
@@ -345,8 +349,9 @@ bool ac_partition_must_pass(const struct ac_partition *partition)
 	return run == NULL || run->offset != first->offset;
 }
 
-/* Returns the new checkpoint. Without a worker, it does not move past the last run, because the
- * next release may select events that the current one ignores. */
+/* Returns the offset to which the checkpoint can advance: every run up to it has ended, or is or
+ * will be stored. While no worker is connected, the checkpoint stops at the last run, because the
+ * next worker's release may follow events that the current release ignores. */
 static uint64_t rows_find_checkpoint(struct ac_partition *partition)
 {
 	uint64_t passed = partition->checkpoint.offset;
@@ -492,9 +497,10 @@ bool ac_partition_flush(struct ac_partition *partition)
 	return true;
 }
 
-/* Returns true if the run's write may be delayed. A run in a worker stays stored as active
- * (AC_RUN_QUEUE_OPEN), so the checkpoint may pass it without a write. Head.released, which lets the
- * entity's later runs start, is never delayed: it must be written no later than those runs. */
+/* Returns true if the run's write may be delayed, to be combined with its next change. That needs a
+ * run that a worker is busy with, and whose row already lists it as open (AC_RUN_QUEUE_OPEN), so
+ * that a new leader would load it. A run that has unblocked its entity's later runs (Head.released)
+ * is never delayed, because that flag must be stored no later than those runs. */
 static bool rows_may_wait(const struct ac_run *run, uint64_t now_ms)
 {
 	return now_ms < run->write_ms && run->stored == AC_RUN_QUEUE_OPEN && run->session != NULL &&

@@ -1,10 +1,12 @@
 /*
  * run.c - the state machine of a run.
  *
- *   queued --first of its entity--> running --END, and its commands are decided--> ended
+ *   queued --> running   when no earlier run of its entity blocks it
+ *   running --> ended    when its function has returned, and all its commands have responses
  *
  * A running run is in a worker only while its function has something to do, or soon will. Each time
- * the run returns to a worker, the function is replayed. A halted run is replayed with backoff.
+ * the run returns to a worker, the function is replayed from its start (replay.c). A run whose
+ * function fails is "halted", and is replayed with backoff.
  */
 #include <stdio.h>
 
@@ -240,7 +242,8 @@ void ac_run_back_off(struct ac_run *run)
 	struct ac_runs *runs = ac_run_engine(run);
 	uint32_t wait_ms = rt_backoff_ms(run->halts++, RETRY_MS, RETRY_MAX_MS);
 	if (run->head.losses >= AC_RUN_LOSSES_MAX) {
-		/* Add jitter, so that only the run that kills workers fails again. */
+		/* All runs of the dead workers are suspects. Jitter separates their retries, so
+		 * that only the run that kills workers fails again. */
 		wait_ms = rt_backoff_ms(run->head.losses - AC_RUN_LOSSES_MAX, LOSS_MS, LOSS_MAX_MS);
 		wait_ms += (uint32_t)(rt_random_next(&runs->random) % wait_ms);
 	}
@@ -358,7 +361,8 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	}
 	run->partition->checkpoint.handled = true;
 	if (run->head.started_ms == 0) {
-		/* Time spent waiting to start does not count toward SLOW_MS (rows.c). */
+		/* A run that is unfinished some time after `read_ms` gets a row (rows.c). Time
+		 * spent waiting for a worker does not count. */
 		run->read_ms = ac_runs_now_ms(runs);
 		run->head.started_ms = ac_runs_time(runs)->wall_ms;
 	}
@@ -375,9 +379,10 @@ void ac_run_start(struct ac_run *run, struct ac_run_session *session)
 	run_tell_start(run);
 }
 
-/* Returns true if any worker may get the run. A worker that is running an attempt of one of its
- * steps gets the run back. If that worker has no session, the run waits until `holder_ms`, and the
- * attempt then fails. */
+/* Returns true if the run is not bound to a worker. It is bound while a worker (Op.holder) is
+ * running an attempt of one of its steps, and this function then gives the run back to that worker.
+ * If the worker is not connected, the run waits until `holder_ms`, and the attempt then counts as
+ * failed. */
 static bool run_may_leave_holder(struct ac_run *run)
 {
 	const struct ac_manager *manager = run->partition->manager;
@@ -405,7 +410,9 @@ static bool run_may_leave_holder(struct ac_run *run)
 	return true;
 }
 
-/* Retries rotate through all connected releases, since the one that began the run may finish it. */
+/* Finds a worker for the run, or queues the run for the shard's usual worker. The retries of a
+ * halted run rotate through all connected releases, since the older code that began the run may be
+ * able to finish it. */
 static void run_find_worker(struct ac_run *run)
 {
 	struct ac_partition *partition = run->partition;
@@ -444,8 +451,8 @@ static void pending_add_time(struct pending *pending, uint64_t due_ms)
 	pending->due_ms = due_ms != 0 && due_ms < pending->due_ms ? due_ms : pending->due_ms;
 }
 
-/* Counts the pending operations. While in a worker, only those that this execution has
- * requested. */
+/* Counts the run's pending operations. While the run is in a worker, counts only those that the
+ * current execution of its function has requested. */
 static struct pending run_pending(const struct ac_run *run)
 {
 	struct pending pending = {.due_ms = AC_RUN_NEVER_MS};
@@ -490,8 +497,9 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 	if (pending->has_attempt || pending->has_unclaimed_step) {
 		return false;
 	}
-	/* Without `is_strict`, the function may be doing unrecorded work, which another worker
-	 * would repeat. */
+	/* Move the run away from a worker that is shutting down. But unless the worker says that
+	 * the function waits only for stored operations (`is_strict`), the function may be in the
+	 * middle of other work, which the next worker would repeat. */
 	if (session->is_leaving && session->manager->owner_count > 0) {
 		return run->is_strict || pending->steps + pending->waits > 0;
 	}
@@ -501,8 +509,9 @@ static bool run_should_leave_worker(const struct ac_run *run, const struct pendi
 			       run_is_far(run, pending->due_ms)));
 }
 
-/* Handles a run whose function only waits: may let its entity's next run start, and evict it from
- * the worker. */
+/* Handles a run whose function is idle. If only sleeps and waits are pending, lets the entity's
+ * next run start. Evicts the run from its worker if the wait will be long, or if the worker is full
+ * or shutting down. */
 static void run_rest(struct ac_run *run)
 {
 	const struct pending pending = run_pending(run);
@@ -545,9 +554,10 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		return is_kept ? AC_RUN_QUEUE_ENDED : AC_RUN_QUEUE_NONE;
 	}
 	if (!run->is_in_window && run->head.state == AC_STATE(QUEUED)) {
-		/* A new leader repeats runs that ended without being stored. Such a run must stay
-		 * in memory: as a queued run on disk, it would never be reloaded while a later run
-		 * blocks the entity. */
+		/* A new leader runs an event again if its run ended without being stored. A later
+		 * run of the entity may have begun already, and the repeated run then sorts before
+		 * it. Keep the repeated run in memory, because queued runs on disk are not reloaded
+		 * while another run blocks the entity. */
 		if (ac_run_place(run) < run->entity->begun && run->stored != AC_RUN_QUEUE_QUEUED) {
 			return AC_RUN_QUEUE_OPEN;
 		}
@@ -563,7 +573,8 @@ enum ac_run_queue ac_run_queue_of(const struct ac_run *run, uint64_t *out_due_ms
 		return AC_RUN_QUEUE_OPEN;
 	}
 	if (run->needs_function) {
-		/* The run is due. If it must wait, it is reloaded when a worker can take it. */
+		/* The run's function has something to do. If no worker can take the run now, it is
+		 * stored as waiting and already due, so that it is reloaded as soon as one can. */
 		return ac_manager_is_active(manager) && !ac_manager_is_full(manager)
 			       ? AC_RUN_QUEUE_OPEN
 			       : AC_RUN_QUEUE_WAITING;
@@ -634,8 +645,9 @@ static void run_go_on(struct ac_run *run)
 	}
 }
 
-/* Moves the run's row to its proper queue, or lets the run leave memory. A run that becomes active
- * needs no write, because a new leader would find it in its old queue. */
+/* Schedules a write if the run's row is in the wrong queue (run_rows.h), and otherwise lets an
+ * inactive run leave memory. A run that wakes up needs no write, because a new leader would find it
+ * due in its old queue. */
 static void run_check_row(struct ac_run *run)
 {
 	uint64_t due_ms;

@@ -10,13 +10,13 @@
  *   ops.c         operations, and the order of their outcomes
  *   replay.c      matches a worker's operations against the stored ones, and delivers outcomes
  *   commands.c, steps.c, waits.c   carry out the operations
- *   permits.c     borrows the permits of limits; lenders.c lends them
+ *   permits.c     gets permits for steps with a concurrency or rate limit; lenders.c grants them
  *   watches.c     notifies runs in any shard of the events that they wait for in this shard
  *   rows.c        writes runs and checkpoints to the log
  *   loads.c       reads rows and records, one job at a time for each shard
  *   modules.c     acts as the worker for the node's C modules; module_status.c reports on them
  *   module_wait.c stores since when a module's process manager has waited for the feature `runs`
- *   renames.c     holds a module's process manager whose name has changed
+ *   renames.c     keeps a renamed module from handling all events again
  *   adoption.c    copies the operations of an event that was begun before the feature `runs`
  *   redo.c        resends commands that a recovery has lost
  *   asks.c, lists.c, status.c, describe.c   the calls of clients and operators
@@ -58,7 +58,8 @@ struct ac_manager *ac_manager_new(struct ac_runs *runs, const char *name);
 /* Returns the process manager with this name or alias, or NULL. */
 struct ac_manager *ac_manager_find(const struct ac_runs *runs, struct rt_bytes name);
 void ac_manager_free(struct ac_manager *manager);
-/* Starts rereading the registration and progress. Returns the value `refreshed` will then have. */
+/* Starts rereading the registration and the entity process/NAME. Returns a number that
+ * manager->refreshed reaches when both have been read. */
 uint64_t ac_manager_refresh(struct ac_manager *manager);
 void ac_manager_run(struct ac_manager *manager);
 /* Frees a process manager that is not registered and that nothing has used for a while. */
@@ -84,7 +85,8 @@ bool ac_run_session_open(struct ac_ask *ask);
 /* Creates a session, which then owns `join`. `in` has the worker's token and permissions. */
 struct ac_run_session *ac_run_session_new(struct ac_manager *manager,
 	const Troupe__Runs__Open *open, Troupe__Consumers__Join *join, const struct pr_call *in);
-/* Returns the session's run with this ticket, or NULL if that execution is over. */
+/* Returns the run that the session's worker knows by `ticket`, the id of one execution of the run's
+ * function. Returns NULL if that execution is over. */
 struct ac_run *ac_run_session_run(const struct ac_run_session *session, uint64_t ticket);
 void ac_run_session_take(struct ac_run *run, const Troupe__Runs__ToNode *message);
 /* Wakes the shards whose runs wait for a session to have capacity. */
@@ -145,8 +147,9 @@ struct ac_run *ac_run_restore(const struct ac_found *found);
 void ac_run_free(struct ac_run *run);
 void ac_run_wake(struct ac_run *run);
 void ac_run_advance(struct ac_run *run);
-/* Return true if the time has come. Otherwise they schedule the run to advance again at that time.
- * Call them only during ac_run_advance. */
+/* These return true if the time has come, on the cluster's clock or the thread's monotonic clock.
+ * Otherwise they schedule the run to advance again at that time. Call them only during
+ * ac_run_advance. */
 bool ac_run_is_time(struct ac_run *run, uint64_t cluster_ms);
 bool ac_run_is_after(struct ac_run *run, uint64_t monotonic_ms);
 void ac_run_add_bytes(struct ac_run *run, size_t bytes);
@@ -176,14 +179,16 @@ struct ac_op *ac_op_new(const Troupe__Rows__Op *row);
 void ac_op_free(struct ac_op *op);
 /* Copies the payload, metadata, traceparent and `by`. */
 void ac_op_set_content(struct ac_op *op, const Troupe__Rows__Op *row);
-/* Once the outcome is committed, tells a step's worker to forget it, or removes a wait's watch. */
+/* Releases what a finished operation has left elsewhere, once its outcome is committed: a step's
+ * attempt in its worker, or a wait's watch in the shard of the awaited entity. */
 void ac_op_clean_up(struct ac_op *op);
 /* Appends the operation to the run's operations in memory. */
 void ac_op_append(struct ac_run *run, struct ac_op *op);
-/* Marks the operation's row dirty. With `gates`, the row is written at once, and the operation
- * waits for its commit. */
+/* Marks the operation as needing to be written. With `gates`, it is written at once, and does not
+ * go on until that write is committed. */
 void ac_op_changed(struct ac_op *op, bool gates);
-/* Sets a pending operation's outcome, cancels its request, and returns its permit. */
+/* Finishes a pending operation with this outcome. Cancels its call in flight, and returns any
+ * permit that it holds for a concurrency limit. */
 void ac_op_settle(struct ac_op *op, Troupe__Runs__Outcome outcome);
 /* Notes a failure of op->request, and sets the time of its retry. */
 void ac_op_failed(struct ac_op *op, const struct ac_call *call);
@@ -203,15 +208,17 @@ void ac_replay_claim(struct ac_run *run, const Troupe__Runs__ToNode *message);
  * yet. */
 struct ac_op *ac_replay_op(const struct ac_run *run, uint32_t number);
 void ac_replay_cancel(struct ac_run *run, uint32_t number);
-/* The first adds to the run the requested operations that matched no stored one, or halts the run.
- * The second sends outcomes to the worker. */
+/* Adds to the run the requested operations that matched no stored one. Halts the run instead if
+ * such an operation seems to replace a stored one. */
 void ac_replay_admit(struct ac_run *run);
+/* Sends the worker the outcomes that are ready, in their stored order. */
 void ac_replay_deliver(struct ac_run *run);
-/* Halts the run and returns false if the function ends with a stored operation replaced by another,
- * or does nothing for an event whose run has waited. */
+/* Call this when the run's function has returned. Halts the run and returns false if the function
+ * has requested a new operation in place of a stored one, or has requested nothing although the run
+ * had begun to sleep or wait. */
 bool ac_replay_may_end(struct ac_run *run);
-/* Limits an operator's Continue to the differences between code and stored operations that were
- * seen so far, since more deploys may follow. */
+/* Ends the effect of `troupe process continue`. The stored operations that the code has left out so
+ * far stay accepted, but a difference that a later deploy causes halts the run again. */
 void ac_replay_end_continue(struct ac_run *run);
 void ac_replay_reset(struct ac_run *run);
 
@@ -223,8 +230,8 @@ void ac_command_run(struct ac_op *op);
 void ac_command_send(struct ac_op *op, ac_request_done *done);
 /* Copies a command's final response into its row, but does not set the field `outcome`. */
 void ac_command_take_response(struct ac_op *op, const struct pr_answer *out);
-/* Asks the shard of the call's entity whether it remembers all command ids since `since_ms`. The
- * response is REFUSED if it may not. */
+/* Asks the shard of the call's target entity whether its deduplication window still reaches back to
+ * `since_ms`. The response is REFUSED if it may not. */
 void ac_command_ask_remembers(struct ac_runs *runs, struct ac_request **slot,
 	const struct pr_call *in, uint64_t since_ms, ac_request_done *done, void *owner);
 bool ac_ask_remembers(struct ac_ask *ask);
@@ -247,10 +254,11 @@ bool ac_wait_names_have(const char *names, struct rt_bytes name);
 /* ---- permits.c, lenders.c ---- */
 /* Returns true if the step may start an attempt. Otherwise its run is woken when it may. */
 bool ac_permit_take(struct ac_op *op);
-/* Counts a permit as held for an attempt that an earlier leader started. */
+/* Counts a permit of the step's concurrency limit as held, without asking for it, because an
+ * earlier leader has already started the attempt. */
 void ac_permit_assume(struct ac_op *op);
-/* Gives back the step's permit to its limit. With `lingers` (the attempt may still run), the permit
- * stays in use for one more lease. */
+/* Gives back the step's permit, or withdraws its request for one. With `lingers`, which means that
+ * the attempt may still be running, the permit counts as held for AC_PERMIT_LEASE_MS more. */
 void ac_permit_return(struct ac_op *op, bool lingers);
 void ac_permits_stop(struct ac_runs *runs);
 /* Returns why the limit is invalid, or NULL. */
@@ -283,7 +291,9 @@ void ac_partition_add_cause(struct ac_partition *partition, uint32_t shard, uint
 bool ac_partition_flush(struct ac_partition *partition);
 /* Like ac_partition_flush, but skips runs whose functions are about to change them again. */
 void ac_partition_flush_due(struct ac_partition *partition);
-/* Returns true if the checkpoint can pass the first run after it, and no flush is scheduled. */
+/* Returns true if a flush is needed now, because the checkpoint can advance past the first run
+ * after it. Only a run that is queued behind another overrides a flush that is already
+ * scheduled. */
 bool ac_partition_must_pass(const struct ac_partition *partition);
 /* Notes that the record being built depends on the record at `offset` in the shard `other`. */
 void ac_run_rows_add_cause(struct ac_run_shard *shard, uint32_t other, uint64_t offset);
@@ -334,7 +344,8 @@ bool ac_module_is_full(const struct ac_module *module);
 void ac_module_drop_job(struct ac_run *run);
 
 /* ---- module_wait.c ---- */
-/* Takes the next step to store that the module waits for the feature `runs`. */
+/* Call this repeatedly while the module waits for the feature `runs`. It stores the start of the
+ * wait in the consumers' registry, unless a start is stored already. */
 void ac_module_wait_note(struct ac_module *module);
 /* Returns the Unix time since which the module has waited, or 0 if it never has. */
 uint64_t ac_module_wait_since_ms(
@@ -345,7 +356,8 @@ uint64_t ac_module_wait_since_ms(
  * this shard's events with the same code hash (`likeness`), or to "". Runs on a reader thread. */
 rt_err ac_renames_find(struct ac_run_load *load, const struct ac_registry *registry,
 	uint64_t likeness, char out[AC_PROCESS_NAME_MAX + 1]);
-/* Updates the module's code hash in the checkpoint of a partition that has just been loaded. */
+/* Stores the module's current code hash in its checkpoint, by which a later rename is detected.
+ * Call it when the process manager's state in a shard has been loaded. */
 void ac_renames_check(struct ac_partition *partition);
 /* Writes a message that says why a renamed module gets no events, and what to do. */
 void ac_renames_explain(const struct ac_partition *partition, char *out, size_t size);
@@ -354,20 +366,21 @@ bool ac_ask_start(struct ac_ask *ask);
 /* ---- adoption.c ---- */
 /* Returns false while the run's earlier operations are being read from "$journal". */
 bool ac_adoption_is_done(struct ac_run *run);
-/* Returns the earliest time at which an old sender may have begun the run. Returns 0 if none has,
- * or if an operator has accepted that. */
+/* Returns the earliest time at which an older node or worker may have sent commands for the run's
+ * event. Returns 0 if none can have, or if an operator has accepted the risk with Continue. */
 uint64_t ac_adoption_doubt_ms(const struct ac_run *run);
 void ac_adoption_drop(struct ac_run *run);
-/* Loads the table of the events that were finished beyond the checkpoint before the feature
- * `runs`. */
+/* Takes from `table` the events after the checkpoint that a node from before the feature `runs` had
+ * already finished. ac_adoption_has_finished looks an event up among them. */
 void ac_adoption_take_finished(struct ac_manager *manager, const Troupe__Consumer__Table *table);
 bool ac_adoption_has_finished(const struct ac_manager *manager, uint32_t shard, uint64_t offset);
 
 /* ---- redo.c ---- */
 /* Resends the commands that a recovery has lost, if any. Returns true if the run may go on. */
 bool ac_redo_is_done(struct ac_run *run);
-/* Halt the run and return false if a new operation, or the run's end, contradicts the commands that
- * took effect although a recovery lost their entries (Head.unjournaled). */
+/* A recovery may keep a command's effect but lose its stored operation (Head.unjournaled). These
+ * halt the run and return false if its function now sends that command number to another entity, or
+ * ends without sending it. */
 bool ac_redo_admits(struct ac_run *run, struct ac_op *op);
 bool ac_redo_may_end(struct ac_run *run);
 

@@ -70,7 +70,8 @@ TAILQ_HEAD(ac_run_list, ac_run);
 struct ac_op {
 	Troupe__Rows__Op row; /* type, id, name and entry point into `bytes`; the rest is owned */
 	struct ac_run *run;
-	/* `row` serialized for the run's main row; empty if it has changed since */
+	/* `row` in serialized form, cached for the run's next write; empty if `row` has changed
+	 * since. */
 	struct rt_bytes packed;
 	bool is_changed;
 	/* The operation may start, or its outcome be reported as final, once this offset is
@@ -80,19 +81,22 @@ struct ac_op {
 	uint32_t failures; /* consecutive failures of `request` */
 	uint64_t sent_ms, retry_ms, failing_ms;
 	bool has_warned;
-	/* For a command: the cluster time since which it may have taken effect unnoticed, or 0. */
+	/* For a command: the cluster time of the first send that may have taken effect without a
+	 * response, or 0. A repeat is safe only while the target's deduplication window reaches
+	 * back that far. */
 	uint64_t doubt_ms;
 	bool is_remembered; /* the target has just confirmed that it would deduplicate a repeat */
 
-	/* In the current execution in the worker: the function has requested this operation, has
-	 * been sent its outcome, and has been told to attempt it. */
+	/* These describe the current execution of the run's function. claimed: the function has
+	 * requested this operation. delivered: the worker has been sent its outcome. attempted: the
+	 * worker has been told to carry it out. */
 	bool claimed, delivered, attempted;
 	bool overdue; /* the replay has stopped waiting for the function to repeat this operation */
 	uint32_t number;
-	Troupe__Journal__Entry *entry; /* a command's form for comparisons; made on first use */
-	Troupe__Journal__Entry
-		*similar; /* a merely similar command that a replay matched to this one */
-	char *note;       /* what the operation waits for, or its request's error; not stored */
+	Troupe__Journal__Entry *entry; /* a command's hashed values; computed on first use */
+	/* The requested command that a replay matched to this one, if their payloads differ. */
+	Troupe__Journal__Entry *similar;
+	char *note; /* what the operation waits for, or its request's error; not stored */
 
 	/* Fields for a step. */
 	Troupe__Runs__StepOptions *options; /* NULL if the step has none */
@@ -110,7 +114,8 @@ struct ac_op {
 	uint8_t bytes[];
 };
 
-/* An entity with runs in memory, or with a backlog row. */
+/* An entity whose events have runs in memory, or that has a row which says that runs are queued on
+ * disk (a backlog row, see run_rows.h). */
 struct ac_run_entity {
 	struct ac_link link;
 	struct ac_partition *partition;
@@ -118,11 +123,13 @@ struct ac_run_entity {
 	struct ac_run_list holders; /* runs that block later runs, in log order */
 	uint32_t runs;              /* number of the entity's runs in memory */
 	uint32_t queued_rows;       /* how many of these have a row in AC_RUN_QUEUE_QUEUED */
-	/* If `backlog` is set, runs that wait for their turn, and whose log position (ac_run_place)
-	 * is above `loaded`, may be only on disk. */
+	/* If `backlog` is set, some of the entity's queued runs may be only on disk. Those up to
+	 * the log position `loaded` (see ac_run_place) are all in memory. */
 	bool backlog;
 	uint64_t loaded;
-	uint64_t begun; /* highest ac_run_place of a blocking run that had started when loaded */
+	/* The highest log position (ac_run_place) of a run that blocked the entity, and had already
+	 * started when it was loaded from its row. */
+	uint64_t begun;
 	bool has_row, is_changed, is_hungry;
 	bool has_redo; /* a recovery has lost commands of one of its runs (Head.redo) */
 	struct rt_bytes pid;
@@ -167,7 +174,7 @@ struct ac_run {
 	uint64_t written, awaited;
 	uint32_t apart; /* the operations below this index have rows of their own */
 	uint32_t last_order;
-	bool is_spilled; /* it is stored as waiting for its turn, so it may leave memory */
+	bool is_spilled; /* its row lists it as queued, so it may leave memory */
 
 	bool needs_function; /* the run cannot go on until a worker executes its function */
 	bool is_finishing;   /* the function has returned, but commands may be pending */
@@ -189,8 +196,9 @@ struct ac_run {
 	struct ac_claim *claims;
 	uint32_t claim_count, claim_cap;
 	uint32_t unclaimed, held, sent;
-	/* is_idle: the function has seen all `sent` outcomes, and waits. is_strict: its worker has
-	 * said that it can be waiting only for the run's operations. */
+	/* is_idle: the function has processed all outcomes that were sent to it, and is blocked.
+	 * is_strict: the worker guarantees that the function is blocked only on the run's
+	 * operations, and not on its own timers or I/O. */
 	bool is_idle, is_strict;
 	/* Since when the replay has waited for the function to repeat an operation that followed
 	 * something unrecorded, such as a plain timer; or 0. */
@@ -229,7 +237,8 @@ struct ac_partition {
 	uint64_t settled;  /* offset of the last record that a Status call has flushed */
 	uint64_t read;     /* each triggering event up to this offset has a run, or is done */
 	uint64_t flush_ms; /* when to write the dirty runs; UINT64_MAX if there are none */
-	/* The read position in each queue. Rows before it belong to runs that are in memory. */
+	/* For each queue of rows (run_rows.h), the first row that has not been loaded. Earlier rows
+	 * belong to runs that are in memory. */
 	struct ps_due fronts[AC_RUN_QUEUE_ENDED + 1];
 
 	struct ac_run_list runs;   /* all runs in memory */
@@ -273,12 +282,14 @@ struct ac_manager {
 	struct ac_partition **partitions; /* by shard; NULL for shards not led here */
 
 	Troupe__Consumer__Registration *registration; /* NULL if the registry has none */
-	/* NULL until it, the registration and `finished` are read */
+	/* The state of the entity process/NAME. It is read last, so it is NULL until the
+	 * registration and `finished` have been read too. */
 	Troupe__Process__Progress *progress;
 	Troupe__Consumer__Finished **finished; /* by shard; NULL until read */
 	struct ac_request *request;
-	/* A refresh reads the registration, and then the progress. These are the numbers of the
-	 * last refresh that has begun, that has finished, and that was requested. */
+	/* A refresh reads the registration, and then the progress. Refreshes are numbered: these
+	 * are the last one that has begun, the last that has finished, and the last that was
+	 * requested. */
 	uint64_t begun, refreshed, wanted;
 	uint64_t registry_ms, progress_ms; /* when to read each again */
 	struct ac_run_selection selection;
@@ -344,8 +355,9 @@ struct ac_load_kind {
 	void (*finish)(struct ac_run_load *load);
 };
 
-/* A disk read. No run of the shard leaves memory while a load exists, and the load waits until the
- * rows of all runs that have left are indexed. So a row is current unless its run is in memory. */
+/* A disk read (a "load"). It waits until RocksDB has the last writes of all runs that have left
+ * memory, and no run of the shard leaves memory while it exists. So each row that it reads is
+ * current, unless the row's run is in memory. */
 struct ac_run_load {
 	struct ps_job job; /* must be first */
 	const struct ac_load_kind *kind;
@@ -381,12 +393,13 @@ struct ac_watches {
 	bool is_loaded, is_used; /* `is_used`: there may be watches */
 	bool has_new;            /* a Watch call waits to be written */
 	uint8_t filter[AC_WATCH_FILTER];
-	/* Watches have been woken for all events up to this offset; and its last stored value. */
+	/* matched: the runs that wait for events up to this offset have been woken. saved: the
+	 * value of `matched` that was last written to the log. */
 	uint64_t matched, saved;
 	uint64_t hit; /* offset of the last committed record that some watch may match */
 	uint64_t written;
-	/* If the record after `matched` is partly done: the name of the last watch that it has
-	 * woken. */
+	/* If the record after `matched` has more watches than one batch can wake: the row name of
+	 * the last watch that was woken. */
 	char cursor[PS_TIMER_NAME_MAX + 1];
 	struct ps_due front;
 	uint64_t added_ms; /* earliest expiry of the watches added since the last load began */
@@ -455,7 +468,8 @@ struct ac_runs {
 	struct rt_arena arena; /* scratch memory for the message that is being handled */
 };
 
-/* A call that has no response yet. */
+/* A call to the engine that waits for its response, for example until a run has ended or a disk
+ * read has finished. */
 struct ac_ask {
 	struct ac_link link;
 	struct ac_run_shard *shard;
@@ -468,7 +482,8 @@ struct ac_ask {
 	uint64_t offset;            /* the runs at this offset are pinned in memory; 0 if none */
 	uint64_t until_ms, refresh;
 	const struct ac_load_kind *load; /* the read that the call waits for, or NULL */
-	/* 1 + shard->epoch when the read finished; 0 if it has not */
+	/* 0 until the call's disk read has finished, and then shard->epoch + 1. A new epoch thus
+	 * makes the call read again. */
 	uint32_t loaded;
 	uint32_t stage;
 	bool is_due, is_done, waits_for_commit;

@@ -191,7 +191,8 @@ static struct ac_run_session *session_admit(
 	if (join == NULL) {
 		return NULL;
 	}
-	/* The node that relayed the worker's earlier session may have died without ending it. */
+	/* End the session that this worker had through a relay (relay.h), whose node may have died
+	 * without ending it. */
 	struct ac_run_session *replaced = ac_manager_session(manager, join->replaces);
 	if (replaced != NULL && replaced->is_relayed && rt_bytes_equal(replaced->by, call->in.by)) {
 		ac_run_session_end(replaced, AC_SESSION_LEFT);
@@ -235,8 +236,8 @@ bool ac_run_session_open(struct ac_ask *ask)
 		return true;
 	}
 	struct ac_run_session *session = ac_manager_session(manager, open->worker);
-	/* A Join may have changed the registration, so reread it. A known worker skips this, and so
-	 * does not depend on the meta group. */
+	/* A new worker has just registered, so reread the registration. A worker that already has a
+	 * session skips this, and so can reconnect while the meta group has no leader. */
 	if (session == NULL && ask->refresh == 0) {
 		ask->refresh = ac_manager_refresh(manager);
 	}
@@ -371,7 +372,7 @@ void ac_run_session_poll(struct ac_run_shard *shard, struct ac_call *call)
 	struct ac_run_session *session =
 		poll != NULL ? session_find(runs, poll->session, call) : NULL;
 	if (session != NULL && !rt_bytes_equal(session->permissions, call->in.position)) {
-		/* The permissions differ, so another token now has this name. */
+		/* The token was replaced by one with the same name and other permissions. */
 		run_session_fail_ended(call);
 		session = NULL;
 	}
@@ -433,7 +434,8 @@ static struct rt_bytes session_denial(struct rt_bytes *denials, size_t message)
 	return rt_bytes_of(at, (size_t)(end - at));
 }
 
-/* Records what an older worker (relay.h) says that it retries. This may precede any operation. */
+/* Records the text with which an older worker (relay.h) reports that it is retrying something; an
+ * empty text clears it. The text belongs to the run, because the run may have no operation yet. */
 static void session_take_retrying(struct ac_run *run, const char *text)
 {
 	if (run->retrying == NULL) {

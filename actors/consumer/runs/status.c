@@ -21,8 +21,9 @@ static void sum_add_due(struct sum *sum, uint64_t due_ms)
 	}
 }
 
-/* Returns true if the operation is busy, and false if it only waits for a time or an event. A step
- * that retries forever with the default backoff counts as busy. */
+/* Returns true if the operation is work in progress, and false if it only waits for a time or an
+ * event. A step that waits for its next attempt is work in progress only if it retries forever with
+ * the default backoff. */
 static bool sum_add_op(struct sum *sum, const struct ac_op *op)
 {
 	const Troupe__Rows__Op *row = &op->row;

@@ -1,9 +1,10 @@
 /*
- * steps.c - starts the attempts of steps, and retries them.
+ * steps.c - starts the attempts of steps, and retries them. A step is a function with side effects
+ * that the worker runs, and whose result the run stores.
  *
- * An attempt starts only after its worker, the "holder", is committed in the step's row. So any
- * later leader gives the run to that worker, which reattaches it to the running attempt. Another
- * worker gets the step only after the holder has been silent for a while (run.c).
+ * An attempt starts only after the id of its worker (Op.holder) is committed in the step's row. So
+ * any later leader gives the run back to that worker, which reconnects the replay to the running
+ * attempt. Another worker gets the step only after that worker has been silent for a while (run.c).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -159,7 +160,8 @@ void ac_step_run(struct ac_op *op)
 		}
 		return;
 	}
-	/* Give up the permit of the step's limit if no worker can start the step now. */
+	/* If no worker can start the step now, return its permit (permits.c), so that other steps
+	 * with the same concurrency or rate limit can use it. */
 	if (session != NULL ? (run->is_idle && !op->claimed) ||
 				      (session->is_leaving && manager->owner_count > 0)
 			    : run->head.failures > 0 || !ac_manager_is_active(manager)) {

@@ -1,9 +1,12 @@
-/* stored_runs.c - loads a partition's runs from their rows: the open runs when the thread begins to
- * lead, and the others when they are due or next in their entity's queue. */
+/* stored_runs.c - loads one process manager's runs in a shard from their rows. The active ("open")
+ * runs are loaded when the thread begins to lead. The others are loaded when they are due, or when
+ * they are next in their entity's queue. */
 #include "actors/consumer/runs/runs_core.h"
 
 #define BACKLOG_RUNS    32u
-/* A worker that reads the feed itself may have begun events this far past the committed offset. */
+/* If a worker that reads the feed itself is still saving positions, it may also begin future
+ * events. Events up to this many offsets ahead are therefore checked against "$journal"
+ * (adoption.c). */
 #define FOREIGN_OFFSETS 65536u
 
 /* ---- loading a partition ---- */

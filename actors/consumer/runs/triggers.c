@@ -1,5 +1,6 @@
-/* triggers.c - creates a run for each event that a partition selects. The events come from records
- * that have just been committed or, if the partition is behind, from a read of the log. */
+/* triggers.c - creates a run for each event that a process manager follows (the run's "trigger").
+ * The events come from records that have just been committed or, if the process manager is behind,
+ * from a read of the log. */
 #include "actors/call/copy_command.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "actors/entity/page.h"
@@ -11,8 +12,9 @@
 #define READ_RECORDS    20000u
 #define READ_BYTES      (256u * 1024u)
 
-/* Returns true if more runs may be ahead of the checkpoint. Runs that a new leader has loaded must
- * not block reading, because the checkpoint cannot pass them until the log is read up to them. */
+/* Returns true if `runs` more runs fit into the limits on runs after the checkpoint. The limits do
+ * not apply while all such runs were loaded from rows and lie beyond the read position: the
+ * checkpoint cannot pass them until the log is read up to them, so reading must go on. */
 static bool partition_has_room(const struct ac_partition *partition, uint32_t runs)
 {
 	return partition->window_count == 0 ||

@@ -1,13 +1,15 @@
 /*
- * waits.c - finds the event that a run waits for. A wait searches the entity's history, so an event
- * that came early is not missed. tests/spin/ has a model.
+ * waits.c - finds the event that a run waits for. A wait first searches the entity's past events,
+ * so an event that came early is not missed. It then stores a watch in the entity's shard
+ * (watches.c), which sends the call Wake when a matching event is committed. tests/spin/ has a
+ * model.
  *
- *   read the history --none--> store a watch (watches.c) --> read again --none--> watching
+ *   read the history --none--> store a watch --> read again --none--> watching
  *   watching --Wake with the event--> outcome
  *            --Wake without one, or the deadline--> read the history
  *
- * Only the run's stored operation decides, so a wait has exactly one outcome. An event's own
- * timestamp says whether it met the deadline.
+ * Only the run's own shard sets the outcome, so a wait has exactly one. An event's timestamp says
+ * whether it met the deadline.
  */
 #include "actors/call/sweep_calls.h"
 #include "actors/consumer/runs/runs_core.h"
@@ -162,7 +164,9 @@ static void wait_watch_stored(void *owner, const struct ac_call *call)
 		return;
 	}
 	wait_succeeded(op);
-	op->has_watch = !op->reread; /* A Wake that came first has used up the watch. */
+	/* A watch fires only once. If its Wake has overtaken this response, the watch is already
+	 * gone. */
+	op->has_watch = !op->reread;
 	op->wants_watch = false;
 	op->row.shard = call->out.shard;
 	op->row.offset = call->out.offset;
@@ -201,8 +205,9 @@ void ac_wait_run(struct ac_op *op)
 
 /* ---- Wake ---- */
 
-/* Handles a Wake, after which the entity's shard removes the watch. Only a wait that was `watching`
- * can be sure that the event is the first match. Any other wait rereads the history. */
+/* Handles a Wake call for a wait; the sender then removes the watch. The call's event becomes the
+ * outcome only if the wait has searched the entity's history since storing the watch (`watching`).
+ * Otherwise an earlier event may match too, so the history is read again. */
 static void wait_take_wake(struct ac_op *op, const Troupe__Runs__Watch *watch)
 {
 	struct rt_bytes page = ac_bytes(watch->event);

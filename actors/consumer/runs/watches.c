@@ -2,11 +2,11 @@
  * watches.c - stores the watches on this shard's entities, and wakes their runs in any shard.
  *
  * A watch is a row on disk that says that a run waits for an event of an entity. In memory, the
- * leader keeps only a filter of the watched types and event names. When a committed record passes
- * the filter, the leader starts a "round": it reads the log after the offset `matched`, looks up
- * the watches of the passing records, and sends Wake calls to their runs. When all calls are
- * confirmed, one record removes the watches and advances `matched`. A new leader resumes from that
- * record.
+ * leader keeps only a Bloom filter of the watched types and event names. When a committed record
+ * passes the filter, the leader starts a "round": it reads the log after the offset `matched`,
+ * looks up the watches of the records that pass the filter, and sends Wake calls to their runs.
+ * When all calls are confirmed, one record removes the watches and advances `matched`. A new leader
+ * resumes from that record.
  */
 #include <stdio.h>
 
@@ -155,8 +155,9 @@ static void watches_lower_front(struct ac_watches *watches)
 	}
 }
 
-/* Writes the pending Watch calls in one record. The removal of a watch depends on the record that
- * ended its wait, so that no restore yields a wait without its watch. */
+/* Writes the watches that the pending Watch calls add or remove. A removal names as its cause
+ * (`depends_on`) the record that ended the wait, so that a restore never keeps a pending wait but
+ * loses its watch. */
 static void watches_store_all(struct ac_run_shard *shard)
 {
 	struct ac_watches *watches = &shard->watches;
@@ -174,8 +175,8 @@ static void watches_store_all(struct ac_run_shard *shard)
 				watches, watch->type, rt_bytes_str(PS_DELETED_EVENT));
 		}
 		if (is_changed) {
-			/* Store the filter before the watch, because only a prefix of the records
-			 * may be committed. */
+			/* Store the extended filter before the watch. If a crash kept the watch but
+			 * not the filter, its events would be missed. */
 			watches_put_position(shard);
 			is_changed = false;
 		}
