@@ -32,22 +32,6 @@
 #define AC_PROCESS_BYTES    (1024u * 1024u)
 #define AC_PROCESS_COMMANDS 8192u /* each command takes about 512 bytes plus its payload */
 
-/* The status on one thread of a process manager that is built in, or is in a module. */
-struct ac_process_status {
-	const char *name;
-	uint32_t shards;
-	uint64_t events, orders, refused, under_way;
-	uint64_t now_ms,
-		oldest_ms; /* Unix times: the present, and of the oldest event in progress */
-	char retrying[600], halted[600]; /* the reason for one retry and one halt, or "" */
-	struct pr_buffer halted_at; /* JSON array items, "SHARD:OFFSET" for each halted shard */
-};
-
-void ac_process_status_add_halt(
-	struct ac_process_status *status, uint32_t shard, uint64_t offset, const char *why);
-/* Appends a JSON object without its closing brace, and frees the status's memory. */
-void ac_process_status_print(struct ac_process_status *status, struct pr_buffer *out);
-
 struct ac_process_runner;
 
 struct ac_process_runner *ac_process_runner_new(

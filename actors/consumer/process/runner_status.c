@@ -14,62 +14,65 @@ void ac_process_describe(const struct ac_job_command *cmd, char *out, size_t siz
 		RT_BYTES_ARG(call->out.error));
 }
 
-void ac_process_status_add_halt(
-	struct ac_process_status *status, uint32_t shard, uint64_t offset, const char *why)
+static void add_waiting(const struct ac_process_runner *runner, struct pr_buffer *out)
 {
-	if (status->halted[0] == '\0') {
-		snprintf(status->halted, sizeof(status->halted), "shard %" PRIu32 ": %.500s", shard,
-			why);
-	}
-	pr_buffer_printf(&status->halted_at, "%s\"%" PRIu32 ":%" PRIu64 "\"",
-		status->halted_at.size == 0 ? "" : ",", shard, offset);
-}
-
-void ac_process_status_print(struct ac_process_status *status, struct pr_buffer *out)
-{
-	pr_buffer_str(out, "{");
-	pr_json_text(out, PR_FIELD(name), status->name);
-	pr_json_uint(out, PR_FIELD(shards), status->shards);
-	pr_json_uint(out, PR_FIELD(events), status->events);
-	pr_json_uint(out, PR_FIELD(orders), status->orders);
-	pr_json_uint(out, PR_FIELD(refused), status->refused);
-	pr_json_uint(out, PR_FIELD(underWay), status->under_way);
-	pr_json_uint(out, PR_FIELD(behindMs), status->now_ms - status->oldest_ms);
-	pr_json_text(out, PR_FIELD(triesAgain), status->retrying);
-	pr_json_text(out, PR_FIELD(halted), status->halted);
-	pr_json_raw(out, PR_FIELD(haltedAt), "[");
-	pr_buffer_add(out, status->halted_at.data, status->halted_at.size);
-	pr_buffer_str(out, "]");
-	pr_buffer_clear(&status->halted_at);
-}
-
-void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer *out)
-{
-	struct ac_process_status status = {.name = runner->jobs.process->name,
-		.events = runner->events,
-		.orders = runner->orders,
-		.refused = runner->refused,
-		.under_way = runner->job_queue.count};
-	status.now_ms = status.oldest_ms = rt_clock_wall_ms();
-	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
-		const struct ac_shard_cursor *cursor = &runner->cursors[i];
-		const struct ac_job *first = TAILQ_FIRST(&cursor->jobs->list);
-		status.shards += cursor->state != AC_CURSOR_NOT_LEADING;
-		if (first != NULL && first->event.time_ms < status.oldest_ms) {
-			status.oldest_ms = first->event.time_ms;
-		}
-		if (cursor->state == AC_CURSOR_HALTED) {
-			ac_process_status_add_halt(&status, i, cursor->halted, cursor->why);
-		}
-	}
+	char text[600] = "";
 	const struct ac_job_command *cmd = runner->retries;
 	while (cmd != NULL && cmd->tries < 3) {
 		cmd = cmd->next_retry;
 	}
 	if (cmd != NULL) {
-		ac_process_describe(cmd, status.retrying, sizeof(status.retrying));
+		ac_process_describe(cmd, text, sizeof(text));
 	}
-	ac_process_status_print(&status, out);
+	pr_json_text(out, PR_FIELD(triesAgain), text);
+}
+
+/* Appends the reason why the first halted shard halted, and the offsets of all halted shards. */
+static void add_halted(const struct ac_process_runner *runner, struct pr_buffer *out)
+{
+	char text[600] = "";
+	struct pr_buffer at = {0};
+	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
+		const struct ac_shard_cursor *cursor = &runner->cursors[i];
+		if (cursor->state != AC_CURSOR_HALTED) {
+			continue;
+		}
+		if (text[0] == '\0') {
+			snprintf(text, sizeof(text), "shard %" PRIu32 ": %.500s", i, cursor->why);
+		}
+		pr_buffer_printf(&at, "%s\"%" PRIu32 ":%" PRIu64 "\"", at.size == 0 ? "" : ",", i,
+			cursor->halted);
+	}
+	pr_json_text(out, PR_FIELD(halted), text);
+	pr_json_raw(out, PR_FIELD(haltedAt), "[");
+	pr_buffer_add(out, at.data, at.size);
+	pr_buffer_str(out, "]");
+	pr_buffer_clear(&at);
+}
+
+void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer *out)
+{
+	uint64_t oldest_ms = UINT64_MAX;
+	uint32_t led = 0;
+	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
+		const struct ac_shard_cursor *cursor = &runner->cursors[i];
+		led += cursor->state != AC_CURSOR_NOT_LEADING;
+		const struct ac_job *first = TAILQ_FIRST(&cursor->jobs->list);
+		if (first != NULL && first->event.time_ms < oldest_ms) {
+			oldest_ms = first->event.time_ms;
+		}
+	}
+	uint64_t wall_ms = rt_clock_wall_ms();
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), runner->jobs.process->name);
+	pr_json_uint(out, PR_FIELD(shards), led);
+	pr_json_uint(out, PR_FIELD(events), runner->events);
+	pr_json_uint(out, PR_FIELD(orders), runner->orders);
+	pr_json_uint(out, PR_FIELD(refused), runner->refused);
+	pr_json_uint(out, PR_FIELD(underWay), runner->job_queue.count);
+	pr_json_uint(out, PR_FIELD(behindMs), wall_ms > oldest_ms ? wall_ms - oldest_ms : 0);
+	add_waiting(runner, out);
+	add_halted(runner, out);
 	pr_buffer_str(out, "}");
 }
 

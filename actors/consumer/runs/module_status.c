@@ -5,7 +5,6 @@
 
 #include "actors/catalog/features.h"
 #include "actors/consumer/process/gate.h"
-#include "actors/consumer/process/runner.h"
 #include "actors/consumer/runs/runs_core.h"
 #include "proto/status_fields.h"
 
@@ -14,6 +13,13 @@
 #define GATE_GRACE_MS 3000u
 
 #define RETRIES_SHOWN 3u
+
+struct totals {
+	uint32_t shards;
+	uint64_t under_way, oldest_ms;
+	char retrying[600], halted[600];
+	struct pr_buffer halted_at;
+};
 
 /* Returns the first halted run whose `differs` flag has this value, or NULL. */
 static const struct ac_run *module_halted_run(const struct ac_partition *partition, bool differs)
@@ -29,7 +35,7 @@ static const struct ac_run *module_halted_run(const struct ac_partition *partiti
 	return first;
 }
 
-static void totals_add_run(struct ac_process_status *totals, const struct ac_run *run)
+static void totals_add_run(struct totals *totals, const struct ac_run *run)
 {
 	totals->under_way += run->stored != AC_RUN_QUEUE_QUEUED;
 	if (run->head.time_ms < totals->oldest_ms) {
@@ -49,8 +55,7 @@ static void totals_add_run(struct ac_process_status *totals, const struct ac_run
 /* Reports a run whose replay differs from its stored operations as retrying, not as halted. A halt
  * fails the node's readiness check, and one deploy may cause such differences on all nodes at
  * once. */
-static void totals_add_partition(
-	struct ac_process_status *totals, const struct ac_partition *partition)
+static void totals_add_partition(struct totals *totals, const struct ac_partition *partition)
 {
 	const struct ac_run *halted = module_halted_run(partition, false);
 	const struct ac_run *run = module_halted_run(partition, true);
@@ -67,10 +72,15 @@ static void totals_add_partition(
 			totals_add_run(totals, run);
 		}
 	}
-	if (halted != NULL) {
-		ac_process_status_add_halt(
-			totals, partition->shard->index, halted->offset, halted->head.error);
+	if (halted == NULL) {
+		return;
 	}
+	if (totals->halted[0] == '\0') {
+		snprintf(totals->halted, sizeof(totals->halted), "shard %" PRIu32 ": %.500s",
+			partition->shard->index, halted->head.error);
+	}
+	pr_buffer_printf(&totals->halted_at, "%s\"%" PRIu32 ":%" PRIu64 "\"",
+		totals->halted_at.size == 0 ? "" : ",", partition->shard->index, halted->offset);
 }
 
 static bool modules_wait(const struct ac_runs *runs)
@@ -83,22 +93,30 @@ static void module_print(
 	const struct ac_runs *runs, const struct ac_module *module, struct pr_buffer *out)
 {
 	const struct ac_manager *manager = module->manager;
-	struct ac_process_status totals = {.name = module->jobs.process->name,
-		.events = manager != NULL ? manager->done : 0,
-		.orders = manager != NULL ? manager->commands : 0,
-		.refused = module->refused};
+	const uint64_t time_ms = runs->host != NULL ? ac_runs_time(runs)->wall_ms : 0;
+	struct totals totals = {.oldest_ms = time_ms};
 	const struct ac_run_shard *shard;
-	totals.now_ms = totals.oldest_ms = runs->host != NULL ? ac_runs_time(runs)->wall_ms : 0;
 	for (shard = TAILQ_FIRST(&runs->led); manager != NULL && shard != NULL;
 		shard = TAILQ_NEXT(shard, in_led)) {
 		totals_add_partition(&totals, manager->partitions[shard->index]);
 	}
-	if (modules_wait(runs)) {
-		snprintf(totals.retrying, sizeof(totals.retrying), AC_GATE_WAITS);
-	}
-	ac_process_status_print(&totals, out);
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), module->jobs.process->name);
+	pr_json_uint(out, PR_FIELD(shards), totals.shards);
+	pr_json_uint(out, PR_FIELD(events), manager != NULL ? manager->done : 0);
+	pr_json_uint(out, PR_FIELD(orders), manager != NULL ? manager->commands : 0);
+	pr_json_uint(out, PR_FIELD(refused), module->refused);
+	pr_json_uint(out, PR_FIELD(underWay), totals.under_way);
+	pr_json_uint(out, PR_FIELD(behindMs), time_ms - totals.oldest_ms);
+	pr_json_text(
+		out, PR_FIELD(triesAgain), modules_wait(runs) ? AC_GATE_WAITS : totals.retrying);
+	pr_json_text(out, PR_FIELD(halted), totals.halted);
+	pr_json_raw(out, PR_FIELD(haltedAt), "[");
+	pr_buffer_add(out, totals.halted_at.data, totals.halted_at.size);
+	pr_buffer_str(out, "]");
 	pr_json_raw(out, PR_FIELD(hasRuns), "true");
 	pr_buffer_str(out, "}");
+	pr_buffer_clear(&totals.halted_at);
 }
 
 void ac_runs_add_modules(const struct ac_runs *runs, bool first, struct pr_buffer *out)
