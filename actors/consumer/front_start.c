@@ -77,12 +77,10 @@ char *ac_front_explain_copy(const struct ac_consumer *consumer, char out[AC_FRON
 	const char *name = consumer->entry->name, *original = consumer->entry->copy_of;
 	(void)snprintf(out, AC_FRONT_TEXT,
 		"%.128s gets no events yet: it has the code of the process manager %.128s, which "
-		"has "
-		"handled events, and would handle them all again. If it was renamed, give it its "
-		"old "
-		"name, or go on where that stopped: troupe process start %.128s --after %.128s. "
-		"Otherwise set its option start, or run: troupe process start %.128s now (or "
-		"beginning)",
+		"has handled events, and would handle them all again. If it was renamed, give it "
+		"its old name, or go on where that stopped: troupe process start %.128s --after "
+		"%.128s. Otherwise set its option start, or run: troupe process start %.128s now "
+		"(or beginning)",
 		name, original, name, original, name);
 	return out;
 }

@@ -395,7 +395,8 @@ void ac_asks_leave(struct ac_run_shard *shard);
 bool ac_asks_notify(const struct ac_run *run);
 void ac_ask_wake(struct ac_ask *ask);
 /* Returns true once the call's disk read is done, and otherwise requests the read. The functions of
- * `kind` find the call in load->ask. ac_ask_loaded marks the read as done, and wakes the call. */
+ * `kind` find the call in load->ask. If the call ends first, `finish` does not run. After
+ * `finish`, loads.c calls ac_ask_loaded, which marks the read as done and wakes the call. */
 bool ac_ask_is_loaded(struct ac_ask *ask, const struct ac_load_kind *kind);
 void ac_ask_loaded(struct ac_ask *ask);
 /* Delays the call's response until everything that the shard has written is committed. */
@@ -428,9 +429,9 @@ Troupe__Runs__Run *ac_run_describe(
 struct ac_run_view ac_run_view_of(const struct ac_run *run, bool with_operations);
 Troupe__Runs__Run *ac_run_describe_own(
 	const struct ac_run *run, bool with_operations, struct rt_arena *arena);
+#define AC_RUN_LABEL (PR_ID_MAX + 34u)
 /* Writes "NAME SHARD:OFFSET", the arguments that name the run in `troupe process skip` and similar
  * commands. Returns `out`. */
-#define AC_RUN_LABEL (PR_ID_MAX + 34u)
 const char *ac_run_label(const struct ac_run *run, char out[AC_RUN_LABEL]);
 const char *ac_run_state(const struct ac_run *run);
 bool ac_run_is_stuck(const struct ac_run *run);
