@@ -119,8 +119,8 @@ struct wording {
 	enum td_alert_kind kind;
 	const char *verb; /* "process", "projection" or "outlet", as in the commands */
 	bool has_tables;
-	char who[900], at[EXCERPT_BYTES + 16];
-	char runs[600]; /* "; ", the number of stuck runs and how to list them; or "" */
+	char who[1100], at[EXCERPT_BYTES + 16];
+	char runs[800]; /* "; ", the number of stuck runs and how to list them; or "" */
 	struct td_shell_word name;
 	struct excerpt error;
 };
@@ -170,7 +170,7 @@ static void worker_rules_count_runs(const json_t *one, struct wording *out)
 	out->runs[0] = '\0';
 	if (halted + retrying > 0) {
 		snprintf(out->runs, sizeof(out->runs),
-			"; %s%s (troupe process runs %.300s --state stuck shows why)", first,
+			"; %s%s (troupe process runs %.520s --state stuck shows why)", first,
 			second, out->name.text);
 	}
 }
@@ -184,7 +184,7 @@ static void worker_rules_word(const json_t *one, struct wording *out)
 	out->has_tables =
 		!process && !outlet && !cmd_text_is(one, PR_FIELD(database), "subscription");
 	td_shell_quote(cmd_text_of(one, PR_FIELD(name)), &out->name);
-	snprintf(out->who, sizeof(out->who), "The %s %.300s",
+	snprintf(out->who, sizeof(out->who), "The %s %.520s",
 		process                                  ? "process manager"
 		: cmd_flag_of(one, PR_FIELD(rebuilding)) ? "rebuild of the projection"
 		: out->has_tables                        ? "projection"
