@@ -22,9 +22,8 @@ enum ac_reserve_use {
 	AC_RESERVE_AUDIT,
 	AC_RESERVE_BACKUPS,   /* the time of the last backup */
 	AC_RESERVE_CONSUMERS, /* the registry of consumers, and their checkpoints */
-	/* Operators' commands that stop timers, schedules or effects; failures of transactions'
-	 * parts. */
-	AC_RESERVE_TIMERS,
+	AC_RESERVE_TIMERS,    /* operators' commands that stop timers, schedules or effects */
+	AC_RESERVE_ABORTS,    /* the records that abort transactions, and so end their locks */
 	AC_RESERVE_NONE
 };
 

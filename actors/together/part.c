@@ -120,7 +120,7 @@ static void part_write_failure(struct ac_txn *txn)
 	struct ac_host *host = txn->shard->host;
 	struct ac_call *call = &txn->call;
 	uint8_t packed[PS_TOGETHER_BYTES];
-	if (host->read_only && !ac_reserve_take(&host->reserve, AC_RESERVE_TIMERS, 0)) {
+	if (host->read_only && !ac_reserve_take(&host->reserve, AC_RESERVE_ABORTS, 0)) {
 		ac_response_fail(txn, TROUPE__CODE__CODE_UNAVAILABLE, "its disk is full");
 		ac_txn_free(txn);
 		return;
