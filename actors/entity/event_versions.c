@@ -11,7 +11,6 @@
 #include "persistence/key.h"
 #include "persistence/together.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
 /* A row's key is "event", 0, type, 0, manifest, 0, u32 version. No name has a NUL (record.h). */
@@ -20,9 +19,9 @@ static const char prefix[] = "event"; /* with its NUL */
 /* Most versions that a thread caches. Each event of an uncached version writes its row again. */
 #define COUNT_MAX 16384u
 
-struct ac_version {
-	uint64_t hash;
-	struct rt_bytes key; /* owned; its data is NULL in a free entry */
+/* An entry of ac_versions.written. */
+struct version {
+	struct rt_bytes key;
 	bool readable;
 };
 
@@ -45,58 +44,18 @@ struct rt_bytes ac_versions_key(uint8_t key[AC_VERSIONS_KEY_BYTES], struct rt_by
 
 /* ---- while events are written ---- */
 
-/* Returns the key's entry, or the free entry where it belongs. Returns NULL without a table. */
-static struct ac_version *versions_place_of(
-	const struct ac_versions *versions, struct rt_bytes key, uint64_t hash)
+static void versions_remember(struct ac_versions *versions, struct rt_bytes key, bool readable)
 {
-	if (versions->table == NULL) {
-		return NULL;
+	if (versions->written.count < COUNT_MAX) {
+		versions->written.entry_size = sizeof(struct version);
+		struct version *version = ps_pid_table_put(&versions->written, key);
+		version->readable = readable;
 	}
-	for (uint32_t at = (uint32_t)hash & versions->mask;; at = (at + 1) & versions->mask) {
-		struct ac_version *version = &versions->table[at];
-		bool same = version->hash == hash && rt_bytes_equal(version->key, key);
-		if (version->key.data == NULL || same) {
-			return version;
-		}
-	}
-}
-
-static void versions_grow(struct ac_versions *versions)
-{
-	uint32_t size = versions->table == NULL ? 64 : (versions->mask + 1) * 2;
-	struct ac_versions bigger = *versions;
-	bigger.mask = size - 1;
-	bigger.table = RT_MUST(calloc(size, sizeof(*bigger.table)));
-	for (uint32_t i = 0; versions->table != NULL && i <= versions->mask; i++) {
-		const struct ac_version *old = &versions->table[i];
-		if (old->key.data != NULL) {
-			*versions_place_of(&bigger, old->key, old->hash) = *old;
-		}
-	}
-	free(versions->table);
-	*versions = bigger;
-}
-
-static void versions_remember(
-	struct ac_versions *versions, struct rt_bytes key, uint64_t hash, bool readable)
-{
-	if (versions->count == COUNT_MAX) {
-		return;
-	}
-	if (versions->table == NULL || versions->count >= versions->mask / 2) {
-		versions_grow(versions);
-	}
-	*versions_place_of(versions, key, hash) =
-		(struct ac_version){hash, rt_bytes_dup(key), readable};
-	versions->count++;
 }
 
 void ac_versions_done(struct ac_versions *versions)
 {
-	for (uint32_t i = 0; versions->table != NULL && i <= versions->mask; i++) {
-		rt_bytes_free(versions->table[i].key);
-	}
-	free(versions->table);
+	ps_pid_table_clear(&versions->written);
 	*versions = (struct ac_versions){0};
 }
 
@@ -151,20 +110,18 @@ static rt_err versions_note(struct ac_versions *versions, struct ps_round *round
 		return RT_OK;
 	}
 	struct rt_bytes key = ac_versions_key(bytes, name->type, name->manifest, name->version);
-	uint64_t hash = rt_hash(key.data, key.size);
-	const struct ac_version *known = versions_place_of(versions, key, hash);
-	bool is_known = known != NULL && known->key.data != NULL;
-	if (is_known && known->readable) {
+	const struct version *known = ps_pid_table_find(&versions->written, key);
+	if (known != NULL && known->readable) {
 		return RT_OK;
 	}
 	rt_err found = registry == NULL ? RT_OK : versions_readable(registry, name, info);
 	const bool is_workers = versions_note_example(versions->registry, name->type, found);
 	found = is_workers ? RT_OK : found;
-	if (is_known) {
+	if (known != NULL) {
 		return found;
 	}
 	RT_TRY(is_workers ? RT_OK : ps_round_add_meta(round, key, rt_bytes_of("", 1)));
-	versions_remember(versions, key, hash, found == RT_OK);
+	versions_remember(versions, key, found == RT_OK);
 	return found;
 }
 
@@ -205,11 +162,9 @@ rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 			ac_versions_key(bytes, versions_type_of(record->pid), event.manifest,
 				event.version),
 			rt_bytes_of("", 1)};
-		uint64_t hash = rt_hash(row.key.data, row.key.size);
-		const struct ac_version *known = versions_place_of(versions, row.key, hash);
-		if (known == NULL || known->key.data == NULL) {
+		if (ps_pid_table_find(&versions->written, row.key) == NULL) {
 			RT_TRY(ps_store_append(store, NULL, 0, &row, 1, info));
-			versions_remember(versions, row.key, hash, true);
+			versions_remember(versions, row.key, true);
 		}
 	}
 	return RT_OK;

@@ -16,16 +16,14 @@
 
 #include "actors/catalog/registry.h"
 #include "persistence/journal/writer.h"
+#include "persistence/pid_table.h"
 #include "persistence/record.h"
 #include "persistence/store.h"
 
-struct ac_version;
-
 /* The event versions that one shard thread has written since startup. A zeroed struct is empty. */
 struct ac_versions {
-	struct ac_version *table; /* open-addressing hash table */
-	uint32_t mask, count;
-	/* Is told which types of the built-in examples have events. May be NULL. */
+	struct ps_pid_table written; /* by the key of the version's row */
+	/* The registry in which to note that a built-in example's type has events; may be NULL. */
 	const struct ac_registry *registry;
 };
 void ac_versions_done(struct ac_versions *versions);

@@ -101,7 +101,7 @@ static void a_row_is_written_with_the_first_event_of_its_kind(void **state)
 	assert_int_equal(bed_ask(&bed, COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
 	assert_int_equal(bed_ask(&bed, COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
 	assert_int_equal(rows(), 2);
-	assert_int_equal(bed.host.versions.count, 2);
+	assert_int_equal(bed.host.versions.written.count, 2);
 	assert_err(check(), RT_OK);
 }
 
@@ -187,10 +187,10 @@ static void the_number_that_is_remembered_is_bounded(void **state)
 	(void)state;
 	uint32_t count = 20000;
 	bed_do(&bed, add_many, &count);
-	assert_int_equal(bed.host.versions.count, 16384);
+	assert_int_equal(bed.host.versions.written.count, 16384);
 	bed_do(&bed, add_many, &count);
 	bed_write(&bed);
-	assert_int_equal(bed.host.versions.count, 16384);
+	assert_int_equal(bed.host.versions.written.count, 16384);
 	assert_int_equal(rows(), 20000);
 }
 
