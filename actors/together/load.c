@@ -51,7 +51,7 @@ static bool load_visit_row(void *arg, const struct ps_timer_row *stored)
 	struct load_row *row = ps_pid_table_put(&load->rows, stored->timer.name);
 	rt_bytes_free(row->packed);
 	row->packed =
-		stored->timer.due_ms != 0 ? ac_row_copy(stored->packed) : (struct rt_bytes){0};
+		stored->timer.due_ms != 0 ? rt_bytes_dup(stored->packed) : (struct rt_bytes){0};
 	row->offset = ps_ticket_offset(stored->ticket);
 	return true;
 }
@@ -203,7 +203,7 @@ static void load_take_row(
 	} else if (good) {
 		struct ac_txn *txn = ac_txn_new(together, shard, (struct rt_bytes){0});
 		good = ac_chain_lock(
-			txn, ac_row_copy(timer.what), ac_row_copy(timer.payload), NULL);
+			txn, rt_bytes_dup(timer.what), rt_bytes_dup(timer.payload), NULL);
 		if (good && !ac_txn_is_first(txn)) {
 			txn->verdict = ac_verdict_new(together, shard, &txn->part.together);
 			txn->verdict->txn = txn;

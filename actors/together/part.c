@@ -17,6 +17,26 @@
 
 /* ---- records ---- */
 
+void ac_row_put(const struct ps_together *of, struct ps_timer row, struct pr_buffer *out)
+{
+	uint8_t key[AC_TXN_KEY], small[1024];
+	char name[2 * AC_TXN_KEY];
+	ac_txn_key(of, key);
+	rt_put_hex(name, rt_bytes_of(key, sizeof(key)));
+	row.name = rt_bytes_of(name, sizeof(name));
+	row.pid = rt_bytes_str(PS_TOGETHER_PID);
+	if (row.what.size > 0) {
+		row.queue = rt_bytes_str(PS_TOGETHER_QUEUE);
+		row.due_ms = 1; /* 0 would clear the row; timers in this queue never fire. */
+	}
+	const size_t size = ps_timer_size(&row);
+	uint8_t *packed = size <= sizeof(small) ? small : RT_MUST(malloc(size));
+	ps_timer_put(packed, &row);
+	pr_buffer_add(out, (const char *)packed, size);
+	RT_ASSERT(!out->failed);
+	free(packed == small ? NULL : packed);
+}
+
 void ac_part_conclude(struct ac_txn *txn, struct ps_record *record,
 	const struct ps_together *together, uint8_t packed[PS_TOGETHER_BYTES])
 {
@@ -350,7 +370,7 @@ void ac_part_begin_later(struct ac_together *together, struct ac_shard *shard, s
 	if (!step.recalls && part_take_known(together, shard, call, &step.together)) {
 		return;
 	}
-	struct ac_txn *txn = ac_txn_new(together, shard, ac_row_copy(call->in.payload));
+	struct ac_txn *txn = ac_txn_new(together, shard, rt_bytes_dup(call->in.payload));
 	txn->caller = call;
 	if (step.recalls) {
 		txn->part.lookup = AC_PART_ONLY_LOOKUP;

@@ -200,8 +200,7 @@ static void response_complete(struct ac_txn *txn)
 	} else if (missing != 0) {
 		ac_response_fail(txn, TROUPE__CODE__CODE_UNAVAILABLE,
 			"one of the commands has failed while its shard changed its leader; "
-			"nothing "
-			"was written");
+			"nothing was written");
 	} else if (fails || answers[0].code != TROUPE__CODE__CODE_OK) {
 		response_send_failure(txn, together->failed, answers[together->failed]);
 	} else {

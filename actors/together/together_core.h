@@ -3,7 +3,6 @@
  *
  *   together.c  life cycle, dispatch, the periodic tick, and the status
  *   step.c      the message that carries the rest of a chain
- *   row.c       the row of a lock or a verdict
  *   part.c      gives a part to its entity, and writes its lock or its verdict
  *   chain.c     sends the rest of the chain, and releases the lock
  *   response.c  responds to the previous part, or to the caller
@@ -42,11 +41,6 @@ bool ac_step_read(struct rt_bytes packed, struct ac_step *out);
  * field of the message holds the verdict. */
 #define AC_STEP_VERDICT 3u
 
-/* ---- row.c ---- */
-/* Appends the part's row to the timers in `out`. Pass an empty `row` to clear the stored row. */
-void ac_row_put(const struct ps_together *of, struct ps_timer row, struct pr_buffer *out);
-struct rt_bytes ac_row_copy(struct rt_bytes bytes); /* returns a malloc'd copy */
-
 /* ---- a transaction, as one of its parts sees it ---- */
 /* A part's key is the transaction's id followed by the part's position. */
 #define AC_TXN_KEY (PR_TOGETHER_ID + 1u)
@@ -55,14 +49,16 @@ struct rt_bytes ac_row_copy(struct rt_bytes bytes); /* returns a malloc'd copy *
  * part is running, and then holds its verdict: commit or abort (verdicts.c). */
 struct ac_verdict {
 	LIST_ENTRY(ac_verdict) bucket;
-	TAILQ_ENTRY(ac_verdict)
-	place; /* in ac_source.verdicts, while stored or AC_TXN_IN_DOUBT */
+	/* link in ac_source.verdicts, while the verdict is stored or its part is in doubt */
+	TAILQ_ENTRY(ac_verdict) place;
 	struct ac_shard *shard;
 	struct ac_txn *txn; /* NULL once the verdict is committed */
 	struct ps_together together;
-	uint64_t offset; /* log offset of the record with the verdict */
-	uint32_t round;  /* ac_source.round when this entry was added to ac_source.verdicts */
-	bool is_listed, is_locked, is_released;
+	uint64_t offset;  /* log offset of the record with the verdict */
+	uint32_t round;   /* ac_source.round when this entry was added to ac_source.verdicts */
+	bool is_listed;   /* the entry is in ac_source.verdicts */
+	bool is_locked;   /* the source's newest list of locks has one that waits for this part */
+	bool is_released; /* that lock is gone, so the verdict may be forgotten */
 };
 
 enum ac_txn_state {
@@ -76,8 +72,8 @@ enum ac_txn_state {
 };
 
 struct ac_txn {
-	struct ac_call
-		call; /* must be first; submits the part, then waits for each record's commit */
+	/* Must be first. Submits the part, and then waits for the commit of each record. */
+	struct ac_call call;
 	struct ac_part part;
 	struct ac_together *home;
 	struct ac_shard *shard;
@@ -144,7 +140,7 @@ struct ac_together {
 	uint32_t mask, verdict_count;
 	struct rt_timer tick;
 	bool is_ticking, is_stopped;
-	bool has_released;  /* no lock waits for some verdicts any more; they can be cleared */
+	bool has_released;  /* some verdict has `is_released` set, and its row can be cleared */
 	uint64_t forget_ms; /* when to query the sources for their locks next */
 	uint64_t begun, committed, failed;
 	struct pr_buffer scratch;
@@ -174,6 +170,9 @@ void ac_txn_free(struct ac_txn *txn);
 void ac_txn_key(const struct ps_together *together, uint8_t key[AC_TXN_KEY]);
 
 /* ---- part.c ---- */
+/* Appends a part's lock or verdict, encoded as a timer row, to the timers in `out`. Pass an empty
+ * `row` to clear the stored row. */
+void ac_row_put(const struct ps_together *of, struct ps_timer row, struct pr_buffer *out);
 void ac_part_begin_first(
 	struct ac_together *together, struct ac_shard *shard, struct ac_call *call);
 void ac_part_begin_later(
