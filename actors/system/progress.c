@@ -38,99 +38,87 @@ bool ac_progress_skips(const Troupe__Process__Progress *progress, uint32_t shard
 	return false;
 }
 
-struct skip {
-	uint32_t shard;
-	uint64_t offset;
-};
-
-struct progress {
-	uint64_t *offsets;
-	uint32_t count;
-	struct skip *skips; /* skips that the checkpoint has not passed yet */
-	uint32_t skip_count;
-	struct fork_point {
-		uint64_t *offsets;
-		size_t count;
-	} * fork_points;
-	uint32_t fork_count;
-};
+/* ---- the state: a Progress message, whose lists and items come from troupe_alloc ---- */
+static void progress_init(void *state, const char *entity_id)
+{
+	(void)entity_id;
+	troupe__process__progress__init(state);
+}
 
 static void progress_done(void *state)
 {
-	struct progress *progress = state;
-	for (uint32_t i = 0; i < progress->fork_count; i++) {
-		troupe_free(progress->fork_points[i].offsets);
+	Troupe__Process__Progress *progress = state;
+	for (size_t i = 0; i < progress->n_parted; i++) {
+		troupe_free(progress->parted[i]);
 	}
-	troupe_free(progress->fork_points);
+	for (size_t i = 0; i < progress->n_skipped; i++) {
+		troupe_free(progress->skipped[i]);
+	}
+	troupe_free(progress->parted);
+	troupe_free(progress->skipped);
 	troupe_free(progress->offsets);
-	troupe_free(progress->skips);
 }
 
 static void progress_add_fork_point(
-	struct progress *progress, const Troupe__Process__Parted *parted)
+	Troupe__Process__Progress *progress, const Troupe__Process__Parted *parted)
 {
-	size_t size = parted->n_offsets * sizeof(uint64_t);
-	uint64_t *offsets = troupe_alloc(size + 1);
-	if (size > 0) {
-		memcpy(offsets, parted->offsets, size);
-	}
-	progress->fork_points = troupe_realloc(
-		progress->fork_points, (progress->fork_count + 1) * sizeof(*progress->fork_points));
-	progress->fork_points[progress->fork_count++] =
-		(struct fork_point){offsets, parted->n_offsets};
+	const size_t size = parted->n_offsets * sizeof(uint64_t);
+	Troupe__Process__Parted *copy = troupe_alloc(sizeof(*copy) + size);
+	troupe__process__parted__init(copy);
+	copy->offsets = (void *)(copy + 1);
+	copy->n_offsets = parted->n_offsets;
+	rt_bytes_put(copy->offsets, rt_bytes_of(parted->offsets, size));
+	progress->parted =
+		troupe_realloc(progress->parted, (progress->n_parted + 1) * sizeof(void *));
+	progress->parted[progress->n_parted++] = copy;
 }
 
-static uint64_t offset_of(const struct progress *progress, uint32_t shard)
+static uint64_t offset_of(const Troupe__Process__Progress *progress, uint32_t shard)
 {
-	return shard < progress->count ? progress->offsets[shard] : 0;
+	return shard < progress->n_offsets ? progress->offsets[shard] : 0;
 }
 
-static void set_offset(struct progress *progress, uint32_t shard, uint64_t offset)
+static void set_offset(Troupe__Process__Progress *progress, uint32_t shard, uint64_t offset)
 {
-	if (shard >= progress->count) {
-		uint32_t count = shard + 1;
+	if (shard >= progress->n_offsets) {
 		progress->offsets =
-			troupe_realloc(progress->offsets, count * sizeof(*progress->offsets));
-		memset(progress->offsets + progress->count, 0,
-			(count - progress->count) * sizeof(*progress->offsets));
-		progress->count = count;
+			troupe_realloc(progress->offsets, (shard + 1) * sizeof(*progress->offsets));
+	}
+	while (shard >= progress->n_offsets) {
+		progress->offsets[progress->n_offsets++] = 0;
 	}
 	progress->offsets[shard] = offset;
 }
 
 /* ---- skips ---- */
-static bool is_skipped(const struct progress *progress, uint32_t shard, uint64_t offset)
+static void add_skip(Troupe__Process__Progress *progress, const Troupe__Process__Skipped *skipped)
 {
-	for (uint32_t i = 0; i < progress->skip_count; i++) {
-		if (progress->skips[i].shard == shard && progress->skips[i].offset == offset) {
-			return true;
-		}
-	}
-	return false;
+	Troupe__Process__Skipped *copy = troupe_alloc(sizeof(*copy));
+	troupe__process__skipped__init(copy);
+	copy->shard = skipped->shard;
+	copy->offset = skipped->offset;
+	progress->skipped =
+		troupe_realloc(progress->skipped, (progress->n_skipped + 1) * sizeof(void *));
+	progress->skipped[progress->n_skipped++] = copy;
 }
 
-static void add_skip(struct progress *progress, uint32_t shard, uint64_t offset)
+/* Forgets the skipped events that the checkpoint has passed. */
+static void forget_skips(Troupe__Process__Progress *progress)
 {
-	progress->skips = troupe_realloc(
-		progress->skips, (progress->skip_count + 1) * sizeof(*progress->skips));
-	progress->skips[progress->skip_count++] = (struct skip){shard, offset};
-}
-
-/* Forgets the skips that the process manager is past. */
-static void forget_skips(struct progress *progress)
-{
-	uint32_t kept = 0;
-	for (uint32_t i = 0; i < progress->skip_count; i++) {
-		const struct skip *skip = &progress->skips[i];
+	size_t kept = 0;
+	for (size_t i = 0; i < progress->n_skipped; i++) {
+		Troupe__Process__Skipped *skip = progress->skipped[i];
 		if (skip->offset > offset_of(progress, skip->shard)) {
-			progress->skips[kept++] = *skip;
+			progress->skipped[kept++] = skip;
+		} else {
+			troupe_free(skip);
 		}
 	}
-	progress->skip_count = kept;
+	progress->n_skipped = kept;
 }
 
-static bool decide_skip(
-	const struct progress *progress, const Troupe__Process__Skip *skip, struct troupe_out *out)
+static bool decide_skip(const Troupe__Process__Progress *progress,
+	const Troupe__Process__Skip *skip, struct troupe_out *out)
 {
 	Troupe__Process__Skipped event = TROUPE__PROCESS__SKIPPED__INIT;
 	if (skip->offset == 0 || skip->shard >= AC_PROGRESS_SHARDS) {
@@ -141,10 +129,10 @@ static bool decide_skip(
 		return troupe_refuse(
 			out, "cannot skip: the process manager is already past that event");
 	}
-	if (is_skipped(progress, skip->shard, skip->offset)) {
+	if (ac_progress_skips(progress, skip->shard, skip->offset)) {
 		return true;
 	}
-	if (progress->skip_count == AC_PROGRESS_SKIPS) {
+	if (progress->n_skipped == AC_PROGRESS_SKIPS) {
 		return troupe_refuse(
 			out, "cannot skip: 1024 events are already waiting to be skipped");
 	}
@@ -155,6 +143,7 @@ static bool decide_skip(
 }
 
 /* ---- checkpoints ---- */
+/* Returns true if there is one offset for each shard, and the shards are in ascending order. */
 static bool is_place_list(size_t shards, size_t offsets, const uint32_t *shard)
 {
 	bool good = shards == offsets && shards <= AC_PROGRESS_SHARDS;
@@ -164,13 +153,14 @@ static bool is_place_list(size_t shards, size_t offsets, const uint32_t *shard)
 	return good;
 }
 
-static bool decide_carry(const struct progress *progress, struct troupe_out *out)
+/* Emits the whole state again, so that a sweep may remove the older events. */
+static bool decide_carry(const Troupe__Process__Progress *progress, struct troupe_out *out)
 {
 	const Troupe__Process__Cleared cleared = TROUPE__PROCESS__CLEARED__INIT;
 	Troupe__Process__Reached reached = TROUPE__PROCESS__REACHED__INIT;
-	reached.shards = troupe_alloc(progress->count * sizeof(*reached.shards) + 1);
-	reached.offsets = troupe_alloc(progress->count * sizeof(*reached.offsets) + 1);
-	for (uint32_t i = 0; i < progress->count; i++) {
+	reached.shards = troupe_alloc(progress->n_offsets * sizeof(*reached.shards) + 1);
+	reached.offsets = troupe_alloc(progress->n_offsets * sizeof(*reached.offsets) + 1);
+	for (uint32_t i = 0; i < progress->n_offsets; i++) {
 		if (progress->offsets[i] > 0) {
 			reached.shards[reached.n_shards++] = i;
 			reached.offsets[reached.n_offsets++] = progress->offsets[i];
@@ -180,17 +170,11 @@ static bool decide_carry(const struct progress *progress, struct troupe_out *out
 	troupe_emit(out, &reached.base);
 	troupe_free(reached.shards);
 	troupe_free(reached.offsets);
-	for (uint32_t i = 0; i < progress->fork_count; i++) {
-		Troupe__Process__Parted parted = TROUPE__PROCESS__PARTED__INIT;
-		parted.offsets = progress->fork_points[i].offsets;
-		parted.n_offsets = progress->fork_points[i].count;
-		troupe_emit(out, &parted.base);
+	for (size_t i = 0; i < progress->n_parted; i++) {
+		troupe_emit(out, &progress->parted[i]->base);
 	}
-	for (uint32_t i = 0; i < progress->skip_count; i++) {
-		Troupe__Process__Skipped skipped = TROUPE__PROCESS__SKIPPED__INIT;
-		skipped.shard = progress->skips[i].shard;
-		skipped.offset = progress->skips[i].offset;
-		troupe_emit(out, &skipped.base);
+	for (size_t i = 0; i < progress->n_skipped; i++) {
+		troupe_emit(out, &progress->skipped[i]->base);
 	}
 	return true;
 }
@@ -198,7 +182,7 @@ static bool decide_carry(const struct progress *progress, struct troupe_out *out
 static bool progress_decide(
 	const void *state, const struct troupe_command *command, struct troupe_out *out)
 {
-	const struct progress *progress = state;
+	const Troupe__Process__Progress *progress = state;
 	const Troupe__Process__Reach *reach = (const void *)command->message;
 	if (command->message->descriptor == &troupe__process__skip__descriptor) {
 		return decide_skip(progress, (const void *)command->message, out);
@@ -229,16 +213,15 @@ static bool progress_decide(
 
 static bool progress_evolve(void *state, const struct troupe_event *event)
 {
-	struct progress *progress = state;
+	Troupe__Process__Progress *progress = state;
 	const Troupe__Process__Reached *reached = (const void *)event->message;
 	if (event->message->descriptor == &troupe__process__cleared__descriptor) {
 		progress_done(progress);
-		*progress = (struct progress){0};
+		troupe__process__progress__init(progress);
 		return true;
 	}
 	if (event->message->descriptor == &troupe__process__skipped__descriptor) {
-		const Troupe__Process__Skipped *skipped = (const void *)event->message;
-		add_skip(progress, skipped->shard, skipped->offset);
+		add_skip(progress, (const void *)event->message);
 		return true;
 	}
 	if (event->message->descriptor == &troupe__process__parted__descriptor) {
@@ -260,33 +243,7 @@ static bool progress_evolve(void *state, const struct troupe_event *event)
 
 static void progress_save(const void *state, struct troupe_out *out)
 {
-	const struct progress *progress = state;
-	Troupe__Process__Progress saved = TROUPE__PROCESS__PROGRESS__INIT;
-	saved.n_offsets = progress->count;
-	saved.offsets = progress->offsets;
-	size_t count = progress->skip_count;
-	Troupe__Process__Skipped *skips = troupe_alloc(count * sizeof(*skips) + 1);
-	saved.skipped = troupe_alloc(count * sizeof(*saved.skipped) + 1);
-	for (size_t i = 0; i < count; i++) {
-		troupe__process__skipped__init(&skips[i]);
-		skips[i].shard = progress->skips[i].shard;
-		skips[i].offset = progress->skips[i].offset;
-		saved.skipped[saved.n_skipped++] = &skips[i];
-	}
-	Troupe__Process__Parted *fork_points =
-		troupe_alloc(progress->fork_count * sizeof(*fork_points) + 1);
-	saved.parted = troupe_alloc(progress->fork_count * sizeof(*saved.parted) + 1);
-	for (uint32_t i = 0; i < progress->fork_count; i++) {
-		troupe__process__parted__init(&fork_points[i]);
-		fork_points[i].offsets = progress->fork_points[i].offsets;
-		fork_points[i].n_offsets = progress->fork_points[i].count;
-		saved.parted[saved.n_parted++] = &fork_points[i];
-	}
-	troupe_reply(out, &saved.base);
-	troupe_free(saved.parted);
-	troupe_free(fork_points);
-	troupe_free(saved.skipped);
-	troupe_free(skips);
+	troupe_reply(out, state);
 }
 
 static bool progress_answer(
@@ -308,7 +265,7 @@ static bool progress_restore(void *state, const ProtobufCMessage *snapshot)
 		set_offset(state, (uint32_t)i, saved->offsets[i]);
 	}
 	for (size_t i = 0; i < saved->n_skipped; i++) {
-		add_skip(state, saved->skipped[i]->shard, saved->skipped[i]->offset);
+		add_skip(state, saved->skipped[i]);
 	}
 	for (size_t i = 0; i < saved->n_parted; i++) {
 		progress_add_fork_point(state, saved->parted[i]);
@@ -331,10 +288,11 @@ static const struct troupe_query_type queries[] = {
 
 const struct troupe_aggregate ac_progress_aggregate = {
 	.name = AC_PROGRESS_TYPE,
-	.state_size = sizeof(struct progress),
+	.state_size = sizeof(Troupe__Process__Progress),
 	.commands = commands,
 	.queries = queries,
 	.events = events,
+	.init = progress_init,
 	.done = progress_done,
 	.decide = progress_decide,
 	.evolve = progress_evolve,
