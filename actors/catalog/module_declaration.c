@@ -5,13 +5,12 @@
 #include <string.h>
 
 #include "actors/catalog/declared.h"
-#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
 /* A set of protobuf descriptors, without duplicates. */
 struct named {
 	const void **at;
-	size_t count, cap;
+	size_t count;
 };
 
 struct declaring {
@@ -37,15 +36,27 @@ static void *declare_new(struct declaring *all, const ProtobufCMessageDescriptor
 	return message;
 }
 
-static void declare_note(struct named *named, const void *descriptor)
+/* Appends an item to a list in the arena, and returns the list. The list moves whenever its count
+ * is a power of two, so no capacity has to be stored. */
+static void *declare_append(struct declaring *all, void *list, size_t *count, const void *item)
+{
+	if ((*count & (*count - 1)) == 0) {
+		void *larger = declare_list(all, 2 * *count + 1);
+		rt_bytes_put(larger, rt_bytes_of(list, *count * sizeof(item)));
+		list = larger;
+	}
+	memcpy((char *)list + (*count)++ * sizeof(item), &item, sizeof(item));
+	return list;
+}
+
+static void declare_note(struct declaring *all, struct named *named, const void *descriptor)
 {
 	for (size_t i = 0; i < named->count; i++) {
 		if (named->at[i] == descriptor) {
 			return;
 		}
 	}
-	RT_ARRAY_GROW(named->at, named->cap, named->count + 1);
-	named->at[named->count++] = descriptor;
+	named->at = declare_append(all, named->at, &named->count, descriptor);
 }
 
 /* Returns the message's name, and adds the message to those that must be declared. */
@@ -54,7 +65,7 @@ static char *declare_mention(struct declaring *all, const ProtobufCMessageDescri
 	if (message == NULL) {
 		return declare_text("");
 	}
-	declare_note(&all->messages, message);
+	declare_note(all, &all->messages, message);
 	return declare_text(message->name);
 }
 
@@ -92,7 +103,7 @@ static Troupe__Work__Shape *declare_shape(
 			field->type = declare_mention(all, from->descriptor);
 		} else if (from->type == PROTOBUF_C_TYPE_ENUM) {
 			const ProtobufCEnumDescriptor *values = from->descriptor;
-			declare_note(&all->enums, values);
+			declare_note(all, &all->enums, values);
 			field->type = declare_text(values->name);
 		} else {
 			field->type = declare_text(ac_declared_scalars[from->type]);
@@ -150,45 +161,6 @@ static Troupe__Work__EventType *declare_event(
 	return event;
 }
 
-/* Fills in the type's commands, queries, events, messages and enums. The lists are malloc'd. */
-static void declare_fill(
-	struct declaring *all, const struct troupe_aggregate *from, Troupe__Work__Type *type)
-{
-	size_t commands = 0, queries = 0, events = 0, messages = 0, enums = 0;
-	for (const struct troupe_command_type *at = from->commands; at->name != NULL; at++) {
-		RT_ARRAY_GROW(type->commands, commands, type->n_commands + 1);
-		type->commands[type->n_commands++] =
-			declare_signature(all, at->name, at->message, at->reply);
-	}
-	for (const struct troupe_query_type *at = from->queries; at->name != NULL; at++) {
-		RT_ARRAY_GROW(type->queries, queries, type->n_queries + 1);
-		type->queries[type->n_queries++] =
-			declare_signature(all, at->name, at->message, at->reply);
-	}
-	for (const struct troupe_event_type *at = from->events; at->name != NULL; at++) {
-		RT_ARRAY_GROW(type->events, events, type->n_events + 1);
-		type->events[type->n_events++] = declare_event(all, at);
-	}
-	for (size_t i = 0; i < all->messages.count; i++) {
-		/* declare_shape may add nested messages, so the count can grow in this loop. */
-		RT_ARRAY_GROW(type->messages, messages, i + 1);
-		type->messages[type->n_messages++] = declare_shape(all, all->messages.at[i]);
-	}
-	for (size_t i = 0; i < all->enums.count; i++) {
-		RT_ARRAY_GROW(type->enums, enums, i + 1);
-		type->enums[type->n_enums++] = declare_enum(all, all->enums.at[i]);
-	}
-}
-
-/* Moves a malloc'd list of pointers into the arena. */
-static void *declare_keep(struct declaring *all, void *list, size_t count)
-{
-	void *kept =
-		count == 0 ? NULL : memcpy(declare_list(all, count), list, count * sizeof(void *));
-	free(list);
-	return kept;
-}
-
 Troupe__Work__Type *ac_module_declaration(
 	const struct troupe_aggregate *aggregate, struct rt_arena *arena)
 {
@@ -196,13 +168,26 @@ Troupe__Work__Type *ac_module_declaration(
 	Troupe__Work__Type *type = declare_new(&all, &troupe__work__type__descriptor);
 	type->name = declare_text(aggregate->name);
 	type->protobuf = true;
-	declare_fill(&all, aggregate, type);
-	type->commands = declare_keep(&all, type->commands, type->n_commands);
-	type->queries = declare_keep(&all, type->queries, type->n_queries);
-	type->events = declare_keep(&all, type->events, type->n_events);
-	type->messages = declare_keep(&all, type->messages, type->n_messages);
-	type->enums = declare_keep(&all, type->enums, type->n_enums);
-	free(all.messages.at);
-	free(all.enums.at);
+	for (const struct troupe_command_type *at = aggregate->commands; at->name != NULL; at++) {
+		type->commands = declare_append(&all, type->commands, &type->n_commands,
+			declare_signature(&all, at->name, at->message, at->reply));
+	}
+	for (const struct troupe_query_type *at = aggregate->queries; at->name != NULL; at++) {
+		type->queries = declare_append(&all, type->queries, &type->n_queries,
+			declare_signature(&all, at->name, at->message, at->reply));
+	}
+	for (const struct troupe_event_type *at = aggregate->events; at->name != NULL; at++) {
+		type->events = declare_append(
+			&all, type->events, &type->n_events, declare_event(&all, at));
+	}
+	/* declare_shape may add nested messages, so the count can grow in this loop. */
+	for (size_t i = 0; i < all.messages.count; i++) {
+		type->messages = declare_append(&all, type->messages, &type->n_messages,
+			declare_shape(&all, all.messages.at[i]));
+	}
+	for (size_t i = 0; i < all.enums.count; i++) {
+		type->enums = declare_append(
+			&all, type->enums, &type->n_enums, declare_enum(&all, all.enums.at[i]));
+	}
 	return type;
 }
