@@ -49,11 +49,6 @@ struct ac_catalog *ac_catalog_new(void)
 	return catalog;
 }
 
-struct ac_releases *ac_catalog_releases(const struct ac_registry *registry)
-{
-	return registry->catalog->releases;
-}
-
 static void catalog_forget(struct ac_catalog *catalog)
 {
 	catalog->published = 0;

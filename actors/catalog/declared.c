@@ -139,7 +139,11 @@ static rt_err declared_build(
 		.from = "workers",
 		.name_size = strlen(said->name),
 		.declaration = said,
-		.release = &one->release};
+		.release = &one->release,
+		.personal = said->personal,
+		.personal_count = said->n_personal,
+		.never_alone = said->never_alone,
+		.never_alone_count = said->n_never_alone};
 	one->type.shapes = ac_shapes_prepare(&one->arena, &one->type);
 	return declared_pack(one, said, info);
 }

@@ -12,6 +12,7 @@
 
 #include "actors/catalog/declared.h"
 #include "actors/catalog/example_names.h"
+#include "persistence/pid_table.h"
 #include "proto/json.h"
 #include "runtime/base/arena.h"
 
@@ -22,6 +23,7 @@ struct ac_shapes;
 
 struct ac_type {
 	const struct troupe_aggregate *aggregate;
+	struct troupe_aggregate *adapted; /* `aggregate` if ac_rules_adapt built it; owned */
 	const char *from; /* name of the application or module that added the type, for messages */
 	size_t name_size;
 	uint64_t code;                         /* digest of the module's code; see module_code.h */
@@ -29,12 +31,11 @@ struct ac_type {
 	const struct ac_shapes *shapes;        /* NULL unless a worker declares JSON payloads */
 	/* Points to the type's release; NULL if the aggregate runs in the node. */
 	_Atomic(const struct ac_release *) *release;
-	/* The personal fields of an aggregate in the node (personal.c); owned. */
+	/* The personal fields (personal.h): the declaration's list, or else an owned one. */
 	Troupe__Work__Personal **personal;
 	size_t personal_count;
-	const struct troupe_personal *personal_from;
-	/* Commands that may only be sent in a transaction (never_alone.c). The names are
-	 * borrowed. */
+	const struct troupe_personal *personal_from; /* the module's table that named the fields */
+	/* Likewise, the commands that may only be sent in a transaction (never_alone.h). */
 	char **never_alone;
 	size_t never_alone_count, never_alone_cap;
 	/* The state of an example's type (example_names.c), and when the catalog last set it. */
@@ -45,9 +46,9 @@ struct ac_type {
 
 struct ac_registry {
 	_Atomic uint32_t feature_level; /* see features.h */
-	/* The names of stored types that have no aggregate here, each followed by a NUL. They
-	 * change only before the shard threads start. */
-	struct pr_buffer *stored;
+	/* The names of stored types that have no aggregate here. The set changes only before the
+	 * shard threads start. */
+	struct ps_pid_table stored;
 	struct ac_declared *declared;
 	struct ac_catalog *catalog;
 	/* The memory budget of the catalog's releases. The reference-counted types of
@@ -67,20 +68,15 @@ struct ac_registry {
 	uint32_t application_count;
 	void *modules[AC_TYPES_MAX]; /* handles from dlopen */
 	uint32_t module_count;
-	struct troupe_aggregate *adapted[AC_TYPES_MAX]; /* built by ac_rules_adapt; owned */
-	uint32_t adapted_count;
-	const char *adding; /* the application or module whose types are being added, or NULL */
 };
 
 /* ---- registry.c ---- */
-_Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry);
 bool ac_message_name_is_good(const char *name);
 
 /* ---- catalog.c ---- */
 extern const struct troupe_aggregate ac_catalog_aggregate;
 struct ac_catalog *ac_catalog_new(void);
 void ac_catalog_free(struct ac_catalog *catalog);
-struct ac_releases *ac_catalog_releases(const struct ac_registry *registry);
 
 /* ---- releases.c: under the catalog's lock ---- */
 struct ac_releases *ac_releases_new(void);

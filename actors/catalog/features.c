@@ -26,7 +26,7 @@ static const struct {
 
 uint32_t ac_features_level(const struct ac_registry *registry)
 {
-	return atomic_load_explicit(ac_registry_feature_level(registry), memory_order_relaxed);
+	return atomic_load_explicit(&registry->feature_level, memory_order_relaxed);
 }
 
 bool ac_feature_is_on(const struct ac_registry *registry, enum ac_feature feature)
@@ -36,7 +36,7 @@ bool ac_feature_is_on(const struct ac_registry *registry, enum ac_feature featur
 
 void ac_features_raise(const struct ac_registry *registry, uint32_t level)
 {
-	_Atomic uint32_t *current = ac_registry_feature_level(registry);
+	_Atomic uint32_t *current = &((struct ac_registry *)(uintptr_t)registry)->feature_level;
 	uint32_t seen = atomic_load(current);
 	while (seen < level && !atomic_compare_exchange_weak(current, &seen, level)) {
 	}

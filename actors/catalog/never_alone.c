@@ -7,17 +7,13 @@
 
 void ac_type_declare_never_alone(const struct ac_type *type, Troupe__Work__Type *out)
 {
-	const Troupe__Work__Type *declared = type->declaration;
-	out->never_alone = declared != NULL ? declared->never_alone : type->never_alone;
-	out->n_never_alone = declared != NULL ? declared->n_never_alone : type->never_alone_count;
+	out->never_alone = type->never_alone;
+	out->n_never_alone = type->never_alone_count;
 }
 
 bool ac_type_is_never_alone(const struct ac_type *type, struct rt_bytes command)
 {
-	const Troupe__Work__Type *declared = type->declaration;
-	char *const *names = declared != NULL ? declared->never_alone : type->never_alone;
-	const size_t count = declared != NULL ? declared->n_never_alone : type->never_alone_count;
-	return rt_search_strings(names, count, command);
+	return rt_search_strings(type->never_alone, type->never_alone_count, command);
 }
 
 rt_err ac_registry_add_never_alone(struct ac_registry *registry,

@@ -7,10 +7,7 @@
 
 struct ac_personal ac_type_personal(const struct ac_type *type)
 {
-	return type->declaration != NULL
-		       ? (struct ac_personal){type->declaration->personal,
-				 type->declaration->n_personal}
-		       : (struct ac_personal){type->personal, type->personal_count};
+	return (struct ac_personal){type->personal, type->personal_count};
 }
 
 void ac_personal_merge(struct ac_personal *all, struct ac_personal older, bool can_end)

@@ -31,16 +31,10 @@ struct ac_registry *ac_registry_new(void)
 	registry->budget_bytes = part < BUDGET_MIN   ? BUDGET_MIN
 				 : part < BUDGET_MAX ? part
 						     : BUDGET_MAX;
-	registry->stored = RT_MUST(calloc(1, sizeof(*registry->stored)));
-	registry->stored->limit = SIZE_MAX;
+	registry->stored.entry_size = sizeof(struct rt_bytes);
 	registry->declared = ac_declared_new();
 	registry->catalog = ac_catalog_new();
 	return registry;
-}
-
-_Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry)
-{
-	return (_Atomic uint32_t *)(uintptr_t)&registry->feature_level;
 }
 
 void ac_registry_free(struct ac_registry *registry)
@@ -48,10 +42,8 @@ void ac_registry_free(struct ac_registry *registry)
 	if (registry == NULL) {
 		return;
 	}
-	for (uint32_t i = 0; i < registry->adapted_count; i++) {
-		free(registry->adapted[i]);
-	}
 	for (uint32_t i = 0; i < registry->count; i++) {
+		free(registry->types[i].adapted);
 		free(registry->types[i].personal);
 		free(registry->types[i].never_alone);
 	}
@@ -60,8 +52,7 @@ void ac_registry_free(struct ac_registry *registry)
 	}
 	ac_catalog_free(registry->catalog);
 	ac_declared_free(registry->declared);
-	pr_buffer_clear(registry->stored);
-	free(registry->stored);
+	ps_pid_table_clear(&registry->stored);
 	free(registry);
 }
 
@@ -199,7 +190,6 @@ static rt_err registry_add_ordinary(struct ac_registry *registry,
 	}
 	struct ac_type *type = &registry->types[registry->count++];
 	type->aggregate = aggregate;
-	type->from = registry->adding;
 	type->name_size = strlen(aggregate->name);
 	return RT_OK;
 }
@@ -210,8 +200,8 @@ rt_err ac_registry_add(struct ac_registry *registry, const struct troupe_aggrega
 	struct troupe_aggregate *adapted;
 	RT_TRY(ac_rules_adapt(aggregate, &adapted, info));
 	rt_err err = registry_add_ordinary(registry, adapted != NULL ? adapted : aggregate, info);
-	if (err == RT_OK && adapted != NULL) {
-		registry->adapted[registry->adapted_count++] = adapted;
+	if (err == RT_OK) {
+		registry->types[registry->count - 1].adapted = adapted;
 	} else {
 		free(adapted);
 	}
@@ -291,13 +281,11 @@ static rt_err add_processes(struct ac_registry *registry,
 rt_err ac_registry_add_all(struct ac_registry *registry, const char *from,
 	const struct troupe_aggregate *const *aggregates, struct rt_errinfo *info)
 {
-	rt_err err = RT_OK;
-	registry->adding = from;
-	for (; err == RT_OK && aggregates != NULL && *aggregates != NULL; aggregates++) {
-		err = ac_registry_add(registry, *aggregates, info);
+	for (; aggregates != NULL && *aggregates != NULL; aggregates++) {
+		RT_TRY(ac_registry_add(registry, *aggregates, info));
+		registry->types[registry->count - 1].from = from;
 	}
-	registry->adding = NULL;
-	return err;
+	return RT_OK;
 }
 
 rt_err ac_registry_add_application(struct ac_registry *registry,
@@ -357,28 +345,15 @@ const struct ac_type *ac_registry_find(const struct ac_registry *registry, struc
 		       : registry_find_in(unlisted, sizeof(unlisted) / sizeof(unlisted[0]), name);
 }
 
-static bool is_stored(const struct pr_buffer *stored, struct rt_bytes type)
-{
-	for (size_t at = 0; at < stored->size; at += strlen(stored->data + at) + 1) {
-		if (rt_bytes_is(type, stored->data + at)) {
-			return true;
-		}
-	}
-	return false;
-}
-
 void ac_registry_note_stored(const struct ac_registry *registry, struct rt_bytes type)
 {
-	if (!is_stored(registry->stored, type)) {
-		pr_buffer_add(registry->stored, (const char *)type.data, type.size);
-		pr_buffer_add(registry->stored, "", 1);
-		RT_ASSERT(!registry->stored->failed);
-	}
+	(void)ps_pid_table_put(&((struct ac_registry *)(uintptr_t)registry)->stored, type);
 }
 
 bool ac_registry_has_events(const struct ac_registry *registry, struct rt_bytes type)
 {
-	return ac_registry_known(registry, type) != NULL || is_stored(registry->stored, type);
+	return ac_registry_known(registry, type) != NULL ||
+	       ps_pid_table_find(&registry->stored, type) != NULL;
 }
 
 uint32_t ac_registry_count(const struct ac_registry *registry)

@@ -2,7 +2,7 @@
  * or a snapshot. */
 #include "actors/catalog/releases.h"
 
-#include "actors/catalog/declared_core.h"
+#include "actors/catalog/catalog_core.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -52,7 +52,7 @@ uint32_t ac_release_number(const struct ac_type *type)
 static struct lineage *release_lineage(const struct ac_registry *registry, struct rt_bytes name)
 {
 	uint32_t index = ac_registry_published_index(registry, name);
-	return index < AC_PUBLISHED_MAX ? &ac_catalog_releases(registry)->lineages[index] : NULL;
+	return index < AC_PUBLISHED_MAX ? &registry->catalog->releases->lineages[index] : NULL;
 }
 
 const struct ac_release *ac_release_newest(const struct ac_registry *registry, struct rt_bytes name)
@@ -420,7 +420,7 @@ void ac_releases_enter(const struct ac_registry *registry, const struct ac_type 
 		return;
 	}
 	if (release == NULL || release->base.dropped) {
-		release = release_add(ac_catalog_releases(registry), lineage, type,
+		release = release_add(registry->catalog->releases, lineage, type,
 			entry != NULL ? entry->time_ms : 0);
 	}
 	if (entry != NULL && entry->retirements > lineage->retirements) {
