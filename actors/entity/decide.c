@@ -378,19 +378,6 @@ bool ac_entity_is_builtin_command(const struct ac_call *call)
 		       ac_delete_is_command(call->in.name));
 }
 
-void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
-{
-	if (ac_import_is_command(call->in.name)) {
-		ac_import_command_handle(entity, call);
-	} else if (ac_copy_is_command(call->in.name)) {
-		ac_copy_command_handle(entity, call);
-	} else if (ac_effect_is_command(call->in.name)) {
-		ac_effect_command_handle(entity, call);
-	} else {
-		ac_delete_command_handle(entity, call);
-	}
-}
-
 static void decision_make(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
 {
 	struct ac_host *host = entity->shard->host;

@@ -182,17 +182,13 @@ bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call);
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
 /* Built-in commands ($Copy, $Import, $Effect and $Delete) are accepted by every entity, and the
- * node handles them without the aggregate. These functions recognize and handle such a command. */
+ * node handles them without the aggregate. Returns true if the call is such a command. */
 bool ac_entity_is_builtin_command(const struct ac_call *call);
+/* Writes the built-in command's record, or responds with an error. The caller has checked that the
+ * command id is new and that the expected version matches. */
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
-/* Handles AC_COPY_COMMAND (copy_command.c): writes the copied events, or responds with an error.
- * The caller has checked that the command id is new and that the expected version matches. */
-void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call);
-/* Like ac_copy_command_handle, for the two import commands (import_command.c). */
+/* Like ac_entity_handle_builtin, for the two import commands (import_command.c). */
 void ac_import_command_handle(struct ac_entity *entity, struct ac_call *call);
-/* Handles AC_EFFECT_COMMAND (effect_command.c): writes the effect, or responds with an error. The
- * caller has checked the command id and the expected version. */
-void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call);
 
 /* ---- deletion.c ---- */
 /* An entity's tombstone. time_ms is 0 if it has none. */

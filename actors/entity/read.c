@@ -7,6 +7,7 @@
 
 #include "persistence/index/ids.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 
 struct ac_read_patches {
 	uint64_t hash, applied; /* the entity's hash, and the last sweep that was applied */
@@ -296,14 +297,11 @@ static void read_finish(struct ps_job *job)
 	read->done(read);
 }
 
-_Static_assert(offsetof(struct ac_read, load.job.post) == 0, "refused() casts");
-
 /* Reports a full read queue. It is posted, so that `done` never runs inside ac_read_start. */
 static void read_refused(struct rt_thread *thread, struct rt_post *post)
 {
 	(void)thread;
-	struct ac_read *read = (struct ac_read *)post; /* The post is the struct's first member. */
-	read->done(read);
+	read_finish(RT_CONTAINER(post, struct ps_job, post));
 }
 
 void ac_read_start(struct ac_read *read, struct ac_host *host)

@@ -16,6 +16,7 @@ struct recovery {
 	struct ac_entity *entity;
 };
 
+/* Frees what the state holds, and initializes the state again. */
 static void recovery_renew(
 	const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state)
 {
@@ -124,10 +125,7 @@ void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid
 /* Resets the state to empty, after a snapshot could not be restored, or only in part. */
 static void renew_state(struct ac_entity *entity)
 {
-	ac_state_done(entity->aggregate, ac_entity_pid(entity), entity->state);
-	memset(entity->state, 0, entity->aggregate->state_size);
-	ac_state_init(
-		entity->aggregate, ac_entity_pid(entity), ac_entity_id(entity), entity->state);
+	recovery_renew(entity->aggregate, ac_entity_pid(entity), entity->state);
 	entity->seq = 0;
 }
 

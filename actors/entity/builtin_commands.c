@@ -1,13 +1,22 @@
-/* copy_command.c - the built-in command "$Copy", which appends events copied from another entity
- * (actors/call/copy_command.h). */
-#include "actors/call/copy_command.h"
-
+/* builtin_commands.c - dispatches the commands that every entity accepts, and handles two of them.
+ * import_command.c and deletion.c handle the others. */
 #include <stdio.h>
 
+#include "actors/call/copy_command.h"
+#include "actors/call/timer_calls.h"
 #include "actors/entity/entity.h"
+#include "actors/entity/reply.h"
+#include "actors/module/plans.h"
 #include "persistence/events.h"
+#include "proto/field.h"
 #include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/work.pb-c.h"
+#include "runtime/base/log.h"
+
+#define ITEM_HEAD 6u /* bytes for a protobuf tag and length */
+
+/* ---- "$Copy" appends events copied from another entity (actors/call/copy_command.h) ---- */
 
 static rt_err copy_check(const struct ac_entity *entity, const struct ac_call *call,
 	struct ps_record *record, struct rt_errinfo *info)
@@ -68,7 +77,7 @@ static rt_err copy_write(struct ac_entity *entity, struct ac_call *call,
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);
 }
 
-void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call)
+static void copy_handle(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ps_record record;
 	struct rt_errinfo info = {0};
@@ -87,5 +96,53 @@ void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call)
 	ac_answer(entity->shard->host, call);
 	if (evolves) {
 		ac_entity_update(entity);
+	}
+}
+
+/* ---- "$Effect" lets a process manager add an effect (actors/call/timer_calls.h) ---- */
+
+static rt_err effect_command_write(struct ac_entity *entity, struct ac_call *call,
+	struct rt_bytes effect, struct rt_errinfo *info)
+{
+	struct ac_host *host = entity->shard->host;
+	const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
+	struct ac_decision decision = {.time_ms = ac_host_wall_ms(host), .content = call->content};
+	uint8_t *plans = rt_arena_alloc(&host->codec.arena, ITEM_HEAD + effect.size);
+	if (plans == NULL) {
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "the payload is too large to decode");
+	}
+	size_t size = (size_t)(pr_item_put(plans, AC_OUTCOME_EFFECT, effect) - plans);
+	RT_TRY(ac_decision_plan(entity, call, rt_bytes_of(plans, size), &decision, info));
+	const char *wrong = ac_decision_write(entity, call, &key, &decision);
+	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);
+}
+
+static void effect_command_handle(struct ac_entity *entity, struct ac_call *call)
+{
+	struct ac_host *host = entity->shard->host;
+	struct rt_errinfo info = {0};
+	struct rt_bytes effect;
+	if (ac_payload_check(&host->codec, call, &troupe__work__effect__descriptor, &effect)) {
+		if (effect_command_write(entity, call, effect, &info) == RT_OK) {
+			return;
+		}
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
+	}
+	/* Logged, because a process manager need not look at the outcome of its command. */
+	rt_log(RT_LOG_WARN, "entity", "%s: cannot add an effect: %.*s", entity->pid,
+		RT_BYTES_ARG(call->out.error));
+	ac_answer(host, call);
+}
+
+void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
+{
+	if (ac_import_is_command(call->in.name)) {
+		ac_import_command_handle(entity, call);
+	} else if (ac_copy_is_command(call->in.name)) {
+		copy_handle(entity, call);
+	} else if (ac_effect_is_command(call->in.name)) {
+		effect_command_handle(entity, call);
+	} else {
+		ac_delete_command_handle(entity, call);
 	}
 }
