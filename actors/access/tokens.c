@@ -185,12 +185,9 @@ static bool tokens_read_permissions(
 			return troupe_refuse(out, "permission %zu, \"%.*s\": %s", i + 1,
 				RT_BYTES_ARG(tokens_shown(add->rights[i])), info.text);
 		}
-		size_t same = 0;
-		while (same < rights->count && strcmp(rights->list[same], text) != 0) {
-			same++;
+		if (!rt_search_strings(rights->list, rights->count, rt_bytes_str(text))) {
+			rights->list[rights->count++] = text;
 		}
-		rights->list[rights->count] = text;
-		rights->count += same == rights->count;
 	}
 	return true;
 }
@@ -418,7 +415,20 @@ static bool tokens_used(struct tokens *tokens, const struct troupe_event *event)
 	return true;
 }
 
-static bool tokens_restore(void *state, const ProtobufCMessage *snapshot);
+/* Appends the tokens of a snapshot, or of one of the events that restate the table. */
+static bool tokens_restore(void *state, const ProtobufCMessage *snapshot)
+{
+	const Troupe__Access__Tokens *saved = (const void *)snapshot;
+	struct tokens *tokens = state;
+	for (size_t i = 0; i < saved->n_tokens; i++) {
+		if (saved->tokens[i]->hash.len != PR_TOKEN_HASH_BYTES) {
+			return false;
+		}
+		tokens_append(tokens, saved->tokens[i]);
+	}
+	tokens->version = saved->n_tokens > 0 ? saved->version : 0;
+	return true;
+}
 
 static bool tokens_evolve(void *state, const struct troupe_event *event)
 {
@@ -483,20 +493,6 @@ static bool tokens_answer(
 	bool known = ((const Troupe__Access__Table *)(const void *)message)->version ==
 		     (tokens->version | 1);
 	tokens_reply(tokens, tokens->all, known ? 0 : tokens->count, out);
-	return true;
-}
-
-static bool tokens_restore(void *state, const ProtobufCMessage *snapshot)
-{
-	const Troupe__Access__Tokens *saved = (const void *)snapshot;
-	struct tokens *tokens = state;
-	for (size_t i = 0; i < saved->n_tokens; i++) {
-		if (saved->tokens[i]->hash.len != PR_TOKEN_HASH_BYTES) {
-			return false;
-		}
-		tokens_append(tokens, saved->tokens[i]);
-	}
-	tokens->version = saved->n_tokens > 0 ? saved->version : 0;
 	return true;
 }
 

@@ -19,7 +19,7 @@ void ac_sender_mark(struct pr_call *in, uint32_t permissions)
 
 static bool sender_id_begins(struct rt_bytes id, const char *prefix)
 {
-	return id.size > strlen(prefix) && memcmp(id.data, prefix, strlen(prefix)) == 0;
+	return id.size > strlen(prefix) && rt_bytes_has_prefix(id, prefix);
 }
 
 /* Returns true if the id has the form timer:SHARD:OFFSET:INDEX. */

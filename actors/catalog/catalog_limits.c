@@ -133,14 +133,14 @@ static rt_err limits_admit_token(const struct ac_catalog_sums *sums, uint64_t bu
 			"the releases of token %.*s would take %" PRIu64
 			" bytes of the catalog, and "
 			"its share is %" PRIu64 "; " DROP_ADVICE,
-			(int)by.size, (const char *)by.data, token.bytes + demand->bytes, bytes);
+			RT_BYTES_ARG(by), token.bytes + demand->bytes, bytes);
 	}
 	if (demand->types > 0 && token.types + demand->types > types) {
 		return rt_errinfo_set(info, RT_E_FULL,
 			"token %.*s would have declared %" PRIu64
 			" types, and its share is %" PRIu64
 			"; drop unused types with `troupe release drop TYPE`",
-			(int)by.size, (const char *)by.data, token.types + demand->types, types);
+			RT_BYTES_ARG(by), token.types + demand->types, types);
 	}
 	return RT_OK;
 }

@@ -6,6 +6,7 @@
 #include "actors/catalog/never_alone.h"
 #include "actors/catalog/personal.h"
 #include "actors/catalog/releases.h"
+#include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -172,10 +173,9 @@ static void describe_types(const struct ac_registry *registry, const struct ac_t
 	if (json) {
 		pr_json_print_message(&list.base, out);
 	} else {
-		size_t size = troupe__type_list__get_packed_size(&list);
-		uint8_t *bytes = rt_arena_alloc(&arena, size);
-		troupe__type_list__pack(&list, bytes);
-		pr_buffer_add(out, (const char *)bytes, size);
+		const struct rt_bytes packed = pr_pack(&list.base);
+		pr_buffer_add(out, (const char *)packed.data, packed.size);
+		rt_bytes_free(packed);
 	}
 	rt_arena_done(&arena);
 }
@@ -184,8 +184,7 @@ void ac_call_no_type(struct ac_call *call, bool sure)
 {
 	ac_call_fail_retry(call,
 		sure ? TROUPE__CODE__CODE_NOT_FOUND : TROUPE__CODE__CODE_UNAVAILABLE,
-		sure ? 0 : 100, AC_NO_TYPE " \"%.*s\" here%s", (int)call->in.type.size,
-		call->in.type.size > 0 ? (const char *)call->in.type.data : "",
+		sure ? 0 : 100, AC_NO_TYPE " \"%.*s\" here%s", RT_BYTES_ARG(call->in.type),
 		sure ? ""
 		     : ", and the coordinator cannot be reached to check whether a worker has "
 		       "declared it");

@@ -29,8 +29,7 @@ void ac_schema_describe(
 	} else {
 		pr_buffer_printf(out, "%s field %s of ", verbs[why->cause], why->path);
 	}
-	pr_buffer_printf(out, "%s %.*s", kinds[message->kind], (int)message->name.size,
-		(const char *)message->name.data);
+	pr_buffer_printf(out, "%s %.*s", kinds[message->kind], RT_BYTES_ARG(message->name));
 	if (why->cause == AC_MISREAD_UNKNOWN && why->renamed != NULL) {
 		pr_buffer_printf(out, " (renamed to %s?)", why->renamed);
 	}
@@ -123,8 +122,7 @@ static void advice_event(const struct ac_type *reader, const struct ac_message *
 		.removed = outermost,
 		.from = message->version,
 		.to = message->version + 1};
-	snprintf(advice->event, sizeof(advice->event), "%.*s", (int)message->name.size,
-		(const char *)message->name.data);
+	snprintf(advice->event, sizeof(advice->event), "%.*s", RT_BYTES_ARG(message->name));
 	snprintf(advice->field, sizeof(advice->field), "%.*s", (int)strcspn(why->path, "."),
 		why->path);
 	if (event != NULL && why->cause == AC_MISREAD_VERSION) {

@@ -2,6 +2,7 @@
  * proto/json_scalar.c words them for protobuf. */
 #include "actors/catalog/shapes_core.h"
 #include "proto/utf8.h"
+#include "runtime/base/text.h"
 
 #define SHOWN_BYTES  60u  /* most bytes shown of a name or a value */
 #define LISTED_BYTES 160u /* a list of fields or constants is truncated after this size */
@@ -10,10 +11,7 @@
 /* Appends at most SHOWN_BYTES of the text, cut at a UTF-8 character boundary. */
 static void mismatch_add_cut(struct pr_buffer *out, struct rt_bytes text)
 {
-	size_t size = text.size < SHOWN_BYTES ? text.size : SHOWN_BYTES;
-	while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80) {
-		size--;
-	}
+	const size_t size = rt_text_truncate(text, SHOWN_BYTES).size;
 	pr_buffer_add(out, rt_bytes_chars(text), size);
 	pr_buffer_str(out, size < text.size ? "..." : "");
 }

@@ -97,7 +97,8 @@ struct ac_time ac_clocks_time(const struct ac_clocks *clocks, uint64_t own_ms, u
 	const int64_t own = (int64_t)own_ms, now = (int64_t)now_ms;
 	const int64_t low = now + clocks_nth(clocks, clocks->count / 2, own - now);
 	const int64_t high = now + clocks_nth(clocks, (clocks->count + 1) / 2, own - now);
-	const bool behind = own<low - CLOSE_MS, ahead = own> high + AHEAD_MS;
+	const bool behind = own < low - CLOSE_MS;
+	const bool ahead = own > high + AHEAD_MS;
 	return (struct ac_time){.wall_ms = (uint64_t)(behind  ? low
 						      : ahead ? high
 							      : own),

@@ -61,8 +61,7 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	const struct ps_event *stored, struct troupe_event *out, struct rt_errinfo *info)
 {
 	int index;
-	int shown = (int)stored->manifest.size;
-	const char *name = (const char *)stored->manifest.data;
+	const struct rt_bytes name = stored->manifest;
 	struct rt_bytes id = codec->id;
 	codec->id = (struct rt_bytes){0};
 	RT_TRY(ac_type_reads(type, stored->manifest, stored->version, &index, info));
@@ -72,7 +71,7 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"event %.*s is JSON, as workers write it, but an aggregate in C can only "
 			"read protobuf",
-			shown, name);
+			RT_BYTES_ARG(name));
 	}
 	if (stored->version != event->version) {
 		/* The caller may have set a crash context of its own. */
@@ -83,17 +82,17 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 		rt_err err = codec_upcast(codec, event, stored, &payload, info);
 		rt_crash_context.what = outer;
 		if (err != RT_OK) {
-			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
+			return rt_errinfo_wrap(info, err, "event %.*s", RT_BYTES_ARG(name));
 		}
 	}
 	if (pr_validate_large(event->message, payload, info) != RT_OK) {
-		return rt_errinfo_wrap(info, RT_E_CORRUPT, "event %.*s", shown, name);
+		return rt_errinfo_wrap(info, RT_E_CORRUPT, "event %.*s", RT_BYTES_ARG(name));
 	}
 	out->message = protobuf_c_message_unpack(
 		event->message, &codec->allocator, payload.size, payload.data);
 	if (out->message == NULL) {
 		return rt_errinfo_set(
-			info, RT_E_CORRUPT, "event %.*s cannot be decoded", shown, name);
+			info, RT_E_CORRUPT, "event %.*s cannot be decoded", RT_BYTES_ARG(name));
 	}
 	out->index = (uint32_t)index;
 	return RT_OK;
@@ -124,7 +123,7 @@ rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
 	if (message == NULL) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"no worker has declared version %u of event %.*s", stored->version,
-			(int)stored->manifest.size, (const char *)stored->manifest.data);
+			RT_BYTES_ARG(stored->manifest));
 	}
 	return pr_json_print(message, stored->payload, out, info);
 }

@@ -142,8 +142,7 @@ static rt_err plans_read_timer(
 				       "%" PRIu64 " ms is beyond the year 9999", timer->due_ms)
 			     : plans_check_command(reading, timer);
 	return err == RT_OK ? err
-			    : rt_errinfo_wrap(reading->info, err, "timer %.*s", (int)name.size,
-				      (const char *)name.data);
+			    : rt_errinfo_wrap(reading->info, err, "timer %.*s", RT_BYTES_ARG(name));
 }
 
 /* Derives an effect's idempotency key from the command, not from its record's offset. So a command

@@ -384,10 +384,8 @@ void troupe_http_respond_rows(
 /* ---- validation errors ---- */
 static void exchange_add_field(struct troupe_http *http, const char *field, const char *message)
 {
-	pr_buffer_str(&http->text, "\"field\":");
-	pr_buffer_json_string(&http->text, rt_bytes_str(field));
-	pr_buffer_str(&http->text, ",\"message\":");
-	pr_buffer_json_string(&http->text, rt_bytes_str(message));
+	pr_json_text(&http->text, "field", field);
+	pr_json_text(&http->text, "message", message);
 }
 
 /* The first invalid field goes into "field" and "message", for clients that expect only one. If

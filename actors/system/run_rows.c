@@ -69,11 +69,11 @@ static bool rows_take_number(struct rt_bytes *rest, char separator, uint32_t dig
 	}
 	*out = 0;
 	for (uint32_t i = 1; i <= digits; i++) {
-		const uint8_t c = rest->data[i];
-		if ((c < '0' || c > '9') && (c < 'a' || c > 'f')) {
+		const int digit = rt_hex_digit(rest->data[i]);
+		if (digit < 0) {
 			return false;
 		}
-		*out = *out << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
+		*out = *out << 4 | (uint64_t)digit;
 	}
 	*rest = rt_bytes_of(rest->data + digits + 1, rest->size - digits - 1);
 	return true;
@@ -121,9 +121,8 @@ bool ac_run_name_parse(struct rt_bytes text, struct ac_run_name *out)
 enum ac_run_queue ac_run_queue_parse(struct rt_bytes text)
 {
 	for (enum ac_run_queue queue = AC_RUN_QUEUE_OPEN; queue <= AC_RUN_QUEUE_ENDED; queue++) {
-		const size_t size = strlen(queue_names[queue]);
-		if (text.size > size &&
-			memcmp(text.data + text.size - size, queue_names[queue], size) == 0) {
+		if (text.size > strlen(queue_names[queue]) &&
+			rt_bytes_has_suffix(text, queue_names[queue])) {
 			return queue;
 		}
 	}

@@ -45,14 +45,6 @@ static int skips_compare(const void *left, const void *right)
 	return order != 0 ? order : a->exact - b->exact;
 }
 
-static struct rt_bytes skips_copy_text(char **at, const char *text)
-{
-	size_t size = strlen(text);
-	struct rt_bytes copy = rt_bytes_of(memcpy(*at, text, size + 1), size);
-	*at += size + 1;
-	return copy;
-}
-
 struct ac_skips ac_skips_copy(const Troupe__Timers__Take *take)
 {
 	size_t count = take->n_skips, size = count * sizeof(struct ac_skip);
@@ -60,13 +52,14 @@ struct ac_skips ac_skips_copy(const Troupe__Timers__Take *take)
 		return (struct ac_skips){0};
 	}
 	for (size_t i = 0; i < count; i++) {
-		size += strlen(take->skips[i]->destination) + strlen(take->skips[i]->path) + 2;
+		size += strlen(take->skips[i]->destination) + strlen(take->skips[i]->path);
 	}
 	struct ac_skip *items = RT_MUST(malloc(size));
-	char *texts = (char *)(items + count);
+	uint8_t *texts = (uint8_t *)(items + count);
 	for (size_t i = 0; i < count; i++) {
-		items[i].destination = skips_copy_text(&texts, take->skips[i]->destination);
-		items[i].path = skips_copy_text(&texts, take->skips[i]->path);
+		items[i].destination =
+			rt_bytes_append(&texts, rt_bytes_str(take->skips[i]->destination));
+		items[i].path = rt_bytes_append(&texts, rt_bytes_str(take->skips[i]->path));
 		items[i].exact = take->skips[i]->exact;
 		items[i].breaker_open = take->skips[i]->breaker_open;
 	}
