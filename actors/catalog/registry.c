@@ -17,6 +17,7 @@
 #include "actors/system/removal_log.h"
 #include "persistence/view/view.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/log.h"
 #include "runtime/base/memory.h"
 
 #define NAME_MAX_BYTES 64u
@@ -261,6 +262,27 @@ static rt_err check_process(const struct ac_registry *registry,
 	return RT_OK;
 }
 
+/* Warns if the name of the process manager *at collides with an earlier name in the application's
+ * list. This is no error, because earlier releases run such an application. */
+static void process_warn_of_collision(
+	const struct troupe_application *application, const struct troupe_process *const *at)
+{
+	const char *name = (*at)->name;
+	for (const struct troupe_process *const *other = application->processes; other != at;
+		other++) {
+		if (ac_process_key((*other)->name) == ac_process_key(name)) {
+			rt_log(RT_LOG_WARN, "registry",
+				"application %s: process managers %s and %s have %s, so their "
+				"command ids can collide, and the work of one can be lost; rename "
+				"one of them",
+				application->name, (*other)->name, name,
+				strcmp((*other)->name, name) == 0 ? "the same name"
+								  : "names with the same hash");
+			return;
+		}
+	}
+}
+
 /* The checkpoints of process managers are stored by an ordinary aggregate (progress.h). */
 static rt_err add_processes(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info)
@@ -271,6 +293,7 @@ static rt_err add_processes(struct ac_registry *registry,
 	}
 	for (; *process != NULL; process++) {
 		RT_TRY(check_process(registry, *process, info));
+		process_warn_of_collision(application, process);
 	}
 	if (ac_registry_find(registry, rt_bytes_str(ac_progress_aggregate.name)) != NULL) {
 		return RT_OK;

@@ -11,6 +11,7 @@
 #include "cmd/examples/account/account.h"
 #include "cmd/examples/calculator/calculator.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/log.h"
 #include "tests/support/test.h"
 
 static struct rt_errinfo info;
@@ -177,6 +178,54 @@ static void describes_types_with_their_fields(void **state)
 	ac_registry_free(registry);
 }
 
+static void react(const struct troupe_view_event *event, struct troupe_orders *orders)
+{
+	(void)event;
+	(void)orders;
+}
+
+static char logged[1200];
+
+static void keep_log_line(void *arg, const char *line)
+{
+	(void)arg;
+	snprintf(logged, sizeof(logged), "%s", line);
+}
+
+static rt_err add_processes(
+	const struct troupe_process *const *first, const struct troupe_process *const *second)
+{
+	const struct troupe_application one = {.name = "one", .processes = first};
+	const struct troupe_application two = {.name = "two", .processes = second};
+	struct ac_registry *registry = ac_registry_new();
+	logged[0] = '\0';
+	rt_log_set_sink(keep_log_line, NULL);
+	rt_err err = ac_registry_add_application(registry, &one, &info);
+	err = err == RT_OK ? ac_registry_add_application(registry, &two, &info) : err;
+	rt_log_set_sink(NULL, NULL);
+	ac_registry_free(registry);
+	return err;
+}
+
+static void warns_of_two_process_managers_with_one_name(void **state)
+{
+	(void)state;
+	static const char *const types[] = {"account", NULL};
+	const struct troupe_process pay = {.name = "pay", .types = types, .react = react};
+	const struct troupe_process ship = {.name = "ship", .types = types, .react = react};
+	const struct troupe_process namesake = pay;
+	const struct troupe_process *const both[] = {&pay, &ship, NULL};
+	const struct troupe_process *const twice[] = {&pay, &ship, &namesake, NULL};
+	assert_err(add_processes(both, NULL), RT_OK);
+	assert_string_equal(logged, "");
+	/* A name of another application is refused. */
+	assert_err(add_processes(both, &twice[2]), RT_E_EXISTS);
+	assert_err(add_processes(twice, NULL), RT_OK);
+	assert_non_null(strstr(logged, "level=warn"));
+	assert_non_null(
+		strstr(logged, "application one: process managers pay and pay have the same name"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -186,6 +235,7 @@ int main(void)
 		cmocka_unit_test(an_upcaster_that_emits_too_many_events_has_a_defect),
 		cmocka_unit_test(refuses_files_that_are_no_modules),
 		cmocka_unit_test(describes_types_with_their_fields),
+		cmocka_unit_test(warns_of_two_process_managers_with_one_name),
 	};
 	return cmocka_run_group_tests_name("actors/registry", tests, NULL, NULL);
 }
