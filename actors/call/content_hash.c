@@ -6,7 +6,8 @@
 #include "runtime/base/hash.h"
 
 /* Returns the sum of the fields' hashes, so that order matters only among fields with the same
- * number. Leaves *plain true only if packing the message again would give the same fields. */
+ * number. Clears *plain if a field is out of order or has its default value, since packing the
+ * message again could then give other bytes. */
 static uint64_t sum_of(struct rt_bytes rest, bool *plain)
 {
 	struct pr_field field = {0};

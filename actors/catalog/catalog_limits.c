@@ -202,7 +202,8 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 	return err;
 }
 
-/* Returns true if the type may get another entry. One entry may overshoot the token's share. */
+/* Returns true if the catalog, the type and the token that declared the type are all below their
+ * size limits. The new entry's own size is not counted, so it may overshoot them. */
 static bool limits_may_add(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t type_bytes_max)
 {

@@ -50,7 +50,8 @@ enum ac_example_state ac_example_state_of_type(
 	if (type == NULL || type->example == AC_EXAMPLE_NONE) {
 		return AC_EXAMPLE_NONE;
 	}
-	/* Read the state last: a catalog that catches up sets the state first. */
+	/* Read the state last. The thread that applies a reservation sets the state before the
+	 * catalog counts as caught up, so a reserved name is never seen as FREE. */
 	const bool is_behind = example_is_behind_fence(registry);
 	const enum ac_example_state state = type->example;
 	return state == AC_EXAMPLE_FREE && is_behind ? AC_EXAMPLE_UNSURE : state;

@@ -399,7 +399,7 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	}
 	release->next = releases->all;
 	releases->all = release;
-	/* Store this link before `newest`: lock-free readers of `newest` follow it. */
+	/* Link the type to its release first: a thread that sees `newest` follows that link. */
 	atomic_store(type->release, &release->base);
 	lineage->newest = release;
 	return release;

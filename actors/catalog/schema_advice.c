@@ -52,8 +52,7 @@ static void advice_python(const struct advice *advice, struct pr_buffer *out)
 	if (advice->why->cause == AC_MISREAD_NAME) {
 		pr_buffer_printf(out,
 			"@event(name=\"%s\") above the class, if it was renamed; else keep the "
-			"class "
-			"and name it in the hint of evolve",
+			"class and name it in the hint of evolve",
 			advice->event);
 		return;
 	}

@@ -153,8 +153,7 @@ static rt_err personal_check_names(const Troupe__Work__Personal *mark, struct rt
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL,
 				 "the subject must match [a-z][a-z0-9_-]{0,31}, `by` must be a "
-				 "name "
-				 "without dots, and the stand-in must be shorter than 4 KiB");
+				 "name without dots, and the stand-in must be shorter than 4 KiB");
 }
 
 /* Checks a personal metadata key. `by` is not looked up: it may name a key, which is undeclared. */
@@ -204,8 +203,7 @@ static rt_err personal_check_mark(
 	if (mark->by[0] != '\0' && !personal_has_by(type, &leaf, mark->by)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"`by` is \"%.64s\", but no text or integer field has that name, beside "
-			"this "
-			"one or at the top of an event",
+			"this one or at the top of an event",
 			mark->by);
 	}
 	return ac_mark_is_ended(mark) ? RT_OK : personal_check_stand_in(mark, &leaf, info);
@@ -231,8 +229,7 @@ static rt_err personal_check_versions(const Troupe__Work__Type *type,
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"event \"%s\" has personal fields, but none are declared for its "
 				"version %u; mark them under their names in that version, or "
-				"declare "
-				"that it has none (docs/removing.md)",
+				"declare that it has none (docs/removing.md)",
 				event->name, (unsigned)version);
 		}
 	}

@@ -248,8 +248,9 @@ const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
 	return NULL;
 }
 
-/* A command that changes nothing is stored too, because a late repeat could otherwise have an
- * effect. A generated id (`made`) has no late repeat; skipping its write is four times as fast. */
+/* A command that changes nothing is stored too, because a late retry could otherwise have an
+ * effect. An id that the node has generated (`made`) has no late retry, and skipping its write is
+ * four times as fast. A refusal is stored only if the caller asks for that (`settled`). */
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision)
 {
 	return call->in.settled ||

@@ -81,7 +81,7 @@ static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *mes
 		entity_doubt_tombstone(entity);
 	}
 	entity_take(entity, call);
-	entity->queued--; /* not earlier: the call may drop the shard, which frees idle entities */
+	entity->queued--; /* only now, or a call that drops the shard would free the entity */
 	if (entity->leaving) {
 		ac_entity_update(entity);
 	}
@@ -295,7 +295,7 @@ void ac_entity_resume(struct ac_entity *entity)
 {
 	entity->status = AC_READY;
 	entity->pending++; /* Pins the entity, in case a call drops the shard. */
-	/* Stop if a call closes the entity, for example for a reload. The other calls then wait. */
+	/* Stop once a call has paused or locked the entity, or asked for a reload. */
 	struct ac_call *call;
 	while (entity_is_open(entity) && (call = ac_calls_take(&entity->waiting)) != NULL) {
 		entity_take(entity, call);

@@ -251,8 +251,7 @@ static rt_err import_check_entity(struct importing *all)
 	if (!ac_feature_is_on(host->codec.registry, AC_FEATURE_IMPORT)) {
 		return rt_errinfo_set(&all->info, RT_E_VERSION,
 			"nothing can be imported yet; run `troupe cluster upgrade` once every node "
-			"has "
-			"version 0.14.0 or later");
+			"has version 0.14.0 or later");
 	}
 	return entity->shard->index == ps_store_shard_count(host->store) || entity->pid[0] == '$'
 		       ? rt_errinfo_set(&all->info, RT_E_INVAL,

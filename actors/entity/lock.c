@@ -104,7 +104,8 @@ void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, bool is_long, const 
 	}
 }
 
-/* Makes the entity's state and its log agree again. */
+/* Counts the committed transaction's events in the entity or, if they are discarded, drops the
+ * state to which they were applied. */
 static void lock_update_state(
 	struct ac_entity *entity, uint64_t offset, const struct ps_record *record, bool discards)
 {

@@ -273,6 +273,7 @@ bool ac_proxy_signature(
 }
 
 /* ---- choosing the next step ---- */
+/* Handles the first call, a built-in command, in the node instead of in the worker. */
 static void proxy_take_own(struct ac_proxy *proxy)
 {
 	proxy->full = false;
@@ -310,9 +311,8 @@ static void proxy_step(struct ac_proxy *proxy)
 	} else if (proxy_is_committed(proxy)) {
 		ac_proxy_read(proxy);
 	} else {
-		ac_proxy_set_phase(
-			/* A read of the history sees only committed records. */
-			proxy, AC_PROXY_PARKED);
+		/* Wait for the commit, because a read of the history sees only committed records. */
+		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 	}
 }
 

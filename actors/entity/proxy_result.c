@@ -433,7 +433,8 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 	}
 }
 
-/* Fails the state checks. No client waits for them, so a retry is not worth another worker. */
+/* Fails the reads that compare a state with a replay (actors/checks), after their worker was lost.
+ * No client waits for them, so a retry is not worth the risk to another worker. */
 static void result_fail_checks(struct ac_proxy *proxy)
 {
 	for (uint32_t left = proxy->calls.count; left > 0; left--) {

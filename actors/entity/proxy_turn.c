@@ -283,7 +283,8 @@ static void history_has_gap(struct ac_proxy *proxy)
 	ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
 }
 
-/* Returns false if the assignment was released. */
+/* Adds the record's events up to last_seq to the turn. Returns false if the turn is abandoned,
+ * because the history has a gap or the worker would misread an event. */
 static bool turn_put_record(
 	struct ac_proxy *proxy, struct pr_buffer *text, struct rt_bytes bytes, uint64_t last_seq)
 {
@@ -353,7 +354,7 @@ static uint64_t history_turn_end(const struct ac_proxy *proxy)
 	return proxy->seq + count < proxy->upto_seq ? proxy->seq + count : proxy->upto_seq;
 }
 
-/* Adds the page's next events to the turn. Returns false if the assignment was released. */
+/* Adds the page's next events to the turn. Returns false as turn_put_record does. */
 static bool turn_put_page(
 	struct ac_proxy *proxy, struct pr_buffer *text, size_t *out_bytes, uint64_t *out_offset)
 {

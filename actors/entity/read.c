@@ -354,7 +354,7 @@ bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offs
 	return false;
 }
 
-/* Frees the page; the tail stays for the next one. */
+/* Frees the page's records, but keeps the offsets of the unindexed ones for the next page. */
 static void read_clear(struct ac_read *read)
 {
 	ps_load_clear(&read->load);

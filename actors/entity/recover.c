@@ -210,7 +210,7 @@ static void page_read(struct ac_read *read)
 	} else {
 		recovery_free(recovery);
 		ac_count(&host->count.recoveries, 1);
-		/* This speeds up the next load, even without commands. */
+		/* A snapshot speeds up the next load, even if no command follows. */
 		ac_snapshot_if_due(entity);
 		ac_entity_resume(entity);
 	}

@@ -165,8 +165,8 @@ static bool repeat_take(struct repeat *repeat)
 			lookup->offset);
 		return true;
 	} else if (lookup->err == RT_OK && !lookup->found) {
-		RT_ASSERT(
-			lookup->offset == 0); /* A committed record stays while this node leads. */
+		/* Only a search can find nothing: a committed record stays while this node leads. */
+		RT_ASSERT(lookup->offset == 0);
 		/* The command id is new. Requeue the call ahead of later calls. */
 		call->id_is_new = true;
 		ac_calls_add_first(&entity->waiting, call);

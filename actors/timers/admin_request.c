@@ -72,8 +72,8 @@ static bool ask_is_entity(const char *text)
 	       ac_id_is_good(rt_bytes_str(text + size + 1));
 }
 
-/* Also accepts internal names, which begin with '$': these timers deliver the outcomes of
- * effects. */
+/* Returns true for a valid name of a timer or schedule. Some operations also accept names that
+ * begin with '$': the node's own timers, which deliver the outcomes of effects. */
 static bool ask_is_name(enum ac_operation_id verb, const char *name)
 {
 	return (verb == AC_OP_TIMERS_CLEAR || verb == AC_OP_TIMERS_LIST ||

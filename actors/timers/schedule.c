@@ -28,7 +28,7 @@ struct sending {
 	struct ac_timer *timer;
 	struct ps_timer set;
 	uint64_t time_ms;
-	/* time by a clock that is ahead but may be right; 0 if the clocks agree */
+	/* the time by a node's clock that is ahead but may be right; 0 if the clocks agree */
 	uint64_t ahead_ms;
 	bool ambiguous; /* true if ahead_ms would lead to a different decision than time_ms */
 	/* the rule's next time after set.due_ms, and after time_ms */

@@ -120,7 +120,7 @@ static void chain_answered(void *owner, const struct ac_call *call)
 	}
 	const struct rt_bytes error = rt_text_truncate(call->out.error, sizeof(txn->error) - 1);
 	*rt_bytes_put(txn->error, error) = '\0';
-	/* Drop the advice for clients that follows ';'. */
+	/* Keep only the cause: what follows a ';' is advice for clients, such as to retry. */
 	txn->error[strcspn(txn->error, ";")] = '\0';
 	txn->retry_ms = ac_together_now_ms(txn->home) +
 			rt_backoff_ms(txn->attempts++, RETRY_MS, RETRY_MAX_MS);
