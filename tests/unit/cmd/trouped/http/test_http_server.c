@@ -118,11 +118,8 @@ static void describe_too_many_views(void *arg, struct pr_buffer *out)
 	}
 }
 
-static int set_up(void **state)
+static int set_up_routes(const char *const *routes)
 {
-	(void)state;
-	/* Without operations, whose metrics would call the node now and then. */
-	static const char *const routes[] = {"application", "examples", "v1", "pages", NULL};
 	node = fake_node_new();
 	registry = ac_registry_new();
 	assert_err(ac_registry_add_application(registry, &account_application, NULL), RT_OK);
@@ -137,6 +134,21 @@ static int set_up(void **state)
 	struct rt_errinfo info = {0};
 	assert_err(td_http_server_open(&options, &server, &info), RT_OK);
 	return 0;
+}
+
+static int set_up(void **state)
+{
+	(void)state;
+	/* Without operations, whose metrics would call the node now and then. */
+	static const char *const routes[] = {"application", "examples", "v1", "pages", NULL};
+	return set_up_routes(routes);
+}
+
+static int set_up_operations(void **state)
+{
+	(void)state;
+	static const char *const routes[] = {"operations", NULL};
+	return set_up_routes(routes);
 }
 
 static int tear_down(void **state)
@@ -340,7 +352,8 @@ int main(void)
 		TEST(files_may_need_a_name),
 		TEST(refuses_forms_that_are_none),
 		TEST(waits_for_an_answer_from_elsewhere),
-		TEST(fails_instead_of_sending_half_a_status),
+		cmocka_unit_test_setup_teardown(
+			fails_instead_of_sending_half_a_status, set_up_operations, tear_down),
 		TEST(refuses_what_is_too_much_at_once),
 		TEST(lets_an_event_source_come_again),
 		TEST(parses_a_body_with_many_wrong_fields_once),
