@@ -12,10 +12,12 @@
 /* Budgets are counted in parts of the memory limit. This is the number of parts, which have 1 MiB
  * each on the smallest supported machine. */
 #define PARTS     512u
-/* The number of parts that all budgets together may use. The rest is for read models and the
- * kernel's page cache. */
+/* How many of those PARTS all budgets together may use. The rest of the memory is for read models
+ * and the kernel's page cache. */
 #define PARTS_ALL 480u
-#define PARTS_MAX 120u /* the most parts that connections get on a large machine */
+/* the largest number of these parts that the budget for connections gets, even on a large
+ * machine */
+#define PARTS_MAX 120u
 
 static const struct {
 	uint32_t parts, least_mib, usual_mib;
@@ -25,7 +27,7 @@ static const struct {
 	[RT_BUDGET_BLOCKS] = {16, 1, 1024},
 	[RT_BUDGET_MEMTABLES] = {40, 8, 440},
 	[RT_BUDGET_UNINDEXED] = {24, 4, 128},
-	[RT_BUDGET_SNAPSHOTS] = {16, 13, 64}, /* the largest entity state must fit */
+	[RT_BUDGET_SNAPSHOTS] = {16, 13, 64}, /* the minimum must hold the largest entity state */
 	[RT_BUDGET_IDS] = {48, 1, 8192},
 	[RT_BUDGET_REPLICAS] = {12, 1, 4096},
 	[RT_BUDGET_PEERS] = {24, 6, 384},

@@ -116,8 +116,8 @@ void rt_crash_prepare_thread(void)
 	if (sigaltstack(NULL, &old) == 0 && (old.ss_flags & SS_DISABLE) != 0) {
 		(void)sigaltstack(&stack, NULL);
 	}
-	/* exit() runs a thread-local destructor first. An atexit handler would run only after the
-	 * destructors of libraries that other threads still use. */
+	/* Detect exit() with a thread-local destructor, which exit() runs first. An atexit handler
+	 * would run only after the destructors of libraries that other threads still use. */
 	if (reporting && !rt_crash_prepared) {
 		(void)__cxa_thread_atexit_impl(crash_on_exit, NULL, &reporting);
 	}

@@ -113,7 +113,8 @@ void rt_normalize_drop_fillers(char *words, bool ordinals)
 	for (const char *at = copy; *at != '\0'; at += *at == ' ') {
 		const char *end = at + strcspn(at, " ");
 		const char *other = normalize_replacement(at, (size_t)(end - at));
-		if (other != NULL) { /* A replacement is appended without a space. */
+		/* A filler word's replacement ("-" for "to") gets no space before it. */
+		if (other != NULL) {
 			memcpy(words + size, other, strlen(other));
 			size += strlen(other);
 			at = end;

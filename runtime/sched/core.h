@@ -32,7 +32,8 @@ struct rt_run {
 	TAILQ_HEAD(, rt_mailbox) queue; /* the run queue: mailboxes that wait to be served */
 	struct rt_mailbox *current;     /* the mailbox that is being served, or NULL */
 	struct rt_post *posts_first, *posts_last; /* posts taken from `posts`, oldest first */
-	uint32_t rounds;                          /* rounds since the flush hook last ran */
+	/* passes over the posts and mailboxes since `hook`, the flush callback, last ran */
+	uint32_t rounds;
 	bool in_slice;
 	uint64_t now_ms; /* the cached time, valid while in_slice */
 	void (*hook)(struct rt_thread *thread, void *arg);
@@ -52,7 +53,9 @@ struct rt_loop {
 	uint64_t armed_ms; /* the deadline that `wakeup` is set for, or UINT64_MAX */
 	uv_loop_t uv;
 	struct rt_wake wake;
-	uv_idle_t idle; /* active while the thread is not parked; runs the slices */
+	/* active unless the thread sleeps for lack of work; its callback runs the thread's pending
+	 * work, one slice at a time */
+	uv_idle_t idle;
 	uv_prepare_t prepare;
 	uv_timer_t wakeup;
 	uv_thread_t handle;
@@ -81,8 +84,9 @@ enum rt_system_state {
 /* What rt_system_stop asks of the threads. */
 enum rt_stop_phase {
 	RT_STOP_NONE,
-	RT_STOP_DRAIN, /* signal the system's condition `idle` before going to sleep */
-	RT_STOP_EXIT   /* leave the event loop */
+	/* each thread signals the condition variable rt_system.idle before it goes to sleep */
+	RT_STOP_DRAIN,
+	RT_STOP_EXIT /* leave the event loop */
 };
 
 struct rt_system {
@@ -111,7 +115,8 @@ void rt_loop_notify(struct rt_thread *thread);
 /* Runs one round, and further rounds for about budget_ns while mailboxes have messages. A slice
  * makes no system call of its own, and reads the time only from the system's time source. */
 void rt_slice(struct rt_thread *thread, uint64_t budget_ns);
-/* Returns true if no message, post or notification waits. Timers are not considered. */
+/* Returns true if the thread has no waiting mailbox message, post (a task queued for the thread) or
+ * wake-up from rt_loop_notify. Timers are not considered. */
 bool rt_slice_is_idle(const struct rt_thread *thread);
 
 /* Serves one round's share of the run queue. Returns false if the run queue was empty. */
@@ -119,7 +124,8 @@ bool rt_mailboxes_run(struct rt_thread *thread);
 
 /* Moves the incoming posts to the end of the thread's own list. */
 void rt_posts_take(struct rt_thread *thread);
-/* Runs up to `most` of the posts that were taken. Returns false if there were none. */
+/* Runs up to `most` of the posts (callbacks sent to this thread) that rt_posts_take has collected.
+ * Returns false if there were none. */
 bool rt_posts_run(struct rt_thread *thread, uint32_t most);
 
 /* Fires the timers that are due. Returns false if none was due. */

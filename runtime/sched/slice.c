@@ -5,7 +5,7 @@
  */
 #include "runtime/sched/core.h"
 
-#define ROUND_POSTS  256u /* maximum posts that run in one round */
+#define ROUND_POSTS  256u /* most posted callbacks that run in one round of the scheduler */
 #define FLUSH_ROUNDS 5u   /* most rounds by which the flush hook is postponed */
 
 bool rt_slice_is_idle(const struct rt_thread *thread)

@@ -228,7 +228,7 @@ static rt_err tls_present_issuers(
 {
 	enum {
 		FRAME_BYTES = 9
-	}; /* maximum framing around one certificate */
+	}; /* most bytes that a TLS handshake message adds to each certificate */
 	long bytes = FRAME_BYTES + i2d_X509(own, NULL);
 	X509 *last = own;
 	for (int depth = 0; depth < RT_TLS_DEPTH; depth++) {
