@@ -15,7 +15,8 @@
 
 #include "runtime/base/bytes.h"
 
-/* Returns the object that jansson would return for this text, or NULL to decline. */
+/* Returns the object that jansson would return for this text. Returns NULL if this fast parser
+ * cannot handle the text; the caller then uses jansson. */
 json_t *pr_json_flat_load(struct rt_bytes text);
 
 #endif

@@ -9,7 +9,9 @@
 
 #define WHOLE_MAX    9007199254740992.0 /* 2^53 */
 #define PLAIN_KEYS   32u
-#define PLAIN_DIGITS 18 /* the longest plain number, including sign and point */
+/* the longest number, including sign and point, that the scanner for plain JSON (see below)
+ * accepts */
+#define PLAIN_DIGITS 18
 
 static uint64_t json_value_hash_real(double real)
 {

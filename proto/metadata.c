@@ -225,7 +225,8 @@ struct rt_bytes pr_metadata_encode(const char *const *pairs, uint8_t room[PR_MET
 		size = metadata_add(room, size, size == 0 ? "{" : ",");
 		size = metadata_add(room, metadata_add_string(room, size, pairs[0]), ":");
 		if (pairs[1] == NULL) {
-			/* Write null, so that pr_metadata_parse reports this key. */
+			/* The key has no value. Write null, so that pr_metadata_parse reports the
+			 * key. */
 			size = metadata_add(room, size, "null");
 			break;
 		}

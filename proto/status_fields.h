@@ -23,7 +23,8 @@ struct pr_status_fields {
 	char attention, troubles, peers, nodes, otherVersions, features, store, shards, feeds,
 		memory, backup, tls, tokens, traces, effects, rpc, catalog, sessions, workerTypes,
 		threads, workers, projections, consumers;
-	/* In the members troubles (the alerts), peers, nodes and features */
+	/* Field names inside the status's JSON members troubles (the alerts), peers, nodes and
+	 * features */
 	char kind, text, name, state, linked, clockOffsetMs, level, supported, off;
 	/* store and feeds */
 	char id, diskBytes, freeBytes, lowBytes, memtableBytes, blockCacheBytes, syncs, syncNs,
@@ -32,7 +33,7 @@ struct pr_status_fields {
 		woken, repairs, repairBytes, repairStall, sick, ailment, damage, failedReads,
 		refilling, unfilled;
 	char diverged, divergences;
-	/* In the members memory, backup, tls, tokens and traces */
+	/* Field names inside the status's JSON members memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;
 	/* scrub */
@@ -44,7 +45,7 @@ struct pr_status_fields {
 	/* rpc */
 	char connections, connectionsMax, messagesUnderWay, messages, calls, malformed, busy,
 		refusedConnections, sendFailures;
-	/* In the members catalog, sessions and workerTypes */
+	/* Fields inside the status's JSON members "catalog", "sessions" and "workerTypes" */
 	char bytes, bytesMax, types, typesMax, usedPercent, fullest, memoryBytes, releases,
 		connectedMs, entities, turns, unfit, lastUnfit, withoutWorkerMs, waitingCalls,
 		unservedCalls, lastUnservedAgoMs, lastUnserved, defects, lastDefect, differences,
@@ -53,7 +54,8 @@ struct pr_status_fields {
 	char entityBytes, commands, queries, refused, repeated, events, recoveries, takenOver,
 		passivated, snapshots, idLookups, sweepsMissed, leaderless, groups, followers,
 		quarantined, timers, processes;
-	/* In a thread's members groups, followers, quarantined, timers and processes */
+	/* The fields inside these JSON members of a thread's status: "groups", "followers",
+	 * "quarantined", "timers" and "processes" */
 	char led, underReplicated, shortOfReplicas, zoneBound, oldBackup, unreadable, commits,
 		elections, handOvers, handOversFailed, lagRecords, voterLagRecords, behindShards,
 		entity, reason, fired, lateMs, inMemory, parked, unsent, orders, behindMs,
@@ -65,8 +67,8 @@ struct pr_status_fields {
 		rebuilding, waits, oldBytes, rebuildBytes, otherBytes, slot, otherCluster,
 		generation, instances, shardCount, position, eventsPerSecond, batches, duplicates,
 		rebuild, done, left, leftMs;
-	/* In the member consumers. Consumers that run in workers have the fields of Consumer in
-	 * consumers.proto. */
+	/* Field names inside the status's JSON member `consumers`. Consumers that run in workers
+	 * have the fields of the message Consumer in consumers.proto. */
 	char runsIn, tag, stateMs, owners, worker, inFlight, stoppedAt, stoppedEvent, differs,
 		database, fedBy, copyOf;
 	/* Added by cmd/trouped/metrics/metrics.c to its own copy of the status */

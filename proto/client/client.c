@@ -138,9 +138,9 @@ struct troupe_client *troupe_client_open(
 	return troupe_client_open_with(options, NULL, error, error_size);
 }
 
-/* Returns true if a response is still expected on a live connection. With `lingers`, only nng
- * sockets count, since nng must not close them while a response arrives. Otherwise all requests
- * count except long polls. Needs the lock. */
+/* Returns true if a response is still expected on a live connection. If `lingers` is true, only
+ * requests on nng sockets count, because such a socket must not be closed while a response arrives.
+ * Otherwise all requests count except long polls. The caller holds the client's lock. */
 static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;

@@ -350,7 +350,8 @@ uint8_t *pr_link_add(struct pr_link *link, uint32_t request_id, size_t size)
 		return NULL;
 	}
 	request_id = htobe32(request_id | LAST_REQUEST);
-	at[0] = 1; /* the message type for ipc; with tcp the length overwrites it */
+	/* Over ipc, a message-type byte comes first. Over tcp, the length overwrites this byte. */
+	at[0] = 1;
 	memcpy(at + link->ipc, &length, sizeof(length));
 	memcpy(at + link->ipc + sizeof(length), &request_id, sizeof(request_id));
 	link->out.size += head + size;

@@ -134,7 +134,8 @@ void pr_nodes_fail_over(
 		}
 	}
 	if (dial_next(nodes, actions)) {
-		node->doubt_ticks = DOUBT_TICKS; /* so that the newly dialled node is tried first */
+		/* Avoid this node for a while, so that the newly dialled node is tried first. */
+		node->doubt_ticks = DOUBT_TICKS;
 	}
 }
 

@@ -47,8 +47,8 @@ struct pr_nodes;
 struct pr_node {
 	struct pr_nodes *nodes;
 	uint32_t index;
-	/* Index of the configured URL that this node stands for. It differs from `index` only for
-	 * the further addresses of a host name. */
+	/* Index of the configured URL from which this node comes. It equals `index`, unless the
+	 * URL's host name has several addresses and this node is not the first of them. */
 	uint32_t given;
 	/* The connection of a TLS node, or of a shard leader that is dialled directly. If it is
 	 * NULL, the node uses nng's socket, dialer and aio instead. */
@@ -59,9 +59,9 @@ struct pr_node {
 
 	char url[PR_URL_MAX];
 	bool dialled;
-	uint32_t apart_ticks; /* ticks since the node was dialled without success */
-	/* How long (in apart_ticks) nng's dialer may fail to connect before it is replaced; 0 for
-	 * the initial limit. */
+	uint32_t apart_ticks; /* ticks for which the current dialer has failed to connect */
+	/* nng's dialer is replaced if it has not connected when `apart_ticks` reaches this limit. 0
+	 * selects the initial limit. */
 	uint32_t redial_ticks;
 	bool silent;               /* true while a ping is overdue */
 	uint32_t outstanding;      /* requests that have no response yet */
@@ -102,14 +102,15 @@ struct pr_nodes {
 	/* Tells the client that it may be able to send now. The function takes no lock, and may run
 	 * inside nng. */
 	void (*wake)(void *arg);
-	void (*pump)(void *arg); /* Sends waiting calls on this thread. Takes the lock. */
+	/* Sends waiting calls on the calling thread. Takes the client's lock. */
+	void (*pump)(void *arg);
 	void *arg;
 };
 
 /* Nodes to dial or ping after the client's lock is released. */
 struct pr_node_actions {
 	struct pr_node *dial, *ping;
-	bool anew; /* true to replace the dialer of `dial`, which is stuck */
+	bool anew; /* true if the attempt to connect to `dial` is stuck, and needs a new dialer */
 };
 
 /* Opens the nodes of a comma-separated URL list, and dials the one that `random` selects.
@@ -134,8 +135,8 @@ void pr_node_dial_direct(struct pr_node *node, const char *url);
 bool pr_node_has_route(const struct pr_node *node, uint64_t key);
 
 bool pr_node_connected(const struct pr_node *node);
-/* While no node is connected, copies a TLS connection's last error; otherwise "". Returns true if
- * the errors of all URLs are permanent. */
+/* While no node is connected, writes the last error of a TLS connection to `out`; otherwise writes
+ * "". Returns true if every configured URL has failed with a permanent error. */
 bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size);
 /* Returns the node to send to. Returns NULL if no node is usable now; running `actions` may change
  * that. */
@@ -146,8 +147,8 @@ void pr_nodes_fail_over(
 /* Returns true if a call that fails at this node can be retried at another node. */
 bool pr_node_has_others(const struct pr_node *node);
 /* Returns the timeout for an attempt that follows `tries` earlier ones, or UINT32_MAX for no limit.
- * It applies when there are other nodes to ask. The node is told this timeout, and responds by then
- * if it has not started the call. */
+ * The timeout applies only when the call could be retried at other nodes. It is sent to the node,
+ * which responds within that time if it has not started the call. */
 uint32_t pr_node_attempt_timeout_ms(const struct pr_node *node, uint32_t tries);
 /* Count a node's outstanding requests: a request was sent, or has ended with a response or by
  * cancellation. `soon` is false for a long poll. */

@@ -182,7 +182,8 @@ void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_e
 	}
 }
 
-/* Returns true if access control rejected a retry whose earlier attempt may have been written. */
+/* Returns true if authentication or authorization rejected the retry of a command that an earlier
+ * attempt may already have stored. The command's outcome is then unknown. */
 static bool pending_is_in_doubt(const struct pr_pending *pending, uint32_t code)
 {
 	return (code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) &&
@@ -241,7 +242,8 @@ void pr_queue_remove(struct pr_queue *queue, struct pr_pending *pending)
 
 void pr_wheel_add(struct pr_wheel *wheel, struct pr_pending *pending, uint64_t due_ms)
 {
-	/* Skip ticks that were already scanned, or the call would be found one revolution late. */
+	/* Never use a tick that was already scanned: the timer wheel would find the call one
+	 * revolution late. */
 	uint64_t tick = due_ms / PR_WHEEL_TICK_MS + 1;
 	tick = tick <= wheel->tick ? wheel->tick + 1 : tick;
 	pending->due_ms = due_ms;
@@ -260,7 +262,8 @@ struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms)
 	struct pr_pending *due = NULL;
 	uint64_t now = now_ms / PR_WHEEL_TICK_MS;
 	if (now > wheel->tick + PR_WHEEL_SLOTS) {
-		wheel->tick = now - PR_WHEEL_SLOTS; /* one revolution finds all calls */
+		/* one pass over all slots finds every due call */
+		wheel->tick = now - PR_WHEEL_SLOTS;
 	}
 	while (wheel->tick < now) {
 		wheel->tick++;

@@ -16,7 +16,7 @@
 #include "proto/wire.h"
 
 #define PR_WHEEL_SLOTS   512u
-/* The resolution of the wheel: how late a deadline or the end of a backoff may be noticed. */
+/* The resolution of the timer wheel: how late a deadline or the end of a backoff may be noticed. */
 #define PR_WHEEL_TICK_MS 10u
 
 /* The bytes that each attempt adds to a call: field tag, length, call_id, timeout_ms and
@@ -35,7 +35,8 @@ struct pr_pending {
 	/* State for routing the call directly to its shard's leader (routes.h). */
 	LIST_ENTRY(pr_pending) in_bucket;
 	struct pr_route *route; /* NULL if the call goes to a configured node */
-	uint64_t hash;          /* hash of the call's entity; 0 if never routed */
+	/* hash of the call's entity; 0 if the call was never routed to a leader */
+	uint64_t hash;
 	bool listed;
 	uint64_t due_ms;      /* when the call's timer in the wheel expires */
 	uint64_t deadline_ms; /* on the clock of pr_now_ms */

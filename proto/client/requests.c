@@ -34,7 +34,8 @@
 #define HINTS_MAX        64u
 
 /* The client whose callback this thread is running, or NULL. Calls that a callback submits are only
- * queued, and are sent as one batch when the callback's request is idle again. */
+ * queued. They are sent as one batch once the struct pr_request that delivered the response is idle
+ * again. */
 static _Thread_local const struct troupe_client *delivering;
 
 bool pr_client_in_callback(const struct troupe_client *client)

@@ -73,7 +73,7 @@ struct troupe_client {
 
 	/* The fields from here on are written by several threads. */
 	atomic_uint_fast64_t ids;
-	/* Threads that have released the lock and are still inside an nng call. */
+	/* The number of threads that have released `lock` and are still inside an nng call. */
 	atomic_uint launching;
 	atomic_bool kicked;
 
@@ -89,7 +89,9 @@ struct troupe_client {
 	struct pr_nodes nodes;
 	uint32_t in_flight; /* calls in flight; the other calls in the wheel are waiting */
 	uint64_t random;
-	struct pr_request *all_requests; /* list of all requests, including the routes' */
+	/* list of all requests: those for the configured nodes, and those for directly dialled
+	 * shard leaders */
+	struct pr_request *all_requests;
 	struct pr_request requests[PR_REQUESTS_MAX + PR_REQUESTS_SLOW];
 	struct pr_routes routes;
 };

@@ -24,7 +24,7 @@
 
 struct pr_route {
 	struct pr_node node;
-	uint64_t key; /* the hash of the Route message */
+	uint64_t key; /* identifies the route: the hash of the Route message that describes it */
 	uint64_t dialled_ms;
 	uint32_t pause_ms; /* backoff from dialled_ms until the next dial */
 	struct pr_queue queue;
@@ -35,14 +35,18 @@ struct pr_routes {
 	struct pr_nodes *nodes;
 	bool off;
 	bool plaintext_allowed; /* true if tcp without TLS may reach another machine */
-	uint32_t forwarded;     /* calls that nodes have forwarded, counted until routing starts */
+	/* calls that nodes have forwarded to a leader; counted until the client has its first
+	 * route */
+	uint32_t forwarded;
 	uint32_t shard_count, count;
 	struct pr_route *all[PR_ROUTES_MAX];
 	struct pr_route *of_shard[PR_ROUTES_SHARDS];
 	/* The calls whose first attempt has not ended, by the hash of their entity, newest
 	 * first. */
 	LIST_HEAD(, pr_pending) unanswered[PR_ROUTES_BUCKETS];
-	uint8_t ping[PR_SHOWN_TOKEN_MAX + 32]; /* the message that asks a node for its route */
+	/* The encoded ping with which the client asks a node that it dials directly for its Route
+	 * message. */
+	uint8_t ping[PR_SHOWN_TOKEN_MAX + 32];
 	size_t ping_size;
 };
 

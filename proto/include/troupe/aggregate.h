@@ -240,9 +240,9 @@ struct troupe_part {
 	const ProtobufCMessage *message;
 };
 
-/* A command that the node accepts only together with others (docs/together.md). A module exports
- * these as `const struct troupe_never_alone troupe_never_alone[]`, which ends with an entry whose
- * type is NULL. */
+/* Names a command that the node accepts only as a part of a transaction (docs/together.md). A
+ * module exports these as `const struct troupe_never_alone troupe_never_alone[]`, which ends with
+ * an entry whose type is NULL. */
 struct troupe_never_alone {
 	const char *type, *command;
 };

@@ -108,7 +108,8 @@ struct troupe_queue_stats {
 	uint64_t gaps, tails;
 	uint64_t fetched;                 /* delivered events that had to be fetched from a node */
 	uint64_t fetches, fetches_failed; /* fetches from a node, and how many failed */
-	/* Gaps that were abandoned because the node does not have the announced events either. */
+	/* Gaps in an entity's sequence numbers that the receiver stopped trying to fill, because
+	 * the node does not have the events that a sender announced either. */
 	uint64_t given_up;
 	uint64_t overflows; /* out-of-order events that did not fit the buffer */
 	uint64_t stashed_bytes, stashed_peak;
