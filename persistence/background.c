@@ -12,10 +12,11 @@
 #include "runtime/base/clock.h"
 
 #define REST_PERCENT_MAX 400u
-/* Compactions sleep the most up to this many level-0 files. A compaction of command ids begins at
- * 32 files. */
+/* Compactions are throttled the most while a column family has at most this many level-0 files. For
+ * comparison, the family of command ids begins to compact at 32 files. */
 #define FILES_UNHURRIED  44u
-/* Compactions no longer sleep at this many level-0 files. A second compaction begins at 64. */
+/* From this many level-0 files on, compactions run without throttling sleeps. A second compaction
+ * begins at 64 files. */
 #define FILES_URGENT     60u
 #define PACE_ROWS        512u
 #define PACE_WORK_MAX_NS 2000000u /* A longer time between two calls was idle time, not work. */

@@ -11,8 +11,9 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
-#define TABLES_MIB       110u /* MiB for one memtable of each family, at the sizes below */
-#define TABLES_LEAST     2u   /* memtables per family: one is flushed while the next fills */
+/* total MiB of one memtable for each RocksDB column family, at the sizes below */
+#define TABLES_MIB       110u
+#define TABLES_LEAST     2u /* memtables per family: one is flushed while the next fills */
 #define TABLES_MAX       4u
 #define LOCK_TRIES       60
 #define LOCK_WAIT_MS     50u

@@ -62,8 +62,8 @@ struct ps_shard {
 	/* How often the log was wiped (emptied). The indexer drops records that were queued under
 	 * an earlier count. */
 	_Atomic uint32_t wipes;
-	/* The wipes whose completion the shard thread has seen. It puts this count on the records
-	 * that it queues for the indexer. */
+	/* The value of `wipes` when the shard thread last saw a wipe complete. That thread tags the
+	 * records that it queues for the indexer with this count. */
 	uint32_t wipes_done;
 	bool dirty;                    /* under the journal's lock: has unsynced writes */
 	_Atomic uint8_t has_deletions; /* a bit for each family that may have range deletions */
@@ -80,7 +80,8 @@ struct ps_shard {
 static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 {
 	uint64_t word = (uint64_t)shard->wipes_done << PS_STAGED_BITS | offset;
-	/* Relaxed is enough: the record was visible to other threads long before this store. */
+	/* Relaxed order is enough: other threads could see the record at this offset long before
+	 * this atomic write. */
 	atomic_store_explicit(
 		&shard->staged, offset >> PS_STAGED_BITS == 0 ? word : 0, memory_order_relaxed);
 }
@@ -114,19 +115,22 @@ struct ps_writing {
 
 /* The state of checkpointing, which keeps the journal short: see checkpoint.h. */
 struct ps_checkpoint_state {
-	uint64_t most;          /* bytes of one checkpoint if disk space is ample */
+	uint64_t most;          /* journal bytes per checkpoint if disk space is ample */
 	_Atomic uint64_t bytes; /* bytes of one checkpoint, given the free disk space */
 	_Atomic uint64_t fresh; /* bytes appended since the last completed checkpoint began */
 	/* True while a checkpoint waits for disk space. The writer then does not wait for it. */
 	_Atomic bool waits;
 	_Atomic bool asked;        /* true if the checkpointer has work to do */
 	_Atomic uint32_t requests; /* a set of enum ps_checkpoint_request */
-	_Atomic uint64_t replaced; /* how often all journal segments were replaced on request */
-	uv_cond_t wake;            /* wakes the checkpointer; used with the store's lock */
+	/* how often a requested checkpoint has replaced all journal segments by new ones; the
+	 * sweeper waits for this count to rise */
+	_Atomic uint64_t replaced;
+	uv_cond_t wake; /* wakes the checkpointer; used with the store's lock */
 	/* The number of the last journal write (group) whose meta rows and deletions are durable in
 	 * RocksDB. */
 	uint64_t saved;
-	bool erased; /* under `indexing`: rows were deleted since `saved` last advanced */
+	/* Rows were deleted since `saved` last advanced. Guarded by the lock `indexing`. */
+	bool erased;
 };
 
 /* Counters for the status pages. */
@@ -179,7 +183,8 @@ struct ps_store {
 	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* numbers the next table file in tmp_dir */
 	_Atomic bool space_low;
-	/* How long compactions of command ids sleep, in percent of their work (background.h). */
+	/* How long RocksDB's compactions of the command id rows sleep, in percent of the time that
+	 * they have worked (background.h). */
 	_Atomic uint32_t rest_percent;
 	/* True while the indexer waits for disk space. The writer then does not wait for the
 	 * indexer. */
@@ -238,8 +243,9 @@ rt_err ps_db_decode_number(const struct ps_store *store, struct rt_bytes value, 
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info);
 
-/* Iterates over the keys in [lower, upper) of one shard or of `meta`. After an error the iterator
- * stays invalid. `judge` checks that a row is not deleted: see iter.c. */
+/* Iterates over the keys in [lower, upper) of one shard or of the column family `meta`. After an
+ * error the iterator stays invalid. `it` ignores range deletions, so a second iterator, `judge`,
+ * checks that each row is not deleted; iter.c says why. */
 struct ps_iter {
 	rocksdb_iterator_t *it, *judge;
 	char *message; /* RocksDB's first error message, or NULL */
@@ -283,9 +289,9 @@ rt_err ps_iter_delete_range(struct ps_store *store, enum ps_family family, struc
 /* Finds the range deletions that earlier processes have left. Call it once `shards` exists. */
 void ps_iter_find_deletions(struct ps_store *store);
 
-/* The result of ps_dedupe_find: a malloc'd copy of the newest record with an entity's command id,
- * at or below the index watermark. It returns RT_E_NOTFOUND if the id is unknown or older than the
- * deduplication window. */
+/* The result of ps_dedupe_find: a malloc'd copy of the entity's newest record with the given
+ * command id, at or below the index watermark. That function returns RT_E_NOTFOUND if the id is
+ * unknown or older than the deduplication window. */
 struct ps_found {
 	uint64_t offset;
 	struct rt_bytes record;

@@ -33,7 +33,8 @@ void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
  * shard. */
 #define PS_META_FLOOR "\0floor" /* the first offset of the shard's log */
 #define PS_META_WIPE  "\0wipe " /* an unfinished wipe; see legacy_format.h */
-#define PS_META_SHARD 8u        /* bytes of such a key */
+/* size of a key that ps_meta_key builds from such a name and a shard */
+#define PS_META_SHARD 8u
 struct rt_bytes ps_meta_key(uint8_t out[PS_META_SHARD], const char name[6], uint32_t shard);
 void ps_meta_put_number(
 	struct ps_store *store, const char name[6], uint32_t shard, uint64_t number);

@@ -199,7 +199,7 @@ static rt_err read_identity(
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"%s: the row with the store's format version is damaged", store->db_dir);
 	}
-	store->log_count = store->shard_count + 1; /* the extra log is the cluster's own */
+	store->log_count = store->shard_count + 1; /* the extra log is the meta group's */
 	if (options->shard_count != 0 && options->shard_count != store->shard_count) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s was created with %u shards and cannot be opened with %u", store->dir,
@@ -451,8 +451,8 @@ static enum ps_remedy open_diagnose(const struct ps_store_options *options, cons
 	struct ps_store *store = store_new(options);
 	char *path = ps_path(store->db_dir, file);
 	store->is_lenient = true;
-	/* Do not open if the file is missing: the cause may be a truncated manifest, and RocksDB
-	 * would then delete the files that the manifest no longer lists. */
+	/* Do not open RocksDB if `file` is missing. The cause may be a truncated manifest, and
+	 * opening would then delete the files that the manifest no longer lists. */
 	const bool is_open = ps_exists(path) && open_tables(store, options, &info) == RT_OK;
 	enum ps_remedy remedy = is_open && store->format >= FORMAT_TIMERS
 					? ps_repair_find_remedy(store, file)

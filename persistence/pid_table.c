@@ -1,4 +1,4 @@
-/* pid_table.c - an open-addressing hash table of persistence ids. */
+/* pid_table.c - an open-addressing hash table whose keys are persistence ids ("type|id"). */
 #include "persistence/pid_table.h"
 
 #include "runtime/base/assert.h"

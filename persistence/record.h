@@ -45,8 +45,9 @@ enum ps_boundary {
 
 enum ps_stripped {
 	PS_STRIPPED_NOT,
-	/* A sweep has removed data that may repeat the command's content. The record had no reply;
-	 * with PS_STRIPPED_REPLY it had one, which was removed. */
+	/* A sweep has stripped the record of data that could reveal the command's content: its
+	 * reply, refusal text and command hashes. PS_STRIPPED: the record had no reply.
+	 * PS_STRIPPED_REPLY: it had one. */
 	PS_STRIPPED,
 	PS_STRIPPED_REPLY
 };
@@ -103,8 +104,9 @@ struct ps_record {
 	uint32_t permissions; /* hash of the sender's permissions; 0 if not recorded */
 	/* Hash of the command's name and payload; stored only along with `permissions`. */
 	uint64_t fingerprint;
-	/* How many entries of the catalog of types and releases the leader knew. It holds for the
-	 * term's later records too, and so is 0 in nearly all records. */
+	/* How many entries of the catalog of types and releases the leader knew. The value also
+	 * applies to the later records of the same Raft term, which do not repeat it, so the field
+	 * is 0 in nearly all records. */
 	uint64_t catalog_mark;
 	uint32_t boundary; /* an enum ps_boundary */
 	/* A replica with this record serves the shard only after it has applied the sweep (removal

@@ -30,8 +30,8 @@ struct ps_table {
 #define PS_TABLE_FEW      8192u
 #define PS_ROWS_PER_BATCH 256u
 
-/* Starts writing a table. `rows` is an upper bound on the rows that will be put, or 0 to write a
- * file whatever their number. */
+/* Starts writing a table. `rows` is an upper bound on the rows that will be put. Up to PS_TABLE_FEW
+ * rows may be written as write batches instead of a table file; pass 0 to always get a file. */
 void ps_table_init(
 	struct ps_table *table, struct ps_store *store, enum ps_family family, size_t rows);
 void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes value);

@@ -12,12 +12,15 @@
 
 #define PS_CACHE_BASE_BYTES (UINT64_C(32) << 20)
 #define PS_CACHE_BUSY_LOADS 100u /* the cache grows at this many entity loads between checks */
-#define PS_CACHE_CALM_CALLS 10u  /* it shrinks after this many checks with fewer loads */
+/* the cache shrinks after this many checks with fewer than PS_CACHE_BUSY_LOADS loads */
+#define PS_CACHE_CALM_CALLS 10u
 
 struct ps_tuning {      /* zero it to initialize */
 	uint64_t loads; /* the store's count of entity loads at the last call */
 	uint32_t calm_calls;
-	uint64_t file_bytes; /* file size that the shrunk cache was fitted to; 0 if not shrunk */
+	/* size of the index and snapshot files (plus 1) when the block cache was last shrunk to fit
+	 * them; 0 if the cache is not shrunk */
+	uint64_t file_bytes;
 };
 
 /* Sets the pace of compactions from the number of files that await compaction (background.h). */

@@ -32,8 +32,8 @@ struct ps_backup_block {
  * one round has all its causal dependencies within the ends of the next round. */
 struct ps_backup_end {
 	uint64_t first_asked, second_asked;
-	/* The log's end at the third and last reading, which is its last record in this part; 0 if
-	 * the log is empty. */
+	/* The offset of the log's last record in this part, which is the log's end as sampled in
+	 * the third and last round; 0 if the log is empty. */
 	uint64_t offset;
 	uint64_t hash; /* ps_backup_hash of the record at `offset` */
 };
@@ -53,7 +53,8 @@ struct ps_backup_key_id {
 
 struct ps_backup_part {
 	uint32_t number; /* the part's number, starting at 1 */
-	/* The latest clock reading of any leader while the logs' ends were first sampled. */
+	/* The latest time on any leader's clock during the first of the three rounds that read the
+	 * logs' ends (struct ps_backup_end). */
 	uint64_t time_ms;
 	uint64_t records, bytes;    /* what this part (increment) adds to the backup */
 	struct ps_backup_end *ends; /* one for each log */
@@ -140,15 +141,15 @@ struct ps_backup_plan {
 	bool full; /* the part begins a backup set; a single-file backup has only one set */
 	/* Backup sets with a lower number have expired, and the new part does not list them. */
 	uint32_t oldest_kept;
-	/* The directory of the keys, or NULL. It must be set if the last part is encrypted. A full
-	 * part gets a new key there. */
+	/* The directory that holds the encryption keys, or NULL. It must be set if the backup's
+	 * last part is encrypted. For a full backup, a new key is created in this directory. */
 	const char *keys;
 };
 /* Starts a new part. The first part fixes the backup's cluster id and number of logs. */
 RT_NODISCARD rt_err ps_backup_begin(struct ps_backup *backup, const char *cluster,
 	uint32_t log_count, const struct ps_backup_plan *plan, struct rt_errinfo *info);
-/* Appends the next records of a log. `records` is a protobuf message with each record as a field
- * 1. */
+/* Appends the next records of a log. `records` is an encoded protobuf message whose repeated field
+ * number 1 holds the records. */
 RT_NODISCARD rt_err ps_backup_add(
 	struct ps_backup *backup, uint32_t log, struct rt_bytes records, struct rt_errinfo *info);
 /* Completes and syncs the part. `asked` has, for each log, the first two readings of its end (see

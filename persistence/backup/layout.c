@@ -1,4 +1,5 @@
-/* layout.c - encodes and decodes the header and the block table of a backup's part. */
+/* layout.c - encodes and decodes the header and the block table of a backup's part, which is what
+ * one full or incremental run writes. */
 #include "persistence/backup/layout.h"
 
 #include <zlib.h>

@@ -270,7 +270,8 @@ static rt_err backup_find_last(
 	return RT_OK;
 }
 
-/* Reads the last part first, because only its header says where its backup set begins. */
+/* Loads a backup directory, which has one file (part) for each backup run. Reads the last part
+ * first, because only its header says with which part its backup set begins. */
 static rt_err backup_load_dir(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
 {
 	const bool newest_only = backup->newest_only;

@@ -17,9 +17,10 @@ static bool retention_is_due(uint64_t keep_ms, uint64_t began_ms, uint64_t now_m
 	return keep_ms != PS_RETENTION_FOREVER && age_ms >= keep_ms / PS_RETENTION_GENERATIONS;
 }
 
-/* Returns the oldest backup set to keep. Walks from the oldest set, and stops at the first
- * successor that is too young. A set that a wrong clock has dated in the past thus expires none of
- * its predecessors early. A set dated in the future is skipped, so that its successor decides. */
+/* Returns the oldest backup set to keep. A set expires once the next set, its successor, is keep_ms
+ * old. The search goes from the oldest set, and stops at the first successor that is younger. So a
+ * set that a wrong clock has dated in the past expires none of its predecessors early. A set dated
+ * in the future is skipped, so that its successor decides. */
 static uint32_t retention_find_oldest(
 	const struct ps_backup_part *last, uint64_t keep_ms, uint64_t cluster_ms, uint64_t local_ms)
 {

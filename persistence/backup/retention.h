@@ -24,11 +24,13 @@ struct ps_retention {
 	const char *keys; /* the directory of the keys; NULL for no encryption */
 };
 
-/* Plans the part that follows `last`, which is NULL for the first part. Backup sets are dated by
- * the cluster's clock, and expire only if they are old enough by the local clock too. */
+/* Plans the backup's next part (one full or incremental run) after `last`, which is NULL for the
+ * first part. Backup sets are dated by the cluster's clock, and expire only if they are old enough
+ * by the local clock too. */
 struct ps_backup_plan ps_retention_plan(const struct ps_retention *retention,
 	const struct ps_backup_part *last, uint64_t cluster_ms, uint64_t local_ms);
-/* Returns the number of the oldest backup set that is kept according to this part. */
+/* Returns the number of the oldest backup set that is kept, as recorded in this part (one run of
+ * the backup). */
 uint32_t ps_retention_oldest_kept(const struct ps_backup_part *part);
 
 struct ps_retention_removed {

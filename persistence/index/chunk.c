@@ -306,9 +306,9 @@ static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *v
 	return used;
 }
 
-/* `items` are the records of one new index row. Deletes any row that begins at one of them but the
- * first: a crash may have left such rows above the watermark, and they would overlap the new
- * row. */
+/* `items` are the records that one new index row covers. A row's key is that of its first record.
+ * Deletes any row whose key is that of a later item: a crash may have left such rows above the
+ * watermark, and they would overlap the new row. */
 static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
 	struct rt_errinfo *info)
 {
@@ -355,7 +355,7 @@ static void write_shard_ids(struct ps_chunk *chunk, struct ps_table *table, uint
 	uint8_t key[PS_KEY_ID_LIST];
 	const size_t begin = shard == 0 ? 0 : chunk->start[shard - 1];
 	size_t count = chunk->start[shard] - begin;
-	/* Before they are sorted by id, the records are in the order of their offsets. */
+	/* Encode the list first, while the records are still in the order of their offsets. */
 	const struct rt_bytes list = ps_id_list_encode(
 		ps_store_index_watermark(chunk->store, shard), &chunk->by_id.sorted[begin], count);
 	const struct ps_staged **items = sort_shard(chunk, shard, true, &count);

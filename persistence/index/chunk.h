@@ -4,10 +4,10 @@
  * one from the log.
  *
  * Order:   the rows are written first, and then the in-memory index watermarks advance. The
- *          watermarks on disk advance only once all rows below them are durable (ps_chunk_save). A
- *          marker row, written before the index rows, records how far they reach. After a crash,
- *          rows above the watermark can thus be found, however the records are divided into chunks
- *          then.
+ *          watermarks on disk advance only once all rows below them are durable (ps_chunk_save).
+ *          So a crash can leave index rows above the watermark. A marker row, written before the
+ *          index rows, records the offset that they reach. The leftover rows can thus be found
+ *          even if the records are divided into different chunks after the restart.
  * Memory:  a staged record is a header and its bytes in one piece. A chunk borrows staged records.
  * Threads: one thread at a time. ps_chunk_write shares its work with the store's index_pool.
  */

@@ -135,8 +135,8 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	struct ps_iter iter;
 	ps_iter_init_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
 	uint8_t at[PS_KEY_NAMED];
-	/* After a snapshot, the entity's last row is usually the only one that matters. Reading it
-	 * alone avoids a change of the iterator's direction, which costs a second seek. */
+	/* A load that starts at a snapshot usually needs only the entity's last index row. Reading
+	 * that row alone avoids a change of the iterator's direction, which costs a second seek. */
 	const size_t size = ps_key_named(at, entity->shard, entity->pid, UINT64_MAX - 1);
 	if (from_seq > 1 && seek_back(&iter, at, size) && ps_iter_number(&iter) <= from_seq) {
 		rt_err err = walk_row(&walk, ps_iter_number(&iter), ps_iter_value(&iter));

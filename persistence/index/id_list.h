@@ -27,9 +27,9 @@ struct ps_id_scan {
 	ps_visit_id_fn *visit;
 	void *arg;
 };
-/* Visits the command ids at the offsets that `scan` selects, up to the first offset that no stored
- * list covers, and advances scan->after past them. If the visitor stops, scan->after becomes
- * scan->upto. A damaged list counts as missing. */
+/* Visits the command ids in the range of offsets that `scan` selects, and advances scan->after past
+ * them. Stops at the first offset that no stored list of ids covers; a damaged list counts as
+ * missing. If the visitor stops the scan, scan->after becomes scan->upto. */
 RT_NODISCARD rt_err ps_id_list_scan(
 	struct ps_store *store, struct ps_id_scan *scan, struct rt_errinfo *info);
 

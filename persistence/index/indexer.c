@@ -30,8 +30,8 @@
 struct block {
 	_Atomic(struct block *) next; /* set once, when this block is full */
 	_Atomic size_t published;
-	size_t used;  /* owned by the shard thread */
-	size_t taken; /* owned by the indexer */
+	size_t used;  /* bytes appended so far; only the shard thread uses this field */
+	size_t taken; /* bytes that the indexer has consumed; only the indexer uses this field */
 	size_t cap;
 	struct block *link; /* next in the indexer's `held` or `spare` list */
 	_Alignas(8) uint8_t bytes[];
@@ -48,8 +48,8 @@ struct snapshot_node {
 	struct snapshot_node *next;
 	uint32_t shard;
 	uint32_t wipes; /* the log's wipe count when the snapshot was queued */
-	/* The newest sweep (removal of records) at that time. A later one may remove the snapshot's
-	 * events. */
+	/* Identifies the shard's newest sweep when the snapshot was queued. A later sweep may
+	 * remove the events that the snapshot was built from. */
 	uint64_t sweep;
 	struct rt_bytes pid;
 	struct ps_snapshot snapshot;
@@ -141,7 +141,8 @@ void ps_stage_record(
 	if (block->cap - block->used < size) {
 		struct block *more = block_new(stage->indexer, size);
 		ps_stage_flush(stage);
-		/* Release pairs with the indexer's acquire, after which it leaves the old block. */
+		/* This release pairs with the indexer's acquire load of `next`, after which the
+		 * indexer moves on from the old block. */
 		atomic_store_explicit(&block->next, more, memory_order_release);
 		stage->tail = block = more;
 		if (ps_store_backlog(stage->indexer->store) >= PS_CHUNK_RECORDS) {

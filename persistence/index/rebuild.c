@@ -43,9 +43,9 @@ rt_err ps_rebuild_request(struct ps_store *store, enum ps_remedy remedy, struct 
 
 /* ---- the state of sweeps ---- */
 
-/* Recovers the state of sweeps (removals of records) by reading the log backwards to the newest
- * sweep's last record. A sweep removes rows only after its last record is in RocksDB, so no later
- * row is missing. All sweeps are then applied again. */
+/* Recovers the state of sweeps (removals of records) by reading the log backwards to the end record
+ * (PS_KIND_SWEEP_END) of the newest sweep. A sweep removes log rows only once its end record is in
+ * RocksDB, so no row after that record is missing. All sweeps are then applied again. */
 static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 {
 	struct ps_sweep_state *state = &store->shards[shard].sweep;
@@ -66,7 +66,7 @@ static void rebuild_find_sweeps(struct ps_store *store, uint32_t shard)
 		}
 		expected = offset - 1;
 	}
-	/* If part of the log is unreadable, assume that it hides the last record of a sweep. */
+	/* If part of the log is unreadable, assume that a sweep's end record is in that part. */
 	if (ps_iter_done(&iter, NULL, "read log") != RT_OK) {
 		if (expected == 0) {
 			(void)ps_live_files_find_end(store, shard, &expected);

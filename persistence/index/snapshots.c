@@ -8,8 +8,10 @@
 
 #include <stdlib.h>
 
-#define NUMBERED_HEAD 12u        /* size of an old row's header: offset u64, version u32 */
-#define CURRENT       UINT64_MAX /* the number in the key of the current row */
+#define NUMBERED_HEAD 12u /* size of an old row's header: offset u64, version u32 */
+/* The number in the key of an entity's current snapshot. Only versions before 0.11.0 wrote other
+ * numbers. */
+#define CURRENT       UINT64_MAX
 
 struct snapshot_search {
 	struct ps_store *store;

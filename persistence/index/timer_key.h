@@ -18,7 +18,9 @@
 #define PS_TIMER_NAMED 'n'
 #define PS_KEY_TIMER   (4u + PS_PID_MAX + PS_TIMER_NAME_MAX) /* maximum size of either key */
 
-/* Writes the prefix that all keys of a queue or of a pid share. Returns the end of the prefix. */
+/* Writes the key prefix that all timers of one queue share (`kind` PS_TIMER_DUE), or all timers of
+ * one entity (PS_TIMER_NAMED). `name` is the queue's name or the entity's persistence id. Returns
+ * the end of the prefix. */
 static inline uint8_t *ps_key_timers(
 	uint8_t out[PS_KEY_TIMER], uint32_t shard, uint8_t kind, struct rt_bytes name)
 {

@@ -38,7 +38,8 @@ static void changes_add(struct changes *changes, uint32_t shard, uint64_t offset
 	}
 }
 
-/* Compares by shard, pid and name. Returns 0 if both changes are for the same timer. */
+/* Compares by shard, persistence id and timer name. Returns 0 if both changes are for the same
+ * timer. */
 static int change_compare_names(const struct change *a, const struct change *b)
 {
 	int order = (a->shard > b->shard) - (a->shard < b->shard);

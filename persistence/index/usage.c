@@ -1,4 +1,5 @@
-/* usage.c - the counts of each log by type, and the passes that update them. */
+/* usage.c - counts each log's records by aggregate type, and updates the counts in passes that read
+ * only the new records. */
 #include "persistence/index/usage.h"
 
 #include <inttypes.h>

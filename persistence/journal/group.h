@@ -33,8 +33,8 @@ struct ps_group_head {
 };
 
 enum ps_run_flags {
-	/* Set in every run (consecutive records of one shard). A meta entry begins with 0
-	 * instead. */
+	/* Set in the flags of every entry that is a "run": consecutive records of one shard. It
+	 * distinguishes a run from a metadata entry, which begins with 0. */
 	PS_RUN = 1,
 	PS_RUN_WIPE = 2, /* the log restarts at offset `from` */
 	/* With PS_RUN_WIPE: RocksDB may have rows of the old log, which must be deleted. */

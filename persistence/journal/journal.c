@@ -9,7 +9,8 @@
 
 #define DRAFT_BYTES   (1024u * 1024u)
 #define POSITION_MASK (UINT64_MAX >> PS_PLACE_SIZE_BITS)
-#define SPAN_OPEN     (POSITION_MASK / 2) /* ps_segment.span until the segment is full */
+/* placeholder for ps_segment.span while the segment is still being written */
+#define SPAN_OPEN     (POSITION_MASK / 2)
 #define GAP_BYTES     1024u /* a smaller gap between records is read too, to save a call */
 #define SPARES_WANTED 2u
 #define SPARE_LEAST   (1024u * 1024u)
@@ -220,8 +221,8 @@ const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, ui
 	return journal->segments[i];
 }
 
-/* Reads record number *index of the fetch, and those that follow closely, into memory + *used with
- * one call. Advances *index and *used past them. */
+/* Reads record number *index of the fetch, and the next records that lie close behind it in the
+ * segment, into fetch->memory + *used with a single read. Advances *index and *used past them. */
 static rt_err journal_fetch_near(struct ps_journal *journal, struct ps_fetch *fetch, size_t *index,
 	size_t *used, struct rt_errinfo *info)
 {
@@ -329,7 +330,9 @@ rt_err ps_journal_provide(struct ps_journal *journal, uint64_t size, struct rt_e
 		uint64_t newest;
 		uint64_t spare = journal_spare_bytes(journal, &newest);
 		if (spare > 0 && newest < size) {
-			break; /* one spare is enough while the journal is small */
+			/* one spare segment is enough while segments are still smaller than
+			 * `size` */
+			break;
 		}
 		uint64_t half = journal->bytes / 2 / PS_PAGE * PS_PAGE;
 		uint64_t grown = half > SPARE_LEAST ? half : SPARE_LEAST;

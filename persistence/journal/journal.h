@@ -31,7 +31,8 @@ static inline size_t ps_place_size(uint64_t place)
 {
 	return place & ((1u << PS_PLACE_SIZE_BITS) - 1);
 }
-/* Returns the place of a record whose checksum is at byte `at` of the segment. */
+/* Returns the place (position and size, packed in 64 bits) of a record whose checksum is at byte
+ * `at` of the segment. */
 static inline uint64_t ps_place_of(const struct ps_segment *segment, uint64_t at, size_t size)
 {
 	return (segment->base + at) << PS_PLACE_SIZE_BITS | size;
@@ -52,7 +53,8 @@ struct ps_journal {
 	/* A thread holds `gate` while it waits for `lock`, so the writer cannot overtake it. */
 	uv_mutex_t gate, lock;
 	uv_rwlock_t files;
-	struct ps_segment **segments; /* changing it needs both `files` and `lock` */
+	/* to change this array, hold both locks: `files` and `lock` */
+	struct ps_segment **segments;
 	size_t count, cap;
 	_Atomic uint64_t bytes; /* total size of all segment files */
 
@@ -78,8 +80,8 @@ struct ps_journal_options {
 	uint32_t log_count;
 	struct ps_start start;
 	uint64_t synced; /* number of a group that is known to have been synced */
-	/* Called for each group in order. place_at is the place (see ps_place_of) of the first byte
-	 * of `entries`, with a size of 0. */
+	/* Called for each group in order. place_at is the location in the journal of the first byte
+	 * of `entries`, encoded by ps_place_of with a size of 0. */
 	rt_err (*replay)(void *arg, uint64_t number, struct rt_bytes entries, uint64_t place_at);
 	void *arg;
 };
@@ -130,8 +132,8 @@ RT_NODISCARD rt_err ps_journal_fetch(
 const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, uint64_t place);
 /* Returns the segment in which the journal's newest `bytes` begin. Needs the lock. */
 const struct ps_segment *ps_journal_recent(const struct ps_journal *journal, uint64_t bytes);
-/* Creates a spare segment if one is needed. It has `size` bytes, or fewer while the journal is
- * short. After RT_E_NOSPACE nothing has changed. */
+/* Creates a spare segment, a file for later appends, if one is needed. The segment has `size`
+ * bytes, or fewer while the journal is still small. After RT_E_NOSPACE nothing has changed. */
 RT_NODISCARD rt_err ps_journal_provide(
 	struct ps_journal *journal, uint64_t size, struct rt_errinfo *info);
 /* Drops the segments numbered below `before`. Those of about `size` bytes are recycled as spares,

@@ -3,8 +3,9 @@
  * tail in the journal. Private to this module.
  *
  * The journal is first read on its own, from the start that ps_checkpoint_save recorded. RocksDB
- * may be ahead of that point, but never behind it. An erasure that is not known to be durable is
- * repeated, which is safe because all later records of the shard are still in the journal.
+ * may be ahead of that point, but never behind it. If a log's rows were deleted from RocksDB and
+ * the deletion is not known to be durable, they are deleted again. That is safe because all later
+ * records of the shard are still in the journal.
  */
 #ifndef PERSISTENCE_JOURNAL_REPLAY_H
 #define PERSISTENCE_JOURNAL_REPLAY_H

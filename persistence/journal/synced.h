@@ -24,7 +24,7 @@ struct ps_synced {
 	char *path;    /* NULL if the file is not open */
 	uint64_t seed; /* seed of the checksums: a hash of the store's id */
 	uint64_t number;
-	unsigned turn; /* which of the two entries to write next */
+	unsigned turn; /* which of the file's two entries to write next */
 };
 
 /* Opens the file or, with `create`, makes a new synced one with the number 0. Call ps_synced_close

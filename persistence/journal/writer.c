@@ -28,14 +28,17 @@ struct ps_writer {
 	struct ps_round *head, **tail;
 	struct ps_round *idle;
 	uint32_t idle_count;
-	uint32_t rounds_out; /* rounds in use; releasing the last one frees a stopped writer */
+	/* Rounds that are in use. If the writer has stopped, releasing the last round frees the
+	 * writer. */
+	uint32_t rounds_out;
 	bool waiting, stopped;
 
 	/* Owned by the writer thread. */
 	struct ps_log_row *rows;
 	struct ps_meta_row *meta;
 	size_t row_cap, meta_cap;
-	size_t *start; /* per shard: its position for the counting sort */
+	/* For the counting sort of log rows by shard: each shard's position in the sorted array. */
+	size_t *start;
 	rt_err failed; /* the first error: every later round gets it */
 };
 
@@ -185,8 +188,8 @@ void ps_round_release(struct ps_round *round)
 	}
 }
 
-/* Counts the round's wipes as done, so that the records queued for the indexer from now on belong
- * to the new logs. */
+/* Counts the round's wipes as done, so that the records queued for the indexer from now on count as
+ * written after their log was emptied. */
 static void writer_count_wipes(const struct ps_round *round)
 {
 	for (uint32_t i = 0; i < round->entry_count; i++) {
@@ -331,9 +334,9 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 	RT_ASSERT(rounds == NULL); /* every round came from one of the threads above */
 }
 
-/* Returns true if the writer must wait for the indexer or a checkpoint. It does not wait for one
- * that is stalled by a full disk: that could take forever, and the node already rejects
- * commands. */
+/* Returns true if the writer must wait for the indexer or a checkpoint to catch up. The writer does
+ * not wait for either while a full disk stalls it: that could take forever, and the node already
+ * rejects commands. */
 static bool writer_is_ahead(struct ps_store *store)
 {
 	return (ps_store_backlog(store) > PS_BACKLOG_RECORDS &&

@@ -14,10 +14,13 @@
 /* A shard with few records in the journal gets no table file. Such records total at most 1/16 of a
  * checkpoint's bytes. */
 #define SHORT_SHARE   16u
-/* The newest 1/16 of a checkpoint's bytes stays in the journal, since it may be uncommitted. */
+/* A checkpoint leaves the newest records in the journal, since they may be uncommitted. They amount
+ * to 1/16 of the journal growth at which a checkpoint is due. */
 #define RECENT_SHARE  16u
 #define META_JOURNAL  "\0journal"
-/* The row META_JOURNAL holds the first segment, its first group, and the group that was saved. */
+/* The size of the row META_JOURNAL, which has three numbers: the first journal segment that
+ * recovery needs, the first group in that segment, and the last group whose meta rows and deletions
+ * are durable in RocksDB. */
 #define JOURNAL_BYTES 24u
 
 /* A finished table file that awaits ingestion into RocksDB. */
@@ -93,7 +96,8 @@ static bool checkpoint_put(void *arg, uint64_t offset, struct rt_bytes record)
 	ps_table_put(&part->table, ps_key_log(key, part->shard, offset), record);
 	part->next = offset + 1;
 	part->filled += record.size;
-	/* The writer continues meanwhile, and needs spare segments. */
+	/* The journal's writer keeps appending during the checkpoint, so supply it with
+	 * preallocated segment files when it asks. */
 	if (atomic_load_explicit(&checkpoint->store->checkpoint.asked, memory_order_relaxed) &&
 		uv_mutex_trylock(&checkpoint->lock) == 0) {
 		part->err = checkpoint_provide(checkpoint->store, &part->info);
@@ -143,7 +147,8 @@ static uint64_t checkpoint_tail_bytes(const struct ps_tail *tail, uint64_t count
 	return bytes;
 }
 
-/* Like ps_checkpoint_is_wanted, for a caller that holds `tails`. */
+/* Returns true if a committed sweep cannot be applied until a checkpoint moves its last record out
+ * of the journal. The caller holds the lock `tails`. */
 static bool checkpoint_holds_sweep(const struct ps_shard *at)
 {
 	const uint64_t newest = at->sweep.newest;
@@ -297,9 +302,10 @@ static const struct ps_segment *carry_begins(
 	return segment->number < start->number ? segment : start;
 }
 
-/* Copies a shard's tail (its records that are only in the journal) to the journal's end if it
- * begins before *start, so that older segments can be dropped. If the tails exceed half of the
- * space that this frees, as while a long tail waits for a quorum, moves *start back instead. */
+/* Copies each shard's tail (its records that are only in the journal) to the journal's end if the
+ * tail begins before the segment *start, so that older segments can be dropped. The copies may take
+ * at most half of the space that this frees. For a tail that does not fit, such as a long one that
+ * waits for a quorum, moves *start back to the tail's first segment instead. */
 static rt_err checkpoint_carry(struct checkpoint *checkpoint, const struct ps_segment **start)
 {
 	struct ps_store *store = checkpoint->store;

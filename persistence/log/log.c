@@ -1,8 +1,8 @@
 /*
- * log.c - writes to the shards' logs: appends, cuts and wipes, and the sync.
+ * log.c - writes to the shards' logs: appends, cuts and wipes, and the journal's sync.
  *
- * A batch is first reduced to its net result, one run for each shard, which becomes one group of
- * the journal.
+ * A batch is first reduced to its net result: one sequence of consecutive records (a ps_run) for
+ * each shard. All of these are then written to the journal in one append (a group).
  */
 #include "persistence/log/checkpoint.h"
 #include "persistence/log/log_rows.h"
@@ -14,7 +14,7 @@ struct ps_change {
 	uint64_t first; /* the log's first offset after the batch */
 	size_t kept;    /* index of the shard's first record in plan->kept */
 	uint32_t wipes;
-	bool cut; /* true if records from before this batch are truncated */
+	bool cut; /* true if the batch truncates records that were in the log before the batch */
 };
 
 struct ps_kept {

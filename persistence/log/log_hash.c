@@ -28,8 +28,9 @@ rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto, stru
 		.sweep = ps_sweep_status_of(store, shard).applied};
 	RT_TRY(ps_store_read_span(store, &span, log_hash_add, out, info));
 	const struct ps_sweep_status after = ps_sweep_status_of(store, shard);
-	/* The hash cannot be compared while a sweep (removal of records) is pending. A sweep that
-	 * an up-to-date log needs but lacks is not pending: a restore has lost it for good. */
+	/* Replicas' hashes cannot be compared while a sweep (removal of records) is pending. If the
+	 * log is up to date and still lacks a sweep that its records refer to, that sweep is not
+	 * pending: a restore has lost it for good. */
 	out->sweeping =
 		after.newest > out->sweep || (after.needed > out->sweep && !after.is_current);
 	return RT_OK;

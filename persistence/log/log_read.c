@@ -96,9 +96,9 @@ static struct rt_bytes read_placeholder(
 
 /* ---- the journal ---- */
 
-/* Finds where in the journal up to `count` of reader->fetch.offsets are; the caller holds the lock
- * `tails`. Finds none if a truncation or wipe may have replaced records that were already read, as
- * old and new would not match. */
+/* Looks up the journal locations of up to `count` of reader->fetch.offsets; the caller holds the
+ * lock `tails`. Finds none if a truncation or wipe may have replaced records that this reader has
+ * already read, since the new records would not continue the old ones. */
 static void read_find_places(struct log_reader *reader, size_t count)
 {
 	struct ps_fetch *fetch = &reader->fetch;
@@ -352,8 +352,8 @@ static rt_err pick_some(struct log_reader *reader, const struct ps_picks *picks,
 	size_t count = picks->count - *done < PS_FETCH_MAX ? picks->count - *done : PS_FETCH_MAX;
 	uint64_t settled;
 	memcpy(fetch->offsets, picks->offsets + *done, count * sizeof(*fetch->offsets));
-	/* The records need not be consistent with each other, so skip the check for a
-	 * truncation. */
+	/* Each record is used on its own, so the log may be truncated between two of them. Turn off
+	 * read_journal's check for such a truncation. */
 	reader->sure = UINT64_MAX;
 	RT_TRY(read_journal(reader, count, &settled));
 	for (size_t i = 0; i < fetch->count; i++) {

@@ -22,7 +22,9 @@ struct ps_merger {
 
 /* ---- choosing ---- */
 
-/* Returns the number of files in the run that begins with files[0], or 0 if it needs no merge. */
+/* Finds the files from files[0] on that hold consecutive offsets of one shard and fit into one
+ * merge, and sets *out to their combined range. Returns their number, or 0 if merging them is not
+ * worthwhile. */
 static size_t merge_run_from(const struct ps_log_file *files, size_t count, struct ps_log_file *out)
 {
 	struct ps_log_file run = files[0];

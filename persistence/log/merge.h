@@ -27,9 +27,11 @@ struct ps_log_file {
 /* Takes files that are sorted by shard and offset, and overwrites the start of the array with the
  * runs of files that should be merged. Returns the number of runs. */
 size_t ps_merge_choose(struct ps_log_file *files, size_t count);
-/* Returns the store's runs of files that should be merged, in a malloc'd array. */
+/* Returns, in a malloc'd array, the sequences of neighbouring table files ("runs") that should each
+ * be merged. */
 struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count);
-/* Merges the files of a run, and blocks meanwhile. It gives up early when *stop becomes true. */
+/* Merges a run of files, as returned by ps_merge_plan, and blocks meanwhile. It gives up early when
+ * *stop becomes true. */
 void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop);
 
 /* ---- for sweeps; all of these block ---- */
@@ -48,9 +50,11 @@ void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *
 void ps_merge_family(struct ps_store *store, enum ps_family family);
 
 struct ps_merger;
-/* Starts the merger thread. Returns NULL if it cannot be started. */
+/* Makes the merger thread look again for files to merge, once it has merged those that it has
+ * already chosen. */
 struct ps_merger *ps_merger_start(struct ps_store *store);
-/* Makes the thread plan again, once it has merged the runs of its current plan. */
+/* Makes the merger thread look for more files to merge, once it has finished the merges that it has
+ * already planned. */
 void ps_merger_wake(struct ps_merger *merger);
 void ps_merger_stop(struct ps_merger *merger); /* NULL is a no-op */
 

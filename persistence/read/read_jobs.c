@@ -12,7 +12,8 @@
 
 #define LOAD_BYTES      (1024u * 1024u)
 #define SCAN_BYTES      (256u * 1024u)
-#define SCAN_LOOKS      262144u /* maximum records that one scan visits, copied or not */
+/* maximum records that one scan reads, including those that it does not return */
+#define SCAN_LOOKS      262144u
 #define INDEX_PAGE      1024u
 #define RECORD_OVERHEAD 32u /* bookkeeping bytes per record, counted against max_bytes */
 
@@ -280,8 +281,8 @@ static rt_err walk_record(void *arg, uint64_t offset, struct rt_bytes record)
 	return walk_visit(arg, offset, record) ? RT_OK : RT_E_FULL;
 }
 
-/* Merges the offsets of the records with walk->other_tag into `found`, and keeps the lowest
- * found->max offsets. */
+/* Merges the offsets of the records that have the filter's second tag (walk->other_tag) into
+ * `found`, and keeps the lowest found->max offsets. */
 static rt_err find_other_rows(struct walking *walking, uint64_t end, struct ps_offsets *found)
 {
 	const struct ps_walk *walk = walking->walk;

@@ -15,7 +15,8 @@
 #include <stdint.h>
 
 #define PS_READ_SHARE          4
-/* A waiting low-priority read may start once this much reader time is owed to such reads. */
+/* A waiting low-priority read may start once low-priority reads have earned this much credit
+ * (credit_ns), which accrues while other reads run ahead of them. */
 #define PS_READ_SHARE_SLICE_NS INT64_C(1000000)
 #define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* limit of credit_ns in both directions */
 
@@ -32,7 +33,8 @@ static inline bool ps_read_share_take(struct ps_read_share *share)
 	return due;
 }
 
-/* Accounts for a finished read that started while reads of the other priority were waiting. */
+/* Updates the credit of low-priority reads after a read that took took_ns. Call it only if reads of
+ * the other priority were waiting when that read started. */
 static inline void ps_read_share_note(
 	struct ps_read_share *share, bool low_priority, int64_t took_ns)
 {

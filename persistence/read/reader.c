@@ -39,7 +39,8 @@ struct ps_reader {
 
 	struct ps_job probe; /* the job of ps_reader_probe, which has no shard thread */
 	_Atomic bool is_probing;
-	_Atomic uint64_t probe_ms[2]; /* durations of the last two probes */
+	/* durations of the last two test reads from the disk (ps_reader_probe) */
+	_Atomic uint64_t probe_ms[2];
 };
 
 static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
@@ -53,7 +54,9 @@ static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
 struct reader_current {
 	struct ps_job *job;
 	bool low_priority;
-	uint64_t began_ns; /* when the job began, if jobs of both priorities were waiting; else 0 */
+	/* When the job began, to divide the readers' time between the two priorities. 0 unless jobs
+	 * of both priorities were waiting. */
+	uint64_t began_ns;
 };
 
 /* Finished jobs of one shard thread, which are handed back together. The shard thread then wakes

@@ -1,4 +1,5 @@
-/* health.c - keeps the failed reads and the current ailment of a store. */
+/* health.c - tracks a store's failed reads, and the problem that its disk currently has (its
+ * ailment). */
 #include "persistence/repair/health.h"
 
 #include <ctype.h>

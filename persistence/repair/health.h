@@ -67,11 +67,12 @@ bool ps_health_find_file(const char *text, char out[PS_FILE_NAME_BYTES]);
 /* Returns true while a shard's index is being rebuilt after damage. */
 bool ps_health_is_rebuilding(const struct ps_store *store, uint32_t shard);
 
-/* Returns the total time that the writer has waited for the indexer or for checkpoints. */
+/* Returns the total time that the journal's writer has waited for the indexer or for checkpoints,
+ * which move records into RocksDB. */
 uint64_t ps_health_stall_ns(const struct ps_store *store);
 
-/* Records a symptom. The ailment lasts for 10 s after its last symptom, and twice as long after
- * each relapse. */
+/* Records one sign of a disk problem (`ailment`). The problem counts as present for 10 s after its
+ * last sign, and twice as long each time that it returns. */
 void ps_health_note_symptom(struct ps_store *store, enum ps_ailment ailment, uint64_t now_ms);
 enum ps_ailment ps_health_ailment(const struct ps_store *store, uint64_t now_ms);
 /* Returns true if the store is damaged, or has had a symptom in the last 5 s. */

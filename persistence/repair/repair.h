@@ -33,8 +33,9 @@ struct ps_repair_tally {
 };
 struct ps_repair_tally ps_repair_read_tally(const struct ps_store *store);
 
-/* Makes the next open drop the snapshots, or with PS_REMEDY_REBUILD all derived families. Returns
- * RT_E_FULL if the store has had too many repairs today. */
+/* Makes the next open of the store drop the snapshots or, with PS_REMEDY_REBUILD, all column
+ * families that are derived from the logs. Returns RT_E_FULL if the store has had too many repairs
+ * today. */
 RT_NODISCARD rt_err ps_rebuild_request(
 	struct ps_store *store, enum ps_remedy remedy, struct rt_errinfo *info);
 
@@ -55,11 +56,12 @@ bool ps_repair_is_exclusive(const struct ps_store *store);
 
 /* ---- files of logs ---- */
 
-/* Asks a replica for a piece: its records from offset `from` on, as far as it can read them. */
+/* Asks another replica for a piece of the log: its records from offset `from` on, as far as it can
+ * read them. */
 struct ps_piece_request {
 	uint64_t shard, from, upto;
-	/* The requester's last applied sweep, and the highest offset that its sweeps may have
-	 * removed (sweep.h). */
+	/* The last sweep that the requester has applied, and the highest offset at which its sweeps
+	 * may have removed a record (sweep.h). */
 	uint64_t applied, reach;
 	/* The requester's hash of from..upto, or 0. A replica whose records have the same hash
 	 * responds without them. */
@@ -81,7 +83,8 @@ struct ps_repair_port {
 	 * `take` returns true. Returns true if `take` accepted a piece. */
 	bool (*ask)(void *arg, const struct ps_piece_request *request, ps_take_piece_fn *take,
 		void *job);
-	/* Called between pieces. Returns false to abort the repair. */
+	/* Called between the pieces of the log that are fetched from other replicas. Returns false
+	 * to abort the repair. */
 	bool (*proceed)(void *arg);
 	void *arg;
 	/* Returns true if the Raft replica knows that its record at this offset has another

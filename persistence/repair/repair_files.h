@@ -21,8 +21,9 @@ struct ps_live_file {
 	int level;
 	uint64_t bytes;
 	bool has_deletions;
-	bool has_log_keys; /* true if `low` and `high` are whole keys of the log family */
-	bool is_alone;     /* true if no other file overlaps its keys; set by ps_live_file_find */
+	/* true if `low` and `high` are complete keys of the log's RocksDB column family */
+	bool has_log_keys;
+	bool is_alone; /* true if no other file overlaps its keys; set by ps_live_file_find */
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
 };
 /* Returns a malloc'd array of the live table files. Within level 0, the newest come first. */
@@ -45,8 +46,9 @@ RT_NODISCARD rt_err ps_repair_count(
 
 /* ---- during open ---- */
 bool ps_rebuild_is_due(const struct ps_store *store);
-/* Drops the derived families, and deletes the REBUILD request. The store must be open with
- * `is_lenient` and have its `shards`. Afterwards it can only be closed. */
+/* Drops the column families that are derived from the logs, and deletes the REBUILD request. The
+ * store must have been opened with `is_lenient` (despite unreadable files), and store->shards must
+ * be set. Afterwards the store can only be closed. */
 RT_NODISCARD rt_err ps_rebuild_run(struct ps_store *store, bool is_swept, struct rt_errinfo *info);
 /* Completes or discards an interrupted file replacement. Call it before replaying the journal. */
 RT_NODISCARD rt_err ps_repair_resume(struct ps_store *store, struct rt_errinfo *info);

@@ -148,7 +148,7 @@ struct replacement {
 	uint64_t last, applied, reach;
 
 	struct ps_table table;
-	uint64_t next; /* the first offset that the table does not cover */
+	uint64_t next; /* the first log offset that the new table file does not cover yet */
 	uint64_t hash; /* the hash of the new file's keys and values, to verify the file */
 	uint64_t fetched_bytes;
 	uint64_t sweep; /* the newest sweep that has changed a fetched record */
@@ -460,8 +460,9 @@ rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 		job.compares = true;
 		RT_TRY(replacement_write(&job));
 	}
-	/* If the fetched records reflect a sweep that is not applied here, the indexes must be
-	 * rebuilt: only the removed records could tell which index rows belong to them. */
+	/* If the records fetched from peers reflect a sweep that this node has not applied, the
+	 * indexes must be rebuilt: the swept records' index rows could be found only through those
+	 * records, which are gone. */
 	*out_reopens = job.is_outvoted || job.sweep > job.applied;
 	rt_err err = replacement_verify(&job);
 	if (err == RT_OK) {
@@ -472,8 +473,8 @@ rt_err ps_repair_log(struct ps_store *store, const struct ps_damage *damage,
 	(void)remove(job.table.path); /* already gone if the swap has moved it */
 	RT_TRY(err);
 	err = ps_repair_count(store, PS_REPAIR_COST_FILE, job.fetched_bytes, info);
-	/* Ignore the error if the store must reopen: a retry would not find the old file, and so
-	 * would not reopen the store. */
+	/* Ignore an error in counting the repair if the store must reopen. The error would cause a
+	 * retry, which would not find the replaced file, and so would never reopen the store. */
 	return *out_reopens ? RT_OK : err;
 }
 

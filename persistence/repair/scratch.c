@@ -87,7 +87,7 @@ rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info)
 void ps_scratch_remove(char *scratch)
 {
 	if (scratch != NULL) {
-		/* Any leftovers are only in the temporary directory. */
+		/* A failure is ignored: it only leaves files in the temporary directory. */
 		(void)rt_tree_remove(scratch);
 	}
 	free(scratch);

@@ -20,8 +20,9 @@
 
 #define HASH_BYTES (1024u * 1024u)
 #define BLOB_BYTES (16u * 1024u * 1024u) /* bytes of snapshots read between two pauses */
-/* This file says that a record differed from the other replicas. It holds the time before which
- * views may have read that record; a future time stands for the next start. */
+/* The name of a file that exists if a record of this node differed from the other replicas. It
+ * holds the time before which views may have read that record. A future time is a placeholder,
+ * which the node's next start replaces with the current time. */
 #define OUTVOTED   "outvoted"
 
 void ps_scrub_enter(void)
@@ -227,8 +228,9 @@ bool ps_scrub_report_record(
 	struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
 	char *path = scrub_find_record(store, shard, offset);
-	/* Record now that views may have read a wrong record: if it is in the journal, the whole
-	 * store is replaced from the other nodes, by code that does not know why. */
+	/* Store at once that views may have read a wrong record. If the record is in the journal,
+	 * the whole store will be replaced from the other nodes, and the code that does so does not
+	 * know that views are affected. */
 	if (path == NULL || ps_scrub_note_outvoted(store, info) != RT_OK) {
 		free(path);
 		return false;

@@ -115,7 +115,9 @@ static size_t find_torn(const struct rt_bytes *file)
 		struct fragment found = torn_look(file, at);
 		bool end_of_data = found.type == ZERO && found.size == HEAD && !inside;
 		if (end_of_data || (!found.good && at + found.size > file->size)) {
-			return file->size; /* RocksDB treats this as the end, without a repair. */
+			/* RocksDB takes zeros or a truncated record as the file's end, so no repair
+			 * is needed. */
+			return file->size;
 		}
 		if (!found.good) {
 			start = inside ? start : at;

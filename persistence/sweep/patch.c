@@ -1,4 +1,5 @@
-/* patch.c - keeps patches sorted by the offsets that they change, and applies their splices. */
+/* patch.c - keeps patches sorted by the offsets of the records that they change, and applies their
+ * splices (replacements of byte ranges). */
 #include "persistence/sweep/patch.h"
 
 #include <inttypes.h>

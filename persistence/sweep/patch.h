@@ -20,7 +20,8 @@ struct ps_patches {
 	size_t count, cap;
 	struct ps_patch_target {
 		uint64_t offset;
-		uint64_t entity; /* hash of the persistence id, or 0 */
+		/* hash of the persistence id that the record must have; 0 skips that check */
+		uint64_t entity;
 		const Troupe__RecordPatch *patch;
 	} * targets;
 	size_t target_count, target_cap;

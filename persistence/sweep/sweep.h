@@ -38,7 +38,8 @@ void ps_sweep_tags_of(const struct ps_record *record, struct ps_sweep_tags *out)
 struct ps_sweep_status {
 	uint64_t newest;  /* the newest sweep that is committed here; 0 if there is none */
 	uint64_t applied; /* all sweeps up to this one have been applied */
-	/* A log that was copied while partly swept is inconsistent until it applies this sweep. */
+	/* If the log was copied from a replica that had applied only part of a sweep: that sweep.
+	 * The log is inconsistent until the sweep has been applied here too. */
 	uint64_t needed;
 	/* Offset of the newest committed patch (an edit of stored events, see patch.h). If it is
 	 * above `applied`, no sweep has written it to the files yet. */

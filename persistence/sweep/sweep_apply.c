@@ -24,9 +24,9 @@ void ps_sweep_set_current(struct ps_store *store, uint32_t shard, bool is_curren
 	if (atomic_load_explicit(&state->is_current, memory_order_relaxed) != is_current) {
 		state->is_current = is_current;
 	}
-	/* A rebuild of the index that could not read the log has guessed the offset of the sweep
-	 * that had begun. Once all records up to that offset are indexed, `newest` is the real
-	 * sweep. */
+	/* If an index rebuild could not read the log, it had to guess the offset of the sweep in
+	 * progress. Once the log is indexed up to the guess, replace the guess with the offset of
+	 * the newest sweep (`newest`), if that is lower. */
 	uint64_t begun = state->guessed, needed = begun;
 	if (begun != 0 && store->shards[shard].watermark >= begun) {
 		const uint64_t meant = state->newest < begun ? state->newest : begun;

@@ -11,10 +11,10 @@ struct entity_trim {
 	struct rt_errinfo *info;
 };
 
-/* An index row lists several records of an entity. If only the first of them were removed, this
- * writes a new row for the others. `rest` begins with the event count of the record at `offset`. If
- * the key already has a row, that row belongs to a later entity with the same id, and is kept: the
- * next sweep removes these records anyway. */
+/* An index row lists several records of an entity. If the sweep removed only the earlier ones, this
+ * writes a new row for the remaining records. `rest` begins with the event count of the record at
+ * `offset`. If the new key already has a row, that row belongs to a later entity with the same id,
+ * and is kept: the next sweep removes the remaining records anyway. */
 static rt_err entity_trim_put_rest(
 	const struct entity_trim *trim, uint64_t seq, uint64_t offset, struct rt_bytes rest)
 {

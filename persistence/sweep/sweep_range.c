@@ -193,8 +193,9 @@ static bool sweep_range_strips(
 	       numbers_have(&range->stripped, offset);
 }
 
-/* Returns true if cutting the record down to its timers (PS_SWEEP_REDUCES) would remove anything.
- * Every command's record has a command id. */
+/* Returns true if the record has events or a command id, which PS_SWEEP_REDUCES would remove when
+ * it keeps only the timers. The record of a command always has a command id, even if it has no
+ * events. */
 static bool sweep_record_is_reducible(const struct ps_record *record)
 {
 	return record->event_count > 0 || record->command_id.size > 0;
@@ -238,8 +239,9 @@ void ps_sweep_edit_judge(struct ps_sweep_edit *edit)
 	}
 }
 
-/* Writes the timers, with each timer that has ended replaced by an entry that clears it. Each timer
- * keeps its index, because a pending timer's ticket contains the index. */
+/* Writes the record's timers, and replaces each timer that has ended by an entry that cancels it.
+ * The list must keep its positions, because a pending timer is identified by its record's offset
+ * and its index (its ticket). */
 static void sweep_put_timers(const struct ps_sweep_edit *edit, struct pr_buffer *out)
 {
 	struct pr_buffer timers = {.limit = SIZE_MAX};

@@ -18,7 +18,7 @@ struct ps_numbers {
 /* A searchable form of the message SweepRange. For an empty range, zero it and set `from`. */
 struct ps_sweep_range {
 	uint64_t from, upto;
-	/* Ascending pairs of offsets: the start and the exclusive end of each removed interval. */
+	/* The ids (ps_ticket) of the timers that are still pending after the sweep, ascending. */
 	struct ps_numbers removed;
 	/* The tickets (ps_ticket) of the timers that stay set, ascending. */
 	struct ps_numbers pending;
@@ -28,7 +28,8 @@ struct ps_sweep_range {
 };
 void ps_sweep_range_done(struct ps_sweep_range *range);
 
-/* Add removed offsets, a pending timer, or a record to strip. Add each kind in ascending order. */
+/* These add to the range, respectively: an interval of offsets to remove, a timer that stays set,
+ * and a record to strip (see `stripped`). Call each with ascending values. */
 void ps_sweep_range_remove(struct ps_sweep_range *range, uint64_t from, uint64_t upto);
 void ps_sweep_range_keep_timer(struct ps_sweep_range *range, uint64_t ticket);
 void ps_sweep_range_strip(struct ps_sweep_range *range, uint64_t offset);
@@ -38,7 +39,8 @@ void ps_sweep_range_strip(struct ps_sweep_range *range, uint64_t offset);
 struct rt_bytes ps_sweep_range_pack(const struct ps_sweep_range *range);
 struct rt_bytes ps_sweep_end_pack(uint64_t first);
 
-/* A record of a sweep, as read from the log. */
+/* A log record that describes a sweep (a range to remove, or the sweep's end), as read from the
+ * log. */
 struct ps_sweep_record {
 	uint64_t offset;
 	uint32_t kind;               /* PS_KIND_REMOVED if a later sweep has removed this record */
@@ -70,7 +72,8 @@ struct ps_sweep_edit {
 	uint64_t offset;
 	struct rt_bytes bytes;   /* the encoded record, after patches have edited it */
 	struct ps_record record; /* the record as stored, before those edits */
-	/* The range that covers the record. With NULL, the record's timers stay as they are. */
+	/* The sweep's range of offsets that includes the record. If NULL, the sweep leaves the
+	 * record's timers unchanged. */
 	const struct ps_sweep_range *range;
 	enum ps_sweep_effect effect;
 	bool patched; /* `bytes` differ from what is stored */

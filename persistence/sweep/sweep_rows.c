@@ -19,9 +19,10 @@
 #include "runtime/base/hash.h"
 
 #define STATE_NUMBERS    8u
-#define STATE_LEAST      6u /* the fewest numbers that a stored ps_sweep_state may have */
+#define STATE_LEAST      6u /* a stored ps_sweep_state has at least this many 8-byte fields */
 #define WINDOW_OFFSETS   (1u << 20)
-#define WINDOW_BYTES     (128u << 20) /* most bytes of table files to rewrite for one window */
+/* most bytes of table files to rewrite for one window (a range of offsets that is swept at once) */
+#define WINDOW_BYTES     (128u << 20)
 #define ENTITIES_BYTES   (8u << 20)
 #define ENTITIES_AT_ONCE 128u /* entities whose index rows are edited while the indexer waits */
 /* The packed lists of command ids (id_list.h) still hold the ids of removed records. They are
@@ -184,9 +185,10 @@ static void window_delete_tag(struct ps_sweep_window *window, struct rt_bytes ta
 		rt_bytes_of(key, ps_key_named(key, window->run->shard, tag, offset)));
 }
 
-/* Deletes the rows of the named timer, unless it was set again and so has another ticket
- * (ps_ticket). Such rows remain for the timers of a deleted entity, and in a copied log that lacks
- * the record which ended the timer. */
+/* Deletes the rows of the named timer if it still has this ticket (ps_ticket), the id of one
+ * setting of a timer. A timer that was set again has another ticket, and stays. A swept record's
+ * timer still has rows if its entity was deleted, or if the log is a copy that lacks the record
+ * which ended the timer. */
 static rt_err window_end_timer(
 	struct ps_sweep_window *window, struct rt_bytes name, uint64_t ticket)
 {
@@ -377,8 +379,9 @@ static rt_err window_flush_derived(struct ps_sweep_window *window)
 	return RT_OK;
 }
 
-/* Replaces the window's records in the log, and compacts their files. First verifies the blocks
- * that those files have outside the window, because the compaction reads whole files. */
+/* Replaces the log's records in the window (the range of offsets being swept) by the edited ones,
+ * and compacts the table files of that range. First verifies those files' blocks outside the range,
+ * because the compaction reads whole files. */
 static rt_err window_commit(struct ps_sweep_window *window)
 {
 	struct ps_sweep_run *run = window->run;

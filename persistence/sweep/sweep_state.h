@@ -16,16 +16,17 @@
 
 enum ps_residue {
 	PS_RESIDUE_TIMERS = 1, /* removed data remains in the journal and the files of timers */
-	PS_RESIDUE_EVENTS = 2  /* it also remains in the index, the tags and the snapshots */
+	/* removed data also remains in the files of the index, the tags and the snapshots */
+	PS_RESIDUE_EVENTS = 2
 };
 
 struct ps_sweep_state {
 	_Atomic uint64_t newest, applied, needed, patched; /* as in struct ps_sweep_status */
 	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
-	/* Up to this offset a row that is missing from the log is a removed record. */
+	/* Up to this offset, a gap in the log means that a sweep has removed the record. */
 	_Atomic uint64_t reach;
-	/* If a rebuild of the index could not read the log, the offset that it guessed for `begun`
-	 * and `needed`; otherwise 0. */
+	/* Nonzero if an index rebuild could not read the log, and so had to guess `begun` and
+	 * `needed`: the guessed offset. Both are corrected once the log is indexed that far. */
 	_Atomic uint64_t guessed;
 	_Atomic uint64_t residue; /* bits of enum ps_residue: where removed data remains */
 	_Atomic bool is_current;  /* see ps_sweep_set_current */
@@ -53,8 +54,8 @@ static inline void ps_sweep_state_note(
 	}
 }
 
-/* Returns the sweep that a copy of this log must apply to be consistent. The placeholders that
- * stand for removed records name it in needs_sweep. */
+/* Returns the sweep that a replica which copies this log must apply to be consistent. That replica
+ * gets placeholders instead of removed records, and their field needs_sweep names this sweep. */
 static inline uint64_t ps_sweep_state_source(const struct ps_sweep_state *state)
 {
 	const uint64_t begun = state->begun, needed = state->needed;

@@ -14,7 +14,8 @@
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards `writers` and `committed` */
 static LIST_HEAD(, ps_view) writers;
-static uint64_t forgotten; /* counts the removals from `writers` */
+/* counts the removals from `writers`, so that a reader notices one that happens during its check */
+static uint64_t forgotten;
 
 /* Reads the sum of all shards' offsets. The mask keeps the sum from overflowing. */
 static rt_err committed_read(struct ps_sql *sql, int64_t *out, struct rt_errinfo *info)

@@ -27,7 +27,7 @@ struct troupe_tx {
 	struct ps_write_set write_set;
 	struct ps_view *view;
 	bool failed;      /* true if an event has failed since the last savepoint */
-	bool unavailable; /* true if the database caused that failure, not the event */
+	bool unavailable; /* True if `failed` was caused by the database, not by the event. */
 	char failure[512];
 };
 
@@ -49,15 +49,18 @@ struct ps_view {
 
 	/* SQLite only (committed.c): */
 	LIST_ENTRY(ps_view) link;
-	/* sum of the offsets at the last commit; 0 if not in the writers' list */
+	/* sum of the offsets at the last commit; 0 while `link` is not in the list of writing
+	 * views */
 	int64_t committed;
-	bool is_in_doubt; /* a later commit has failed, but may have been stored */
+	/* True if a commit after `committed` has returned an error, but may have been stored
+	 * anyway. */
+	bool is_in_doubt;
 
 	struct rt_errinfo damage; /* see ps_view_damage */
 	bool repairs;             /* for a build: true if the live generation is damaged */
 
 	bool begun;   /* true between begin and commit or rollback */
-	bool forgets; /* parked events were dropped, and SQLite's WAL may still hold them */
+	bool forgets; /* parked events were deleted, but their data may remain in SQLite's WAL */
 	bool in_db;   /* true once the first statement has opened the database's transaction */
 	bool spoiled; /* true for a build that has failed, and must be restarted */
 	bool apart;   /* true if the swap skips the comparison of offsets (ps_view_replace) */
@@ -73,8 +76,9 @@ struct ps_view_reader {
 	char *url, *projection, *instance;
 	char name[PS_SLOT_NAME_MAX]; /* the slot's name */
 	uint32_t slot;
-	bool empty;      /* true if the last query failed to start because no generation exists */
-	bool lacks_file; /* true if it failed because the live generation's file is missing */
+	bool empty; /* true if the last query failed to start because no generation exists */
+	/* True if the last query failed because the live generation's file is missing. */
+	bool lacks_file;
 	uint32_t shard_count;
 	struct ps_sql *sql; /* NULL before the first query, and after the connection was lost */
 	uint64_t generation;
@@ -130,8 +134,8 @@ static inline int64_t ps_meta_mark(uint64_t offset, uint32_t mark)
 		       ? 0
 		       : (int64_t)((offset & ((UINT64_C(1) << 39) - 1)) << 24 | (mark & 0xffffffu));
 }
-/* Decodes a history mark that ps_meta_mark has encoded. Returns 0 if it was stored for another
- * offset. */
+/* Decodes what ps_meta_mark has encoded: the mark that identifies the log's history at an offset.
+ * Returns 0 if the mark was stored with an offset other than `offset`, and so is outdated. */
 static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
 {
 	uint32_t mark = (uint32_t)(stored & 0xffffff);
@@ -173,7 +177,8 @@ struct ps_settings_place {
 	struct ps_sql *sql;
 	const char *schema; /* the quoted schema followed by a dot; empty for SQLite */
 };
-/* Copies the settings of one generation to the generation that replaces it. */
+/* Copies the rows of the table troupe_settings from one generation of a view to the generation that
+ * replaces it. */
 rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_settings_place *to,
 	struct rt_errinfo *info);
 

@@ -73,7 +73,8 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 	struct ps_sql *sql = view->sql;
 	bool building = view->phase == PS_PHASE_BUILDING;
 	RT_TRY(meta_script(view, meta_tables, info));
-	/* A build creates its indexes when it is sealed, which is faster than row by row. */
+	/* A rebuild creates its indexes only when its tables are filled (at the seal), which is
+	 * faster than updating them row by row. */
 	RT_TRY(ps_sql_script(sql, building ? view->schema.create : view->schema.declaration, info));
 	RT_TRY(ps_meta_set(sql, "projection", view->projection->name, info));
 	RT_TRY(put_number(sql, "shards", view->shard_count, info));

@@ -57,7 +57,9 @@ enum file_state {
 	FILE_UNCHECKED
 };
 
-/* Stored directly after the default VFS's file struct, so unchanged methods need no wrappers. */
+/* The checksum layer's state for one open file. It is stored directly after the default VFS's file
+ * struct, so the methods that this layer does not override work on the same pointer, without
+ * wrappers. */
 struct checked_file {
 	sqlite3_io_methods methods; /* must be the first member */
 	const sqlite3_io_methods *base;
@@ -83,12 +85,14 @@ struct checked_file {
 	bool has_new_floors;
 	/* Used only for a WAL: */
 	uint8_t header[FRAME_HEADER]; /* header of the frame that is being written */
-	sqlite3_int64 page_at;        /* offset of that frame's page; 0 once it is written */
-	sqlite3_int64 chained_to;     /* committed frames before this offset have valid checksums */
-	/* Frames before this offset have valid checksums, including those of the open transaction;
-	 * 0 if that transaction has rewritten a frame. */
+	/* file offset of the page that follows `header`; 0 once that page is written */
+	sqlite3_int64 page_at;
+	sqlite3_int64 chained_to; /* committed frames before this offset have valid checksums */
+	/* WAL frames before this offset have valid checksums, including the frames of the open
+	 * transaction. It is 0 if that transaction has rewritten a frame. */
 	sqlite3_int64 summed_to;
-	uint32_t sum[2]; /* checksum of the frame before summed_to */
+	/* running checksum of the WAL, as of the last frame before the offset summed_to */
+	uint32_t sum[2];
 };
 
 static sqlite3_vfs *base_vfs;
@@ -154,7 +158,7 @@ static bool pages_is_first(const uint8_t *page)
 static bool pages_disk_works(const char *name)
 {
 	struct rt_errinfo ignored = {0};
-	/* SQLite has made the name absolute. */
+	/* SQLite has made the name absolute, so it contains a slash. */
 	char *path = rt_text_format("%.*s/CURRENT", (int)(strrchr(name, '/') - name), name);
 	const bool works = ps_sectors_probe(path, &ignored) == RT_OK;
 	free(path);
@@ -370,8 +374,8 @@ static int pages_read_checked(sqlite3_file *file, void *to, int size, sqlite3_in
 	if (is_part) {
 		memcpy(to, page, (size_t)size);
 	}
-	/* A checkpoint's reads need no check: it copies the checksums too, and so hides no
-	 * damage. */
+	/* Pages that a WAL checkpoint reads are not verified: it copies their checksums too, so
+	 * damage stays detectable. */
 	if (database->is_checkpointing && database->checkpoint_rc != SQLITE_OK) {
 		return database->checkpoint_rc;
 	}
@@ -406,7 +410,8 @@ static void pages_sum_frame(uint32_t sum[2], uint8_t frame[FRAME_SIZE])
 	memcpy(frame + FRAME_SUM_AT, (uint32_t[]){htobe32(sum[0]), htobe32(sum[1])}, SUM_SIZE);
 }
 
-/* Corrects the checksums of the stored frames up to `end`. */
+/* Recomputes SQLite's running checksum over the frames in the WAL file, from wal->chained_to up to
+ * the file offset `end`, and rewrites each stored checksum that is wrong. */
 static int pages_chain_frames(sqlite3_file *file, sqlite3_int64 end)
 {
 	struct checked_file *wal = pages_file_of(file);
@@ -469,10 +474,11 @@ static int pages_write_frame(sqlite3_file *file, const uint8_t *page, sqlite3_in
 	return is_next ? SQLITE_OK : pages_chain_frames(file, end);
 }
 
-/* Writes the version and checksum into a page. In the WAL, the version is the page's floor (its
- * version at the last checkpoint) plus the frame's number. That exceeds all earlier versions,
- * because floors never fall, and cover all frames when the WAL is reset. A write to a file that is
- * neither new nor in WAL mode may be rolled back, and so keeps the version. */
+/* Writes the version and checksum into a page. A page's floor is its version at the last
+ * checkpoint. In the WAL, the new version is the floor plus the frame's number. That exceeds all
+ * earlier versions, because floors never fall, and have caught up with all frames by the time the
+ * WAL is reset. A write to a file that is neither new nor in WAL mode may be rolled back, and so
+ * does not raise the version. */
 static int pages_stamp(sqlite3_file *file, uint8_t *page, sqlite3_int64 at)
 {
 	struct checked_file *self = pages_file_of(file), *database = self->database;
@@ -537,7 +543,8 @@ static int pages_control(sqlite3_file *file, int op, void *arg)
 	return self->base->xFileControl(file, op, arg);
 }
 
-/* The WAL index has no checksums, so the kernel must not evict it and reread it from the disk. */
+/* Maps the WAL index and locks it in memory. It has no checksums, so damage would go unnoticed if
+ * the kernel evicted it and reread it from the disk. */
 static int pages_map_index(
 	sqlite3_file *file, int region, int size, int extends, volatile void **out)
 {
@@ -549,8 +556,9 @@ static int pages_map_index(
 	return rc;
 }
 
-/* Drops the cache of the pages' lowest allowed versions, which other connections may raise. Every
- * transaction and checkpoint takes a lock, and so rereads them. */
+/* SQLite's xShmLock. Also drops the cached lowest allowed versions of pages, by which lost writes
+ * are detected, because other connections may raise them. Every transaction and checkpoint takes
+ * this lock, and so rereads those versions. */
 static int pages_lock_index(sqlite3_file *file, int first, int count, int flags)
 {
 	pages_file_of(file)->floors_at = -1;
@@ -567,8 +575,9 @@ static int pages_close(sqlite3_file *file)
 	return self->base->xClose(file);
 }
 
-/* Opens the file that holds each page's lowest allowed version. It is created only for a new
- * database, because in an existing database, versions that restart from zero would look old. */
+/* Opens the file that holds each page's lowest allowed version; a page below it reveals a lost
+ * write. The file is created only for a new database, because in an existing database, page
+ * versions that restart from zero would look too old. */
 static int pages_open_versions(struct checked_file *database, const char *name, int flags)
 {
 	char *path = ps_concat(name, PS_PAGE_VERSIONS);

@@ -145,8 +145,8 @@ rt_err ps_view_setting_put(
 	RT_TRY(ps_view_connect(view, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
 	rt_err err = ps_sql_run(view->sql, &query, info);
-	/* Check only after the write that the generation is still live. The write may have waited
-	 * for a swap, which has then copied the settings to the new generation without this one. */
+	/* Check that the generation is still live only after the write. The write may have been
+	 * blocked by a swap of generations, which copied the settings without this change. */
 	if (err == RT_OK && !parked_stays(name)) {
 		err = view->backend->check(view, info);
 	}

@@ -165,7 +165,7 @@ static rt_err postgres_open_view(struct ps_view *view, struct rt_errinfo *info)
 }
 
 /* ---- building ---- */
-/* The key of the advisory lock that the builder of a slot holds. */
+/* Returns the key of the PostgreSQL advisory lock that is held while the view `name` is rebuilt. */
 static struct troupe_value postgres_lock_key(const char *name)
 {
 	return troupe_integer((int64_t)rt_hash(name, strlen(name)));
@@ -244,7 +244,8 @@ static rt_err postgres_build_view(struct ps_view *view, struct rt_errinfo *info)
 static rt_err postgres_reopen(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = connect_for(view, info);
-	/* Another process may have built meanwhile, so the Bloom filter of keys may lack rows. */
+	/* Another process may have written rows meanwhile, so stop using the Bloom filter of
+	 * keys. */
 	ps_write_set_unwatch(&view->tx.write_set);
 	if (err == RT_OK && view->phase != PS_PHASE_LIVE) {
 		err = lock_build(view, info);
@@ -360,8 +361,9 @@ static rt_err postgres_compare_with(struct ps_view *view, uint64_t live, struct 
 	return ps_meta_compare(view, view->sql, query, info);
 }
 
-/* Copies the settings to generation `to`. The lock waits for open transactions that write the
- * settings of `from`, and later writers are fenced. */
+/* Copies the settings of generation `from` to generation `to`. The table lock waits for open
+ * transactions that write these settings. Later writers are rejected (fenced), because `from` is
+ * then no longer live. */
 static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection, int64_t from,
 	int64_t to, struct rt_errinfo *info)
 {

@@ -17,7 +17,7 @@ enum owner {
 struct share {
 	struct ps_view *view;
 	uint32_t live;  /* the number of live instances */
-	uint32_t index; /* this instance's rank among them, sorted by name */
+	uint32_t index; /* This instance's index in the list of live instances, sorted by name. */
 	uint32_t mine;  /* the number of shards that this instance owns */
 	enum owner *owners;
 	struct rt_errinfo *info;

@@ -45,10 +45,10 @@ static rt_err sqlite_connect(
 	return rt_errinfo_set(info, err, "%s", why.text);
 }
 
-/* A program that writes without checksums, such as an older Troupe, is detected only when it writes
- * the first page (page_checksums.h). Every schema change does that. These triggers force it also
- * for the rows that an older Troupe changes before any others: they allocate pages, and the first
- * page holds the page count. */
+/* Adds triggers that make an older Troupe, which writes without checksums, reveal itself. Such a
+ * program is detected only when it writes the file's first page (page_checksums.h), as every schema
+ * change does. The triggers fire on the rows that an older Troupe changes first, and allocate
+ * pages, which changes the page count in the first page. */
 static rt_err sqlite_add_triggers(struct ps_sql *sql, struct rt_errinfo *info)
 {
 	static const char *const changes[] = {"INSERT ON troupe_view", "UPDATE ON troupe_view",
@@ -198,8 +198,9 @@ static rt_err build_live(struct ps_view *view, struct ps_current *current, struc
 	struct ps_view_files found;
 	rt_err err = ps_current_read(view->dir, current, info);
 	if (err == RT_E_CORRUPT && view->repairs) {
-		/* Without CURRENT, the build resumes the newest crash-safe generation that no
-		 * swap-back has rejected. */
+		/* Delete the damaged file CURRENT, which names the live generation. The build then
+		 * resumes the newest crash-safe generation that no swap-back (rollback) has
+		 * rejected. */
 		*current = (struct ps_current){0};
 		err = ps_file_remove(view->dir, "CURRENT", info);
 	}

@@ -45,8 +45,9 @@ rt_err ps_current_write(const char *dir, const struct ps_current *current, struc
 uint64_t ps_current_stamp(const char *dir);
 struct ps_view_files {
 	uint64_t highest; /* the highest generation that has a file */
-	/* The highest generation that a build can resume, or 0. It is crash-safe (sealed), and is
-	 * neither live, nor the previous live one, nor rejected by a swap-back. */
+	/* The highest generation whose interrupted build can be resumed, or 0. Such a generation is
+	 * sealed, so its file is crash-safe. It is neither the live generation nor the previous
+	 * one, and was not abandoned by swapping back to an earlier generation. */
 	uint64_t unfinished;
 };
 rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps_view_files *out,

@@ -34,7 +34,9 @@ struct sqlite {
 	sqlite3 *db;
 	char *path;
 	bool guarded;
-	bool lacks_blobs; /* for a reader: no table has a BLOB column, so a zeroed page is damage */
+	/* for a reader: no table has a BLOB column, whose zeros could fill a page, so an all-zero
+	 * page is damage */
+	bool lacks_blobs;
 	uint64_t deadline_ns;
 	uint32_t next; /* selects the cached statement to evict next */
 	struct statement statements[STATEMENTS];
@@ -411,7 +413,8 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 	if (failure == SQLITE_IOERR_DATA) {
 		text = "checksum mismatch in a page";
 	} else if (strchr(text, '\n') != NULL) {
-		text = strchr(text, '\n') + 1; /* The first line names the schema. */
+		/* Skip the first line: it only names the database. */
+		text = strchr(text, '\n') + 1;
 	}
 	rt_err err = strcmp(text, "ok") == 0 ? RT_OK
 		     : failure == SQLITE_IOERR_READ
@@ -543,7 +546,8 @@ bool ps_sqlite_scrub(struct ps_sql *sql, uint32_t pages)
 	if (ps_exists(sqlite->path) && ps_pages_scrub(sqlite->db, pages)) {
 		return true;
 	}
-	/* Verify the used pages: the bad page may be free, or written by another program. */
+	/* Before reporting damage, verify the pages that are in use: the page that failed the scrub
+	 * may be a free page, or one that another program wrote. */
 	if (ps_sqlite_verify(sqlite->path, &checked, &info) == RT_E_CORRUPT) {
 		rt_errinfo_set(sql->damage, RT_E_CORRUPT, "%s", info.text);
 	}

@@ -150,7 +150,8 @@ bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_
 	return true;
 }
 
-/* A row of the database, whose bytes are copied into the write set. */
+/* A row read from the database. The bytes of its values are copied into the transaction's write
+ * set, the in-memory table of changed rows. */
 struct stored_row {
 	struct troupe_tx *tx;
 	uint32_t column_count;

@@ -239,8 +239,8 @@ rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info)
 	return view->in_db ? RT_OK : ps_sql_end(view->sql, err, info);
 }
 
-/* Adds the table's name to a write error. Values are validated, so only a sum can be out of
- * range. */
+/* Adds the table's name to a write error. An "out of range" error is reported as the overflow of a
+ * sum, because the written values themselves have been validated. */
 static rt_err tell_table(const struct ps_view_table *table, rt_err err, struct rt_errinfo *info)
 {
 	bool sum = info != NULL && (strstr(info->text, "out of range") != NULL ||

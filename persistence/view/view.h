@@ -152,7 +152,7 @@ RT_NODISCARD rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct 
  * if the generation is no longer live. */
 RT_NODISCARD rt_err ps_view_share(struct ps_view *view, uint32_t ttl_ms, bool *out_mine,
 	uint32_t *out_instances, struct rt_errinfo *info);
-/* Releases all of this instance's shards immediately. */
+/* Immediately gives up all shards that this instance (one of the view's writing processes) owns. */
 RT_NODISCARD rt_err ps_view_leave(struct ps_view *view, struct rt_errinfo *info);
 /* Moves the stored offsets backward or forward in one transaction, for a reset or a skip. With
  * clear_tables it also deletes all rows and parked events. Returns RT_E_FENCED unless this instance

@@ -32,7 +32,7 @@ enum ps_row_state {
 
 struct ps_write_set_row {
 	uint64_t hash;
-	uint64_t saved; /* the last savepoint after which the row was saved for undo */
+	uint64_t saved; /* the savepoint that was current when the row was last copied for undo */
 	enum ps_row_state state;
 	bool dirty; /* true if the row must be written; always so in state PS_ROW_MERGE */
 	bool fresh; /* true if the database is known to have no row with this key */
@@ -62,7 +62,9 @@ struct ps_write_set {
 	size_t undo_count, undo_cap;
 	struct troupe_value *undo_values;
 	size_t undo_value_count, undo_value_cap;
-	uint64_t *seen; /* Bloom filter of the keys in the tables; NULL if they are unknown */
+	/* Bloom filter of the keys that the database's tables may contain; NULL unless
+	 * ps_write_set_watch is tracking them. */
+	uint64_t *seen;
 };
 
 void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema);
